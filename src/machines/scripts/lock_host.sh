@@ -1,6 +1,7 @@
 # One script at a time: an earlier one may go on here after its connection was lost.
 lock_host() {
-  mkdir -p "$(dirname "$DATA_DIR")"
-  exec 9<"$(dirname "$DATA_DIR")"
+  place=$(dirname "$DATA_DIR")
+  mkdir -p "$place"
+  exec 9<"$place"
   flock 9
 }

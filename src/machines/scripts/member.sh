@@ -9,8 +9,9 @@ fail() {
 # What the data directory holds. etcd's log begins with the ids of its member and its cluster (IDS);
 # an entry is a record of kind 2, behind its length in 8 bytes (wal/encoder.go).
 data() {
-  log=$(find "${WAL_DIR:-$DATA_DIR/member/wal}" -name '*.wal' 2>/dev/null | sort | head -n 1)
-  if [ -z "$log" ]; then
+  set -- "${WAL_DIR:-$DATA_DIR/member/wal}"/*.wal
+  log=$1
+  if [ ! -e "$log" ]; then
     if [ -e "$DATA_DIR/member" ]; then echo "data without a log"; else echo "no data"; fi
     return
   fi

@@ -4,11 +4,10 @@ start_etcd() {
 }
 
 start_process() {
-  [ -z "$(processes)" ] || return 0
-  mkdir -p "$DATA_DIR"
-  chmod 700 "$DATA_DIR"
-  cd "$(dirname "$DATA_DIR")"
-  touch etcd.log
+  [ ! -e "$DATA_DIR/member" ] || [ -z "$(processes)" ] || return 0
+  install -d -m 700 "$DATA_DIR"
+  cd "$DATA_DIR/.."
+  : >>etcd.log
   begin=$(wc -c <etcd.log)
   (
     while IFS= read -r line; do export "${line?}"; done <<END
@@ -18,8 +17,8 @@ END
     exec setsid "$ETCD" >>etcd.log 2>&1 9<&-
   ) &
   echo $! >etcd.pid
-  for _ in $(seq 100); do
-    sleep 0.02
+  for _ in $(seq 50); do
+    sleep 0.04
     kill -0 $! 2>/dev/null || { tail -c "+$((begin + 1))" etcd.log | last_words && return 1; }
     # It opens its log when it has passed its own checks.
     [ -z "$(find "/proc/$!/fd" -lname '*.wal' 2>/dev/null)" ] || return 0
