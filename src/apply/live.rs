@@ -106,12 +106,10 @@ impl<O: Operator + Send> World for Live<'_, O> {
                 return self.access.cluster.call(seen, &action.member, call, name).await;
             }
             Kind::Upkeep(Upkeep::Backup { dir }) => self.back_up(dir).await?,
-            Kind::Host(_) => {
-                if action.kind.starts() {
-                    self.access.cluster.forget_pages();
-                }
-                self.work(action).await?;
-            }
+            Kind::Host(_) => self.work(action).await?,
+        }
+        if let Some(entry) = plan.topology.member(&action.member).filter(|_| action.kind.starts()) {
+            self.access.cluster.wait_for_start(&entry.client_urls).await;
         }
         self.known.done.push(action.clone());
         Ok(())

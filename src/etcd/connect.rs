@@ -81,12 +81,22 @@ impl fmt::Debug for Password {
     }
 }
 
+/// How a member should send a page: HTTP's `Accept-Encoding`.
+#[derive(Clone, Copy, Debug, strum::AsRefStr)]
+#[strum(serialize_all = "lowercase")]
+pub(super) enum Encoding {
+    Identity,
+    Gzip,
+}
+
 /// Makes connections to any member.
 #[derive(Clone, Debug)]
 pub(super) struct Connector {
     grpc: HttpsConnector<HttpConnector>,
-    pages: HttpClient<HttpsConnector<HttpConnector>, Empty<&'static [u8]>>,
+    pages: HttpClient<HttpsConnector<HttpConnector>, NoBody>,
 }
+
+type NoBody = Empty<&'static [u8]>;
 
 impl Connector {
     pub(super) fn new(settings: &Settings) -> Result<Self, Finding> {
@@ -124,24 +134,29 @@ impl Connector {
     }
 
     /// A page that a member shows to everybody who can connect.
-    pub(super) async fn page(&self, endpoint: &Url, path: &str) -> Result<String, BoxError> {
-        timeout(LIMIT, self.read_page(endpoint, path)).await?
+    pub(super) async fn page(
+        &self,
+        endpoint: &Url,
+        path: &str,
+        encoding: Encoding,
+    ) -> Result<String, BoxError> {
+        let url = format!("{}{path}", endpoint.as_str().trim_end_matches('/'));
+        let request = Request::get(url).header(ACCEPT_ENCODING, encoding.as_ref());
+        timeout(LIMIT, self.read_page(request.body(Empty::new())?)).await?
     }
 
-    /// Asks for it compressed: a tenth of the bytes, and one round trip instead of four.
-    async fn read_page(&self, endpoint: &Url, path: &str) -> Result<String, BoxError> {
-        let url = format!("{}{path}", endpoint.as_str().trim_end_matches('/'));
-        let request = Request::get(url).header(ACCEPT_ENCODING, "gzip").body(Empty::new())?;
+    async fn read_page(&self, request: Request<NoBody>) -> Result<String, BoxError> {
         let page = self.pages.request(request).await?;
-        let is_compressed = page.headers().contains_key(CONTENT_ENCODING);
+        let is_compressed = page.headers().get(CONTENT_ENCODING).is_some_and(|it| it == "gzip");
         let sent = Limited::new(page.into_body(), PAGE_LIMIT).collect().await?.to_bytes();
         let mut text = Vec::new();
         if is_compressed {
             GzDecoder::new(&*sent).take(PAGE_LIMIT.try_into()?).read_to_end(&mut text)?;
         } else {
-            text.extend(sent);
+            text = sent.into();
         }
-        Ok(String::from_utf8_lossy(&text).into_owned())
+        // Every page of etcd is text. Another server's page only shows that something answers.
+        Ok(String::from_utf8(text).unwrap_or_default())
     }
 }
 

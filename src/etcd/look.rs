@@ -1,14 +1,16 @@
 //! One look at a cluster: every member is asked at once.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::time::Duration;
 
 use etcd_client::proto::{PbMember, PbResponseHeader, PbStatusResponse};
 use etcd_client::{Client, Error, GetOptions, MemberListResponse};
 use futures_util::future::{join, join_all};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
+use super::connect::Encoding;
 use super::login::is_about_users;
 use super::metrics::Metrics;
 use super::obstacle::{Obstacle, answers, not_etcd};
@@ -23,9 +25,9 @@ use crate::url::{Url, Urls};
 /// etcd's default election timeout, after which its peers give up on a member as well.
 pub(super) const LIMIT: Duration = Duration::from_secs(1);
 
-/// How long a page is used again while everybody is well: it takes a member longer than all else. Peers
-/// notice a lost connection later than this, and a step that waits for long looks less often.
-const PAGE_AGE: Duration = Duration::from_millis(250);
+/// A member that answers within this time is on the local network. It sends its metrics page faster than it
+/// compresses it. From far away, compression saves three round trips.
+const NEAR: Duration = Duration::from_millis(10);
 
 /// What was answered to one look.
 #[derive(Clone, Debug, Default)]
@@ -67,7 +69,13 @@ impl Cluster {
         let mut places: BTreeSet<Url> = self.endpoints().into_iter().collect();
         places.extend(endpoints.iter().chain(members).cloned());
         places.retain(|url| !self.known().removed.values().any(|removed| removed == url));
-        let clients = self.ask_all(places).await;
+        let connections = self.leader_connections();
+        let mut clients = self.ask_all(places.clone()).await;
+        if connections.is_some() && connections != self.leader_connections() {
+            // The cached pages of the other members are out of date as well.
+            self.forget_pages();
+            clients = self.ask_all(places).await;
+        }
         let (cluster, endpoints) = (*cluster, endpoints.clone());
         let mut answers = Answers { cluster, endpoints, clients, ..Answers::default() };
         let undecided = self.undecided(&answers);
@@ -83,6 +91,13 @@ impl Cluster {
         let seen = judge::judge(&answers);
         self.remember(&answers, seen.as_ref().ok());
         seen.map(|seen| Observation { observed_at, ..seen })
+    }
+
+    /// Waits up to a second for a member that was just started. In an earlier look, its peers would answer
+    /// before they are connected to it.
+    pub async fn wait_for_start(&self, client_urls: &Urls) {
+        join_all(client_urls.iter().map(|url| self.status(url))).await;
+        self.forget_pages();
     }
 
     /// The members that need more evidence. One that lags may still list a removed one.
@@ -121,13 +136,15 @@ impl Cluster {
     }
 
     async fn ask_member(&self, endpoint: &Url) -> Result<Answer, Obstacle> {
+        let mut status = pin!(self.status(endpoint));
+        let early = timeout(NEAR, &mut status).await.ok();
+        let encoding = if early.is_some() { Encoding::Identity } else { Encoding::Gzip };
         let told = async {
-            let status = async |mut client: Client| client.status().await;
-            let status = self.ask(endpoint, LIMIT, status).await?.0;
+            let status = if let Some(early) = early { early? } else { status.await? };
             Ok((self.ask_voter(endpoint, &status).await, status))
         };
         // A member needs longer for this page than for all the rest.
-        let (metrics, told) = join(self.metrics(endpoint), told).await;
+        let (metrics, told) = join(self.metrics(endpoint, encoding), told).await;
         let (told, status) = match told {
             Ok(told) => told,
             Err(error) => match self.public_status(endpoint, metrics.as_ref(), &error).await {
@@ -171,22 +188,9 @@ impl Cluster {
         }
     }
 
-    /// What a member's page says, or said a moment ago.
-    async fn metrics(&self, endpoint: &Url) -> Option<Metrics> {
-        let kept = self.known().pages.get(endpoint).cloned();
-        if let Some((_, metrics)) = kept.filter(|(read_at, _)| read_at.elapsed() < PAGE_AGE) {
-            return Some(metrics);
-        }
-        let read_at = Instant::now();
-        let page = self.connector.page(endpoint, "/metrics").await.ok()?;
-        let metrics = Metrics::read(&page)?;
-        self.known().pages.insert(endpoint.clone(), (read_at, metrics.clone()));
-        Some(metrics)
-    }
-
-    /// Has the next look read every page: who is connected to whom is about to change.
-    pub fn forget_pages(&self) {
-        self.known().pages.clear();
+    async fn status(&self, endpoint: &Url) -> Result<PbStatusResponse, Error> {
+        let status = async |mut client: Client| client.status().await;
+        Ok(self.ask(endpoint, LIMIT, status).await?.0)
     }
 
     /// A read and then the member list. A learner serves neither.
@@ -214,7 +218,8 @@ impl Cluster {
     ) -> Option<PbStatusResponse> {
         let mut status = metrics?.status().filter(|_| is_about_users(&words(refusal)))?;
         // `{"health":"false","reason":"ALARM NOSPACE"}`
-        let health = self.connector.page(endpoint, "/health").await.unwrap_or_default();
+        let health =
+            self.connector.page(endpoint, "/health", Encoding::Identity).await.unwrap_or_default();
         let alarms = ["NOSPACE", "CORRUPT"].into_iter().filter(|alarm| health.contains(alarm));
         status.errors.extend(alarms.map(|alarm| format!("alarm:{alarm}")));
         Some(status)

@@ -7,10 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use etcd_client::proto::{PbResponseHeader, PbStatusResponse};
+use tokio::time::Instant;
 
+use super::Cluster;
+use super::connect::Encoding;
 use super::look::NO_LEADER;
 use crate::amount::Size;
 use crate::member::MemberId;
+use crate::url::Url;
 use crate::version::Version;
 
 /// What is read of the page, which has 2,000 lines more.
@@ -22,9 +26,44 @@ const WANTED: [&str; 5] = [
     "process_start_time_seconds",
 ];
 
+/// How long a page is cached while all members are healthy. It costs a member more than all other questions.
+const MAX_AGE: Duration = Duration::from_millis(250);
+
+/// The same for the leader's page. The two looks before a promotion are this far apart, so each reads it.
+const LEADER_MAX_AGE: Duration = Duration::from_millis(100);
+
 /// The wanted values by their series: `etcd_network_active_peers{Local="8e9e05c52164694d",Remote="91bc3c398fb3c146"}`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Metrics(BTreeMap<String, f64>);
+
+impl Cluster {
+    /// A member's metrics, from the cache if they are recent.
+    pub(super) async fn metrics(&self, endpoint: &Url, encoding: Encoding) -> Option<Metrics> {
+        let leads = self.known().endpoints.first() == Some(endpoint);
+        let max_age = if leads { LEADER_MAX_AGE } else { MAX_AGE };
+        let cached = self.known().pages.get(endpoint).cloned();
+        if let Some((_, metrics)) = cached.filter(|(read_at, _)| read_at.elapsed() < max_age) {
+            return Some(metrics);
+        }
+        let read_at = Instant::now();
+        let page = self.connector.page(endpoint, "/metrics", encoding).await.ok()?;
+        let metrics = Metrics::read(&page)?;
+        self.known().pages.insert(endpoint.clone(), (read_at, metrics.clone()));
+        Some(metrics)
+    }
+
+    /// The peers that the leader is connected to, if its page is cached.
+    pub(super) fn leader_connections(&self) -> Option<BTreeSet<MemberId>> {
+        let known = self.known();
+        let (_, page) = known.pages.get(known.endpoints.first()?)?;
+        Some(page.active_peers())
+    }
+
+    /// Empties the cache, because connections between members change.
+    pub(super) fn forget_pages(&self) {
+        self.known().pages.clear();
+    }
+}
 
 impl Metrics {
     /// Reads a whole page, if it is one of etcd's.

@@ -11,7 +11,7 @@ use etcd_client::Error as ClientError;
 use rustls::{AlertDescription, CertificateError as Reason};
 use tonic::Code;
 
-use super::connect::is_https;
+use super::connect::{Encoding, is_https};
 use super::login::is_about_users;
 use super::{Cluster, words};
 use crate::finding::Finding;
@@ -47,7 +47,7 @@ impl Cluster {
         {
             return unreachable(endpoint, &said);
         }
-        match self.connector.page(endpoint, "/version").await {
+        match self.connector.page(endpoint, "/version", Encoding::Identity).await {
             Ok(page) if page.contains("etcdserver") => answers(
                 Finding::error("E0409", format!("`{endpoint}` does not serve gRPC"))
                     .detail(said)
@@ -90,7 +90,7 @@ impl Cluster {
     /// etcd closes a plain connection to its TLS port without a word. So it is asked by TLS.
     async fn speaks_tls(&self, endpoint: &Url) -> bool {
         let https = endpoint.with_scheme(Scheme::Https);
-        match self.connector.page(&https, "/version").await {
+        match self.connector.page(&https, "/version", Encoding::Identity).await {
             Ok(_) => true,
             Err(error) => {
                 tls_error(&*error).is_some_and(|it| !matches!(it, rustls::Error::InvalidMessage(_)))

@@ -2,14 +2,15 @@
 
 use std::fs;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmType};
 use etcdplan::action::MemberCall;
 use etcdplan::etcd::{Cluster, Settings};
 use etcdplan::observation::{Disturbance, Observation};
 use etcdplan::url::Urls;
-use support::{Program, Servers};
-use tokio::time::Instant;
+use support::{Fault, Program, Relay, Servers};
+use tokio::time::{Instant, sleep};
 
 use crate::calls::insist;
 use crate::{PATIENCE, connect, find, number, settings, until};
@@ -54,6 +55,47 @@ async fn one_endpoint_shows_all() {
             through[0].look().await.unwrap();
         }
         println!("{}: a look takes {:?}", program.version, began.elapsed() / 50);
+    }
+}
+
+/// Metrics pages are cached, but not across the two looks that precede a promotion.
+#[tokio::test]
+async fn a_lost_connection_shows_after_100_ms() {
+    let mut servers = Servers::start(&Program::all()[0], 3, None, &[]);
+    let endpoints = Urls::observed(&[1, 2, 3].map(|i| servers.client_url(i)));
+    let everywhere = Settings { endpoints, ..Settings::default() };
+    let cluster = Cluster::new(everywhere.clone()).unwrap();
+    let follower = number(find(&until(&cluster, HEALTHY).await, false));
+    servers.kill(follower);
+    sleep(Duration::from_millis(100)).await;
+    until(&Cluster::new(everywhere).unwrap(), &with(follower, "!")).await;
+    let seen = cluster.look().await.unwrap();
+    assert!(seen.members.iter().all(|member| !member.connected), "{seen:#?}");
+}
+
+/// A member that answers late is asked for a compressed page.
+#[tokio::test]
+async fn metrics_arrive_over_a_slow_link() {
+    for program in Program::all() {
+        let servers = Servers::start(&program, 1, None, &[]);
+        until(&connect(&servers), "voters=(m1)").await;
+        let [server, link] = [2379, 2479].map(|port| format!("{}:{port}", servers.address(1)));
+        let relay = Relay::open(&link, &server);
+        let endpoints = Urls::observed(&[format!("http://{link}")]);
+        let cluster = Cluster::new(Settings { endpoints, ..Settings::default() }).unwrap();
+        let began = Instant::now();
+        loop {
+            relay.fail_after(0, Fault::Hold);
+            let delay = async {
+                sleep(Duration::from_millis(50)).await;
+                relay.heal();
+            };
+            let (seen, ()) = tokio::join!(cluster.look(), delay);
+            if seen.is_ok_and(|seen| seen.members[0].started_at.is_some()) {
+                break;
+            }
+            assert!(began.elapsed() < PATIENCE, "no page came through the relay");
+        }
     }
 }
 
