@@ -23,8 +23,8 @@ use schemars::schema_for;
 use tokio::runtime::Builder;
 
 use crate::finding::{Finding, Severity};
+use crate::json;
 use crate::observation::Observation;
-use crate::text::json;
 use crate::topology::Topology;
 use crate::{plan as plans, sandbox};
 
@@ -149,7 +149,7 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
 }
 
 fn schema(name: Schema) -> String {
-    json(&match name {
+    json::write(&match name {
         Schema::Topology => schema_for!(Topology),
         Schema::Plan => schema_for!(plans::Plan),
         Schema::Observation => schema_for!(Observation),

@@ -10,6 +10,7 @@ pub mod diff;
 pub mod etcd;
 pub mod finding;
 pub mod journal;
+pub mod json;
 pub mod machines;
 pub mod member;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]

@@ -8,19 +8,16 @@ use std::fmt;
 use std::net::IpAddr;
 
 use schemars::JsonSchema;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::amount::Size;
 use crate::finding::Finding;
+use crate::json;
 use crate::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::quorum::Standing;
 use crate::text::Text;
 use crate::url::{Url, Urls, is_localhost};
 use crate::version::Version;
-
-/// The version of the recorded form.
-pub const FORMAT_VERSION: &str = "2";
 
 /// How many members a cluster may have, in any file: etcd's manual advises against more than seven.
 pub const MEMBER_LIMIT: usize = 100;
@@ -34,7 +31,7 @@ pub struct Observation {
     /// When it was made: UTC, RFC 3339, whole seconds.
     pub observed_at: String,
     /// The cluster that every answering member names; none where a backup is all that is left.
-    #[serde(rename = "clusterID", default, skip_serializing_if = "is_unknown")]
+    #[serde(rename = "clusterID", default, skip_serializing_if = "json::is_default")]
     pub cluster_id: ClusterId,
     /// The version that the cluster runs as: the least minor version of its members.
     pub version: Option<Version>,
@@ -94,7 +91,7 @@ pub struct LiveMember {
     pub health: Health,
     /// Whether it runs by the word of others, though it does not answer: a peer is connected to it, or
     /// somebody listens at its address.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "json::is_default")]
     pub connected: bool,
     /// Why it is not healthy, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -295,16 +292,11 @@ impl Observation {
     pub fn from_json(text: &str) -> Result<Self, Finding> {
         const HELP: &str = "record the cluster again: `etcdplan observe > live.json`";
         let invalid = |reason: &dyn fmt::Display| {
-            Finding::error("E0131", "not a recorded observation").detail(reason).help(HELP)
+            Finding::error("E0131", "cannot read this as a recorded observation")
+                .detail(reason)
+                .help(HELP)
         };
-        let version = format_version(text).map_err(|error| invalid(&error))?;
-        if version != FORMAT_VERSION {
-            let message = format!(
-                "the observation has format {version}, and this etcdplan reads {FORMAT_VERSION}"
-            );
-            return Err(Finding::error("E0132", message).help(HELP));
-        }
-        let mut observation: Self = serde_json::from_str(text).map_err(|error| invalid(&error))?;
+        let mut observation: Self = json::read_versioned(text).map_err(|error| invalid(&error))?;
         observation.members.sort_by_key(|member| member.id);
         let ids: BTreeSet<_> = observation.members.iter().map(|member| member.id).collect();
         if ids.len() < observation.members.len() {
@@ -315,7 +307,7 @@ impl Observation {
             return Err(Finding::refusal("E0211", message).help(HELP));
         }
         if let Some(leader) = observation.leader.filter(|id| observation.member(*id).is_none()) {
-            return Err(invalid(&format!("the leader {leader} is no member")));
+            return Err(invalid(&format!("the leader {leader} is not a member")));
         }
         Ok(observation)
     }
@@ -355,28 +347,6 @@ impl Disturbance {
                 ),
         }
     }
-}
-
-pub(crate) fn is_unknown<Id: Default + PartialEq>(id: &Id) -> bool {
-    *id == Id::default()
-}
-
-/// The `formatVersion` of a JSON document: all else may be different in a later format.
-pub fn format_version(text: &str) -> Result<String, String> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Header {
-        format_version: String,
-    }
-    read_json::<Header>(text).map(|header| header.format_version)
-}
-
-/// Reads JSON. An error quotes no text of it: a link may lead to anybody's secret.
-pub fn read_json<T: DeserializeOwned>(json: &str) -> Result<T, String> {
-    serde_json::from_str(json).map_err(|error| {
-        let told = error.to_string();
-        told.split(" \"").next().unwrap_or_default().to_owned()
-    })
 }
 
 impl fmt::Display for LiveMember {

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::action::{Action, HostTask, Kind, MemberCall};
 use crate::diff::{self, Change, Requests};
 use crate::finding::{Finding, Severity, permit};
+use crate::json;
 use crate::member::{Health, MemberId, Name};
 use crate::model::{ClusterModel, is_same_process};
 use crate::observation::{LiveMember, Observation};
@@ -238,7 +239,7 @@ impl Plan {
 
     /// The whole document, with what follows from its steps.
     fn sealed(mut self) -> Self {
-        saved::FORMAT_VERSION.clone_into(&mut self.format_version);
+        json::FORMAT_VERSION.clone_into(&mut self.format_version);
         self.created_at.clone_from(&self.base.observed_at);
         self.warn(warnings::warnings(&self));
         let ids = self.changes.iter().filter_map(|it| Some((it.member.clone(), it.member_id?)));

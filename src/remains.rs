@@ -10,8 +10,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::finding::Finding;
+use crate::json;
 use crate::member::{ClusterId, MemberId, Name, Role};
-use crate::observation::{LiveMember, Observation, is_unknown, read_json};
+use crate::observation::{LiveMember, Observation};
 use crate::quorum::Standing;
 use crate::url::Urls;
 
@@ -36,10 +37,10 @@ pub struct Remains {
 #[serde(rename_all = "camelCase")]
 pub struct Disk {
     /// The member whose data it is; none where only a database is left, which does not tell.
-    #[serde(rename = "memberID", default, skip_serializing_if = "is_unknown")]
+    #[serde(rename = "memberID", default, skip_serializing_if = "json::is_default")]
     pub member: MemberId,
     /// Its cluster, if its member is known.
-    #[serde(rename = "clusterID", default, skip_serializing_if = "is_unknown")]
+    #[serde(rename = "clusterID", default, skip_serializing_if = "json::is_default")]
     pub cluster: ClusterId,
     /// Whether a process uses it.
     pub state: State,
@@ -182,7 +183,7 @@ impl Disk {
 
     /// Reads what `etcdplan inspect` printed on a member's host. None: there is no data.
     pub fn from_json(member: &Name, text: &str) -> Result<Option<Self>, Finding> {
-        read_json(text).map_err(|error| {
+        json::read(text).map_err(|error| {
             Finding::error(
                 "E0133",
                 format!("this does not describe the data directory of {member}"),

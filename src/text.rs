@@ -71,11 +71,6 @@ pub fn without_userinfo(url: &str) -> Cow<'_, str> {
     }
 }
 
-/// A document as JSON. Ours have only text, numbers, and lists of them: nothing that can fail.
-pub fn json(document: &impl Serialize) -> String {
-    serde_json::to_string_pretty(document).unwrap_or_default() + "\n"
-}
-
 /// Whether a character does something instead of showing: controls, marks that turn the reading
 /// order, and what is invisible, so that two names that look the same are the same.
 pub fn acts(character: char) -> bool {

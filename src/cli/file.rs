@@ -9,9 +9,9 @@ use sha2::{Digest as _, Sha256};
 use tempfile::NamedTempFile;
 
 use crate::finding::Finding;
+use crate::json;
 use crate::observation::Observation;
 use crate::plan::{Plan, Source};
-use crate::text::json;
 use crate::topology::{self, Loaded, Topology};
 
 /// The largest file that is read: a few kilobytes a member or step, with room.
@@ -120,7 +120,7 @@ pub(super) fn save(plan: &Plan, path: &Path) -> Result<(), Finding> {
         fs::create_dir_all(folder)?;
         // Beside it, so that a rename is all that is left to do.
         let mut file = NamedTempFile::new_in(folder)?;
-        file.write_all(json(&plan).as_bytes())?;
+        file.write_all(json::write(&plan).as_bytes())?;
         file.as_file().sync_all()?;
         let placed = if exists { file.persist(path) } else { file.persist_noclobber(path) };
         placed.map_err(|error| error.error)

@@ -18,10 +18,10 @@ use crate::cli::file::Wanted;
 use crate::cli::{Exit, block_on, file};
 use crate::etcd::Cluster;
 use crate::finding::{Finding, Severity};
+use crate::json;
 use crate::member::Health;
 use crate::observation::{Disturbance, LiveMember, Observation};
 use crate::report::{self, Depth, text};
-use crate::text::json;
 use crate::url::Url;
 
 /// How long an election may take: a voter waits for up to two election timeouts, which are 1 s by
@@ -104,7 +104,7 @@ pub(super) fn observe(args: &args::Cluster, console: Console) -> Result<Exit, Ve
     let wanted = args.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.connection.cluster(wanted.as_ref())?;
     let live = block_on(look_for(wanted.as_ref(), &cluster))?;
-    console.print_json(&json(&live))
+    console.print_json(&json::write(&live))
 }
 
 /// `etcdplan adopt`: the live cluster as a topology file.

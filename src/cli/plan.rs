@@ -15,11 +15,12 @@ use crate::cli::{Exit, block_on};
 use crate::diff;
 use crate::finding::Finding;
 use crate::journal::Entry;
+use crate::json;
 use crate::machines::Machines;
 use crate::observation::Observation;
 use crate::plan::{self, Options, Plan};
 use crate::report::{Depth, dot, failure, github, gitlab, html, markdown, report, text};
-use crate::text::{Text, json};
+use crate::text::Text;
 
 /// How many clusters are looked at side by side.
 const AT_ONCE: usize = 16;
@@ -186,7 +187,7 @@ pub(super) fn print(
 ) -> Result<Exit, Vec<Finding>> {
     let depth = if is_verbose { Depth::Verbose } else { Depth::Normal };
     console.print(&match format {
-        Format::Json => return console.print_json(&json(&plan)),
+        Format::Json => return console.print_json(&json::write(&plan)),
         Format::Text => text(&report(plan), depth),
         Format::Markdown => markdown(&report(plan)),
         Format::Html => html(&report(plan)),

@@ -10,12 +10,12 @@ use crate::cli::plan::print;
 use crate::cli::{Exit, block_on, file};
 use crate::etcd::Cluster;
 use crate::finding::{Finding, Severity};
+use crate::json;
 use crate::machines::Machines;
 use crate::machines::data::{inspect, read_backup, salvage};
 use crate::member::Name;
 use crate::recovery;
 use crate::remains::{Disk, Remains};
-use crate::text::json;
 
 /// `etcdplan recover`: looks at what is left, and plans the way back. Nothing is changed.
 pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -73,7 +73,7 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
 /// `etcdplan inspect`: what a data directory holds, as JSON for people and for `recover --disk`.
 pub(super) fn inspect_disk(args: &DataDir, console: Console) -> Result<Exit, Vec<Finding>> {
     let disk = inspect(&args.dir, args.wal_dir.as_deref())?;
-    console.print_json(&json(&disk))
+    console.print_json(&json::write(&disk))
 }
 
 /// `etcdplan salvage`: a database file with everything that a data directory holds.

@@ -5,18 +5,14 @@ use sha2::{Digest as _, Sha256};
 use crate::diff::Change;
 use crate::diff::pair::fits;
 use crate::finding::Finding;
-use crate::observation::format_version;
+use crate::json;
 use crate::plan::Plan;
 use crate::safety::Limits;
-use crate::text::json;
-
-/// The version of the form of a plan.
-pub const FORMAT_VERSION: &str = "2";
 
 /// A digest of the whole plan but its id.
 pub fn digest(plan: &Plan) -> String {
     let unnamed = Plan { plan_id: String::new(), ..plan.clone() };
-    let digest = Sha256::digest(json(&unnamed));
+    let digest = Sha256::digest(json::write(&unnamed));
     let start = digest.first_chunk().copied().unwrap_or_default();
     format!("{:016x}", u64::from_be_bytes(start))
 }
@@ -26,18 +22,12 @@ impl Plan {
     /// them must be what the file says.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
         const HELP: &str = "make the plan again: `etcdplan plan -o PLAN`";
-        let invalid = |reason: &dyn std::fmt::Display| {
-            Finding::error("E0411", "not a saved plan")
+        let saved: Self = json::read_versioned(text).map_err(|reason| {
+            Finding::error("E0411", "cannot read this as a saved plan")
                 .detail(reason)
                 .help("if it is a topology file: `etcdplan apply -f FILE`")
                 .help(HELP)
-        };
-        let version = format_version(text).map_err(|error| invalid(&error))?;
-        if version != FORMAT_VERSION {
-            let message = format!("the plan has format {version}, not {FORMAT_VERSION}");
-            return Err(Finding::error("E0412", message).help(HELP).into());
-        }
-        let saved: Self = serde_json::from_str(text).map_err(|error| invalid(&error))?;
+        })?;
         let mut again = saved.clone();
         // A recovery has no other way than the one that is left.
         if saved.base.standing().has_quorum() {
@@ -45,7 +35,7 @@ impl Plan {
         }
         again.follow(saved.steps.clone())?;
         let again = again.sealed();
-        if again.plan_id != saved.plan_id || !again.names_every_member() {
+        if !json::is_same(text, &again) || !again.names_every_member() {
             let message = "the plan was changed after it was made";
             return Err(Finding::error("E0413", message).help(HELP).into());
         }

@@ -71,7 +71,7 @@ impl<'a> Roster<'a> {
         let seen = self.remains.live.as_ref().map(|live| live.cluster_id);
         let cluster_id = self.remains.disks().next().map(|disk| disk.cluster).or(seen);
         Observation {
-            format_version: crate::observation::FORMAT_VERSION.to_owned(),
+            format_version: crate::json::FORMAT_VERSION.to_owned(),
             observed_at: self.remains.observed_at.clone(),
             cluster_id: cluster_id.unwrap_or_default(),
             members,

@@ -9,11 +9,11 @@ use etcdplan::apply::known::Known;
 use etcdplan::diff::Requests;
 use etcdplan::finding::Finding;
 use etcdplan::journal::Journal;
+use etcdplan::json;
 use etcdplan::member::{ClusterId, Health, MemberId, Name};
 use etcdplan::observation::{LastApply, LiveMember, Observation};
 use etcdplan::plan::{Options, Plan, build, saved};
 use etcdplan::report::{Depth, report, status, text};
-use etcdplan::text::json;
 use etcdplan::topology::{DataPolicy, Topology, load};
 use etcdplan::url::{Url, Urls};
 use serde_json::{Value, json};
@@ -43,8 +43,8 @@ fn examples() {
 fn a_saved_plan_is_the_same_plan() {
     for (file, live) in [("replace", "healthy"), ("move", "infra2-dead"), ("as-it-is", "healthy")] {
         let plan = example(file, live);
-        let read = Plan::from_json(&json(&plan)).unwrap();
-        assert_eq!(json(&read), json(&plan));
+        let read = Plan::from_json(&json::write(&plan)).unwrap();
+        assert_eq!(json::write(&read), json::write(&plan));
         assert_eq!(read.stages, plan.stages);
     }
 }
@@ -94,11 +94,14 @@ fn a_plan_that_says_what_it_does_not_do_is_refused() {
     // The rule book is asked again.
     let remove_first = |plan: &mut Value| plan["steps"].as_array_mut().unwrap().swap(0, 4);
     assert_eq!(tampered(remove_first).code, "E0321");
-    let text = json(&example("replace", "healthy"));
+    let text = json::write(&example("replace", "healthy"));
     for (from, to, code) in [
         ("10.0.4.14", "10.0.4.41", "E0413"),
         ("\"promote\"", "\"explode\"", "E0411"),
-        ("\"formatVersion\": \"2\"", "\"formatVersion\": \"3\"", "E0412"),
+        ("\"formatVersion\": \"2\"", "\"formatVersion\": \"3\"", "E0411"),
+        (r#""destroy": 1"#, r#""destroy": 0"#, "E0413"),
+        (r#""canLose": 1"#, r#""canLose": 9"#, "E0413"),
+        (r#""applyable""#, r#""approved": true, "applyable""#, "E0413"),
     ] {
         assert_eq!(Plan::from_json(&text.replace(from, to)).unwrap_err()[0].code, code);
     }
@@ -389,7 +392,7 @@ fn a_thousand_members_are_no_cluster() {
     let one = live.members[0].clone();
     live.members.extend((10..1010).map(|id| LiveMember { id: MemberId(id), ..one.clone() }));
     live.format_version = "2".to_owned();
-    let told = Observation::from_json(&json(&live)).unwrap_err().to_string();
+    let told = Observation::from_json(&json::write(&live)).unwrap_err().to_string();
     assert!(told.starts_with("E0211"), "{told}");
 }
 

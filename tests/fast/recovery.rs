@@ -5,13 +5,13 @@ use std::fmt::Write as _;
 
 use etcdplan::apply::known::Known;
 use etcdplan::finding::Finding;
+use etcdplan::json;
 use etcdplan::member::{ClusterId, Health, MemberId, Role};
 use etcdplan::observation::{Disturbance, Observation};
 use etcdplan::plan::{Plan, Source};
 use etcdplan::recovery::{check_disks, recover};
 use etcdplan::remains::{Backup, ListedMember, Remains};
 use etcdplan::sim::notation::{OLD, split_logs};
-use etcdplan::text::json;
 use etcdplan::topology::Topology;
 
 use crate::plans::steps;
@@ -53,7 +53,7 @@ pub(crate) fn tell(line: &str) -> String {
         }
     }
     let plan = recover(&topology, &remains, &Source::default());
-    assert_eq!(Plan::from_json(&json(&plan)).as_ref(), Ok(&plan));
+    assert_eq!(Plan::from_json(&json::write(&plan)).as_ref(), Ok(&plan));
     let mut told = String::new();
     for name in &plan.confirm_lost {
         writeln!(told, "  type {name} to confirm that it is gone").unwrap();

@@ -6,8 +6,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::{env, fs};
 
-use etcdplan::observation::{FORMAT_VERSION, Observation};
-use etcdplan::text::json;
+use etcdplan::json;
+use etcdplan::json::FORMAT_VERSION;
+use etcdplan::observation::Observation;
 use tempfile::TempDir;
 
 #[test]
@@ -39,7 +40,7 @@ pub(crate) fn desk() -> TempDir {
         let live: Observation = cluster.parse().unwrap();
         let (format_version, observed_at) = (FORMAT_VERSION.into(), "2026-11-24T11:55:47Z".into());
         let recorded = Observation { format_version, observed_at, ..live };
-        write(&format!("{name}.json"), &json(&recorded));
+        write(&format!("{name}.json"), &json::write(&recorded));
     }
     desk
 }

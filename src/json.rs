@@ -1,0 +1,44 @@
+//! The JSON documents of etcdplan: plans, recorded observations, and what `inspect` prints.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+/// The `formatVersion` of plans and observations.
+pub const FORMAT_VERSION: &str = "2";
+
+/// Writes a document. Ours contain only text, numbers and lists, so this cannot fail.
+pub fn write(document: &impl Serialize) -> String {
+    serde_json::to_string_pretty(document).unwrap_or_default() + "\n"
+}
+
+/// Reads a document. An error quotes none of its text: a link may have led to a secret.
+pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    serde_json::from_str(text).map_err(|error| {
+        let message = error.to_string();
+        message.split(" \"").next().unwrap_or_default().to_owned()
+    })
+}
+
+/// Reads a document after checking its `formatVersion`: in another format, all other fields may differ.
+pub fn read_versioned<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Header {
+        format_version: String,
+    }
+    let version = read::<Header>(text)?.format_version;
+    if version != FORMAT_VERSION {
+        return Err(format!("it has format {version}, and this etcdplan reads {FORMAT_VERSION}"));
+    }
+    serde_json::from_str(text).map_err(|error| error.to_string())
+}
+
+/// Whether a text has exactly the values of a document, in any layout.
+pub fn is_same(text: &str, document: &impl Serialize) -> bool {
+    read(text).ok() == serde_json::to_value(document).ok()
+}
+
+/// Whether a field has its default value, and is therefore left out.
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
