@@ -149,10 +149,8 @@ impl Machines {
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        let is_move = matches!(job.task, HostTask::MoveData { .. });
         match self.driver.kind {
             DriverKind::Exec => return self.run_program(job, say).await,
-            DriverKind::Ssh if is_move => return Err(preflight::no_move(&job.member)),
             DriverKind::Process if job.starts() => self.bring_home(job).await?,
             DriverKind::Manual | DriverKind::Ssh | DriverKind::Process => {}
         }

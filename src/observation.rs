@@ -279,15 +279,6 @@ impl Observation {
         })
     }
 
-    /// That the last apply did not come to its end.
-    pub fn unfinished_apply(&self) -> Option<Finding> {
-        let LastApply { plan_id, by, .. } = self.last_apply.as_ref().filter(|it| !it.finished)?;
-        let (plan, by) = (plan_id.as_str(), by.as_str());
-        Finding::warning("W0420", format!("an apply has not finished: {by}, plan {plan}"))
-            .help("if it no longer runs, continue: `etcdplan apply -f FILE`")
-            .into()
-    }
-
     /// Reads a recorded observation, with its members in any order.
     pub fn from_json(text: &str) -> Result<Self, Finding> {
         const HELP: &str = "record the cluster again: `etcdplan observe > live.json`";

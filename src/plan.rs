@@ -25,7 +25,7 @@ use crate::model::{ClusterModel, is_same_process};
 use crate::observation::{LiveMember, Observation};
 use crate::quorum::Standing;
 use crate::safety::{Limits, assess, missed_floor};
-use crate::topology::{MemberSpec, Topology};
+use crate::topology::{Cluster, MemberSpec, Topology};
 
 /// What will be done to a cluster, and everything that people need to judge it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -42,6 +42,8 @@ pub struct Plan {
     pub source: Source,
     /// What it says.
     pub topology: Topology,
+    /// The cluster: its name in the file, and its live id and version.
+    pub cluster: Cluster,
     /// The cluster as it was.
     pub base: Observation,
     /// What the operator allows.
@@ -198,7 +200,9 @@ impl Plan {
         steps.into_iter().try_for_each(|step| self.push(step))?;
         let found = missed_floor(&self.first_stage(), self.goal(), &self.limits);
         let quotas = self.changes.iter().filter_map(|it| warnings::quota_is_small(self, it));
-        permit(found.into_iter().chain(quotas).collect()).map(|warnings| self.warn(warnings))
+        let driver = self.steps.iter().filter_map(|it| self.topology.driver.refusal(&it.action));
+        let findings = found.into_iter().chain(quotas).chain(driver).collect();
+        permit(findings).map(|warnings| self.warn(warnings))
     }
 
     fn find_steps(&mut self, requests: &Requests) -> Result<(), Vec<Finding>> {
@@ -241,6 +245,8 @@ impl Plan {
     fn sealed(mut self) -> Self {
         json::FORMAT_VERSION.clone_into(&mut self.format_version);
         self.created_at.clone_from(&self.base.observed_at);
+        let id = Some(self.base.cluster_id).filter(|id| !json::is_default(id));
+        self.cluster = Cluster { id, version: self.base.version, ..self.topology.cluster.clone() };
         self.warn(warnings::warnings(&self));
         let ids = self.changes.iter().filter_map(|it| Some((it.member.clone(), it.member_id?)));
         let mut ids: BTreeMap<_, _> = ids.collect();

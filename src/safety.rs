@@ -22,7 +22,7 @@ use crate::model::{ClusterModel, Member};
 use crate::quorum::Standing;
 use crate::topology::{MinCanLose, Policy};
 
-pub use disturbances::troubles;
+pub use disturbances::{troubles, unfinished_apply};
 pub use quorum::missed_floor;
 pub use versions::unreachable_version;
 

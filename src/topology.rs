@@ -15,8 +15,9 @@ use std::net::IpAddr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::action::{HostTask, Place};
+use crate::action::{Action, HostTask, Place};
 use crate::amount::{Size, Span};
+use crate::finding::Finding;
 use crate::member::{ClusterId, MemberId, Name, Role};
 use crate::observation::LiveMember;
 use crate::url::{Url, Urls};
@@ -217,7 +218,7 @@ pub struct MemberSpec {
     /// What happens to its data when its address changes.
     #[serde(default)]
     pub data: DataPolicy,
-    /// Any plan that removes it is refused.
+    /// Refuse to replace or demote it. Deleting the whole entry still removes the member.
     #[serde(default)]
     pub protect: bool,
     /// Its machine.
@@ -253,7 +254,7 @@ pub struct Host {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum DataPolicy {
-    /// Copied above policy.copyDataAbove, else sent anew.
+    /// Like `replace`, with a warning if the database is larger than policy.copyDataAbove.
     #[default]
     Auto,
     /// The driver copies it; the member keeps its id.
@@ -270,7 +271,7 @@ pub enum DataPolicy {
 pub struct Policy {
     /// How many voters must be able to fail at every moment.
     pub min_can_lose: MinCanLose,
-    /// `data: auto` copies the data directory above this database size.
+    /// Above this database size, a plan that replaces a member suggests `data: copy`.
     pub copy_data_above: Size,
     /// How many raft entries a learner may lag when it is promoted.
     pub max_learner_lag: u64,
@@ -371,6 +372,15 @@ impl Driver {
     pub fn program(&self, task: &HostTask) -> Option<&[String]> {
         let name: &'static str = task.into();
         self.exec.as_ref()?.programs().into_iter().find(|(known, _)| *known == name)?.1
+    }
+
+    /// Refuses an action that this driver cannot perform.
+    pub fn refusal(&self, Action { member, kind }: &Action) -> Option<Finding> {
+        (self.kind == DriverKind::Ssh && kind.moves_data()).then(|| {
+            Finding::refusal("E0513", format!("cannot move the data of `{member}` over ssh"))
+                .help("let the leader send it to a new member: `data: replace`")
+                .help("copy it by hand: `driver: { kind: manual }` prints the script")
+        })
     }
 
     /// Whether a person does this.

@@ -14,7 +14,7 @@ use crate::machines::certificate::Certificate;
 use crate::machines::facts::Facts;
 use crate::machines::script::{Host, Script};
 use crate::machines::{Job, Machines};
-use crate::member::{Health, MemberId, Name};
+use crate::member::{Health, MemberId};
 use crate::plan::{Plan, Step};
 use crate::remains::second_cluster;
 use crate::topology::identity;
@@ -58,8 +58,6 @@ impl Machines {
                 Err(finding) => findings.push(finding),
             }
         }
-        let moves = jobs.iter().filter(|job| matches!(job.task, HostTask::MoveData { .. }));
-        findings.extend(moves.map(|job| no_move(&job.member)));
         permit(findings)
     }
 
@@ -157,13 +155,6 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
         findings.push(finding);
     }
     findings
-}
-
-/// Moving data over ssh is not there yet.
-pub(super) fn no_move(member: &Name) -> Finding {
-    Finding::refusal("E0513", format!("cannot move the data of `{member}` over ssh"))
-        .help("let the leader send it to a new member: `data: replace`")
-        .help("copy it by hand: `driver: { kind: manual }` prints the script")
 }
 
 /// A host on which etcd will be started.

@@ -7,7 +7,7 @@ use crate::diff::{Change, ChangeKind};
 use crate::finding::{Finding, Severity};
 use crate::member::Health;
 use crate::plan::{Plan, Step};
-use crate::safety::troubles;
+use crate::safety::{troubles, unfinished_apply};
 use crate::topology::DataPolicy;
 
 /// Every warning that no single step shows.
@@ -17,7 +17,7 @@ pub(super) fn warnings(plan: &Plan) -> Vec<Finding> {
         // It says itself what may be lost.
         return Vec::new();
     }
-    let of_the_plan = [no_voter_to_spare(plan), plan.base.unfinished_apply()];
+    let of_the_plan = [no_voter_to_spare(plan), unfinished_apply(&plan.base)];
     let members = plan.changes.iter().filter_map(|change| {
         a_member_is_down(plan, change).or_else(|| data_is_sent_anew(plan, change))
     });

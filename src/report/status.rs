@@ -5,7 +5,7 @@ use crate::member::Health;
 use crate::observation::{LiveMember, Observation};
 use crate::report::members::state;
 use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
-use crate::safety::troubles;
+use crate::safety::{troubles, unfinished_apply};
 use crate::text::Text;
 
 /// The report of a live cluster, called by its name or else by its id. It is healthy if the report
@@ -17,7 +17,7 @@ pub fn status(live: &Observation, cluster: &str) -> Report {
         ("seen", (&live.observed_at).into()),
     ];
     let findings = ailments(live);
-    let unfinished = live.unfinished_apply().map(|apply| apply.message).into_iter();
+    let unfinished = unfinished_apply(live).map(|apply| apply.message).into_iter();
     let strangers = live.strangers.keys();
     let strangers =
         strangers.map(|url| format!("{} leads to {}.", code(url), live.stranger(url)).into());

@@ -3,7 +3,7 @@
 use crate::finding::Finding;
 use crate::member::Health;
 use crate::model::ClusterModel;
-use crate::observation::{Disturbance, Observation};
+use crate::observation::{Disturbance, LastApply, Observation};
 use crate::safety::{Case, when};
 
 /// What is wrong with a live cluster as a whole.
@@ -15,6 +15,15 @@ pub fn troubles(live: &Observation) -> Vec<Finding> {
     let lost = cluster.lost_quorum().filter(|lost| troubles.iter().all(|it| it.code != lost.code));
     troubles.splice(0..0, lost);
     troubles
+}
+
+/// Warns if the last apply has not finished.
+pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
+    let LastApply { plan_id, by, .. } = live.last_apply.as_ref().filter(|it| !it.finished)?;
+    let (plan, by) = (plan_id.as_str(), by.as_str());
+    Finding::warning("W0420", format!("an apply has not finished: {by}, plan {plan}"))
+        .help("if it no longer runs, continue: `etcdplan apply -f FILE`")
+        .into()
 }
 
 /// Alarms, downgrades and disputes are settled before members change.

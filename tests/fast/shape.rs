@@ -2,6 +2,7 @@
 
 use etcdplan::action::Action;
 
+use crate::plans::planned;
 use crate::{action, plan};
 
 #[test]
@@ -22,4 +23,13 @@ fn an_unknown_kind_is_refused() {
     let step = r#"{ "member": "m2", "kind": "explode" }"#;
     let error = serde_json::from_str::<Action>(step).unwrap_err().to_string();
     assert!(error.starts_with("unknown `kind` of step, or one of its fields is missing"));
+}
+
+/// Other programs read these fields.
+#[test]
+fn a_plan_names_its_cluster() {
+    let plan = planned("voters=(m1*)", "m1");
+    let document = serde_json::to_value(&plan).unwrap();
+    assert_eq!(document["cluster"]["name"], plan.topology.cluster.name);
+    assert_eq!(document["cluster"]["id"], plan.base.cluster_id.to_string());
 }

@@ -170,23 +170,14 @@ fn data_is_not_moved_over_ssh() {
             member(3, "10.0.0.13", data)
         )
     };
-    let dir = tempfile::tempdir().unwrap();
-    let moved = |driver, data| {
+    let planned = |driver, data| {
         let topology = topology::load("test.yaml", file(driver, data).as_bytes()).unwrap().topology;
-        let live = "voters=(m1* m2 m3)".parse().unwrap();
-        let plan = plan::build(&topology, &live, &Options::default());
-        assert!(plan.applyable, "{:?}", plan.findings);
-        let step = plan.steps.iter().find(|step| step.action.kind.moves_data())?;
-        let job = Job::new(&plan, step, &plan.base).unwrap();
-        Some((Machines::new(&topology, dir.path()).unwrap(), job))
+        plan::build(&topology, &"voters=(m1* m2 m3)".parse().unwrap(), &Options::default())
     };
-    let (machines, job) = moved("ssh", "copy").unwrap();
-    let mut hear = |_| {};
-    let refused = crate::machines::block_on(machines.perform(&job, &mut hear)).unwrap_err();
-    assert_eq!(refused.code, "E0513");
-    assert!(moved("ssh", "replace").is_none());
-    let (machines, job) = moved("manual", "copy").unwrap();
-    assert!(machines.by_hand(&job).is_some());
+    let refused = planned("ssh", "copy");
+    assert_eq!((refused.applyable, &*refused.findings[0].code), (false, "E0513"));
+    assert!(planned("ssh", "replace").applyable);
+    assert!(planned("manual", "copy").applyable);
 }
 
 #[test]
