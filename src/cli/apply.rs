@@ -48,7 +48,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             let live = look_for(Some(&wanted), &cluster).await?;
             build(&wanted, &live, &args.requests)
         };
-        print(&plan, Format::Text, false, console)?;
+        print(&plan, Format::Text, args.verbose, console)?;
         // A new plan has them among its findings.
         if args.plan.is_some() {
             console.report(&wanted.warnings);

@@ -124,8 +124,8 @@ pub(super) enum Command {
   Alert when a cluster no longer matches its file (exit code 2):
     etcdplan plan -f prod.yaml --detailed-exitcode"))]
 pub(super) struct Plan {
-    /// Topology file, a folder of them, or `-` (stdin)
-    #[arg(short, long, value_name = "FILE", required = true)]
+    /// Topology files, a folder of them, or `-` (stdin)
+    #[arg(short, long, value_name = "FILE", required = true, num_args = 1..)]
     pub(super) file: Vec<PathBuf>,
     /// Save the plan, to apply exactly this later
     #[arg(short, long, value_name = "PLAN")]
@@ -195,6 +195,9 @@ pub(super) struct Apply {
     /// Topology file: plan now, and apply that
     #[arg(short, long, group = "what")]
     pub(super) file: Option<PathBuf>,
+    /// Explain every step
+    #[arg(short, long)]
+    pub(super) verbose: bool,
     /// Do not ask. Does not imply `--allow-outage`
     #[arg(long, alias = "auto-approve")]
     pub(super) yes: bool,

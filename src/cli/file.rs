@@ -177,7 +177,7 @@ pub(super) fn text(path: &Path) -> Result<String, Finding> {
     String::from_utf8(read(path)?).map_err(|error| unreadable(path, &error.utf8_error()))
 }
 
-fn unreadable(path: &Path, reason: &dyn Display) -> Finding {
+pub(super) fn unreadable(path: &Path, reason: &dyn Display) -> Finding {
     Finding::error("E0130", format!("cannot read `{}`: {reason}", path.display()))
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::net::IpAddr;
+use std::path::{Path, absolute};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -110,7 +111,16 @@ pub(super) fn observe(args: &args::Cluster, console: Console) -> Result<Exit, Ve
 /// `etcdplan adopt`: the live cluster as a topology file.
 pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Finding>> {
     let live = block_on(look(&args.connection.cluster(None)?))?;
-    let (text, warnings) = adopt::adopt(&live, args.name.as_deref(), &args.connection.connect()?);
+    let mut connect = args.connection.connect()?;
+    // Relative paths in a topology file start at its folder, and those of the flags start here.
+    if args.out.as_deref().and_then(Path::parent).is_some_and(|folder| folder != Path::new("")) {
+        let paths = [&mut connect.ca_file, &mut connect.cert_file, &mut connect.key_file];
+        for path in paths.into_iter().flatten() {
+            let whole = absolute(&path).map_err(|error| file::unreadable(path.as_ref(), &error))?;
+            *path = whole.display().to_string();
+        }
+    }
+    let (text, warnings) = adopt::adopt(&live, args.name.as_deref(), &connect);
     console.report(&warnings);
     let Some(path) = &args.out else { return console.print(&text) };
     let mut options = OpenOptions::new();

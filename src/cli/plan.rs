@@ -26,11 +26,15 @@ use crate::text::Text;
 const AT_ONCE: usize = 16;
 
 pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Finding>> {
-    let files = file::topologies(&args.file)?;
     let is_one = matches!(args.file.as_slice(), [file] if !file.is_dir());
-    if !is_one {
-        check_several(args, &files)?;
-    }
+    let files = if is_one { Ok(args.file.clone()) } else { several_files(args) };
+    let files = match files {
+        Ok(files) => files,
+        Err(finding) => {
+            let file = args.file.first().cloned().unwrap_or_default();
+            return fail(&file, &[finding], args.format, console);
+        }
+    };
     let tasks = files.iter().map(|file| Task { file, args, is_one });
     block_on(async {
         let plans = iter(tasks).map(|task| async move { (task, task.plan().await) });
@@ -40,8 +44,13 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
                 console.print("\n")?;
             }
             let ended = match made {
-                Ok((plan, hosts)) => task.finish(&plan, &hosts, console),
-                Err(findings) => task.fail(&findings, console),
+                Ok(plan) => task.finish(&plan, console),
+                Err(findings) => {
+                    if !is_one {
+                        console.note(format!("`{}`:", task.file.display()));
+                    }
+                    fail(task.file, &findings, args.format, console)
+                }
             };
             exits.push(ended?);
         }
@@ -52,14 +61,28 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
 /// Shows a saved plan, also one that is stale or was applied, or the journal of a run.
 pub(super) fn show(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.plan.extension().is_some_and(|end| end == "jsonl") {
-        let entries = Entry::read(&file::text(&args.plan)?);
-        let told = entries.iter().map(|entry| format!("{}  {}\n", entry.at, entry.fact));
-        let lines = told.collect::<String>();
-        let lines = lines.lines().map(|line| Text::from(line).as_str().to_owned() + "\n");
-        return console.print(&lines.collect::<String>());
+        return show_journal(args, console);
     }
-    let plan = file::plan(&args.plan)?;
-    print(&plan, args.format, args.verbose, console)
+    match file::plan(&args.plan) {
+        Ok(plan) => print(&plan, args.format, args.verbose, console),
+        Err(findings) => fail(&args.plan, &findings, args.format, console),
+    }
+}
+
+fn show_journal(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
+    if args.format != Format::Text {
+        return Err(
+            Finding::error("E0001", "`--format` is for plans, and this is a journal").into()
+        );
+    }
+    let entries = Entry::read(&file::text(&args.plan)?);
+    if entries.is_empty() {
+        return Err(file::unreadable(&args.plan, &"it has no journal entry").into());
+    }
+    let entries = entries.iter().map(|entry| format!("{}  {}", entry.at, entry.fact));
+    let text = entries.collect::<Vec<_>>().join("\n");
+    let lines = text.lines().map(|line| Text::from(line).as_str().to_owned() + "\n");
+    console.print(&lines.collect::<String>())
 }
 
 /// The plan of one file.
@@ -71,31 +94,24 @@ struct Task<'a> {
 }
 
 impl Task<'_> {
-    /// The plan, and what is to be said about the machines.
-    async fn plan(self) -> Result<(Plan, Vec<Finding>), Vec<Finding>> {
+    async fn plan(self) -> Result<Plan, Vec<Finding>> {
         let args = self.args;
-        let wanted = file::topology(self.file)?;
+        let mut wanted = file::topology(self.file)?;
         let live = match &args.live {
             Some(live) => file::observation(&self.own(live, "json"))?,
             None => look_for(Some(&wanted), &args.connection.cluster(Some(&wanted))?).await?,
         };
         let plan = build(&wanted, &live, &args.requests);
-        let mut hosts = Vec::new();
-        if args.check_hosts && plan.applyable {
-            let mut machines = Machines::new(&wanted.topology, &wanted.folder())?;
-            let (Ok(found) | Err(found)) = machines.check(&plan).await;
-            hosts = found;
+        if !args.check_hosts || !plan.applyable {
+            return Ok(plan);
         }
-        Ok((plan, hosts))
+        // As findings of the plan, they appear in every format, and a refusal keeps it from being applied.
+        wanted.warnings.extend(check_hosts(&wanted, &plan).await?);
+        Ok(build(&wanted, &live, &args.requests))
     }
 
     /// Prints and saves the plan, and says how to go on.
-    fn finish(
-        self,
-        plan: &Plan,
-        hosts: &[Finding],
-        console: Console,
-    ) -> Result<Exit, Vec<Finding>> {
+    fn finish(self, plan: &Plan, console: Console) -> Result<Exit, Vec<Finding>> {
         let args = self.args;
         if args.format == Format::Json && !self.is_one {
             console.print_json(&(serde_json::to_string(plan).unwrap_or_default() + "\n"))?;
@@ -113,10 +129,6 @@ impl Task<'_> {
             }
             return Ok(Exit::after(&plan.findings));
         }
-        console.report(hosts);
-        if Exit::after(hosts) != Exit::Done {
-            return Ok(Exit::after(hosts));
-        }
         if plan.steps.is_empty() {
             return Ok(Exit::Done);
         }
@@ -133,23 +145,6 @@ impl Task<'_> {
         Ok(if args.detailed_exitcode { Exit::Changes } else { Exit::Done })
     }
 
-    /// Says why there is no plan, also where a program or a reviewer waits for one.
-    fn fail(self, findings: &[Finding], console: Console) -> Result<Exit, Vec<Finding>> {
-        let file = self.file.display().to_string();
-        let report = failure(&file, findings);
-        console.print(&match self.args.format {
-            Format::Markdown => markdown(&report),
-            Format::Html => html(&report),
-            Format::Github => github(&report),
-            Format::Text | Format::Json | Format::Dot | Format::Gitlab => String::new(),
-        })?;
-        if !self.is_one {
-            console.note(format!("`{file}`:"));
-        }
-        console.report(findings);
-        Ok(Exit::after(findings))
-    }
-
     /// The path of what belongs to this file; of several files each has its own in the folder.
     fn own(self, path: &Path, extension: &str) -> PathBuf {
         if self.is_one {
@@ -158,6 +153,36 @@ impl Task<'_> {
         let name = self.file.file_stem().unwrap_or_default().to_string_lossy();
         path.join(format!("{name}.{extension}"))
     }
+}
+
+/// What a look at the machines finds.
+async fn check_hosts(wanted: &Wanted, plan: &Plan) -> Result<Vec<Finding>, Finding> {
+    let mut machines = Machines::new(&wanted.topology, &wanted.folder())?;
+    let (Ok(mut findings) | Err(mut findings)) = machines.check(plan).await;
+    if !wanted.topology.driver.kind.has_units() {
+        let message =
+            "free space, ports and certificates were not checked: that needs the driver `ssh`";
+        findings.push(Finding::warning("W0510", message));
+    }
+    Ok(findings)
+}
+
+/// Says why there is no plan, also in the document that a program or a reviewer waits for.
+fn fail(
+    file: &Path,
+    findings: &[Finding],
+    format: Format,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
+    let report = failure(&file.display().to_string(), findings);
+    console.print(&match format {
+        Format::Markdown => markdown(&report),
+        Format::Html => html(&report),
+        Format::Github => github(&report),
+        Format::Text | Format::Json | Format::Dot | Format::Gitlab => String::new(),
+    })?;
+    console.report(findings);
+    Ok(Exit::after(findings))
 }
 
 /// Plans the way from what is live to what is wanted.
@@ -197,8 +222,9 @@ pub(super) fn print(
     })
 }
 
-/// Refuses what is meant for one cluster, and two plans with one name.
-fn check_several(args: &args::Plan, files: &[PathBuf]) -> Result<(), Finding> {
+/// The topology files of several clusters. Refuses flags that are for one cluster, and two plans with one name.
+fn several_files(args: &args::Plan) -> Result<Vec<PathBuf>, Finding> {
+    let files = file::topologies(&args.file)?;
     let for_one = [
         (!args.connection.endpoints.is_empty(), "--endpoints"),
         (!args.requests.replace.is_empty(), "--replace"),
@@ -211,7 +237,7 @@ fn check_several(args: &args::Plan, files: &[PathBuf]) -> Result<(), Finding> {
         return Err(Finding::error("E0001", message));
     }
     let mut names = BTreeMap::new();
-    for file in files {
+    for file in &files {
         if let Some(other) = names.insert(file.file_stem(), file)
             && (args.out.is_some() || args.live.is_some())
         {
@@ -220,5 +246,5 @@ fn check_several(args: &args::Plan, files: &[PathBuf]) -> Result<(), Finding> {
             return Err(Finding::error("E0001", message).help("plan one after the other"));
         }
     }
-    Ok(())
+    Ok(files)
 }

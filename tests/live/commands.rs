@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client};
-use support::{Program, Servers};
+use support::{Program, Servers, Tls};
 use tempfile::TempDir;
 
 use crate::{connect, find, number, until};
@@ -150,6 +150,21 @@ fn what_is_left_to_a_person_is_no_error() {
         assert!(told.contains("\nWarning: stop infra2 has to be done by hand"), "{told}");
         assert!(told.contains("Apply complete!") && !told.contains("Error: "), "{told}");
     }
+}
+
+#[tokio::test]
+async fn an_adopted_file_finds_its_certificates_from_another_folder() {
+    let servers = Servers::start(&Program::all()[0], 1, Some(Tls::MUTUAL), &[]);
+    until(&connect(&servers), "voters=(m1)").await;
+    let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: PathBuf::new() };
+    for file in ["ca.crt", "client.crt", "client.key"] {
+        fs::copy(servers.file(file), desk.folder.path().join(file)).unwrap();
+    }
+    fs::create_dir(desk.folder.path().join("clusters")).unwrap();
+    let flags = "--cacert ca.crt --cert client.crt --key client.key -o clusters/test.yaml";
+    desk.run(&format!("adopt --endpoints {} {flags}", servers.client_url(1)), 0);
+    let plan = desk.run("plan -f clusters/test.yaml --check-hosts", 0);
+    assert!(plan.contains("[W0510]") && plan.contains("No changes."), "{plan}");
 }
 
 /// Two of three are alive, and will have a leader in a few seconds: no quorum is lost.

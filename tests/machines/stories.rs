@@ -33,6 +33,9 @@ fn a_host_is_not_ready() {
     let alone = "setsid runuser -u etcd -- etcd --data-dir /var/lib/etcd/default >/dev/null 2>&1 &";
     run(4, &format!("{alone} {begun}"));
     edit("h3", "h4", true);
+    let file = topology().display().to_string();
+    let (comment, _) = etcdplan(&["plan", "-f", &file, "--check-hosts", "--format", "markdown"], 3);
+    assert!(comment.contains("has the data of another member"), "{comment}");
     let refused = apply(3);
     assert!(refused.contains("has the data of another member"), "{refused}");
     assert!(!members().contains("10.77.0.14"));
@@ -143,7 +146,7 @@ fn etcdplan(arguments: &[&str], status: i32) -> (String, String) {
     for (flag, file) in [("CACERT", "ca.crt"), ("CERT", "client.crt"), ("KEY", "client.key")] {
         program.env(format!("ETCDPLAN_{flag}"), folder().join(file));
     }
-    let ran = program.env("ETCDPLAN_STATE_DIR", folder().join("state")).args(arguments).output();
+    let ran = program.env("XDG_STATE_HOME", folder().join("state")).args(arguments).output();
     let ran = ran.unwrap();
     let told = |bytes| String::from_utf8(bytes).unwrap();
     let (said, told) = (told(ran.stdout), told(ran.stderr));
