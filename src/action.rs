@@ -82,36 +82,36 @@ pub enum HostTask {
     /// Starts its process, also after a reboot.
     Start {
         /// Where it runs.
-        at: Place,
+        at: DataLocation,
     },
     /// Stops its process, also after a reboot.
     Stop {
         /// Where it runs.
-        at: Place,
+        at: DataLocation,
     },
     /// Restarts its process with the settings of the file.
     Restart {
         /// Where it runs.
-        at: Place,
+        at: DataLocation,
         /// The etcd that it runs then; none: the one that is installed.
         version: Option<Version>,
     },
     /// Copies the data of a stopped member to another host.
     MoveData {
         /// Where it is.
-        from: Place,
+        from: DataLocation,
         /// Where it goes.
-        to: Place,
+        to: DataLocation,
     },
     /// Clears the data of a removed member.
     Wipe {
         /// Where it is.
-        at: Place,
+        at: DataLocation,
     },
     /// Renames the data directory of a lost cluster, so that nothing old is deleted.
     PutAside {
         /// Where it is.
-        at: Place,
+        at: DataLocation,
         /// The lost cluster, whose data alone is put aside.
         #[serde(rename = "clusterID")]
         cluster: ClusterId,
@@ -120,7 +120,7 @@ pub enum HostTask {
     /// revisions.
     Restore {
         /// Where it will run.
-        at: Place,
+        at: DataLocation,
         /// The new cluster. etcd makes its id of the token and the peer URLs.
         #[serde(rename = "clusterID")]
         cluster: ClusterId,
@@ -169,7 +169,7 @@ pub enum Upkeep {
 /// Where a member's process and data are.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Place {
+pub struct DataLocation {
     /// The machine, as the driver reaches it.
     pub host: String,
     /// etcd's `--data-dir`; none: what the machine says.

@@ -15,7 +15,7 @@ use crate::text::written_as_text;
 )]
 #[serde(try_from = "String", into = "String")]
 #[schemars(with = "String")]
-pub struct Span(pub Duration);
+pub struct TimeSpan(pub Duration);
 
 /// A number of bytes, written `50MiB`, `2GB`, or `4096`.
 #[derive(
@@ -25,7 +25,7 @@ pub struct Span(pub Duration);
 #[schemars(with = "String")]
 pub struct Size(pub u64);
 
-impl Span {
+impl TimeSpan {
     /// So many minutes.
     pub const fn minutes<const N: u64>() -> Self {
         Self(Duration::from_secs(60 * N))
@@ -38,7 +38,7 @@ pub fn now() -> String {
     humantime::format_rfc3339_seconds(SystemTime::now()).to_string()
 }
 
-impl FromStr for Span {
+impl FromStr for TimeSpan {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -56,7 +56,7 @@ impl FromStr for Size {
     }
 }
 
-impl fmt::Display for Span {
+impl fmt::Display for TimeSpan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         humantime::format_duration(self.0).fmt(f)
     }
@@ -68,7 +68,7 @@ impl fmt::Display for Size {
     }
 }
 
-written_as_text!(Span);
+written_as_text!(TimeSpan);
 
 impl TryFrom<String> for Size {
     type Error = String;

@@ -67,7 +67,7 @@ impl Look {
 
 /// How long a run may take, and how far it goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Terms {
+pub struct RunOptions {
     /// How long a step may wait, not counting the time that its act takes.
     pub step_timeout: Duration,
     /// How long the whole run may take before it stops waiting.
@@ -77,7 +77,7 @@ pub struct Terms {
 }
 
 /// The terms that the plan's file sets.
-impl From<&Plan> for Terms {
+impl From<&Plan> for RunOptions {
     fn from(plan: &Plan) -> Self {
         let step_timeout = plan.topology.policy.step_timeout.0;
         Self { step_timeout, timeout: None, until: None }
@@ -106,8 +106,12 @@ pub enum Event<'a> {
 }
 
 /// Performs a plan, or the rest of it. `Err` says why it stopped; running it again continues.
-pub async fn apply(plan: &Plan, terms: Terms, world: &mut impl World) -> Result<(), Vec<Finding>> {
-    let mut run = Run::new(plan, terms);
+pub async fn apply(
+    plan: &Plan,
+    options: RunOptions,
+    world: &mut impl World,
+) -> Result<(), Vec<Finding>> {
+    let mut run = Run::new(plan, options);
     let mut before = world.now();
     loop {
         let look = world.look().await;
@@ -125,7 +129,7 @@ pub async fn apply(plan: &Plan, terms: Terms, world: &mut impl World) -> Result<
                 }
                 let answer = world.act(&action).await;
                 world.note(Event::Answer(&answer))?;
-                run.heard(action, answer, world.now().saturating_sub(before));
+                run.record_answer(action, answer, world.now().saturating_sub(before));
                 before = world.now();
             }
             Next::Wait(pause, findings) => {

@@ -30,7 +30,7 @@ use connect::Connector;
 use login::Login;
 use metrics::Metrics;
 
-use crate::amount::Span;
+use crate::amount::TimeSpan;
 use crate::finding::Finding;
 use crate::member::MemberId;
 use crate::url::Url;
@@ -154,7 +154,7 @@ fn within<T>(
 ) -> Pin<Box<impl Future<Output = Result<T, Error>>>> {
     Box::pin(async move {
         timeout(limit, answer).await.unwrap_or_else(|_| {
-            let words = format!("no answer within {}", Span(limit));
+            let words = format!("no answer within {}", TimeSpan(limit));
             Err(Error::GRpcStatus(Status::deadline_exceeded(words)))
         })
     })

@@ -30,7 +30,7 @@ pub struct Journal {
 
 /// A line of a journal.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Entry {
+pub struct JournalEntry {
     /// When it was written: UTC, RFC 3339.
     pub at: String,
     /// What happened.
@@ -90,7 +90,7 @@ impl Journal {
         } else {
             self.unclear.push(told);
         }
-        let entry = Entry { at: now(), fact };
+        let entry = JournalEntry { at: now(), fact };
         let line = serde_json::to_string(&entry).map_err(io::Error::from);
         let written = line.and_then(|line| self.file.write_all(format!("{line}\n").as_bytes()));
         let synced = written.and_then(|()| self.file.sync_data());
@@ -98,7 +98,7 @@ impl Journal {
     }
 }
 
-impl Entry {
+impl JournalEntry {
     /// The entries of a journal. A line that was cut off is none.
     pub fn read(text: &str) -> Vec<Self> {
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()

@@ -19,13 +19,13 @@ pub mod observation;
 pub mod plan;
 pub mod quorum;
 pub mod recovery;
-pub mod remains;
 pub mod report;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod safety;
 pub mod sandbox;
 pub mod sim;
 pub mod spelling;
+pub mod survey;
 pub mod text;
 pub mod topology;
 pub mod url;

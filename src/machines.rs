@@ -28,11 +28,11 @@ use tokio::process::Command;
 use crate::action::HostTask;
 use crate::finding::Finding;
 use crate::member::Name;
-use crate::remains::{Disk, State};
+use crate::survey::{Disk, DiskState};
 use crate::text::Text;
 use crate::topology::{Driver, DriverKind, HostDefaults, SettingsPolicy, Topology};
 
-use program::{Hear, Pipe};
+use program::{OnLine, Pipe};
 use script::Host;
 use ssh::Ssh;
 
@@ -122,7 +122,7 @@ impl Machines {
             return Ok(());
         };
         // etcd does not find what a recovery has put aside.
-        let problem = match disk.filter(|disk| disk.state != State::PutAside) {
+        let problem = match disk.filter(|disk| disk.state != DiskState::PutAside) {
             None => "has no data".to_owned(),
             Some(Disk { member, cluster, .. })
                 if (member, Some(cluster)) != (live.id, job.cluster) =>
@@ -196,12 +196,12 @@ impl Machines {
         Ok(output)
     }
 
-    /// Runs a script here or on its host. `hear` gets its output, and the finding what it complains of.
+    /// Runs a script here or on its host. `on_line` gets its output, and the finding what it complains of.
     async fn run(
         &self,
         script: &Script,
         limit: Duration,
-        hear: &mut (dyn FnMut(String) + Send),
+        on_line: &mut (dyn FnMut(String) + Send),
     ) -> Result<(), Finding> {
         let host = &script.host;
         // Scripts come by standard input, so that nothing of them is seen in a list of processes.
@@ -210,11 +210,11 @@ impl Machines {
             None => Command::new("sh"),
         };
         let mut complaints = Vec::new();
-        let hear: &mut Hear<'_> = &mut |pipe, line| match pipe {
-            Pipe::Out => hear(line),
+        let on_line: &mut OnLine<'_> = &mut |pipe, line| match pipe {
+            Pipe::Out => on_line(line),
             Pipe::Err => complaints.push(line),
         };
-        let ended = program::run(&mut command, &script.to_string(), limit, hear).await;
+        let ended = program::run(&mut command, &script.to_string(), limit, on_line).await;
         let cannot = || Finding::error("E0511", format!("cannot {} on `{host}`", script.purpose));
         let status = ended.map_err(|error| cannot().detail(error))?;
         if status.is_some_and(|status| status.success()) {

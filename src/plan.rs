@@ -154,7 +154,7 @@ impl Step {
 
 /// What a plan is made of beside the file and the cluster.
 #[derive(Clone, Debug, Default)]
-pub struct Options {
+pub struct PlanOptions {
     /// The topology file, and its digest.
     pub source: Source,
     /// What people should know of the file.
@@ -166,7 +166,7 @@ pub struct Options {
 }
 
 /// Plans the way from what is live to what is wanted. Without a safe way, the plan says why.
-pub fn build(topology: &Topology, live: &Observation, options: &Options) -> Plan {
+pub fn build(topology: &Topology, live: &Observation, options: &PlanOptions) -> Plan {
     let plan = Plan {
         source: options.source.clone(),
         topology: topology.clone(),

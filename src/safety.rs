@@ -41,7 +41,7 @@ impl From<&Policy> for Limits {
     fn from(policy: &Policy) -> Self {
         let min_can_lose = match policy.min_can_lose {
             MinCanLose::Floor(floor) => Some(floor.into()),
-            MinCanLose::Word(_) => None,
+            MinCanLose::Auto => None,
         };
         Self { min_can_lose, allow_outage: false }
     }

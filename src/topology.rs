@@ -15,8 +15,8 @@ use std::net::IpAddr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::action::{Action, HostTask, Place};
-use crate::amount::{Size, Span};
+use crate::action::{Action, DataLocation, HostTask};
+use crate::amount::{Size, TimeSpan};
 use crate::finding::Finding;
 use crate::member::{ClusterId, MemberId, Name, Role};
 use crate::observation::LiveMember;
@@ -150,11 +150,11 @@ pub struct Exec {
     /// Makes its data directory from `ETCDPLAN_BACKUP`.
     pub restore: Option<Vec<String>>,
     /// How long an action may take.
-    #[serde(default = "Span::minutes::<2>")]
-    pub timeout: Span,
+    #[serde(default = "TimeSpan::minutes::<2>")]
+    pub timeout: TimeSpan,
     /// How long `moveData` and `restore` may take.
-    #[serde(default = "Span::minutes::<60>")]
-    pub move_data_timeout: Span,
+    #[serde(default = "TimeSpan::minutes::<60>")]
+    pub move_data_timeout: TimeSpan,
 }
 
 /// etcd processes on this machine.
@@ -284,25 +284,18 @@ pub struct Policy {
     /// Whether voters must be spread over zones.
     pub zone_spread: ZoneSpread,
     /// How long one step may take.
-    pub step_timeout: Span,
+    pub step_timeout: TimeSpan,
 }
 
 /// How many voters must be able to fail at every moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(untagged, expecting = "expected `auto` or a number")]
+#[serde(rename_all = "camelCase", expecting = "expected `auto` or a number")]
 pub enum MinCanLose {
-    /// A hard floor.
-    Floor(u32),
-    /// As many as the best order allows.
-    Word(Auto),
-}
-
-/// The word `auto`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum Auto {
     /// As many as the best order allows.
     Auto,
+    /// A hard floor.
+    #[serde(untagged)]
+    Floor(u32),
 }
 
 /// Whether voters must be spread over zones.
@@ -327,14 +320,14 @@ impl Default for Process {
 impl Default for Policy {
     fn default() -> Self {
         Self {
-            min_can_lose: MinCanLose::Word(Auto::Auto),
+            min_can_lose: MinCanLose::Auto,
             copy_data_above: Size(50 << 20),
             max_learner_lag: 1000,
             backup_dir: None,
             wipe_removed: false,
             allow_even_voters: false,
             zone_spread: ZoneSpread::Warn,
-            step_timeout: Span::minutes::<10>(),
+            step_timeout: TimeSpan::minutes::<10>(),
         }
     }
 }
@@ -356,14 +349,14 @@ impl Topology {
     }
 
     /// Where a live member runs: its host as its clients know it, and its directory as the file says.
-    pub fn place_of(&self, live: &LiveMember) -> Place {
+    pub fn place_of(&self, live: &LiveMember) -> DataLocation {
         let entry = live.name.as_ref().and_then(|name| self.member(name));
         let entry = entry.filter(|entry| entry.peer_urls.shares_host(&live.peer_urls));
         let clients = live.client_urls.without(&self.services());
         let urls = if clients.is_empty() { &live.peer_urls } else { &clients };
         let host = urls.first_host().to_owned();
         let (data_dir, wal_dir) = (self.host.data_dir.clone(), self.host.wal_dir.clone());
-        entry.map_or(Place { host, data_dir, wal_dir }, MemberSpec::place)
+        entry.map_or(DataLocation { host, data_dir, wal_dir }, MemberSpec::place)
     }
 }
 
@@ -412,9 +405,9 @@ impl Exec {
 
 impl MemberSpec {
     /// Where it runs.
-    pub fn place(&self) -> Place {
+    pub fn place(&self) -> DataLocation {
         let Host { data_dir, wal_dir, .. } = self.host.clone();
-        Place { host: self.address().to_owned(), data_dir, wal_dir }
+        DataLocation { host: self.address().to_owned(), data_dir, wal_dir }
     }
 
     /// Whether it cannot start before the other one has gone: they share an address or a directory.
@@ -426,7 +419,7 @@ impl MemberSpec {
 
     /// Whether its data will be where that of the other one is.
     pub fn needs_directory_of(&self, other: &LiveMember, topology: &Topology) -> bool {
-        let directory = |place: Place| (place.data_dir, place.wal_dir);
+        let directory = |place: DataLocation| (place.data_dir, place.wal_dir);
         self.peer_urls.shares_host(&other.peer_urls)
             && directory(self.place()) == directory(topology.place_of(other))
             && (self.host.data_dir.is_some() || other.name.as_ref() == Some(&self.name))
@@ -442,8 +435,13 @@ impl MemberSpec {
 
     /// The entry as it would be for a member that stays where it was.
     #[must_use]
-    pub fn before_move(&self, live: &LiveMember, place: &Place, topology: &Topology) -> Self {
-        let Place { host: address, data_dir, wal_dir } = place.clone();
+    pub fn before_move(
+        &self,
+        live: &LiveMember,
+        place: &DataLocation,
+        topology: &Topology,
+    ) -> Self {
+        let DataLocation { host: address, data_dir, wal_dir } = place.clone();
         // Where it listens follows from its URLs.
         let Host { unit, env, vars, .. } = self.host.clone();
         let host = Host { address, data_dir, wal_dir, unit, env, vars, ..Host::default() };

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::action::{Action, Kind, Upkeep};
 use crate::apply::known::Known;
-use crate::apply::{Event, Look, MAX_AGE, Terms, World, apply};
+use crate::apply::{Event, Look, MAX_AGE, RunOptions, World, apply};
 use crate::etcd::{Cluster, Lock, lock_holder, lock_machine};
 use crate::finding::{Finding, Severity};
 use crate::journal::{Fact, Journal};
@@ -47,7 +47,7 @@ pub trait Operator {
 /// Performs a plan on real servers. `Err` says why it stopped; running it again continues.
 pub async fn perform(
     plan: &Plan,
-    terms: Terms,
+    options: RunOptions,
     mut access: Access,
     operator: &mut (impl Operator + Send),
 ) -> Result<(), Vec<Finding>> {
@@ -56,7 +56,7 @@ pub async fn perform(
     let known = Known { plan, seen: plan.base.clone(), done: Vec::new() };
     let (began, lock, machine_lock) = (Instant::now(), None, None);
     let mut live = Live { access, operator, holder, lock, machine_lock, began, known };
-    let end = apply(plan, terms, &mut live).await;
+    let end = apply(plan, options, &mut live).await;
     if end.is_ok() {
         // Without it the run counts as unfinished, until the next one.
         let (cluster, seen) = (&live.access.cluster, &live.known.seen);
@@ -172,12 +172,12 @@ impl<O: Operator + Send> Live<'_, O> {
 
     /// Does the work of a step on a machine, or has a person do it.
     async fn work(&mut self, action: &Action) -> Result<(), Finding> {
-        let job = Job::of_run(self.known.plan, action, &self.known.seen).ok_or_else(|| {
+        let job = Job::for_action(self.known.plan, action, &self.known.seen).ok_or_else(|| {
             Finding::error("E0426", format!("{action} is not a host task of this plan"))
         })?;
         let Some(script) = self.access.machines.by_hand(&job) else {
-            let mut hear = |line: Text| self.operator.show(Event::Output(&line));
-            return self.access.machines.perform(&job, &mut hear).await;
+            let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
+            return self.access.machines.perform(&job, &mut on_line).await;
         };
         self.note(Event::Script(&script))?;
         if self.known.shows(action) || self.operator.confirm().await {

@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::action::{Action, Kind, MemberCall};
-use crate::amount::Span;
-use crate::apply::{Look, Terms};
+use crate::amount::TimeSpan;
+use crate::apply::{Look, RunOptions};
 use crate::finding::{Finding, Severity, permit};
 use crate::member::{Health, Name};
 use crate::model::{ClusterModel, Member};
@@ -53,7 +53,7 @@ pub enum Next {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Run<'p> {
     plan: &'p Plan,
-    terms: Terms,
+    options: RunOptions,
     /// The index of the step whose turn it is.
     step: Option<usize>,
     turn: Turn,
@@ -78,9 +78,9 @@ struct Turn {
 
 impl<'p> Run<'p> {
     /// A run that has not looked yet.
-    pub fn new(plan: &'p Plan, terms: Terms) -> Self {
+    pub fn new(plan: &'p Plan, options: RunOptions) -> Self {
         let (turn, failed, taken) = Default::default();
-        Self { plan, terms, step: None, turn, failed, taken }
+        Self { plan, options, step: None, turn, failed, taken }
     }
 
     /// How many steps are done.
@@ -90,7 +90,7 @@ impl<'p> Run<'p> {
 
     /// Takes a look, and says what to do. `elapsed` is the time since the last look or answer.
     pub fn next(&mut self, look: &Look, elapsed: Duration) -> Next {
-        self.turn.waited = (self.turn.waited + elapsed).min(self.terms.step_timeout);
+        self.turn.waited = (self.turn.waited + elapsed).min(self.options.step_timeout);
         self.pass(elapsed);
         let decision = self.decide(look);
         match (decision, self.request_to_stop(look.interrupts)) {
@@ -109,7 +109,7 @@ impl<'p> Run<'p> {
     }
 
     /// Takes the answer to an act, and how long that took.
-    pub fn heard(&mut self, action: Action, answer: Result<(), Finding>, took: Duration) {
+    pub fn record_answer(&mut self, action: Action, answer: Result<(), Finding>, took: Duration) {
         self.forget_failure(&action, &answer);
         (self.turn.sent, self.turn.answer) = (Some(action), Some(answer));
         self.pass(took);
@@ -118,7 +118,7 @@ impl<'p> Run<'p> {
     /// Each clock stops at its limit, so that the model check can visit every state of a run.
     fn pass(&mut self, time: Duration) {
         self.turn.lasted = (self.turn.lasted + time).min(ELECTION);
-        self.taken = (self.taken + time).min(self.terms.timeout.unwrap_or_default());
+        self.taken = (self.taken + time).min(self.options.timeout.unwrap_or_default());
     }
 
     /// The next act, nothing if all is done, or what stands in its way.
@@ -237,7 +237,7 @@ impl<'p> Run<'p> {
         if interrupts >= 2 || (interrupts == 1 && self.turn.sent.is_none()) {
             return Some(Finding::error("E0430", "interrupted").help("run it again to continue"));
         }
-        let until = self.terms.until.filter(|until| *until <= self.done())?;
+        let until = self.options.until.filter(|until| *until <= self.done())?;
         let message = format!("stopped after step {until}, as asked for");
         Some(Finding::error("E0431", message).help("run it again without --until to continue"))
     }
@@ -268,7 +268,7 @@ impl<'p> Run<'p> {
                 return Next::Wait(Duration::ZERO, findings);
             }
             if worst.severity < Severity::Refusal {
-                worst.details.push(format!("waited for {}", Span(self.turn.waited)).into());
+                worst.details.push(format!("waited for {}", TimeSpan(self.turn.waited)).into());
                 worst.help.push("run it again to keep waiting, or raise `--step-timeout`".into());
             }
         }
@@ -278,11 +278,11 @@ impl<'p> Run<'p> {
 
     fn may_pass(&mut self, finding: &Finding) -> bool {
         let lasted = self.lasts(finding.code.clone());
-        let is_over = self.terms.timeout.is_some_and(|timeout| self.taken >= timeout);
+        let is_over = self.options.timeout.is_some_and(|timeout| self.taken >= timeout);
         match finding.severity {
             Severity::Error => false,
             Severity::NotYet | Severity::Warning if !self.is_cleaning_up() => {
-                self.turn.waited < self.terms.step_timeout && !is_over
+                self.turn.waited < self.options.step_timeout && !is_over
             }
             Severity::Refusal | Severity::NotYet | Severity::Warning => lasted < ELECTION,
         }

@@ -7,14 +7,14 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
 use crate::action::{Kind, MemberCall};
-use crate::apply::Terms;
+use crate::apply::RunOptions;
 use crate::apply::live::{Access, perform};
 use crate::cli::args::{Apply, Format, Lock, command_line};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::live::look_for;
 use crate::cli::plan::{build, print};
-use crate::cli::progress::{Progress, in_words};
+use crate::cli::progress::{ProgressView, in_words};
 use crate::cli::{Exit, block_on};
 use crate::etcd::{self, Cluster};
 use crate::finding::Finding;
@@ -64,7 +64,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             }
             return Ok(if is_healthy { Exit::Done } else { Exit::Refused });
         }
-        let terms = terms(args, &plan)?;
+        let options = options(args, &plan)?;
         console.report(&machines.check(&plan).await?);
         confirm(&plan, args, console)?;
         if !plan.base.standing().has_quorum() {
@@ -76,7 +76,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
 
         // Until now, Ctrl-C ended the program at once.
         let interrupts = count_interrupts(console)?;
-        let mut progress = Progress::new(&plan, interrupts.clone(), console);
+        let mut progress = ProgressView::new(&plan, interrupts.clone(), console);
         let access = Access {
             cluster: cluster.into(),
             machines,
@@ -84,7 +84,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             journal: Journal::open(&journal::folder()?, &plan)?,
             interrupts,
         };
-        let ended = perform(&plan, terms, access, &mut progress).await;
+        let ended = perform(&plan, options, access, &mut progress).await;
         conclude(&plan, ended, &progress, console)
     })
 }
@@ -99,14 +99,14 @@ async fn settle(live: &Observation, cluster: &Arc<Cluster>) {
 }
 
 /// How long the run may take, and how far it goes.
-fn terms(args: &Apply, plan: &Plan) -> Result<Terms, Finding> {
+fn options(args: &Apply, plan: &Plan) -> Result<RunOptions, Finding> {
     if let Some(until) = args.until.filter(|until| *until > plan.steps.len()) {
         let message = format!("there is no step {until}: the plan has {}", plan.steps.len());
         return Err(Finding::error("E0001", message));
     }
-    let terms = Terms::from(plan);
-    let step_timeout = args.step_timeout.map_or(terms.step_timeout, |time| time.0);
-    Ok(Terms { step_timeout, timeout: args.timeout.map(|time| time.0), until: args.until })
+    let options = RunOptions::from(plan);
+    let step_timeout = args.step_timeout.map_or(options.step_timeout, |time| time.0);
+    Ok(RunOptions { step_timeout, timeout: args.timeout.map(|time| time.0), until: args.until })
 }
 
 /// Asks for the cluster's name where the plan takes something away, and for `yes` otherwise.
@@ -185,7 +185,7 @@ fn count_interrupts(console: Console) -> Result<watch::Receiver<u32>, Finding> {
 fn conclude(
     plan: &Plan,
     ended: Result<(), Vec<Finding>>,
-    progress: &Progress,
+    progress: &ProgressView,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     let cluster = &plan.topology.cluster.name;

@@ -9,7 +9,7 @@ use clap::parser::ValueSource;
 use clap::{ArgGroup, Args, CommandFactory as _, Parser, Subcommand, ValueEnum, value_parser};
 use color_print::cstr;
 
-use crate::amount::Span;
+use crate::amount::TimeSpan;
 use crate::cli::connection::Connection;
 
 /// What `etcdplan --help` prints. It fits a terminal of 80 by 24.
@@ -213,16 +213,16 @@ pub(super) struct Apply {
     pub(super) until: Option<usize>,
     /// Time limit for each step, instead of the file's
     #[arg(long, value_name = "10m")]
-    pub(super) step_timeout: Option<Span>,
+    pub(super) step_timeout: Option<TimeSpan>,
     /// Time limit for the whole run
     #[arg(long, value_name = "1h")]
-    pub(super) timeout: Option<Span>,
+    pub(super) timeout: Option<TimeSpan>,
     /// Lock against a second apply
     #[arg(long, default_value = "etcd")]
     pub(super) lock: Lock,
     /// How long to wait for another apply to finish
     #[arg(long, value_name = "30s", default_value = "30s")]
-    pub(super) lock_timeout: Span,
+    pub(super) lock_timeout: TimeSpan,
 
     #[command(flatten)]
     pub(super) requests: Requests,

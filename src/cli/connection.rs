@@ -47,7 +47,7 @@ impl Connection {
 
     /// How the cluster is reached: each setting comes from the first place that has it.
     pub(super) fn settings(&self, wanted: Option<&Wanted>) -> Result<Settings, Finding> {
-        let file = wanted.map(Self::of_file).unwrap_or_default();
+        let file = wanted.map(Self::from_file).unwrap_or_default();
         let sources = [self.clone(), file, Self::etcdctl()];
         let mut endpoints = sources.iter().flat_map(|source| &source.endpoints);
         let gave_https = endpoints.any(|url| url.trim().starts_with("https:"));
@@ -98,7 +98,7 @@ impl Connection {
     }
 
     /// What the topology file says. Its paths are relative to it.
-    fn of_file(wanted: &Wanted) -> Self {
+    fn from_file(wanted: &Wanted) -> Self {
         let Connect { endpoints, ca_file, cert_file, key_file, user, .. } =
             &wanted.topology.connect;
         let path = |path: &Option<String>| {

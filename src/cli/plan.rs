@@ -14,11 +14,11 @@ use crate::cli::live::look_for;
 use crate::cli::{Exit, block_on};
 use crate::diff;
 use crate::finding::Finding;
-use crate::journal::Entry;
+use crate::journal::JournalEntry;
 use crate::json;
 use crate::machines::Machines;
 use crate::observation::Observation;
-use crate::plan::{self, Options, Plan};
+use crate::plan::{self, Plan, PlanOptions};
 use crate::report::{Depth, dot, failure, github, gitlab, html, markdown, report, text};
 use crate::text::Text;
 
@@ -75,7 +75,7 @@ fn show_journal(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
             Finding::error("E0001", "`--format` is for plans, and this is a journal").into()
         );
     }
-    let entries = Entry::read(&file::text(&args.plan)?);
+    let entries = JournalEntry::read(&file::text(&args.plan)?);
     if entries.is_empty() {
         return Err(file::unreadable(&args.plan, &"it has no journal entry").into());
     }
@@ -194,7 +194,7 @@ pub(super) fn build(wanted: &Wanted, live: &Observation, requests: &Requests) ->
     } else {
         named(&requests.restart)
     };
-    let options = Options {
+    let options = PlanOptions {
         source: source.clone(),
         warnings: warnings.clone(),
         requests: diff::Requests { restart, replace: named(&requests.replace) },

@@ -19,7 +19,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 use crate::action::{Action, Kind, MemberCall};
-use crate::amount::Span;
+use crate::amount::TimeSpan;
 use crate::apply::Event;
 use crate::apply::live::Operator;
 use crate::cli::console::{Console, is_unicode};
@@ -37,7 +37,7 @@ const SOON: Duration = Duration::from_secs(1);
 
 /// A run as people see it.
 #[derive(Debug)]
-pub(super) struct Progress {
+pub(super) struct ProgressView {
     console: Console,
     interrupts: watch::Receiver<u32>,
     /// All steps, as the plan names them.
@@ -59,7 +59,7 @@ pub(super) struct Progress {
     logged: Option<Instant>,
 }
 
-impl Progress {
+impl ProgressView {
     pub(super) fn new(plan: &Plan, interrupts: watch::Receiver<u32>, console: Console) -> Self {
         let steps = plan.steps.iter().map(|step| bare(&title(plan, step))).collect();
         let moves = plan.steps.iter().filter(|step| moves_leader(&step.action));
@@ -82,7 +82,7 @@ fn moves_leader(action: &Action) -> bool {
     matches!(action.kind, Kind::Member(MemberCall::MoveLeader { .. }))
 }
 
-impl Operator for Progress {
+impl Operator for ProgressView {
     /// Called at every look, which is also what moves the spinner.
     fn show(&mut self, event: Event<'_>) {
         let is_under_way = matches!(event, Event::Act(action) if moves_leader(action))
@@ -132,7 +132,7 @@ impl Operator for Progress {
     }
 }
 
-impl Progress {
+impl ProgressView {
     /// Gives a script to the person who runs it: as a file, or in a log as it is.
     fn hand_over(&self, script: &Script) {
         let (Script { purpose, host, .. }, text) = (script, script.to_string());
@@ -210,8 +210,8 @@ pub(super) fn in_words(standing: Standing) -> String {
 }
 
 /// `200ms`, `9s`, `1m 3s`
-fn rounded(time: Duration) -> Span {
-    Span(match time.as_secs() {
+fn rounded(time: Duration) -> TimeSpan {
+    TimeSpan(match time.as_secs() {
         0 => Duration::from_millis((time.subsec_millis() / 10 * 10).into()),
         seconds => Duration::from_secs(seconds),
     })

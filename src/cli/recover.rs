@@ -15,7 +15,7 @@ use crate::machines::Machines;
 use crate::machines::data::{inspect, read_backup, salvage};
 use crate::member::Name;
 use crate::recovery;
-use crate::remains::{Disk, Remains};
+use crate::survey::{Disk, Survey};
 
 /// `etcdplan recover`: looks at what is left, and plans the way back. Nothing is changed.
 pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -24,34 +24,34 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     let machines = Machines::new(&wanted.topology, &wanted.folder())?;
     // Scripts and programs elsewhere get its path, too.
     let backup = args.backup.as_ref().map(|path| absolute(path).unwrap_or(path.clone()));
-    let mut remains = Remains {
+    let mut survey = Survey {
         observed_at: now(),
         backup: backup.as_deref().map(read_backup).transpose()?,
         lost: args.lost.iter().map(|name| name.as_str().into()).collect(),
-        ..Remains::default()
+        ..Survey::default()
     };
-    let plan = |remains: &Remains| recovery::recover(&wanted.topology, remains, &wanted.source);
+    let plan = |survey: &Survey| recovery::recover(&wanted.topology, survey, &wanted.source);
     block_on(async {
         let (disks, unseen) = machines.disks(&wanted.topology).await;
         // A machine that nobody can look at is one more unseen member.
         let warning = |finding| Finding { severity: Severity::Warning, ..finding };
         console.report(&unseen.into_iter().map(warning).collect::<Vec<_>>());
-        remains.disks = disks;
+        survey.disks = disks;
         for (name, path) in &args.disk {
             let name = Name::from(name.as_str());
             let disk = Disk::from_json(&name, &file::text(path)?)?;
-            remains.disks.insert(name, disk);
+            survey.disks.insert(name, disk);
         }
         // By now members may be elsewhere than the file says, and serve there.
-        let listed = remains.disks().flat_map(|disk| &disk.lists[0]);
+        let listed = survey.disks().flat_map(|disk| &disk.lists[0]);
         let listed = listed.flat_map(|member| &member.client_urls);
         settings.members = settings.members.iter().chain(listed).cloned().collect();
-        settings.lost = plan(&remains).base;
+        settings.lost = plan(&survey).base;
         // Where no disk says who the members are, the plan says how to look.
         let is_unknown = settings.lost.members.is_empty();
         let is_silence =
             |it: &Finding| it.severity == Severity::NotYet && (it.code != "E0480" || is_unknown);
-        remains.live = match look_until_settled(&Cluster::new(settings)?).await {
+        survey.live = match look_until_settled(&Cluster::new(settings)?).await {
             Ok(live) => Some(live),
             // Nobody answers. Whoever does not let us in may be alive.
             Err(findings) if findings.iter().all(is_silence) => None,
@@ -59,7 +59,7 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         };
         Ok(())
     })?;
-    let plan = plan(&remains);
+    let plan = plan(&survey);
     print(&plan, Format::Text, false, console)?;
     let Some(out) = &args.out else { return Ok(Exit::after(&plan.findings)) };
     file::save(&plan, out)?;

@@ -20,10 +20,10 @@ pub struct Pairing<'a> {
 }
 
 /// What shows that an entry is a live member.
-type Sign = fn(&MemberSpec, &LiveMember) -> bool;
+type Criterion = fn(&MemberSpec, &LiveMember) -> bool;
 
 /// The strongest first.
-const SIGNS: [(&str, Sign); 5] = [
+const CRITERIA: [(&str, Criterion); 5] = [
     ("id", |wanted, live| wanted.id.as_ref() == Some(&live.id)),
     ("peer URLs", |wanted, live| wanted.peer_urls == live.peer_urls),
     ("peer URL", |wanted, live| wanted.peer_urls.shares_any(&live.peer_urls)),
@@ -33,7 +33,7 @@ const SIGNS: [(&str, Sign); 5] = [
 
 /// Whether anything shows that the entry is this live member.
 pub fn fits(wanted: &MemberSpec, live: &LiveMember) -> bool {
-    SIGNS.iter().any(|(_, fits)| fits(wanted, live))
+    CRITERIA.iter().any(|(_, fits)| fits(wanted, live))
 }
 
 /// Pairs them whatever their order, or tells every ambiguity.
@@ -46,7 +46,7 @@ pub fn pair<'a>(
     let pinned = topology.members.iter().filter_map(|wanted| Some((wanted, wanted.id?)));
     let mut findings: Vec<_> =
         pinned.filter_map(|(wanted, id)| wrong_id(wanted, id, topology, live)).collect();
-    for (sign, fits) in SIGNS {
+    for (sign, fits) in CRITERIA {
         let (mut found, unclear) = pairing.compare(sign, fits);
         findings.extend(unclear);
         pairing.missing.retain(|wanted| !found.iter().any(|(one, _)| one.name == wanted.name));
@@ -61,7 +61,7 @@ impl<'a> Pairing<'a> {
     fn compare(
         &self,
         sign: &str,
-        fits: Sign,
+        fits: Criterion,
     ) -> (Vec<(&'a MemberSpec, &'a LiveMember)>, Vec<Finding>) {
         let (mut found, mut unclear) = (Vec::new(), Vec::new());
         for wanted in &self.missing {

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::login::is_about_users;
 use super::{Cluster, words};
-use crate::amount::Span;
+use crate::amount::TimeSpan;
 use crate::finding::{Finding, Severity};
 use crate::member::ClusterId;
 use crate::observation::{LastApply, Observation};
@@ -94,7 +94,7 @@ impl Lock {
         }
         // An election may hold up its renewal.
         let refuse = if age > TTL { Finding::refusal } else { Finding::not_yet };
-        Err(refuse("E0432", format!("the lock was not confirmed for {}", Span(most)))
+        Err(refuse("E0432", format!("the lock was not confirmed for {}", TimeSpan(most)))
             .help("see that this machine reaches the members, and that nobody else applies a plan; then run it again"))
     }
 
@@ -216,7 +216,7 @@ fn held(holder: &str) -> Finding {
     Finding::not_yet("E0440", format!("another apply is running: {holder}"))
         .help("wait for it: `--lock-timeout`")
         .help("if its terminal is gone: `kill -KILL` its process, and run this again to continue")
-        .help(format!("if it has died, its lock runs out within {}", Span(TTL)))
+        .help(format!("if it has died, its lock runs out within {}", TimeSpan(TTL)))
 }
 
 fn unavailable(error: &Error) -> Finding {

@@ -20,7 +20,7 @@ use rustix::io::Errno;
 
 use crate::finding::Finding;
 use crate::member::ClusterId;
-use crate::remains::{Disk, Flaw, ListedMember, Log, State};
+use crate::survey::{Disk, DiskState, Flaw, ListedMember, Log};
 
 use database::Database;
 use members::Members;
@@ -90,13 +90,13 @@ impl Directories {
             _ => {}
         }
         let state = match is_locked(&path).map_err(unreadable(&path))? {
-            true => State::Runs,
-            false if self.is_aside => State::PutAside,
-            false => State::Stopped,
+            true => DiskState::Runs,
+            false if self.is_aside => DiskState::PutAside,
+            false => DiskState::Stopped,
         };
         let (begin, members) = self.snapshot(&wal).unwrap_or_default();
-        let is_seen = |flaw: &Flaw| state != State::Runs || *flaw == Flaw::LostData;
-        let whole = database.as_ref().filter(|it| state == State::Runs || it.is_whole());
+        let is_seen = |flaw: &Flaw| state != DiskState::Runs || *flaw == Flaw::LostData;
+        let whole = database.as_ref().filter(|it| state == DiskState::Runs || it.is_whole());
         let flaw = self.flaw(begin, &wal, whole).filter(is_seen);
         let (member, cluster) = wal.owner.unwrap_or_default();
         let disk = Disk { member, cluster, state, flaw, ..Disk::default() };

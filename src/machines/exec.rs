@@ -10,7 +10,7 @@ use tokio::process::Command;
 
 use crate::action::{HostTask, Origin};
 use crate::finding::Finding;
-use crate::machines::program::{self, Hear, Pipe};
+use crate::machines::program::{self, OnLine, Pipe};
 use crate::machines::{Job, Machines, data, program_path};
 use crate::text::Text;
 
@@ -30,8 +30,8 @@ impl Machines {
         let limit = if is_long { exec.move_data_timeout } else { exec.timeout };
         let action: &'static str = (&job.task).into();
         let member = job.name();
-        let hear: &mut Hear<'_> = &mut |_, line| say(format!("{member}: {line}").into());
-        self.execute(program, action, job, limit.0, hear).await
+        let on_line: &mut OnLine<'_> = &mut |_, line| say(format!("{member}: {line}").into());
+        self.execute(program, action, job, limit.0, on_line).await
     }
 
     /// What the program `check` prints, if there is one.
@@ -39,11 +39,11 @@ impl Machines {
         let Some(exec) = &self.driver.exec else { return Ok(None) };
         let Some(program) = &exec.check else { return Ok(None) };
         let (mut output, mut complaints) = (String::new(), Vec::new());
-        let hear: &mut Hear<'_> = &mut |pipe, line| match pipe {
+        let on_line: &mut OnLine<'_> = &mut |pipe, line| match pipe {
             Pipe::Out => output += &line,
             Pipe::Err => complaints.push(line),
         };
-        let ended = self.execute(program, "check", job, exec.timeout.0, hear).await;
+        let ended = self.execute(program, "check", job, exec.timeout.0, on_line).await;
         ended.map_err(|failed| failed.details(complaints))?;
         Ok(Some(output))
     }
@@ -54,7 +54,7 @@ impl Machines {
         action: &str,
         job: &Job,
         limit: Duration,
-        hear: &mut Hear<'_>,
+        on_line: &mut OnLine<'_>,
     ) -> Result<(), Finding> {
         let [name, arguments @ ..] = program else { return Ok(()) };
         let mut command = Command::new(program_path(&self.folder, name));
@@ -64,7 +64,7 @@ impl Machines {
         for (name, value) in vars {
             command.env(format!("ETCDPLAN_VAR_{}", name.to_uppercase()), value);
         }
-        let problem = match program::run(&mut command, "", limit, hear).await {
+        let problem = match program::run(&mut command, "", limit, on_line).await {
             Ok(Some(status)) if status.success() => return Ok(()),
             Ok(Some(status)) => format!("`{name}` ended with {status}"),
             Ok(None) => format!("`{name}` did not end within {limit:?}"),

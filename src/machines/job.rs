@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use prost::encoding::encode_varint;
 
-use crate::action::{Action, HostTask, Kind, Place};
+use crate::action::{Action, DataLocation, HostTask, Kind};
 use crate::member::{ClusterId, Name};
 use crate::observation::{LiveMember, Observation};
 use crate::plan::{Plan, Step};
@@ -66,7 +66,7 @@ impl Job {
     }
 
     /// The work of a run on a host: that of a step, or what undoes the move of its member.
-    pub(crate) fn of_run(plan: &Plan, action: &Action, live: &Observation) -> Option<Self> {
+    pub(crate) fn for_action(plan: &Plan, action: &Action, live: &Observation) -> Option<Self> {
         let is_move = |it: &&Step| it.action.member == action.member && it.action.kind.moves_data();
         if let Some(step) = plan.steps.iter().find(|step| step.action == *action) {
             return Self::new(plan, step, live);
@@ -109,7 +109,7 @@ impl Job {
     }
 
     /// The start of a member of which nothing else is known.
-    fn start(member: Name, at: Place) -> Self {
+    fn start(member: Name, at: DataLocation) -> Self {
         let (plan, step, live, entry, members, cluster, recovery) = Default::default();
         let task = HostTask::Start { at };
         Self { plan, step, member, task, live, entry, members, cluster, recovery }
@@ -128,7 +128,7 @@ impl Job {
     }
 
     /// Where the work is: of a move, where the data goes.
-    pub fn place(&self) -> &Place {
+    pub fn place(&self) -> &DataLocation {
         match &self.task {
             HostTask::Start { at }
             | HostTask::Stop { at }

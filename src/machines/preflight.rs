@@ -16,7 +16,7 @@ use crate::machines::script::{Host, Script};
 use crate::machines::{Job, Machines};
 use crate::member::{Health, MemberId};
 use crate::plan::{Plan, Step};
-use crate::remains::second_cluster;
+use crate::survey::second_cluster;
 use crate::topology::identity;
 use crate::url::Urls;
 

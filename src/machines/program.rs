@@ -24,7 +24,7 @@ pub(super) enum Pipe {
 }
 
 /// Whoever hears what a program says.
-pub(super) type Hear<'a> = dyn FnMut(Pipe, String) + Send + 'a;
+pub(super) type OnLine<'a> = dyn FnMut(Pipe, String) + Send + 'a;
 
 /// Variables that may hold a password. It is for the cluster, and for nobody on the way to a host.
 const SECRETS: [&str; 4] =
@@ -36,7 +36,7 @@ pub(super) async fn run(
     command: &mut Command,
     input: &str,
     limit: Duration,
-    hear: &mut Hear<'_>,
+    on_line: &mut OnLine<'_>,
 ) -> io::Result<Option<ExitStatus>> {
     let stdin = if input.is_empty() { Stdio::null() } else { Stdio::piped() };
     let command = command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -49,7 +49,7 @@ pub(super) async fn run(
         // Where ssh could not connect nobody reads it. Its words and its status tell.
         let _ = stdin.write_all(input.as_bytes()).await;
     }
-    if let Ok(status) = timeout(limit, attend(&mut child, hear)).await {
+    if let Ok(status) = timeout(limit, attend(&mut child, on_line)).await {
         return status.map(Some);
     }
     if let Some(group) = group {
@@ -58,7 +58,7 @@ pub(super) async fn run(
     Ok(None)
 }
 
-async fn attend(child: &mut Child, hear: &mut Hear<'_>) -> io::Result<ExitStatus> {
+async fn attend(child: &mut Child, on_line: &mut OnLine<'_>) -> io::Result<ExitStatus> {
     let (Some(out), Some(err)) = (child.stdout.take(), child.stderr.take()) else {
         return child.wait().await;
     };
@@ -78,7 +78,7 @@ async fn attend(child: &mut Child, hear: &mut Hear<'_>) -> io::Result<ExitStatus
         match (line, pipe) {
             // A program may write bytes that are not text.
             (Ok(Some(line)), _) => {
-                hear(pipe, String::from_utf8_lossy(&line).trim_end_matches('\r').to_owned());
+                on_line(pipe, String::from_utf8_lossy(&line).trim_end_matches('\r').to_owned());
             }
             (_, Pipe::Out) => out_is_open = false,
             (_, Pipe::Err) => err_is_open = false,

@@ -8,7 +8,7 @@ use crate::member::{Health, Name, Role};
 use crate::observation::{Disturbance, LiveMember};
 use crate::recovery::election;
 use crate::recovery::roster::{Old, Roster};
-use crate::remains::{Disk, State};
+use crate::survey::{Disk, DiskState};
 use crate::text::Text;
 
 type Doubt = fn(&Roster<'_>) -> Vec<Finding>;
@@ -41,7 +41,7 @@ fn each(
 
 /// One linearizable read is proof, whoever else is unseen or called lost.
 pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
-    let Some(live) = &roster.remains.live else { return Vec::new() };
+    let Some(live) = &roster.survey.live else { return Vec::new() };
     if let Some(second) = live.disturbance(Disturbance::SecondCluster) {
         return second.into();
     }
@@ -62,7 +62,7 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
 
 fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
     let names: Vec<&str> = roster.members.iter().map(|old| &*old.name).collect();
-    let unknown = roster.remains.lost.iter().filter(|name| !names.contains(&&***name));
+    let unknown = roster.survey.lost.iter().filter(|name| !names.contains(&&***name));
     let finding = |name: &Name| {
         Finding::refusal("E0484", format!("`--lost {name}`: there is no such member"))
             .help(format!("name one of these: {}", names.join(", ")))
@@ -119,7 +119,7 @@ fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
 /// It does not know that it was removed, and could win the votes of older disks.
 fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
     let runs = |old: &&Old<'_>| match old.disk {
-        Some(disk) => disk.state == State::Runs && old.data().is_none(),
+        Some(disk) => disk.state == DiskState::Runs && old.data().is_none(),
         None => old.listed.is_none() && old.answers(),
     };
     each(roster, runs, |old| {
@@ -130,7 +130,7 @@ fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
 
 fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     let place = |old: &Old<'_>| Some((old.disk?.cluster, format!("the data of `{}`", old.name)));
-    let live = roster.remains.live.as_ref().map(|live| (live.cluster_id, "who answers".to_owned()));
+    let live = roster.survey.live.as_ref().map(|live| (live.cluster_id, "who answers".to_owned()));
     let file = roster.topology.cluster.id.map(|id| (id, "`cluster.id` in the file".to_owned()));
     let found: Vec<_> = roster.members.iter().filter_map(place).chain(live).chain(file).collect();
     if found.iter().all(|(id, _)| found.first().is_some_and(|(first, _)| first == id)) {
@@ -168,7 +168,7 @@ fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
 
 /// It may have a quorum with members that nobody sees from here.
 fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
-    let runs = |old: &Old<'_>| old.disk.is_some_and(|disk| disk.state == State::Runs);
+    let runs = |old: &Old<'_>| old.disk.is_some_and(|disk| disk.state == DiskState::Runs);
     let is_silent = |old: &&Old<'_>| old.votes() && runs(old) && !old.answers();
     each(roster, is_silent, |old| {
         let message = format!("`{}` runs, but could not be asked for a quorum", old.name);

@@ -7,18 +7,18 @@
 use std::cmp::Reverse;
 
 use crate::recovery::roster::{Old, Roster};
-use crate::remains::{Disk, State};
+use crate::survey::{Disk, DiskState};
 
 /// Those that can go on where they are, in the order in which they start. None: nobody would lead.
 pub(super) fn quorum<'r>(roster: &'r Roster<'_>) -> Option<Vec<&'r Old<'r>>> {
-    let is_complete = |disk: &Disk| roster.remains.is_complete(&disk.log);
+    let is_complete = |disk: &Disk| roster.survey.is_complete(&disk.log);
     let disks = roster.members.iter().filter_map(|old| Some((old, old.startable()?)));
     let mut disks: Vec<_> = disks.collect();
     let leaders = disks.iter().filter(|(old, disk)| old.votes() && is_complete(disk));
     let farthest = leaders.map(|(_, disk)| disk.log.end()).max()?;
     disks.retain(|(old, disk)| disk.log.end() <= farthest && !old.is_lost);
     // Those that run do so already.
-    let runs = |disk: &Disk| disk.state == State::Runs;
+    let runs = |disk: &Disk| disk.state == DiskState::Runs;
     disks.sort_by_key(|(old, disk)| (!runs(disk), !old.votes(), Reverse(disk.log.end())));
 
     let (mut members, mut voting, mut is_led) = (Vec::new(), Vec::new(), false);

@@ -7,7 +7,7 @@ use crate::diff::pair::{Pairing, fits, pair};
 use crate::finding::Finding;
 use crate::member::{ClusterId, Health, MemberId, Name, Role, first_member};
 use crate::observation::{LiveMember, Observation};
-use crate::remains::{Disk, ListedMember, Remains, State};
+use crate::survey::{Disk, DiskState, ListedMember, Survey};
 use crate::topology::{MemberSpec, Topology};
 use crate::url::Urls;
 
@@ -15,7 +15,7 @@ use crate::url::Urls;
 #[derive(Debug)]
 pub(super) struct Roster<'a> {
     pub topology: &'a Topology,
-    pub remains: &'a Remains,
+    pub survey: &'a Survey,
     pub members: Vec<Old<'a>>,
 }
 
@@ -41,26 +41,26 @@ pub(super) struct Old<'a> {
 }
 
 impl<'a> Roster<'a> {
-    pub(super) fn new(topology: &'a Topology, remains: &'a Remains) -> Result<Self, Vec<Finding>> {
-        let list = list(remains);
+    pub(super) fn new(topology: &'a Topology, survey: &'a Survey) -> Result<Self, Vec<Finding>> {
+        let list = list(survey);
         let Pairing { kept, surplus, .. } = pair(topology, &list)?;
         let in_file = topology.members.iter().map(|spec| {
             let listed = kept.iter().find(|(kept, _)| kept.name == spec.name);
             let listed = listed.map(|(_, listed)| (*listed).clone());
-            Old::new(spec.name.clone(), Some(spec), [listed, None], remains)
+            Old::new(spec.name.clone(), Some(spec), [listed, None], survey)
         });
-        let older = remains.disks().map(|disk| observed(&disk.lists[0]));
+        let older = survey.disks().map(|disk| observed(&disk.lists[0]));
         let former = outside(topology, older, &list);
         // Who answers may know members that no disk lists yet.
-        let mut newer = outside(topology, remains.live.iter().cloned(), &list);
+        let mut newer = outside(topology, survey.live.iter().cloned(), &list);
         newer.retain(|id, _| !former.contains_key(id));
         let others = surplus.into_iter().cloned().chain(newer.into_values()).map(|listed| {
-            Old::new(own_name(&listed, topology, &list), None, [Some(listed), None], remains)
+            Old::new(own_name(&listed, topology, &list), None, [Some(listed), None], survey)
         });
         let former = former.into_iter().map(|(id, former)| {
-            Old::new(id.to_string().into(), None, [None, Some(former)], remains)
+            Old::new(id.to_string().into(), None, [None, Some(former)], survey)
         });
-        Ok(Self { topology, remains, members: in_file.chain(others).chain(former).collect() })
+        Ok(Self { topology, survey, members: in_file.chain(others).chain(former).collect() })
     }
 
     /// The lost cluster, as the first step finds it; with `all`, also whoever has data and is no member.
@@ -68,11 +68,11 @@ impl<'a> Roster<'a> {
         let members = self.members.iter().filter(|old| old.listed.is_some() || all);
         let mut members: Vec<_> = members.filter_map(Old::observed).collect();
         members.sort_by_key(|member| member.id);
-        let seen = self.remains.live.as_ref().map(|live| live.cluster_id);
-        let cluster_id = self.remains.disks().next().map(|disk| disk.cluster).or(seen);
+        let seen = self.survey.live.as_ref().map(|live| live.cluster_id);
+        let cluster_id = self.survey.disks().next().map(|disk| disk.cluster).or(seen);
         Observation {
             format_version: crate::json::FORMAT_VERSION.to_owned(),
-            observed_at: self.remains.observed_at.clone(),
+            observed_at: self.survey.observed_at.clone(),
             cluster_id: cluster_id.unwrap_or_default(),
             members,
             ..Observation::default()
@@ -81,26 +81,26 @@ impl<'a> Roster<'a> {
 }
 
 /// A database alone does not tell whose it is. It is taken for that of the member at its place.
-pub(super) fn identified(topology: &Topology, mut remains: Remains) -> Remains {
-    let cluster = remains.disks().map(|disk| disk.cluster).max().unwrap_or_default();
-    let listed = list(&remains).members;
+pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
+    let cluster = survey.disks().map(|disk| disk.cluster).max().unwrap_or_default();
+    let listed = list(&survey).members;
     for spec in &topology.members {
-        let disk = remains.disks.get_mut(&spec.name).and_then(Option::as_mut);
+        let disk = survey.disks.get_mut(&spec.name).and_then(Option::as_mut);
         if let Some(disk) = disk.filter(|disk| disk.member == MemberId::default()) {
             let (unlisted, _) = first_member(&spec.peer_urls, "");
             disk.member = listed.iter().find(|it| fits(spec, it)).map_or(unlisted, |it| it.id);
             disk.cluster = cluster.max(ClusterId(1));
         }
     }
-    remains
+    survey
 }
 
 /// The members by the farthest log; else as those list them that answer, or the backup.
-fn list(remains: &Remains) -> Observation {
-    let rank = |disk: &&Disk| (remains.is_complete(&disk.log), disk.log.end());
-    let farthest = remains.disks().max_by_key(rank);
+fn list(survey: &Survey) -> Observation {
+    let rank = |disk: &&Disk| (survey.is_complete(&disk.log), disk.log.end());
+    let farthest = survey.disks().max_by_key(rank);
     let in_force = farthest.map(|disk| &*disk.lists[0]).unwrap_or_default();
-    match (&remains.live, &remains.backup) {
+    match (&survey.live, &survey.backup) {
         (Some(live), _) if in_force.is_empty() => live.clone(),
         (None, Some(backup)) if in_force.is_empty() => observed(&backup.members),
         _ => observed(in_force),
@@ -130,14 +130,14 @@ impl<'a> Old<'a> {
         name: Name,
         spec: Option<&'a MemberSpec>,
         [listed, former]: [Option<LiveMember>; 2],
-        remains: &'a Remains,
+        survey: &'a Survey,
     ) -> Self {
-        let place = spec.and_then(|spec| remains.disks.get(&spec.name));
+        let place = spec.and_then(|spec| survey.disks.get(&spec.name));
         let disk = place.and_then(Option::as_ref);
         let known = listed.as_ref().or(former.as_ref()).map(|known| known.id);
         let id = known.or(disk.map(|disk| disk.member));
-        let live = remains.live.as_ref().and_then(|live| live.member(id?));
-        let (is_looked_at, is_lost) = (place.is_some(), remains.lost.contains(&name));
+        let live = survey.live.as_ref().and_then(|live| live.member(id?));
+        let (is_looked_at, is_lost) = (place.is_some(), survey.lost.contains(&name));
         Self { name, spec, listed, former, disk, is_looked_at, live, is_lost }
     }
 
@@ -153,11 +153,11 @@ impl<'a> Old<'a> {
 
     pub(super) fn health(&self) -> Health {
         match self.disk.map(|disk| disk.state) {
-            Some(State::Runs) => Health::Leaderless,
+            Some(DiskState::Runs) => Health::Leaderless,
             _ if self.answers() => Health::Leaderless,
-            Some(State::Stopped) => Health::Stopped,
+            Some(DiskState::Stopped) => Health::Stopped,
             None if self.live.is_some_and(|live| live.connected) => Health::Unknown,
-            Some(State::PutAside) => Health::Wiped,
+            Some(DiskState::PutAside) => Health::Wiped,
             None if self.is_seen() || self.is_lost => Health::Wiped,
             None => self.live.map(|live| live.health).unwrap_or_default(),
         }
@@ -199,6 +199,7 @@ impl<'a> Old<'a> {
     pub(super) fn startable(&self) -> Option<&Disk> {
         let (listed, spec) = (self.listed.as_ref()?, self.spec?);
         let is_found = listed.peer_urls == spec.peer_urls;
-        self.data().filter(|disk| is_found && disk.flaw.is_none() && disk.state != State::PutAside)
+        self.data()
+            .filter(|disk| is_found && disk.flaw.is_none() && disk.state != DiskState::PutAside)
     }
 }

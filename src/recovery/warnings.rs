@@ -3,11 +3,11 @@
 use crate::finding::Finding;
 use crate::quorum::Standing;
 use crate::recovery::roster::{Old, Roster};
-use crate::remains::{Backup, State};
+use crate::survey::{Backup, DiskState};
 
 /// Every acknowledged write is in the logs of a quorum. Fewer may lack some.
 pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
-    if let Some(backup) = &roster.remains.backup {
+    if let Some(backup) = &roster.survey.backup {
         return what_a_backup_lacks(roster, backup);
     }
     let is_read = |old: &&Old<'_>| old.data().is_some_and(|disk| disk.flaw.is_none());
@@ -44,7 +44,7 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
 pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&Old<'_>]) -> Vec<Finding> {
     let farthest = started.iter().filter_map(|old| Some(old.disk?.log.end())).max();
     let finding = |old: &Old<'_>| {
-        let disk = old.data().filter(|disk| disk.state != State::PutAside)?;
+        let disk = old.data().filter(|disk| disk.state != DiskState::PutAside)?;
         let name = &old.name;
         let because = |why| Finding::warning("W0483", format!("`{name}` is not started: {why}"));
         let then = |flag: &str| format!("when the cluster is back: `etcdplan plan -f FILE{flag}`");
@@ -56,7 +56,7 @@ pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&Old<'_>]) -> Vec<
             None if old.startable().is_none() => {
                 because("the other members look for it at its old address").help(then(""))
             }
-            None if is_later && roster.remains.is_complete(&disk.log) => {
+            None if is_later && roster.survey.is_complete(&disk.log) => {
                 because("its last entries would be dropped, and they may have been committed")
                     .help(format!(
                         "to keep them: `etcdplan salvage DIR -o FILE` on the host of `{name}`"

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use crate::finding::Finding;
 use crate::plan::{Plan, Summary};
 use crate::report::members::{difference, endpoints, members};
-use crate::report::status::{ailments, subject};
+use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
 use crate::report::{Report, code, counted};
 use crate::text::Text;
@@ -24,12 +24,12 @@ pub fn report(plan: &Plan) -> Report {
     let members = Some(members(plan)).filter(|members| !members.rows.is_empty());
     let sections = [members, steps(plan), endpoints(plan), difference(plan)];
     let is_settled = plan.applyable && plan.steps.is_empty();
-    let ailments = if is_settled { ailments(&plan.base) } else { Vec::new() };
+    let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
     Report {
-        subject: subject(&plan.topology.cluster.name, &ailments),
+        subject: subject(&plan.topology.cluster.name, &problems),
         facts: facts.into(),
         headline: headline(plan),
-        notes: notes(plan, ailments.is_empty()),
+        notes: notes(plan, problems.is_empty()),
         findings,
         sections: sections.into_iter().flatten().collect(),
     }

@@ -16,7 +16,7 @@ pub fn status(live: &Observation, cluster: &str) -> Report {
         ("id", live.cluster_id.into()),
         ("seen", (&live.observed_at).into()),
     ];
-    let findings = ailments(live);
+    let findings = problems(live);
     let unfinished = unfinished_apply(live).map(|apply| apply.message).into_iter();
     let strangers = live.strangers.keys();
     let strangers =
@@ -32,7 +32,7 @@ pub fn status(live: &Observation, cluster: &str) -> Report {
 }
 
 /// What is wrong with a live cluster, and then with its members.
-pub(super) fn ailments(live: &Observation) -> Vec<Finding> {
+pub(super) fn problems(live: &Observation) -> Vec<Finding> {
     let troubles = troubles(live).into_iter();
     let troubles = troubles.map(|trouble| Finding { severity: Severity::Error, ..trouble });
     let is_down = |member: &&LiveMember| !matches!(member.health, Health::Healthy | Health::Behind);
@@ -40,12 +40,12 @@ pub(super) fn ailments(live: &Observation) -> Vec<Finding> {
 }
 
 /// The first line: the cluster, and the worst that is wrong with it.
-pub(super) fn subject(cluster: &str, ailments: &[Finding]) -> Text {
+pub(super) fn subject(cluster: &str, problems: &[Finding]) -> Text {
     let is_worst =
-        |it: &&Finding| ailments.first().is_some_and(|first| first.severity == it.severity);
-    let ailments: Vec<_> = ailments.iter().filter(is_worst).map(|it| it.message.as_str()).collect();
-    let colon = if ailments.is_empty() { "" } else { ": " };
-    (code(cluster) + colon + &ailments.join("; ")).into()
+        |it: &&Finding| problems.first().is_some_and(|first| first.severity == it.severity);
+    let problems: Vec<_> = problems.iter().filter(is_worst).map(|it| it.message.as_str()).collect();
+    let colon = if problems.is_empty() { "" } else { ": " };
+    (code(cluster) + colon + &problems.join("; ")).into()
 }
 
 fn members(live: &Observation) -> Section {

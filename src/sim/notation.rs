@@ -32,7 +32,7 @@ use strum::IntoEnumIterator as _;
 use crate::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::model::{ClusterModel, Member};
 use crate::observation::{Disturbance, LiveMember, Observation};
-use crate::remains::{Disk, Flaw, ListedMember, Log, Remains, State};
+use crate::survey::{Disk, DiskState, Flaw, ListedMember, Log, Survey};
 use crate::text::Text;
 use crate::topology::{DataPolicy, Host, MemberSpec, Topology};
 use crate::url::{Scheme, Url, Urls};
@@ -196,7 +196,7 @@ pub fn split_logs(text: &str) -> (String, BTreeMap<Name, &str>) {
     (bare.collect(), logs)
 }
 
-impl FromStr for Remains {
+impl FromStr for Survey {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -235,9 +235,9 @@ fn disk(written: &str, owner: &LiveMember, members: &[LiveMember]) -> Result<Dis
         _ => None,
     };
     let state = match owner.health {
-        Health::Healthy | Health::Leaderless => State::Runs,
-        Health::Wiped => State::PutAside,
-        _ => State::Stopped,
+        Health::Healthy | Health::Leaderless => DiskState::Runs,
+        Health::Wiped => DiskState::PutAside,
+        _ => DiskState::Stopped,
     };
     let mut log: Log = written.trim_end_matches(['x', 'd', 'n']).parse()?;
     log.beginning = Some((1, written.ends_with('n').into()));

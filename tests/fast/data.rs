@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use etcdplan::finding::Finding;
 use etcdplan::machines::data::{inspect, read_backup};
 use etcdplan::member::Role;
-use etcdplan::remains::{Disk, ListedMember, State};
+use etcdplan::survey::{Disk, DiskState, ListedMember};
 use proptest::prelude::*;
 use rustix::fs::{FlockOperation, flock};
 use tempfile::TempDir;
@@ -142,7 +142,7 @@ fn a_directory_that_was_renamed_is_found() {
     fs::create_dir(&aside).unwrap();
     fs::rename(folder.path().join("member"), aside.join("member")).unwrap();
     let found = inspect(&place, None).unwrap().unwrap();
-    assert_eq!((found.state, found.flaw), (State::PutAside, None));
+    assert_eq!((found.state, found.flaw), (DiskState::PutAside, None));
     fs::rename(aside.join("member/wal"), folder.path().join("log.00000000000000c1")).unwrap();
     assert_eq!(inspect(&place, Some(&folder.path().join("log"))), Ok(Some(found)));
 }

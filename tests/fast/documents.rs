@@ -12,7 +12,7 @@ use etcdplan::journal::Journal;
 use etcdplan::json;
 use etcdplan::member::{ClusterId, Health, MemberId, Name};
 use etcdplan::observation::{LastApply, LiveMember, Observation};
-use etcdplan::plan::{Options, Plan, build, saved};
+use etcdplan::plan::{Plan, PlanOptions, build, saved};
 use etcdplan::report::{Depth, report, status, text};
 use etcdplan::topology::{DataPolicy, Topology, load};
 use etcdplan::url::{Url, Urls};
@@ -24,7 +24,7 @@ fn example(file: &str, live: &str) -> Plan {
     let file = format!("examples/{file}.yaml");
     let wanted = load(&file, &fs::read(&file).unwrap()).unwrap().topology;
     let live = fs::read_to_string(format!("examples/live/{live}.json")).unwrap();
-    build(&wanted, &Observation::from_json(&live).unwrap(), &Options::default())
+    build(&wanted, &Observation::from_json(&live).unwrap(), &PlanOptions::default())
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn every_plan_tells_of_an_apply_that_has_not_finished() {
     let by = "alice on bastion".into();
     let last = LastApply { plan_id: "3f2a".into(), by, raft_index: 7, finished: false };
     let live = Observation { last_apply: Some(last), ..THREE.parse().unwrap() };
-    let plan = build(&"m1 m2 m3".parse().unwrap(), &live, &Options::default());
+    let plan = build(&"m1 m2 m3".parse().unwrap(), &live, &PlanOptions::default());
     let told = "an apply has not finished: alice on bastion, plan 3f2a";
     assert_eq!(plan.findings[0].message.as_str(), told);
     assert_eq!(status(&live, "prod-eu").notes[0].as_str(), told);
@@ -174,8 +174,12 @@ fn a_plan_names_the_endpoints_that_come_and_leave() {
     assert_eq!(plan.last_step_before_departure(), Some(4));
 }
 
-fn refused(live: &str, wanted: &str, change: impl FnOnce(&mut Topology, &mut Options)) -> String {
-    let (mut wanted, mut options) = (wanted.parse().unwrap(), Options::default());
+fn refused(
+    live: &str,
+    wanted: &str,
+    change: impl FnOnce(&mut Topology, &mut PlanOptions),
+) -> String {
+    let (mut wanted, mut options) = (wanted.parse().unwrap(), PlanOptions::default());
     change(&mut wanted, &mut options);
     build(&wanted, &live.parse().unwrap(), &options).findings[0].to_string()
 }
@@ -207,7 +211,7 @@ fn a_flag_names_nobody_of_the_file() {
 #[test]
 fn an_id_that_is_nobodys_or_somebody_elses() {
     let pin = |id| {
-        move |wanted: &mut Topology, _: &mut Options| wanted.members[0].id = Some(MemberId(id))
+        move |wanted: &mut Topology, _: &mut PlanOptions| wanted.members[0].id = Some(MemberId(id))
     };
     let nobody = "E0202: no live member has the id 0000000000000009 of m1
   help: delete `id:` from m1";
@@ -228,7 +232,7 @@ fn a_directory_that_another_member_may_use_is_not_cleared() {
     wanted.policy.wipe_removed = true;
     wanted.host.data_dir = Some("/var/lib/etcd".into());
     let steps = |wanted: &Topology, live: &Observation| {
-        let plan = build(wanted, live, &Options::default());
+        let plan = build(wanted, live, &PlanOptions::default());
         plan.steps.iter().map(|step| step.action.to_string()).collect::<Vec<_>>()
     };
     assert_eq!(steps(&wanted, &live), ["remove m3", "stop m3", "wipe m3"]);
@@ -242,7 +246,7 @@ fn a_directory_that_another_member_may_use_is_not_cleared() {
 fn another_name_for_clients_is_no_move() {
     let mut wanted: Topology = "m1 m2/copy m3".parse().unwrap();
     wanted.members[1].client_urls = Urls::observed(&["http://m2.example:2379"]);
-    let plan = build(&wanted, &THREE.parse().unwrap(), &Options::default());
+    let plan = build(&wanted, &THREE.parse().unwrap(), &PlanOptions::default());
     assert_eq!(plan.steps[0].action.to_string(), "restart m2");
 }
 
@@ -252,7 +256,7 @@ fn told_of_m4(change: impl FnOnce(&mut Topology, &mut Observation)) -> (String, 
     let (mut wanted, mut live): (Topology, Observation) =
         ("m1 m2 m4".parse().unwrap(), THREE.parse().unwrap());
     change(&mut wanted, &mut live);
-    let plan = build(&wanted, &live, &Options { allow_outage: true, ..Options::default() });
+    let plan = build(&wanted, &live, &PlanOptions { allow_outage: true, ..PlanOptions::default() });
     let told = plan.findings.first().map(ToString::to_string).unwrap_or_default();
     let steps: Vec<_> = plan.steps.iter().map(|step| step.action.to_string()).collect();
     (told, steps.join(", "))
@@ -402,7 +406,7 @@ fn a_thousand_members_are_no_cluster() {
 fn a_healthy_member_is_not_replaced_at_its_own_place() {
     let known = |name: &str,
                  addresses: &[(&str, &str)],
-                 change: fn(&mut Topology, &mut Options)| {
+                 change: fn(&mut Topology, &mut PlanOptions)| {
         let (mut wanted, mut live): (Topology, Observation) =
             ("m1 m2 m3".parse().unwrap(), THREE.parse().unwrap());
         for (n, member) in live.members.iter_mut().enumerate() {
@@ -414,7 +418,7 @@ fn a_healthy_member_is_not_replaced_at_its_own_place() {
         }
         let addresses = addresses.iter().map(|(name, at)| ((*name).into(), [(*at).into()].into()));
         live.addresses = addresses.collect();
-        let mut options = Options::default();
+        let mut options = PlanOptions::default();
         change(&mut wanted, &mut options);
         let plan = build(&wanted, &live, &options);
         let told = plan.findings.first().map(ToString::to_string).unwrap_or_default();
@@ -471,7 +475,7 @@ fn three_members_on_one_machine_stay_there() {
         member.client_urls = Urls::observed(&[format!("http://box:{}", port - 1)]);
         wanted.client_urls = Urls::observed(&[format!("http://10.0.0.9:{}", port - 1)]);
     }
-    let plan = build(&wanted, &live, &Options::default());
+    let plan = build(&wanted, &live, &PlanOptions::default());
     let steps: Vec<_> = plan.steps.iter().map(|step| step.action.to_string()).collect();
     assert_eq!(steps[..2], ["updatePeerURLs m2", "restart m2"], "{:?}", plan.findings);
     assert!(plan.steps.iter().all(|step| !step.action.to_string().starts_with("remove")));

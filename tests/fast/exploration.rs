@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use etcdplan::action::{Action, Kind};
 use etcdplan::apply::known::Known;
-use etcdplan::apply::{Look, Next, Run, Terms};
+use etcdplan::apply::{Look, Next, Run, RunOptions};
 use etcdplan::diff::Change;
 use etcdplan::finding::Finding;
 use etcdplan::member::{Health, MemberId, Name};
@@ -25,8 +25,8 @@ use etcdplan::model::{ClusterModel, Member};
 use etcdplan::observation::{LiveMember, Observation};
 use etcdplan::plan::{Plan, Source};
 use etcdplan::recovery::recover;
-use etcdplan::remains::Remains;
 use etcdplan::sim::{Fault, Servers};
+use etcdplan::survey::Survey;
 
 use crate::action;
 use crate::plans::{LONG_AGO, planned};
@@ -35,7 +35,7 @@ use crate::plans::{LONG_AGO, planned};
 pub const WHILE: Duration = Duration::from_secs(3);
 
 /// A step may wait for one look.
-pub const TERMS: Terms = Terms { step_timeout: WHILE, timeout: None, until: None };
+pub const TERMS: RunOptions = RunOptions { step_timeout: WHILE, timeout: None, until: None };
 
 /// Something that can be in many states.
 pub trait States: Clone + Eq + Hash + Display {
@@ -69,7 +69,7 @@ pub fn look(cluster: Result<ClusterModel, Vec<Finding>>) -> Look {
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct State<'p> {
+struct DiskState<'p> {
     plan: &'p Plan,
     run: Run<'p>,
     /// The members that the run saw last, and what it has done on machines.
@@ -82,13 +82,13 @@ struct State<'p> {
     quorum_taken: bool,
 }
 
-impl Display for State<'_> {
+impl Display for DiskState<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.servers.cluster.fmt(f)
     }
 }
 
-impl States for State<'_> {
+impl States for DiskState<'_> {
     fn successors(&self) -> Vec<(String, Self)> {
         let mut successors = Vec::new();
         let mut add = |what: String, happen: &dyn Fn(&mut Self)| {
@@ -141,14 +141,14 @@ impl States for State<'_> {
             let mut next = looked.clone();
             next.faults_left -= u8::from(fault.is_some());
             let answer = next.act(&action, fault);
-            next.hear(&action, answer);
+            next.on_line(&action, answer);
             successors.push((format!("{action}{how}"), next));
         }
         successors
     }
 }
 
-impl<'p> State<'p> {
+impl<'p> DiskState<'p> {
     fn new(plan: &'p Plan, faults_left: u8) -> Self {
         let (run, seen, done) = (Run::new(plan, TERMS), None, Vec::new());
         let (servers, dead) = (plan.stages[0].clone().into(), BTreeSet::new());
@@ -156,8 +156,8 @@ impl<'p> State<'p> {
     }
 
     /// A new run, which knows only the plan.
-    fn begin(&mut self, terms: Terms) {
-        (self.run, self.seen, self.done) = (Run::new(self.plan, terms), None, Vec::new());
+    fn begin(&mut self, options: RunOptions) {
+        (self.run, self.seen, self.done) = (Run::new(self.plan, options), None, Vec::new());
     }
 
     /// Looks, and decides.
@@ -194,11 +194,11 @@ impl<'p> State<'p> {
         answer
     }
 
-    fn hear(&mut self, action: &Action, answer: Result<(), Finding>) {
+    fn on_line(&mut self, action: &Action, answer: Result<(), Finding>) {
         if answer.is_ok() && !matches!(action.kind, Kind::Member(_)) {
             self.done.push(action.clone());
         }
-        self.run.heard(action.clone(), answer, Duration::ZERO);
+        self.run.record_answer(action.clone(), answer, Duration::ZERO);
     }
 
     fn kill(&mut self, name: &Name) {
@@ -242,13 +242,13 @@ impl<'p> State<'p> {
         if !self.answers() && self.plan.stages[0].standing().has_quorum() {
             return Ok(());
         }
-        self.begin(Terms { step_timeout: 100 * WHILE, ..TERMS });
+        self.begin(RunOptions { step_timeout: 100 * WHILE, ..TERMS });
         for _ in 0..100 {
             self.servers.settle();
             match self.look() {
                 Next::Act(action) => {
                     let answer = self.servers.perform(&action);
-                    self.hear(&action, answer);
+                    self.on_line(&action, answer);
                 }
                 Next::Wait(..) => {}
                 Next::End(Ok(_)) => return Ok(()),
@@ -311,7 +311,7 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
 fn explore_plan(plan: &Plan, faults_left: u8) -> Result<usize, String> {
     assert!(plan.applyable && !plan.steps.is_empty(), "{:#?}", plan.findings);
     let mut finished = HashSet::new();
-    explore(State::new(plan, faults_left), |state| state.violation(&mut finished))
+    explore(DiskState::new(plan, faults_left), |state| state.violation(&mut finished))
 }
 
 #[track_caller]
@@ -370,9 +370,9 @@ fn a_lost_cluster_is_recovered() {
         ("voters=(m1-@15 m2! m3!)", "m2 m3"),
         ("voters=(m1^@15 m2! m3!)", "m2 m3"),
     ] {
-        let mut remains: Remains = left.parse().unwrap();
-        remains.lost = lost.split(' ').map(Into::into).collect();
-        let plan = recover(&"m1 m2 m3".parse().unwrap(), &remains, &Source::default());
+        let mut survey: Survey = left.parse().unwrap();
+        survey.lost = lost.split(' ').map(Into::into).collect();
+        let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
         let states = explore_plan(&plan, 1).unwrap_or_else(|story| panic!("{story}"));
         println!("{left}: {states} states");
     }

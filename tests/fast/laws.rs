@@ -11,8 +11,8 @@ use etcdplan::member::{ClusterId, Health, MemberId, Name};
 use etcdplan::observation::{LiveMember, Observation};
 use etcdplan::plan::Source;
 use etcdplan::recovery::recover;
-use etcdplan::remains::{Disk, Flaw, ListedMember, Log, Remains, State};
 use etcdplan::sim::notation::OLD;
+use etcdplan::survey::{Disk, DiskState, Flaw, ListedMember, Log, Survey};
 use etcdplan::topology::Topology;
 use etcdplan::url::Urls;
 use proptest::prelude::*;
@@ -189,9 +189,9 @@ impl Disaster {
         self.in_file() & self.set(|fate| !matches!(fate, Fate::Empty | Fate::Unseen { .. }))
     }
 
-    fn remains(&self) -> Remains {
-        let mut remains = Remains { live: self.live(), ..Remains::default() };
-        remains.lost = each(self.named).map(name).collect();
+    fn survey(&self) -> Survey {
+        let mut survey = Survey { live: self.live(), ..Survey::default() };
+        survey.lost = each(self.named).map(name).collect();
         for server in each(self.in_file()) {
             let fate = self.fates[server];
             let Server { log: entries, committed, .. } = &self.raft.servers[server];
@@ -207,9 +207,9 @@ impl Disaster {
                 member: MemberId(if is_database { 0 } else { server as u64 + 1 }),
                 cluster: if is_database { ClusterId(0) } else { OLD },
                 state: match fate {
-                    Fate::Runs => State::Runs,
-                    Fate::PutAside => State::PutAside,
-                    _ => State::Stopped,
+                    Fate::Runs => DiskState::Runs,
+                    Fate::PutAside => DiskState::PutAside,
+                    _ => DiskState::Stopped,
                 },
                 flaw: match (has(self.broken, server), has(self.unrestorable, server)) {
                     (true, _) => Some(Flaw::LostLog),
@@ -222,10 +222,10 @@ impl Disaster {
             let is_there =
                 !matches!(fate, Fate::Empty | Fate::Unseen { .. }) && !entries.is_empty();
             if has(self.misplaced, server) || !matches!(fate, Fate::Unseen { .. }) {
-                remains.disks.insert(name(server), is_there.then_some(disk));
+                survey.disks.insert(name(server), is_there.then_some(disk));
             }
         }
-        remains
+        survey
     }
 
     /// What the members see that answer, by the list of the one that knows the most.
@@ -332,7 +332,7 @@ proptest! {
 fn come_back(mut now: Disaster, plans_anew: bool) {
     let mut proven = Vec::new();
     for _ in 0..60 {
-        let plan = recover(&now.topology(), &now.remains(), &Source::default());
+        let plan = recover(&now.topology(), &now.survey(), &Source::default());
         if !plan.applyable {
             if now.follow_the_help(&plan.findings[0]) {
                 continue;

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use etcdplan::action::{HostTask, Place};
+use etcdplan::action::{DataLocation, HostTask};
 use etcdplan::finding::Finding;
 use etcdplan::machines::{Job, Machines};
 use etcdplan::member::{ClusterId, MemberId};
@@ -91,8 +91,8 @@ fn job(topology: &Topology, task: HostTask) -> Job {
     }
 }
 
-fn at(host: &str) -> Place {
-    Place { host: host.to_owned(), ..Place::default() }
+fn at(host: &str) -> DataLocation {
+    DataLocation { host: host.to_owned(), ..DataLocation::default() }
 }
 
 /// The log of a member, with an entry or without.

@@ -11,7 +11,7 @@ use etcdplan::finding::permit;
 use etcdplan::model::ClusterModel;
 use etcdplan::observation::Observation;
 use etcdplan::plan::recipe::sequences;
-use etcdplan::plan::{Options, build};
+use etcdplan::plan::{PlanOptions, build};
 use etcdplan::quorum::Standing;
 use etcdplan::safety::{Limits, assess};
 use etcdplan::topology::Topology;
@@ -63,7 +63,7 @@ fn no_other_order_is_safer() {
     for (live, wanted) in cases().step_by(7) {
         let (topology, live): (Topology, Observation) =
             (wanted.parse().unwrap(), live.parse().unwrap());
-        let plan = build(&topology, &live, &Options::default());
+        let plan = build(&topology, &live, &PlanOptions::default());
         let voters = topology.voters().count();
         let highest = Standing { voters, healthy: voters }.can_lose();
         let lowering =

@@ -8,7 +8,7 @@ use etcdplan::diff::ChangeKind;
 use etcdplan::finding::Finding;
 use etcdplan::member::{ClusterId, MemberId, Name};
 use etcdplan::observation::Observation;
-use etcdplan::plan::{Options, Plan, Step, build};
+use etcdplan::plan::{Plan, PlanOptions, Step, build};
 use etcdplan::topology::{MinCanLose, Topology};
 use etcdplan::url::Url;
 
@@ -36,7 +36,7 @@ pub(crate) fn planned(live: &str, wanted: &str) -> Plan {
     let mut topology: Topology = words.next().unwrap().parse().unwrap();
     let mut live: Observation = live.parse().unwrap();
     live.members.iter_mut().for_each(|member| member.started_at = Some(LONG_AGO));
-    let mut options = Options::default();
+    let mut options = PlanOptions::default();
     for flag in words {
         let (flag, value) = flag.split_once(' ').unwrap_or((flag, ""));
         let names = || value.split(' ').map(Into::into).collect();
@@ -97,7 +97,7 @@ pub(crate) fn steps(plan: &Plan) -> String {
 }
 
 fn build_simply(topology: &Topology, live: &Observation) -> Result<Plan, Vec<Finding>> {
-    let plan = build(topology, live, &Options::default());
+    let plan = build(topology, live, &PlanOptions::default());
     if plan.applyable { Ok(plan) } else { Err(plan.findings) }
 }
 

@@ -10,8 +10,8 @@ use etcdplan::member::{ClusterId, Health, MemberId, Role};
 use etcdplan::observation::{Disturbance, Observation};
 use etcdplan::plan::{Plan, Source};
 use etcdplan::recovery::{check_disks, recover};
-use etcdplan::remains::{Backup, ListedMember, Remains};
 use etcdplan::sim::notation::{OLD, split_logs};
+use etcdplan::survey::{Backup, ListedMember, Survey};
 use etcdplan::topology::Topology;
 
 use crate::plans::steps;
@@ -39,20 +39,20 @@ pub(crate) fn tell(line: &str) -> String {
     } else {
         file.parse().unwrap()
     };
-    let mut remains: Remains = left.parse().unwrap();
+    let mut survey: Survey = left.parse().unwrap();
     for flag in words {
         match flag.split_once(' ').unwrap() {
-            ("lost", names) => remains.lost = names.split(' ').map(Into::into).collect(),
+            ("lost", names) => survey.lost = names.split(' ').map(Into::into).collect(),
             ("backup", index) => {
                 let list: Observation = split_logs(left).0.parse().unwrap();
                 let members = list.members.iter().map(ListedMember::from).collect();
                 let (path, index) = ("c.db".into(), index.parse().unwrap());
-                remains.backup = Some(Backup { path, index, members, ..Backup::default() });
+                survey.backup = Some(Backup { path, index, members, ..Backup::default() });
             }
             _ => panic!("unknown flag: {flag}"),
         }
     }
-    let plan = recover(&topology, &remains, &Source::default());
+    let plan = recover(&topology, &survey, &Source::default());
     assert_eq!(Plan::from_json(&json::write(&plan)).as_ref(), Ok(&plan));
     let mut told = String::new();
     for name in &plan.confirm_lost {
@@ -92,10 +92,10 @@ fn can_be_interrupted(plan: &Plan) {
 /// One of three disks is left. A new cluster begins with it.
 fn restore(observed_at: &str) -> Plan {
     let left = "voters=(m1^@15 m2-- m3--)";
-    let mut remains: Remains = left.parse().unwrap();
-    remains.observed_at = observed_at.into();
-    remains.lost = ["m2", "m3"].map(Into::into).into();
-    recover(&same_as(&split_logs(left).0.parse().unwrap()), &remains, &Source::default())
+    let mut survey: Survey = left.parse().unwrap();
+    survey.observed_at = observed_at.into();
+    survey.lost = ["m2", "m3"].map(Into::into).into();
+    recover(&same_as(&split_logs(left).0.parse().unwrap()), &survey, &Source::default())
 }
 
 const MINE: &str = "2026-11-28T09:59:04Z";
@@ -130,31 +130,31 @@ fn a_new_cluster_with_the_old_id_ends_the_run() {
 #[test]
 fn data_that_does_not_belong_here_is_told() {
     let file = "m1 m2 m3".parse::<Topology>().unwrap();
-    let told = |file: &Topology, change: &dyn Fn(&mut Remains)| {
-        let mut remains: Remains = "voters=(m1-@15 m2-@15 m3-@15)".parse().unwrap();
-        change(&mut remains);
-        let findings = recover(file, &remains, &Source::default()).findings;
+    let told = |file: &Topology, change: &dyn Fn(&mut Survey)| {
+        let mut survey: Survey = "voters=(m1-@15 m2-@15 m3-@15)".parse().unwrap();
+        change(&mut survey);
+        let findings = recover(file, &survey, &Source::default()).findings;
         findings.first().map(Finding::to_string).unwrap_or_default()
     };
     // The other two are enough.
-    let replaced = |remains: &mut Remains| {
-        let disk = remains.disks.get_mut("m1").unwrap().as_mut().unwrap();
+    let replaced = |survey: &mut Survey| {
+        let disk = survey.disks.get_mut("m1").unwrap().as_mut().unwrap();
         disk.member = MemberId(7);
     };
     assert_eq!(told(&file, &replaced), "");
-    let misplaced = told(&file, &|remains| {
-        replaced(remains);
-        remains.disks.insert("m2".into(), None);
-        remains.lost = ["m2".into()].into();
+    let misplaced = told(&file, &|survey| {
+        replaced(survey);
+        survey.disks.insert("m2".into(), None);
+        survey.lost = ["m2".into()].into();
     });
     assert!(
         misplaced
             .contains("`m1` has no data\n  at its place is the data of member 0000000000000007")
     );
-    let foreign = told(&file, &|remains| {
-        let mut disk = remains.disks["m1"].clone().unwrap();
+    let foreign = told(&file, &|survey| {
+        let mut disk = survey.disks["m1"].clone().unwrap();
         disk.cluster = ClusterId(7);
-        remains.disks.insert("m1".into(), Some(disk));
+        survey.disks.insert("m1".into(), Some(disk));
     });
     assert!(foreign.contains("\n  cluster 0000000000000007: the data of `m1`\n"), "{foreign}");
     let mut pinned = file.clone();
@@ -167,10 +167,10 @@ fn data_that_does_not_belong_here_is_told() {
 #[test]
 fn a_process_that_nobody_could_ask_is_not_given_up() {
     let told = |left: &str, is_asked: bool| {
-        let mut remains: Remains = left.parse().unwrap();
-        remains.live.take_if(|_| !is_asked);
-        remains.lost = ["m2", "m3"].map(Into::into).into();
-        let plan = recover(&"m1 m2 m3".parse().unwrap(), &remains, &Source::default());
+        let mut survey: Survey = left.parse().unwrap();
+        survey.live.take_if(|_| !is_asked);
+        survey.lost = ["m2", "m3"].map(Into::into).into();
+        let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
         plan.findings[0].to_string()
     };
     let silent = told("voters=(m1^@15 m2-- m3--)", false);
@@ -192,20 +192,19 @@ fn an_unstarted_voter_keeps_nobody_from_recovering() {
 /// Somebody has deleted the data directory of the last process. It still has everything, until it stops.
 #[test]
 fn deleted_data_is_saved_from_its_process() {
-    let mut remains: Remains = "voters=(m1^@15 m2-- m3--)".parse().unwrap();
-    remains.disks.insert("m1".into(), None);
-    remains.lost = ["m2", "m3"].map(Into::into).into();
-    let plan =
-        |remains: &Remains| recover(&"m1 m2 m3".parse().unwrap(), remains, &Source::default());
-    let told = plan(&remains).findings[0].to_string();
+    let mut survey: Survey = "voters=(m1^@15 m2-- m3--)".parse().unwrap();
+    survey.disks.insert("m1".into(), None);
+    survey.lost = ["m2", "m3"].map(Into::into).into();
+    let plan = |survey: &Survey| recover(&"m1 m2 m3".parse().unwrap(), survey, &Source::default());
+    let told = plan(&survey).findings[0].to_string();
     assert!(told.starts_with("E0482: `m1` runs, and its data is elsewhere"), "{told}");
-    let found: Remains = "voters=(m1^@15 m2-- m3--)".parse().unwrap();
-    assert!(plan(&Remains { lost: remains.lost.clone(), ..found }).applyable);
-    let members = remains.live.take().unwrap().members;
+    let found: Survey = "voters=(m1^@15 m2-- m3--)".parse().unwrap();
+    assert!(plan(&Survey { lost: survey.lost.clone(), ..found }).applyable);
+    let members = survey.live.take().unwrap().members;
     let members = members.iter().map(ListedMember::from).collect();
-    remains.backup = Some(Backup { members, ..Backup::default() });
-    remains.lost.insert("m1".into());
-    assert!(plan(&remains).applyable);
+    survey.backup = Some(Backup { members, ..Backup::default() });
+    survey.lost.insert("m1".into());
+    assert!(plan(&survey).applyable);
 }
 
 /// Between the plan and its first act the lost members have come back, and serve.
@@ -227,9 +226,9 @@ fn a_quorum_that_lives_is_not_given_up() {
 #[test]
 fn a_plan_made_without_a_disk_is_stale() {
     let plan = |left: &str, flags: &str| {
-        let mut remains: Remains = left.parse().unwrap();
-        remains.lost = flags.split_whitespace().map(Into::into).collect();
-        recover(&"m1 m2 m3".parse().unwrap(), &remains, &Source::default())
+        let mut survey: Survey = left.parse().unwrap();
+        survey.lost = flags.split_whitespace().map(Into::into).collect();
+        recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default())
     };
     let survivor = plan("voters=(m1-@15 m2-- m3--)", "m2 m3");
     let damaged = plan("voters=(m1-@15/10 m2-@20/10d m3--)", "m3");
@@ -256,8 +255,8 @@ fn a_plan_made_without_a_disk_is_stale() {
         ),
     ] {
         assert!(plan.applyable, "{:?}", plan.findings);
-        let remains: Remains = now.parse().unwrap();
-        let stale = check_disks(plan, remains.disks).err();
+        let survey: Survey = now.parse().unwrap();
+        let stale = check_disks(plan, survey.disks).err();
         assert_eq!(
             stale.map(|it| it.message.as_str().to_owned()).unwrap_or_default(),
             told,
@@ -265,9 +264,9 @@ fn a_plan_made_without_a_disk_is_stale() {
         );
     }
     // What others have by now is the new cluster's.
-    let mut remains: Remains = "voters=(m1-@15 m2-@10 m3--)".parse().unwrap();
-    remains.disks.values_mut().flatten().for_each(|disk| disk.cluster = survivor.goal().id);
-    assert_eq!(check_disks(&survivor, remains.disks), Ok(()));
+    let mut survey: Survey = "voters=(m1-@15 m2-@10 m3--)".parse().unwrap();
+    survey.disks.values_mut().flatten().for_each(|disk| disk.cluster = survivor.goal().id);
+    assert_eq!(check_disks(&survivor, survey.disks), Ok(()));
 }
 
 /// Nobody answers before there is a quorum. Whoever keeps us out does, and will.
@@ -298,12 +297,12 @@ fn a_member_may_be_stopped_late() {
 /// A large backup takes etcd a while, and so does a person who runs the script.
 #[test]
 fn a_restored_member_may_start_late() {
-    let mut remains: Remains = "voters=(m1-- m2-- m3--)".parse().unwrap();
-    remains.lost = ["m1", "m2", "m3"].map(Into::into).into();
+    let mut survey: Survey = "voters=(m1-- m2-- m3--)".parse().unwrap();
+    survey.lost = ["m1", "m2", "m3"].map(Into::into).into();
     let list: Observation = "voters=(m1 m2 m3)".parse().unwrap();
     let members = list.members.iter().map(ListedMember::from).collect();
-    remains.backup = Some(Backup { members, ..Backup::default() });
-    let plan = recover(&same_as(&list), &remains, &Source::default());
+    survey.backup = Some(Backup { members, ..Backup::default() });
+    let plan = recover(&same_as(&list), &survey, &Source::default());
     let done = plan.steps.iter().take(2).map(|step| step.action.clone()).collect();
     let mut known = Known { plan: &plan, seen: plan.base.clone(), done };
     let silence = Finding::not_yet("E0402", "");

@@ -6,13 +6,13 @@ use std::fmt::Write as _;
 use etcdplan::finding::{Finding, Location};
 use etcdplan::member::ClusterId;
 use etcdplan::observation::{Disturbance, Observation};
-use etcdplan::plan::{Options, Plan, Source, build};
+use etcdplan::plan::{Plan, PlanOptions, Source, build};
 use etcdplan::recovery::recover;
-use etcdplan::remains::Remains;
 use etcdplan::report::{
     Depth, Report, dot, failure, github, gitlab, html, markdown, report, status, text,
 };
 use etcdplan::sim::notation::OLD;
+use etcdplan::survey::Survey;
 use etcdplan::topology::Topology;
 use etcdplan::url::Url;
 
@@ -42,7 +42,7 @@ fn reports() {
     ] {
         tell(&format!("{title}: {live} -> {wanted}"), &normal(&report(&plan(live, wanted))));
     }
-    let mut left: Remains = "voters=(m1-@15 m2% m3%)".parse().unwrap();
+    let mut left: Survey = "voters=(m1-@15 m2% m3%)".parse().unwrap();
     left.lost = ["m2", "m3"].map(Into::into).into();
     let recovery = recover(&file("m1 m2 m3"), &left, &from("prod-eu.yaml").source);
     tell("a recovery: nobody can look at two of three members", &normal(&report(&recovery)));
@@ -124,9 +124,9 @@ fn file(wanted: &str) -> Topology {
     topology
 }
 
-fn from(file: &str) -> Options {
+fn from(file: &str) -> PlanOptions {
     let source = Source { file: file.to_owned(), sha256: String::new() };
-    Options { source, ..Options::default() }
+    PlanOptions { source, ..PlanOptions::default() }
 }
 
 fn invalid_file() -> Finding {

@@ -6,12 +6,12 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use etcdplan::apply::known::Known;
-use etcdplan::apply::{Look, Next, Run, Terms, apply};
+use etcdplan::apply::{Look, Next, Run, RunOptions, apply};
 use etcdplan::finding::Finding;
 use etcdplan::member::{Health, MemberId};
 use etcdplan::model::{ClusterModel, evidence, is_same_process};
 use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::plan::{Options, Plan, Step, build};
+use etcdplan::plan::{Plan, PlanOptions, Step, build};
 use etcdplan::sim::Fault;
 use etcdplan::topology::Topology;
 use etcdplan::url::Urls;
@@ -24,7 +24,8 @@ pub type Event = (usize, fn(&mut SimulatedWorld));
 
 pub const NOTHING: Event = (0, |_| ());
 
-const TERMS: Terms = Terms { step_timeout: Duration::from_secs(600), timeout: None, until: None };
+const TERMS: RunOptions =
+    RunOptions { step_timeout: Duration::from_secs(600), timeout: None, until: None };
 
 /// Simulated servers answer at once.
 pub fn carry_out(plan: &Plan, world: &mut SimulatedWorld) -> Result<(), Vec<Finding>> {
@@ -33,10 +34,10 @@ pub fn carry_out(plan: &Plan, world: &mut SimulatedWorld) -> Result<(), Vec<Find
 
 fn carry_out_until(
     plan: &Plan,
-    terms: Terms,
+    options: RunOptions,
     world: &mut SimulatedWorld,
 ) -> Result<(), Vec<Finding>> {
-    let end = pin!(apply(plan, terms, world)).poll(&mut Context::from_waker(Waker::noop()));
+    let end = pin!(apply(plan, options, world)).poll(&mut Context::from_waker(Waker::noop()));
     let Poll::Ready(end) = end else { panic!("it waits for nobody") };
     end
 }
@@ -60,7 +61,7 @@ pub(crate) fn tell(before: &str, story: &str) -> String {
     let mut parts = story.split(" | ");
     let steps: Vec<&str> = parts.next().unwrap().split(", ").collect();
     let plan = plan(before, &steps).unwrap();
-    let (mut terms, mut event, mut runs, mut live) = (TERMS, (0, String::new()), 1, before);
+    let (mut options, mut event, mut runs, mut live) = (TERMS, (0, String::new()), 1, before);
     for part in parts {
         match part.split_once(' ') {
             Some(("at", when)) => {
@@ -68,7 +69,7 @@ pub(crate) fn tell(before: &str, story: &str) -> String {
                 event = (act.parse().unwrap(), what.to_owned());
             }
             Some(("on", cluster)) => live = cluster,
-            Some(("until", step)) => terms.until = Some(step.parse().unwrap()),
+            Some(("until", step)) => options.until = Some(step.parse().unwrap()),
             _ if part == "again" => runs = 2,
             _ => panic!("{part}"),
         }
@@ -76,9 +77,9 @@ pub(crate) fn tell(before: &str, story: &str) -> String {
     let (act, what) = event;
     let mut world = SimulatedWorld::new(cluster(live), (act, move |world| happen(world, &what)));
     for _ in 0..runs {
-        let end = carry_out_until(&plan, terms, &mut world);
+        let end = carry_out_until(&plan, options, &mut world);
         world.journal.push(if end.is_ok() { "done" } else { "stopped" }.to_owned());
-        (world.interrupts, terms) = (0, TERMS);
+        (world.interrupts, options) = (0, TERMS);
     }
     world.journal.push(world.servers.cluster.to_string());
     world.journal.iter().flat_map(|line| line.lines()).map(|line| format!("  {line}\n")).collect()
@@ -100,14 +101,14 @@ fn happen(world: &mut SimulatedWorld, what: &str) {
 }
 
 /// A run that looks every so often at a cluster that stays as it is: what it does, and when.
-fn watch(plan: &Plan, terms: Terms, seen: &str, every: Duration) -> (Next, Duration) {
+fn watch(plan: &Plan, options: RunOptions, seen: &str, every: Duration) -> (Next, Duration) {
     let look = Look {
         since: Duration::ZERO,
         cluster: Ok(cluster(seen)),
         evidence: vec!["m3 is 2500 entries behind the leader".into()],
         interrupts: 0,
     };
-    let (mut run, mut now) = (Run::new(plan, terms), Duration::ZERO);
+    let (mut run, mut now) = (Run::new(plan, options), Duration::ZERO);
     loop {
         match run.next(&look, every) {
             Next::Wait(..) => now += every,
@@ -141,8 +142,8 @@ fn what_passes_is_waited_for_until_the_time_is_over() {
     let plan = plan("voters=(m1* m2)", &["addLearner m3", "start m3", "promote m3"]).unwrap();
     let behind = "voters=(m1* m2) learners=(m3~)";
     let minute = Some(Duration::from_secs(60));
-    for (terms, expected) in [(TERMS, 600), (Terms { timeout: minute, ..TERMS }, 60)] {
-        let (next, at) = watch(&plan, terms, behind, Duration::from_secs(5));
+    for (options, expected) in [(TERMS, 600), (RunOptions { timeout: minute, ..TERMS }, 60)] {
+        let (next, at) = watch(&plan, options, behind, Duration::from_secs(5));
         let Next::End(Err(findings)) = next else { panic!("{next:?}") };
         assert!(findings[0].to_string().contains("2500 entries behind"), "{}", findings[0]);
         assert!(at.abs_diff(Duration::from_secs(expected)) <= Duration::from_secs(5), "{at:?}");
@@ -172,7 +173,7 @@ fn nobody_else_restarts_before_peers_connect() {
             let (cluster, evidence) = (Ok(seen.clone()), Vec::new());
             let look = Look { since: Duration::ZERO, cluster, evidence, interrupts: 0 };
             let Next::Act(act) = run.next(&look, millis(elapsed)) else { return None };
-            run.heard(act.clone(), Ok(()), millis(10));
+            run.record_answer(act.clone(), Ok(()), millis(10));
             Some(act)
         };
         assert_eq!(see(&old("voters=(m1* m2 m3)"), 0).as_ref(), Some(&restarts[0]));
@@ -229,7 +230,7 @@ fn a_member_that_has_crashed_is_restarted_all_the_same() {
     let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
     live.members.iter_mut().for_each(|member| member.started_at = Some(1_700_000_000_000));
     let wanted: Topology = "m1 m2 m3@13/inPlace".parse().unwrap();
-    let plan = build(&wanted, &live, &Options::default());
+    let plan = build(&wanted, &live, &PlanOptions::default());
     let next = |live: &Observation| {
         let step = plan.position(&plan.observed(live)).unwrap();
         plan.steps.get(step).map_or("nothing".to_owned(), |step| step.action.to_string())
@@ -249,7 +250,7 @@ fn nobody_is_asked_about_a_restart_that_will_show() {
     dated.members.iter_mut().for_each(|member| member.started_at = Some(1_700_000_000_000));
     let wanted: Topology = "m1 m2 m3@13/inPlace".parse().unwrap();
     for (base, seen, shows) in [(&dated, &bare, true), (&bare, &dated, false)] {
-        let plan = build(&wanted, base, &Options::default());
+        let plan = build(&wanted, base, &PlanOptions::default());
         let restart = &plan.steps.last().unwrap().action;
         let known = Known { plan: &plan, seen: seen.clone(), done: Vec::new() };
         assert_eq!((restart.to_string(), known.shows(restart)), ("restart m3".to_owned(), shows));
@@ -262,7 +263,7 @@ fn a_member_that_was_down_has_started_whatever_it_advertises() {
     let before: Observation = "voters=(m1* m2 m3-)".parse().unwrap();
     let mut wanted: Topology = "m1 m2 m3".parse().unwrap();
     wanted.members[2].client_urls = Urls::observed(&["http://m3.example:2379"]);
-    let plan = build(&wanted, &before, &Options::default());
+    let plan = build(&wanted, &before, &PlanOptions::default());
     assert_eq!(plan.steps[0].action.to_string(), "start m3");
     let now = "voters=(m1* m2 m3)".parse().unwrap();
     assert_eq!(plan.position(&plan.observed(&now)), Some(1));

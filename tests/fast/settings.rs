@@ -55,7 +55,7 @@ fn no_password_goes_by_http_where_people_gave_https() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let (http, https) = (format!("http://{address}"), "https://127.0.0.1:1");
-    let (tell, heard) = channel();
+    let (tell, record_answer) = channel();
     thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             let mut first = [0];
@@ -75,7 +75,7 @@ fn no_password_goes_by_http_where_people_gave_https() {
         runtime.block_on(async { Cluster::new(settings).unwrap().look().await }).unwrap_err();
         TcpStream::connect(address).unwrap().write_all(b"!").unwrap();
         // HTTP begins with a letter, TLS does not, and a look at the port sends nothing.
-        let firsts = heard.iter().take_while(|first| *first != b'!');
+        let firsts = record_answer.iter().take_while(|first| *first != b'!');
         firsts.filter(u8::is_ascii_alphabetic).count() > 0
     };
     assert!(!is_sent(&[https, &http], Some("root"), &None));

@@ -7,7 +7,7 @@ use etcdplan::adopt::adopt;
 use etcdplan::finding::Finding;
 use etcdplan::member::Name;
 use etcdplan::observation::Observation;
-use etcdplan::plan::{Options, build};
+use etcdplan::plan::{PlanOptions, build};
 use etcdplan::topology::{Connect, Loaded, load};
 use etcdplan::url::Url;
 
@@ -95,7 +95,7 @@ fn an_adopted_cluster_has_no_changes() {
         let file =
             load("adopted.yaml", text.as_bytes()).unwrap_or_else(|e| panic!("{e:?}\n{text}"));
         assert_eq!(file.topology.connect, connect);
-        let plan = build(&file.topology, &live, &Options::default());
+        let plan = build(&file.topology, &live, &PlanOptions::default());
         assert!(plan.applyable && plan.steps.is_empty(), "{text}{:?}", plan.steps);
     }
 }
@@ -111,7 +111,7 @@ fn members_behind_a_service() {
     let (text, warnings) = adopt(&live, Some("prod-eu"), &Connect::default());
     assert_eq!((warnings, text.matches(service.as_str()).count()), (vec![], 3));
     let plan = |text: &str| {
-        build(&load("file.yaml", text.as_bytes()).unwrap().topology, &live, &Options::default())
+        build(&load("file.yaml", text.as_bytes()).unwrap().topology, &live, &PlanOptions::default())
     };
     assert!(plan(&text).steps.is_empty());
     // It is no place that m3 must leave first, no host to stop m3 at, and no address to listen at.

@@ -116,7 +116,7 @@ impl State<'_> {
         let Some((action, _)) = self.applies[it].sent.take() else { return };
         let had_quorum = self.servers.cluster.standing().has_quorum();
         let answer = self.servers.perform(&action);
-        self.applies[it].run.heard(action, answer, Duration::ZERO);
+        self.applies[it].run.record_answer(action, answer, Duration::ZERO);
         self.quorum_taken |= had_quorum && !self.servers.cluster.standing().has_quorum();
     }
 }

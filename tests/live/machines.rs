@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::{env, fs};
 
-use etcdplan::action::{HostTask, Origin, Place};
+use etcdplan::action::{DataLocation, HostTask, Origin};
 use etcdplan::etcd::{Cluster, Settings};
 use etcdplan::machines::{Job, Machines, Script};
 use etcdplan::member::{ClusterId, MemberId};
@@ -38,7 +38,7 @@ fn on_member(
     topology: &Topology,
     live: &Observation,
     i: usize,
-    task: fn(Place) -> HostTask,
+    task: fn(DataLocation) -> HostTask,
 ) -> Job {
     let entry = &topology.members[i];
     let listed = live.members.iter().find(|it| it.peer_urls == entry.peer_urls);

@@ -10,7 +10,7 @@ use etcdplan::action::{HostTask, Kind};
 use etcdplan::machines::data::{inspect, salvage};
 use etcdplan::plan::Source;
 use etcdplan::recovery::recover;
-use etcdplan::remains::{Disk, Remains, State};
+use etcdplan::survey::{Disk, DiskState, Survey};
 use etcdplan::topology::{MemberSpec, Topology};
 use support::{Program, Servers};
 use tokio::time::sleep;
@@ -44,7 +44,7 @@ async fn whatever_is_left_is_restored_with_all_that_it_has() {
         while [1, 4].iter().any(|i| disk(&servers, *i).map(names) != Some(4)) {
             servers.etcdctl(&["put", "next", "entry"]);
         }
-        assert_eq!(disk(&servers, 1).unwrap().state, State::Runs);
+        assert_eq!(disk(&servers, 1).unwrap().state, DiskState::Runs);
         servers.etcdctl(&["put", "last", "acknowledged"]);
         let mut client = Client::connect([servers.client_url(1)], None).await.unwrap();
         let mut alarm = AlarmOptions::new();
@@ -118,11 +118,11 @@ async fn restore(servers: &Servers, left: usize) {
     });
     let topology = Topology { members: members.collect(), ..Topology::default() };
     let name = format!("m{left}");
-    let mut remains = Remains { observed_at: "2026-11-28T09:59:04Z".into(), ..Remains::default() };
-    remains.disks = topology.members.iter().map(|member| (member.name.clone(), None)).collect();
-    remains.disks.insert(name.as_str().into(), Some(disk));
-    remains.lost = remains.disks.keys().filter(|it| ***it != *name).cloned().collect();
-    let plan = recover(&topology, &remains, &Source::default());
+    let mut survey = Survey { observed_at: "2026-11-28T09:59:04Z".into(), ..Survey::default() };
+    survey.disks = topology.members.iter().map(|member| (member.name.clone(), None)).collect();
+    survey.disks.insert(name.as_str().into(), Some(disk));
+    survey.lost = survey.disks.keys().filter(|it| ***it != *name).cloned().collect();
+    let plan = recover(&topology, &survey, &Source::default());
     let step = plan.steps.iter().find(|step| step.action.to_string() == format!("restore {name}"));
     let Kind::Host(HostTask::Restore { cluster, new_member, token, peer_urls, .. }) =
         &step.unwrap_or_else(|| panic!("{:?}", plan.findings)).action.kind

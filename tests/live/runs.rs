@@ -6,15 +6,15 @@ use std::process::Command;
 use std::time::Duration;
 
 use etcdplan::apply::live::{Access, Operator, perform};
-use etcdplan::apply::{Event, Terms};
+use etcdplan::apply::{Event, RunOptions};
 use etcdplan::diff::Requests;
 use etcdplan::etcd::{Cluster, Settings};
 use etcdplan::finding::Finding;
-use etcdplan::journal::{Entry, Fact, Journal};
+use etcdplan::journal::{Fact, Journal, JournalEntry};
 use etcdplan::machines::Machines;
 use etcdplan::member::Health;
 use etcdplan::observation::Observation;
-use etcdplan::plan::{Options, Plan, Source, build};
+use etcdplan::plan::{Plan, PlanOptions, Source, build};
 use etcdplan::topology::{Topology, load};
 use support::{Program, Servers};
 use tempfile::TempDir;
@@ -72,7 +72,7 @@ impl Stage {
         Self { servers: Servers::start(program, 1, None, &[]), folder: TempDir::new().unwrap() }
     }
 
-    async fn plan(&self, members: &str, options: Options) -> (Plan, Cluster) {
+    async fn plan(&self, members: &str, options: PlanOptions) -> (Plan, Cluster) {
         let etcd = self.servers.program.path("etcd");
         let driver = format!(
             "{{ kind: process, process: {{ etcd: \"{}\", root: hosts }} }}",
@@ -83,7 +83,7 @@ impl Stage {
     }
 
     /// Plans and applies, and tells what was done.
-    async fn apply(&self, members: &str, options: Options) -> Vec<String> {
+    async fn apply(&self, members: &str, options: PlanOptions) -> Vec<String> {
         let planned = self.plan(members, options).await;
         let mut person = Person::new(|_: &str| {});
         apply(planned, self.folder.path(), &mut person).await.unwrap();
@@ -96,7 +96,7 @@ impl Stage {
     async fn fail_to_move(&self) {
         let new_place = self.folder.path().join("hosts/m2").join(self.servers.address(12));
         fs::write(&new_place, "").unwrap();
-        let options = Options { allow_outage: true, ..Options::default() };
+        let options = PlanOptions { allow_outage: true, ..PlanOptions::default() };
         let planned = self.plan("m1 m2@12/copy", options).await;
         let before = planned.0.base.clone();
         let mut person = Person::new(|_: &str| {});
@@ -104,7 +104,7 @@ impl Stage {
         assert_eq!(person.acts.last().unwrap(), "updatePeerURLs m2", "{:?}", person.acts);
         assert!(end[0].to_string().contains("its old process is started again"), "{}", end[0]);
         fs::remove_file(new_place).unwrap();
-        let (now, _) = self.plan("m1 m2", Options::default()).await;
+        let (now, _) = self.plan("m1 m2", PlanOptions::default()).await;
         assert_eq!(now.steps, [], "{:#?}", now.changes);
         let urls = |live: &Observation| -> Vec<_> {
             live.members.iter().map(|member| member.peer_urls.clone()).collect()
@@ -117,7 +117,7 @@ async fn plan(
     servers: &Servers,
     folder: &Path,
     topology: &Topology,
-    options: Options,
+    options: PlanOptions,
 ) -> (Plan, Cluster) {
     let urls = topology.members.iter().flat_map(|member| &member.client_urls).cloned();
     let endpoints = urls.chain([servers.client_url(1).into()]).collect();
@@ -131,7 +131,7 @@ async fn plan(
     };
     let file = folder.join("test.yaml").display().to_string();
     let source = Source { file, ..Source::default() };
-    let plan = build(topology, &live, &Options { source, ..options });
+    let plan = build(topology, &live, &PlanOptions { source, ..options });
     assert!(plan.applyable, "{:#?}", plan.findings);
     (plan, cluster)
 }
@@ -149,7 +149,7 @@ async fn apply(
         journal: Journal::open(folder, &plan).unwrap(),
         interrupts,
     };
-    perform(&plan, Terms::from(&plan), access, person).await
+    perform(&plan, RunOptions::from(&plan), access, person).await
 }
 
 impl Drop for Stage {
@@ -175,27 +175,27 @@ pub(crate) fn pids(folder: &Path) -> Vec<String> {
 async fn a_cluster_is_changed_in_every_way() {
     for program in Program::all() {
         let stage = Stage::new(&program);
-        stage.apply("m1 m2", Options::default()).await;
+        stage.apply("m1 m2", PlanOptions::default()).await;
         stage.fail_to_move().await;
-        let acts = stage.apply("m1 m2 m3", Options::default()).await;
+        let acts = stage.apply("m1 m2 m3", PlanOptions::default()).await;
         let third = ["addLearner m3", "start m3", "promote m3"];
         assert!(third.iter().all(|act| acts.iter().any(|done| done == act)), "{acts:?}");
 
         // The leader leaves, and its process with it.
-        stage.apply("m2 m3 m4", Options::default()).await;
-        stage.apply("m2@12/copy m3 m4", Options::default()).await;
+        stage.apply("m2 m3 m4", PlanOptions::default()).await;
+        stage.apply("m2@12/copy m3 m4", PlanOptions::default()).await;
         let restart = ["m2", "m3", "m4"].map(Into::into).into();
         let requests = Requests { restart, ..Requests::default() };
-        let all = Options { requests, ..Options::default() };
+        let all = PlanOptions { requests, ..PlanOptions::default() };
         let acts = stage.apply("m2@12/copy m3 m4", all).await;
         assert_eq!(acts.iter().filter(|act| act.starts_with("restart")).count(), 3, "{acts:?}");
 
-        let (plan, _) = stage.plan("m2@12/copy m3 m4", Options::default()).await;
+        let (plan, _) = stage.plan("m2@12/copy m3 m4", PlanOptions::default()).await;
         assert_eq!(plan.steps, [], "{:#?}", plan.changes);
         assert_eq!(plan.base.standing().healthy, 3);
         let folder = stage.folder.path().join(plan.base.cluster_id.to_string());
         for journal in fs::read_dir(folder).unwrap() {
-            let entries = Entry::read(&fs::read_to_string(journal.unwrap().path()).unwrap());
+            let entries = JournalEntry::read(&fs::read_to_string(journal.unwrap().path()).unwrap());
             assert!(matches!(entries.first().unwrap().fact, Fact::Begin(..)));
             assert!(matches!(entries.last().unwrap().fact, Fact::End(_)));
         }
@@ -209,7 +209,7 @@ async fn a_person_does_what_only_a_person_can() {
         let folder = TempDir::new().unwrap();
         let topology = |servers: &Servers, members| topology(servers, "{ kind: manual }", members);
         let two = topology(&servers, "m1 m2");
-        let planned = plan(&servers, folder.path(), &two, Options::default()).await;
+        let planned = plan(&servers, folder.path(), &two, PlanOptions::default()).await;
         let mut scripts = Vec::new();
         let run = |purpose: &str| {
             scripts.push(purpose.to_owned());
@@ -221,7 +221,7 @@ async fn a_person_does_what_only_a_person_can() {
 
         // Nothing shows whether the process of a removed member will stay stopped.
         let one = topology(&servers, "m1");
-        let planned = plan(&servers, folder.path(), &one, Options::default()).await;
+        let planned = plan(&servers, folder.path(), &one, PlanOptions::default()).await;
         let mut person = Person::new(|_: &str| {});
         apply(planned, folder.path(), &mut person).await.unwrap();
         assert!(person.left[0].message.as_str().starts_with("stop m2 has to be done by hand"));
@@ -234,7 +234,7 @@ async fn a_run_ends_that_has_lost_its_lock() {
         let mut servers = Servers::start(&program, 1, None, &[]);
         let folder = TempDir::new().unwrap();
         let two = topology(&servers, "{ kind: manual }", "m1 m2");
-        let planned = plan(&servers, folder.path(), &two, Options::default()).await;
+        let planned = plan(&servers, folder.path(), &two, PlanOptions::default()).await;
         // While it waits for a person, the lock goes.
         let run = |_: &str| drop(servers.etcdctl(&["del", "etcdplan/lock"]));
         let mut person = Person::new(run);
@@ -242,7 +242,7 @@ async fn a_run_ends_that_has_lost_its_lock() {
         assert_eq!(end.unwrap_err()[0].code, "E0432");
 
         // Nobody else applies a plan, so it is continued.
-        let planned = plan(&servers, folder.path(), &two, Options::default()).await;
+        let planned = plan(&servers, folder.path(), &two, PlanOptions::default()).await;
         let run = |_: &str| {
             servers.join();
         };

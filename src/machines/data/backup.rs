@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 use super::database::Database;
 use super::unreadable;
 use crate::finding::Finding;
-use crate::remains::Backup;
+use crate::survey::Backup;
 
 /// Reads a backup, and refuses one that is not whole.
 pub fn read_backup(path: &Path) -> Result<Backup, Finding> {

@@ -11,7 +11,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use super::members;
-use crate::remains::ListedMember;
+use crate::survey::ListedMember;
 
 /// A whole database.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(super) struct Database {
 
 /// A page, and where it begins in the file.
 #[derive(Debug)]
-struct Page {
+struct BoltPage {
     offset: u64,
     bytes: Vec<u8>,
 }
@@ -54,7 +54,7 @@ impl Database {
             return Ok(None);
         }
         file.read_exact_at(&mut bytes, offset)?;
-        let page = Page { offset, bytes };
+        let page = BoltPage { offset, bytes };
         let number = |at, length| page.number(HEAD + at, length).unwrap_or_default();
         let (page_size, root, pages, change) =
             (number(8, 4), number(16, 8), number(40, 8), number(48, 8));
@@ -114,12 +114,12 @@ impl Database {
     }
 
     /// The entries of a small bucket.
-    fn bucket(&self, name: &[u8]) -> Option<Page> {
+    fn bucket(&self, name: &[u8]) -> Option<BoltPage> {
         let page = self.leaf(self.root, name)?;
         let value = page.value(name)?;
         let inner = value.start + HEAD..value.end;
         match page.number(value.start, 8)? {
-            0 => Some(Page {
+            0 => Some(BoltPage {
                 offset: page.offset + u64::try_from(inner.start).ok()?,
                 bytes: page.bytes.get(inner)?.to_vec(),
             }),
@@ -128,7 +128,7 @@ impl Database {
     }
 
     /// The page of a tree on which a key is, if it is there.
-    fn leaf(&self, root: u64, key: &[u8]) -> Option<Page> {
+    fn leaf(&self, root: u64, key: &[u8]) -> Option<BoltPage> {
         let mut page = self.page(root)?;
         // No tree is deeper. A damaged one may lead in circles.
         for _ in 0..32 {
@@ -142,9 +142,9 @@ impl Database {
         None
     }
 
-    fn page(&self, number: u64) -> Option<Page> {
+    fn page(&self, number: u64) -> Option<BoltPage> {
         let offset = number.checked_mul(self.page_size)?;
-        let mut head = Page { offset, bytes: vec![0; HEAD] };
+        let mut head = BoltPage { offset, bytes: vec![0; HEAD] };
         self.file.read_exact_at(&mut head.bytes, offset).ok()?;
         let pages = 1 + head.number(12, 4)?;
         if number.checked_add(pages)? > self.pages {
@@ -152,11 +152,11 @@ impl Database {
         }
         let mut bytes = vec![0; usize::try_from(pages * self.page_size).ok()?];
         self.file.read_exact_at(&mut bytes, offset).ok()?;
-        Some(Page { offset, bytes })
+        Some(BoltPage { offset, bytes })
     }
 }
 
-impl Page {
+impl BoltPage {
     fn is_leaf(&self) -> bool {
         self.number(8, 2).is_some_and(|flags| flags & 2 != 0)
     }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::message::{encode, number, numbers, part, parts};
 use crate::member::{MemberId, Role};
-use crate::remains::ListedMember;
+use crate::survey::ListedMember;
 use crate::url::{Url, Urls};
 
 /// The members by their ids.

@@ -19,7 +19,7 @@ use super::wal::Wal;
 use super::{Directories, entries};
 use crate::finding::Finding;
 use crate::member::Role;
-use crate::remains::{Disk, Flaw, State};
+use crate::survey::{Disk, DiskState, Flaw};
 
 /// Runs etcd until its input is closed, also by the death of this process.
 const UNTIL_CLOSED: &str = r#"exec 3<&0; "$@" & etcd=$!; { cat <&3; kill $etcd; } & wait $etcd"#;
@@ -48,7 +48,7 @@ pub async fn salvage(
     let found = Directories::find(data_dir, wal_dir)?;
     let (directories, disk) =
         found.ok_or_else(|| Finding::refusal("E0485", format!("`{place}` has no data of etcd")))?;
-    if disk.state == State::Runs {
+    if disk.state == DiskState::Runs {
         return Err(Finding::refusal("E0341", format!("etcd runs on `{place}`")).help("stop it"));
     }
     if disk.flaw == Some(Flaw::LostData) {

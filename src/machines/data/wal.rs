@@ -11,7 +11,7 @@ use super::entries;
 use super::members::ConfChange;
 use super::message::{encode, number, part};
 use crate::member::{ClusterId, MemberId};
-use crate::remains::{Log, Position};
+use crate::survey::{Log, LogPosition};
 
 /// A log that was read to its end, or until it is damaged.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ pub(super) struct Wal {
     pub(super) owner: Option<(MemberId, ClusterId)>,
     pub(super) log: Log,
     /// The snapshots that it relies on, the newest last.
-    pub(super) snapshots: Vec<Position>,
+    pub(super) snapshots: Vec<LogPosition>,
     /// How its entries change the member list, by their index.
     pub(super) changes: BTreeMap<u64, ConfChange>,
     pub(super) is_damaged: bool,
@@ -98,7 +98,7 @@ impl Wal {
             STATE => (self.vote, self.log.committed) = (number(data, 2), number(data, 3)),
             SNAPSHOT => {
                 let (index, term) = (number(data, 1), number(data, 2));
-                self.snapshots.push(Position { term, index });
+                self.snapshots.push(LogPosition { term, index });
                 // A leader sent it, and the log begins anew behind it.
                 if index > self.log.committed {
                     self.changes.clear();

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-use etcdplan::action::{HostTask, Origin, Place};
+use etcdplan::action::{DataLocation, HostTask, Origin};
 use etcdplan::machines::Job;
 use etcdplan::member::{ClusterId, MemberId};
 
@@ -36,7 +36,7 @@ fn variables(folder: &Folder, job: &Job) -> String {
 #[test]
 fn the_environment_is_complete() {
     let folder = folder("");
-    let place = |host: &str, dir: &str| Place { data_dir: Some(dir.to_owned()), ..at(host) };
+    let place = |host: &str, dir: &str| DataLocation { data_dir: Some(dir.to_owned()), ..at(host) };
     let (from, to) = (place("10.0.0.2", "/old/etcd"), place("10.0.0.3", "/var/lib/etcd"));
     let mut moves = job(&folder.topology, HostTask::MoveData { from, to });
     let host = &mut moves.entry.as_mut().unwrap().host;
@@ -50,7 +50,7 @@ fn a_restore_learns_what_was_and_what_will_be() {
     let folder = folder("");
     let backup = Origin::Backup { path: "/backups/a.db".to_owned(), sha256: String::new() };
     let restore = HostTask::Restore {
-        at: Place { data_dir: Some("/var/lib/etcd".to_owned()), ..at("10.0.0.3") },
+        at: DataLocation { data_dir: Some("/var/lib/etcd".to_owned()), ..at("10.0.0.3") },
         cluster: CLUSTER,
         new_member: MEMBER,
         token: "once".to_owned(),

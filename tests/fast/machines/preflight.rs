@@ -5,7 +5,7 @@ use etcdplan::machines::preflight::{Peers, judge};
 use etcdplan::machines::{Job, Machines};
 use etcdplan::member::{ClusterId, Health, MemberId};
 use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::plan::{self, Options, Plan};
+use etcdplan::plan::{self, Plan, PlanOptions};
 use etcdplan::topology;
 use etcdplan::url::Urls;
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyPair, date_time_ymd};
@@ -54,7 +54,7 @@ fn plan() -> Plan {
     };
     let (cluster_id, leader, members) = (ClusterId(1), Some(m1.id), vec![m1]);
     let live = Observation { cluster_id, leader, members, ..Observation::default() };
-    plan::build(&topology, &live, &Options::default())
+    plan::build(&topology, &live, &PlanOptions::default())
 }
 
 /// What is told of the newcomer's host.
@@ -172,7 +172,7 @@ fn data_is_not_moved_over_ssh() {
     };
     let planned = |driver, data| {
         let topology = topology::load("test.yaml", file(driver, data).as_bytes()).unwrap().topology;
-        plan::build(&topology, &"voters=(m1* m2 m3)".parse().unwrap(), &Options::default())
+        plan::build(&topology, &"voters=(m1* m2 m3)".parse().unwrap(), &PlanOptions::default())
     };
     let refused = planned("ssh", "copy");
     assert_eq!((refused.applyable, &*refused.findings[0].code), (false, "E0513"));
@@ -203,7 +203,7 @@ fn a_renumbered_host_need_not_answer_at_its_old_address() {
     let old = &mut live.members[2];
     old.peer_urls = Urls::observed(&["http://old.invalid:2380"]);
     old.client_urls = Urls::observed(&["http://old.invalid:2379"]);
-    let plan = plan::build(&topology, &live, &Options::default());
+    let plan = plan::build(&topology, &live, &PlanOptions::default());
     assert_eq!(plan.steps.len(), 2, "{:?}", plan.findings);
     let dir = tempfile::tempdir().unwrap();
     let mut machines = Machines::new(&topology, dir.path()).unwrap();
@@ -249,6 +249,6 @@ fn a_host_that_cannot_be_reached_is_refused_with_evidence_and_help() {
     let told: String = refused.iter().map(ToString::to_string).collect();
     assert!(told.contains("unknown host name") && told.contains("take m2 out"), "{told}");
     plan.topology.members.pop();
-    let without_m2 = plan::build(&plan.topology, &plan.base, &Options::default());
+    let without_m2 = plan::build(&plan.topology, &plan.base, &PlanOptions::default());
     assert_eq!((without_m2.applyable, without_m2.steps.len()), (true, 0));
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use etcdplan::action::{HostTask, Origin, Place};
+use etcdplan::action::{DataLocation, HostTask, Origin};
 use etcdplan::machines::Job;
 use etcdplan::member::{ClusterId, MemberId};
 
@@ -186,7 +186,7 @@ fn a_process_whose_data_lies_below_is_not_the_members() {
     let (folder, by_hand) = (folder(), Folder::new("{ kind: manual }"));
     done(&folder, &first_start(&folder));
     let above = data(&folder, "10.0.0.3").parent().unwrap().display().to_string();
-    let at = Place { data_dir: Some(above), ..at("10.0.0.3") };
+    let at = DataLocation { data_dir: Some(above), ..at("10.0.0.3") };
     assert_eq!(run_by_hand(&by_hand, HostTask::Wipe { at }), (true, String::new()));
     assert!(runs(&folder));
     done(&folder, &on(&folder, "stop"));
@@ -275,7 +275,7 @@ fn a_host_that_lets_nobody_in_is_not_without_data() {
     folder.program("ssh", "exit 255");
     let place = |host, name| {
         let data_dir = Some(folder.path(name).display().to_string());
-        Place { data_dir, ..at(host) }
+        DataLocation { data_dir, ..at(host) }
     };
     let (from, to) = (place("10.0.0.2", "old"), place("10.0.0.3", "new"));
     let (_, refusal) = run_by_hand(&folder, HostTask::MoveData { from, to });
@@ -338,7 +338,8 @@ fn the_data_of_a_lost_cluster_is_put_aside_once() {
 #[test]
 fn a_start_by_hand_knows_where_the_log_is() {
     let folder = Folder::new("{ kind: manual }");
-    let place = Place { data_dir: Some("/data".into()), wal_dir: Some("/log".into()), ..at("m3") };
+    let place =
+        DataLocation { data_dir: Some("/data".into()), wal_dir: Some("/log".into()), ..at("m3") };
     let start = job(&folder.topology, HostTask::Start { at: place });
     let script = folder.machines().by_hand(&start).unwrap().to_string();
     assert!(script.contains("\nWAL_DIR='/log'\n"), "{script}");
@@ -351,7 +352,7 @@ fn an_interrupted_recovery_leaves_no_half_of_the_data() {
     let folder = Folder::new("{ kind: manual }");
     let [data, wal] = ["data", "wal"].map(|name| folder.path(name));
     let [data_dir, wal_dir] = [&data, &wal].map(|path| Some(path.display().to_string()));
-    let at = Place { data_dir, wal_dir, ..at("10.0.0.3") };
+    let at = DataLocation { data_dir, wal_dir, ..at("10.0.0.3") };
     let run = |task| run_by_hand(&folder, task);
     fill(&data, &log(MEMBER, true));
     fs::rename(data.join("member/wal"), folder.path(&format!("wal.{CLUSTER}"))).unwrap();

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-use etcdplan::action::{HostTask, Origin, Place};
+use etcdplan::action::{DataLocation, HostTask, Origin};
 use etcdplan::machines::Script;
 
 use crate::machines::{CLUSTER, Folder, MEMBER, at, fill, job, log};
@@ -13,11 +13,11 @@ use crate::machines::{CLUSTER, Folder, MEMBER, at, fill, job, log};
 fn scripts() -> Vec<Script> {
     let folder = Folder::new("{ kind: manual }");
     let data_dir = Some("/var/lib/etcd's".to_owned());
-    let known = Place { data_dir: data_dir.clone(), wal_dir: data_dir, ..at("10.0.0.3") };
+    let known = DataLocation { data_dir: data_dir.clone(), wal_dir: data_dir, ..at("10.0.0.3") };
     let tasks = [known, at("10.0.0.3")].into_iter().flat_map(|at| {
         let peer_urls = folder.topology.members[0].peer_urls.clone();
         let (to, from, cluster) =
-            (at.clone(), Place { host: "h2".to_owned(), ..at.clone() }, CLUSTER);
+            (at.clone(), DataLocation { host: "h2".to_owned(), ..at.clone() }, CLUSTER);
         [
             HostTask::Start { at: at.clone() },
             HostTask::Restart { at: at.clone(), version: None },
@@ -174,10 +174,10 @@ fn data_comes_from_another_host() {
     let folder = Folder::new("{ kind: manual }");
     folder.program("ssh", "[ \"$1\" = h2 ] && exec sh -c \"$2\"");
     let place = |name: &str| folder.path(name).display().to_string();
-    let [from, to] =
-        ["it's old", "new $HOME"].map(|name| Place { data_dir: Some(place(name)), ..at(name) });
+    let [from, to] = ["it's old", "new $HOME"]
+        .map(|name| DataLocation { data_dir: Some(place(name)), ..at(name) });
     fill(&folder.path("it's old"), &log(MEMBER, true));
-    let moves = HostTask::MoveData { from: Place { host: "h2".to_owned(), ..from }, to };
+    let moves = HostTask::MoveData { from: DataLocation { host: "h2".to_owned(), ..from }, to };
     let script = folder.machines().by_hand(&job(&folder.topology, moves)).unwrap().to_string();
     let script = format!("PATH='{}':$PATH\n{script}", folder.dir.path().display());
     for _ in 0..2 {

@@ -18,7 +18,7 @@ use crate::url::Urls;
 
 /// All evidence.
 #[derive(Clone, Debug, Default)]
-pub struct Remains {
+pub struct Survey {
     /// When somebody looked: UTC, RFC 3339, whole seconds.
     pub observed_at: String,
     /// What the members see that answer. None: nobody answers.
@@ -43,7 +43,7 @@ pub struct Disk {
     #[serde(rename = "clusterID", default, skip_serializing_if = "json::is_default")]
     pub cluster: ClusterId,
     /// Whether a process uses it.
-    pub state: State,
+    pub state: DiskState,
     /// Why etcd does not start on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flaw: Option<Flaw>,
@@ -56,7 +56,7 @@ pub struct Disk {
 /// Whether a process uses a data directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub enum State {
+pub enum DiskState {
     /// etcd runs on it.
     Runs,
     /// Nobody uses it.
@@ -130,14 +130,14 @@ pub struct Log {
 
 /// An entry. The greater one is further ahead: raft's own rule for whom to vote for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Position {
+pub struct LogPosition {
     /// The term of the leader that wrote it.
     pub term: u64,
     /// Its place in the log.
     pub index: u64,
 }
 
-impl fmt::Display for Position {
+impl fmt::Display for LogPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "term {}, index {}", self.term, self.index)
     }
@@ -145,17 +145,17 @@ impl fmt::Display for Position {
 
 impl Log {
     /// Its last entry.
-    pub fn end(&self) -> Position {
+    pub fn end(&self) -> LogPosition {
         self.at(self.last).unwrap_or_default()
     }
 
     /// The last entry that it proves to be committed, and with it all before.
-    pub fn proves(&self) -> Position {
+    pub fn proves(&self) -> LogPosition {
         self.at(self.committed).unwrap_or_default()
     }
 
     /// Whether a committed entry is in it.
-    pub fn has(&self, committed: Position) -> bool {
+    pub fn has(&self, committed: LogPosition) -> bool {
         let own = self.at(committed.index).unwrap_or_default();
         // A database of etcd 3.4 does not tell the term.
         let is_told = own.term > 0 && committed.term > 0;
@@ -164,9 +164,9 @@ impl Log {
     }
 
     /// The entry at this index, if the log still has its term.
-    pub fn at(&self, index: u64) -> Option<Position> {
+    pub fn at(&self, index: u64) -> Option<LogPosition> {
         let (_, term) = self.terms.range(..=index).next_back()?;
-        Some(Position { term: *term, index })
+        Some(LogPosition { term: *term, index })
     }
 }
 
@@ -194,7 +194,7 @@ impl Disk {
     }
 }
 
-impl Remains {
+impl Survey {
     /// The data directories that can be read.
     pub fn disks(&self) -> impl Iterator<Item = &Disk> {
         self.disks.values().flatten()
