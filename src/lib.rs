@@ -1,4 +1,62 @@
 //! etcdplan plans changes of an etcd cluster's members, and performs them one safe step at a time.
+//!
+//! This page describes how the program is built. The README is the manual.
+//!
+//! ```text
+//! topology file ── load ──> Topology ────┐                            ┌─ report ──> text, Markdown, HTML
+//!                                        ├─ diff ──> changes ──> Plan ┤
+//! live cluster ─── look ──> Observation ─┘                            └─ apply ───> etcd calls, scripts
+//! ```
+//!
+//! Planning is a pure function: the same topology and observation give the same plan, byte for byte.
+//!
+//! ```
+//! use etcdplan::{observation::Observation, plan, topology};
+//!
+//! let file = topology::load("replace.yaml", include_bytes!("../examples/replace.yaml"))?;
+//! let live = Observation::from_json(include_str!("../examples/live/healthy.json"))?;
+//!
+//! let plan = plan::build(&file.topology, &live, &plan::PlanOptions::default());
+//!
+//! assert_eq!(plan.steps[0].action.to_string(), "addLearner infra3");
+//! assert_eq!(plan.summary.min_can_lose, 1);
+//! # Ok::<(), Vec<etcdplan::finding::Finding>>(())
+//! ```
+//!
+//! # Two functions decide
+//!
+//! [`model::ClusterModel::after`] says what an [`action::Action`] does to a cluster, and [`safety::assess`]
+//! says whether that is safe. The planner uses both to find an order. [`apply`] uses both again on a fresh
+//! observation before each step, and to find where an interrupted run continues. Every error, refusal and
+//! warning is a [`finding::Finding`].
+//!
+//! # Layers
+//!
+//! A module imports only modules that come after it in this table. A test checks that.
+//!
+//! | modules | purpose |
+//! |---|---|
+//! | [`cli`] | arguments, console, exit codes |
+//! | [`report`] [`adopt`] | what people read: a plan in each format, a live cluster as a topology file |
+//! | [`apply`] [`sandbox`] | performing a plan, and a local cluster to try it on |
+//! | [`etcd`] [`machines`] [`journal`] | input and output: the live cluster, its hosts, the audit log |
+//! | [`sim`] | a cluster in memory, for tests and the model check |
+//! | [`recovery`] [`plan`] [`diff`] | from differences to steps in a safe order |
+//! | [`safety`] [`model`] | the rule book, and the cluster as it judges it |
+//! | [`topology`] [`survey`] [`observation`] | what is wanted, what is on the disks, what is live |
+//! | [`action`] [`finding`] [`quorum`] [`member`] | the terms that all other modules share |
+//! | [`url`] [`version`] [`amount`] [`json`] [`spelling`] [`text`] | values, and how they are read and written |
+//!
+//! # Where a change belongs
+//!
+//! | to add | edit |
+//! |---|---|
+//! | a field of the topology file | `topology.rs`, and `topology/check.rs` to validate it |
+//! | a rule | one function in `safety/`, listed in `safety.rs` |
+//! | a kind of step | `action.rs`; the compiler then points to the model, the report and the run |
+//! | a way to reach hosts | `DriverKind` in `topology.rs`, and `machines.rs` |
+//! | something that a member reports | `observation.rs`, and `etcd/judge.rs` |
+//! | an error code | the place that decides, and a section in `errors.md` |
 
 pub mod action;
 pub mod adopt;

@@ -81,10 +81,8 @@ fn all_advice_is_followed() {
             assert!(tests.contains(&format!("fn {test}(")), "there is no test {line}");
         }
     }
-    let mut advised = BTreeSet::new();
-    read(Path::new("src"), &mut advised);
     let mut forgotten = String::new();
-    for help in advised.iter().filter(|it| !followed.iter().any(|known| is_made_of(known, it))) {
+    for help in advised().iter().filter(|it| !followed.iter().any(|known| is_made_of(known, it))) {
         writeln!(forgotten, "  {help}").unwrap();
     }
     assert!(forgotten.is_empty(), "no test follows this help:\n{forgotten}");
@@ -99,17 +97,11 @@ fn is_made_of(mut text: &str, literal: &str) -> bool {
     })
 }
 
-/// The help in a folder's source. That about topology files is followed by the repairs.
-fn read(folder: &Path, advised: &mut BTreeSet<String>) {
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            if !path.ends_with("topology") {
-                read(&path, advised);
-            }
-            continue;
-        }
-        let source = fs::read_to_string(&path).unwrap_or_default();
+/// All help in the source. Help about topology files is followed by the repairs.
+fn advised() -> BTreeSet<String> {
+    let mut advised = BTreeSet::new();
+    let sources = crate::sources(Path::new("src"));
+    for (_, source) in sources.iter().filter(|(path, _)| !path.starts_with("src/topology")) {
         let source = source.split_whitespace().collect::<Vec<_>>().join(" ").replace("\\ ", "");
         for start in [".help(", "let help = ", "HELP: &str = "] {
             let literals = source.split(start).skip(1).filter_map(|rest| {
@@ -120,4 +112,5 @@ fn read(folder: &Path, advised: &mut BTreeSet<String>) {
             advised.extend(literals);
         }
     }
+    advised
 }

@@ -38,6 +38,9 @@ mod two_applies;
 mod urls;
 mod world;
 
+use std::fs;
+use std::path::{Path, PathBuf};
+
 use etcdplan::action::Action;
 use etcdplan::finding::Finding;
 use etcdplan::model::ClusterModel;
@@ -48,10 +51,24 @@ use serde_json::json;
 /// Compares what the program says now with a file of stories. `BLESS=1 cargo test` writes it anew.
 fn compare(file: &str, stories: &str, told: &str) {
     if std::env::var_os("BLESS").is_some() {
-        std::fs::write(format!("tests/fast/{file}"), told).unwrap();
+        fs::write(format!("tests/fast/{file}"), told).unwrap();
     } else {
         assert!(told == stories, "{}", similar::TextDiff::from_lines(stories, told).unified_diff());
     }
+}
+
+/// Every Rust file below a folder, with its text.
+fn sources(folder: &Path) -> Vec<(PathBuf, String)> {
+    let mut files = Vec::new();
+    for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            files.extend(sources(&path));
+        } else if path.extension().is_some_and(|end| end == "rs") {
+            let text = fs::read_to_string(&path).unwrap();
+            files.push((path, text));
+        }
+    }
+    files
 }
 
 fn cluster(text: &str) -> ClusterModel {
