@@ -124,12 +124,11 @@ fn confirm(plan: &Plan, args: &Apply, console: Console) -> Result<(), Finding> {
         return Ok(());
     }
     let cluster = &plan.topology.cluster.name;
-    let removes_voter = |step: &&Step| {
-        step.action.kind == Kind::Member(MemberCall::Remove)
-            && step.after.voters < step.before.voters
-    };
-    let removed: Vec<_> =
-        plan.steps.iter().filter(removes_voter).map(|step| &*step.action.member).collect();
+    // A recovery drops voters too, without a `remove` step.
+    let [.., leaving] = plan.turnover();
+    let voters = plan.base.voters().filter(|voter| leaving.contains(&plan.name(voter)));
+    let mut removed: Vec<_> = voters.map(ToString::to_string).collect();
+    removed.sort();
     let (now, least) = (plan.base.standing().can_lose(), plan.summary.min_can_lose);
     if !removed.is_empty() {
         let question =

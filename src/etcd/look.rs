@@ -1,7 +1,6 @@
 //! One look at a cluster: every member is asked at once.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::pin::pin;
 use std::time::Duration;
 
 use etcd_client::proto::{PbMember, PbResponseHeader, PbStatusResponse};
@@ -136,7 +135,7 @@ impl Cluster {
     }
 
     async fn ask_member(&self, endpoint: &Url) -> Result<Answer, Obstacle> {
-        let mut status = pin!(self.status(endpoint));
+        let mut status = Box::pin(self.status(endpoint));
         let early = timeout(NEAR, &mut status).await.ok();
         let encoding = if early.is_some() { Encoding::Identity } else { Encoding::Gzip };
         let told = async {
