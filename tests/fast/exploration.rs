@@ -69,7 +69,7 @@ pub fn look(cluster: Result<ClusterModel, Vec<Finding>>) -> Look {
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct DiskState<'p> {
+struct State<'p> {
     plan: &'p Plan,
     run: Run<'p>,
     /// The members that the run saw last, and what it has done on machines.
@@ -82,13 +82,13 @@ struct DiskState<'p> {
     quorum_taken: bool,
 }
 
-impl Display for DiskState<'_> {
+impl Display for State<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.servers.cluster.fmt(f)
     }
 }
 
-impl States for DiskState<'_> {
+impl States for State<'_> {
     fn successors(&self) -> Vec<(String, Self)> {
         let mut successors = Vec::new();
         let mut add = |what: String, happen: &dyn Fn(&mut Self)| {
@@ -148,7 +148,7 @@ impl States for DiskState<'_> {
     }
 }
 
-impl<'p> DiskState<'p> {
+impl<'p> State<'p> {
     fn new(plan: &'p Plan, faults_left: u8) -> Self {
         let (run, seen, done) = (Run::new(plan, TERMS), None, Vec::new());
         let (servers, dead) = (plan.stages[0].clone().into(), BTreeSet::new());
@@ -311,7 +311,7 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
 fn explore_plan(plan: &Plan, faults_left: u8) -> Result<usize, String> {
     assert!(plan.applyable && !plan.steps.is_empty(), "{:#?}", plan.findings);
     let mut finished = HashSet::new();
-    explore(DiskState::new(plan, faults_left), |state| state.violation(&mut finished))
+    explore(State::new(plan, faults_left), |state| state.violation(&mut finished))
 }
 
 #[track_caller]

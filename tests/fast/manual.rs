@@ -1,7 +1,7 @@
 //! The manual: its commands run, it shows what they print, and its links lead somewhere.
 //!
 //! A `sh` block before a `text` block runs as it stands; `BLESS=1` writes the output anew. All other
-//! commands are about somebody's cluster: here they run where there is none, and must be right usage.
+//! commands need a cluster: here only their usage is checked, and `live/manual.rs` runs them on one.
 
 use std::fs;
 use std::os::unix::fs::symlink;

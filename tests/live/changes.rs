@@ -1,6 +1,7 @@
 //! The program changes clusters while clients write, and is killed at every moment of it.
 //!
-//! Most take minutes, so they run by name: `cargo test --test live changes -- --ignored --nocapture`.
+//! Most take minutes, so they run in `tests/run --all`, or by name:
+//! `cargo test --test live changes -- --ignored --nocapture`.
 
 use std::fs::{self, File};
 use std::path::Path;

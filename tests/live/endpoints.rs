@@ -11,7 +11,7 @@ use etcdplan::finding::Finding;
 use etcdplan::url::Urls;
 use support::{Program, Servers, Tls};
 
-use crate::{PATIENCE, connect, settings, until};
+use crate::{PATIENCE, connect, first_answer, settings, until};
 
 /// What a look says that shows no cluster. A busy machine may keep an answer back.
 async fn refusal(settings: &Settings) -> Finding {
@@ -129,7 +129,7 @@ async fn a_service_in_front_of_the_members() {
         let service = service([1, 2, 3].map(|i| format!("{}:2379", servers.address(i))));
         for _ in 0..3 {
             let through = at(format!("http://{service}"), &Settings::default());
-            let seen = Cluster::new(through).unwrap().look().await.unwrap();
+            let seen = first_answer(&Cluster::new(through).unwrap()).await;
             for (seen, direct) in seen.members.iter().zip(&direct.members) {
                 assert!(seen.started_at.is_none_or(|it| Some(it) == direct.started_at), "{seen:?}");
             }

@@ -47,14 +47,12 @@ async fn one_run_at_a_time() {
 
         // A renewed lease is no lock where somebody has deleted the key.
         servers.etcdctl(&["del", "etcdplan/lock"]);
-        let mut renewed_at = lock.renewed_at();
-        loop {
-            sleep(Duration::from_secs(4)).await;
-            if lock.renewed_at() == renewed_at {
-                break;
-            }
-            renewed_at = lock.renewed_at();
+        let deleted_at = Instant::now();
+        while lock.check(Duration::from_secs(5)).is_ok() {
+            assert!(deleted_at.elapsed() < PATIENCE, "a lock without its key is still confirmed");
+            sleep(Duration::from_millis(100)).await;
         }
+        assert!(lock.renewed_at() < deleted_at);
     }
 }
 

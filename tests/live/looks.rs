@@ -13,7 +13,7 @@ use support::{Fault, Program, Relay, Servers};
 use tokio::time::{Instant, sleep};
 
 use crate::calls::insist;
-use crate::{PATIENCE, connect, find, number, settings, until};
+use crate::{PATIENCE, connect, find, first_answer, number, settings, until};
 
 const HEALTHY: &str = "voters=(m1 m2 m3)";
 
@@ -69,7 +69,7 @@ async fn a_lost_connection_shows_after_100_ms() {
     servers.kill(follower);
     sleep(Duration::from_millis(100)).await;
     until(&Cluster::new(everywhere).unwrap(), &with(follower, "!")).await;
-    let seen = cluster.look().await.unwrap();
+    let seen = first_answer(&cluster).await;
     assert!(seen.members.iter().all(|member| !member.connected), "{seen:#?}");
 }
 

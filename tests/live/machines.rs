@@ -3,6 +3,7 @@
 use std::env::consts::ARCH;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 use std::{env, fs};
 
 use etcdplan::action::{DataLocation, HostTask, Origin};
@@ -14,6 +15,7 @@ use etcdplan::sandbox::{Sandbox, down, up};
 use etcdplan::topology::{self, Topology};
 use sha1::{Digest as _, Sha1};
 use support::{Program, Servers};
+use tokio::time::sleep;
 
 use crate::{connect, until};
 
@@ -76,7 +78,11 @@ async fn a_voter_that_lost_its_disk_never_starts_again() {
                 .stdout(Stdio::null());
             // It ends by itself, or runs into what it does not know.
             let mut etcd = etcd.spawn().unwrap();
-            tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+            while etcd.try_wait().unwrap().is_none() && !place.join("data/member/wal").exists() {
+                sleep(Duration::from_millis(10)).await;
+            }
+            sleep(Duration::from_secs(1)).await;
+            assert!(place.join("data/member").exists(), "etcd has written nothing");
             let _ = etcd.kill();
             etcd.wait().unwrap();
             for task in [|at| HostTask::Start { at }, |at| HostTask::Restart { at, version: None }]

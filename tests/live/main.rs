@@ -86,6 +86,17 @@ fn number(member: &LiveMember) -> usize {
     member.to_string().trim_start_matches('m').parse().unwrap()
 }
 
+/// The first look that gets an answer: on a busy machine, a look may time out.
+async fn first_answer(cluster: &Cluster) -> Observation {
+    let began = Instant::now();
+    loop {
+        match cluster.look().await {
+            Ok(seen) => return seen,
+            Err(findings) => assert!(began.elapsed() < PATIENCE, "{findings:#?}"),
+        }
+    }
+}
+
 /// Looks until the cluster is as its notation says.
 async fn until(cluster: &Cluster, expected: &str) -> Observation {
     let began = Instant::now();

@@ -1,4 +1,4 @@
-//! The drill in the manual: two of three members are lost, and the cluster comes back.
+//! The commands of the manual and of the CI examples, as they are written, on a sandbox.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,29 +7,127 @@ use std::{env, fs};
 use support::Program;
 use tempfile::TempDir;
 
+/// Plays the operator, who confirms on a terminal. No process is left, whatever happens.
+const OPERATOR: &str = r#"
+unset CI
+trap 'command etcdplan sandbox down --dir "$XDG_STATE_HOME/sandbox" || :' EXIT
+watch() { "$@"; }
+etcdplan() {
+  case $* in
+  apply*--yes) command etcdplan "$@" ;;
+  apply*) echo "$ANSWER" | script -qec "etcdplan $*" /dev/null ;;
+  *) command etcdplan "$@" ;;
+  esac
+}
+"#;
+
+/// Starts the cluster that the manual calls prod-eu.
+const PROD_EU: &str = "
+etcdplan sandbox up
+cd sandbox
+cp topology.yaml prod-eu.yaml
+";
+
+const LOSE_TWO: &str = "
+kill -KILL $(cat members/infra[12]/*/etcd.pid)
+rm -r members/infra[12]
+";
+
+#[test]
+fn a_cluster_is_adopted_changed_and_watched() {
+    let editor = r#"
+        replace() { sed -i 's/infra2/infra3/; s/\.13:/.14:/' "$1"; grep ^driver: topology.yaml >>"$1"; }
+        EDITOR=replace ANSWER=prod-eu
+    "#;
+    let pages = ["", "schemas", "examples/hosts", "examples/ci", "examples/monitoring"];
+    let commands = pages.map(|page| blocks(page, "prod-eu.yaml").concat()).concat();
+    let output = run(1, &Program::all()[0], &[PROD_EU, editor, &commands]);
+    assert!(output.contains("Apply complete! 1 added, 0 changed, 1 destroyed."), "{output}");
+    assert!(!output.contains("look at prod-eu"), "{output}");
+}
+
+#[test]
+fn pipelines_plan_and_apply() {
+    let checkout = "
+        mkdir clusters && cp prod-eu.yaml clusters
+        FILE=clusters/prod-eu.yaml RUNNER_TEMP=. GITHUB_STEP_SUMMARY=summary.md
+        PROJECT_NAME=prod-eu PLANFILE=prod-eu.tfplan
+    ";
+    let examples =
+        ["github/plan.yml", "github/apply.yml", "gitlab.yml", "atlantis.yaml", "nightly.yml"];
+    let files = examples.map(|name| format!("examples/ci/{name}"));
+    let mut commands = Vec::new();
+    for file in files.iter().map(String::as_str).chain(["action.yml"]) {
+        let text = fs::read_to_string(file).unwrap();
+        let lines =
+            text.lines().map(|it| it.trim_start_matches([' ', '-']).trim_start_matches("run: "));
+        let lines: Vec<_> = lines.filter(|line| line.starts_with("etcdplan ")).collect();
+        assert!(!lines.is_empty(), "{file}");
+        commands.push(lines.join("\n"));
+    }
+    let results = "for result in plan.md summary.md plan.html; do grep 'No changes' $result; done";
+    run(2, &Program::all()[0], &[PROD_EU, checkout, &commands.join("\n"), results]);
+}
+
 #[test]
 fn the_drill_brings_a_cluster_back() {
-    let page = fs::read_to_string("examples/recovery/README.md").unwrap();
-    let mut blocks = page.split("```sh\n").filter_map(|part| part.split_once("```"));
-    let (drill, _) = blocks.find(|(block, _)| block.contains("sandbox up")).unwrap();
-    let etcdplan = Path::new(env!("CARGO_BIN_EXE_etcdplan"));
-    // At addresses of its own, and whatever happens, no process is left.
-    let up = format!("sandbox up --first-address 127.51.{}.11", std::process::id() % 200);
-    let drill = format!("trap 'etcdplan sandbox down || :' EXIT\n{drill}");
-    let drill = drill.replace("sandbox up", &up);
     for program in Program::all() {
-        let folder = TempDir::new().unwrap();
-        let path = [etcdplan, &program.path("etcd")].map(|it| it.parent().unwrap().to_owned());
-        let path = path.into_iter().chain(["/usr/bin".into(), "/bin".into()]);
-        let output = Command::new("sh")
-            .args(["-ec", &drill])
-            .current_dir(folder.path())
-            .env("PATH", env::join_paths(path).unwrap())
-            .env("XDG_STATE_HOME", folder.path())
-            .output()
-            .unwrap();
-        let told = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert!(output.status.success(), "{}: {told}", program.version);
-        assert!(told.contains("Apply complete!"), "{}: {told}", program.version);
+        let output = run(3, &program, &[&blocks("examples/recovery", "sandbox up").concat()]);
+        assert!(output.contains("Apply complete!"), "{}: {output}", program.version);
     }
+}
+
+#[test]
+fn every_way_back_from_a_lost_quorum_is_planned() {
+    let recovery = |word| blocks("examples/recovery", word).concat();
+    let script = [
+        PROD_EU,
+        "mkdir -p lib backups && ln -s $PWD/members/infra0/*/data lib/etcd",
+        &blocks("examples/backup", "etcdplan").concat(),
+        "mv backups/*.db backups/prod-eu-2026-11-24T115547Z.db",
+        LOSE_TWO,
+        &format!("{} || [ $? = 3 ]", recovery("etcdplan status").trim()),
+        "pid=$(cat members/infra0/*/etcd.pid) && kill -KILL $pid",
+        "while [ -e /proc/$pid/exe ]; do sleep 0.1; done",
+        &recovery("--backup"),
+        &recovery("/var/lib/etcd"),
+        "ANSWER=sandbox",
+        &recovery("apply recovery.json\n"),
+    ];
+    let output = run(4, &Program::all()[0], &script);
+    assert!(output.contains("Apply complete!"), "{output}");
+}
+
+/// The shell blocks with a word in them, from the README of a folder.
+fn blocks(folder: &str, word: &str) -> Vec<String> {
+    let page = fs::read_to_string(Path::new(folder).join("README.md")).unwrap();
+    let blocks = page.split("```sh\n").skip(1).filter_map(|part| part.split("```").next());
+    let blocks: Vec<_> = blocks.filter(|block| block.contains(word)).map(str::to_owned).collect();
+    assert!(!blocks.is_empty(), "{folder} has no block with {word}");
+    blocks
+}
+
+/// Runs a script in a folder and on a network of its own. Every command must succeed.
+fn run(network: u8, program: &Program, script: &[&str]) -> String {
+    let first = format!("127.5{network}.{}.11", std::process::id() % 200);
+    let script = script
+        .join("\n")
+        .replace("sandbox up", &format!("sandbox up --first-address {first}"))
+        .replace("https://10.0.4.11", &format!("http://{first}"))
+        .replace("/var/", "");
+    let folder = TempDir::new().unwrap();
+    let programs = [Path::new(env!("CARGO_BIN_EXE_etcdplan")), &program.path("etcd")];
+    let path = programs.map(|it| it.parent().unwrap().to_owned());
+    let path = path.into_iter().chain(["/usr/bin".into(), "/bin".into()]);
+    let ran = Command::new("sh")
+        .args(["-ec", &format!("exec 2>&1\n{OPERATOR}\n{script}")])
+        .current_dir(folder.path())
+        .env("PATH", env::join_paths(path).unwrap())
+        .env("SHELL", "/bin/sh")
+        .env("XDG_STATE_HOME", folder.path())
+        .output()
+        .unwrap();
+    let output = String::from_utf8(ran.stdout).unwrap();
+    assert!(ran.status.success(), "{}: {output}", program.version);
+    output
 }

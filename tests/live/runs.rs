@@ -124,7 +124,7 @@ async fn plan(
     let cluster = Cluster::new(Settings { endpoints, ..Settings::default() }).unwrap();
     // Who has just started is not connected to yet.
     let live = loop {
-        let live = cluster.look().await.unwrap();
+        let live = crate::first_answer(&cluster).await;
         if live.members.iter().all(|member| member.health != Health::Isolated) {
             break live;
         }
@@ -269,7 +269,10 @@ async fn a_wrong_address_costs_one_member_at_most() {
         None => format!("{line}\n"),
     };
     fs::write(&file, right.lines().map(listens).collect::<String>()).unwrap();
-    let told = stage.run("apply -f test.yaml --yes --step-timeout 8s", 5);
+    // The short limit is only for the restart, which cannot succeed.
+    stage.run("plan -f test.yaml -o plan.json", 0);
+    stage.run("apply plan.json --yes --until s1", 0);
+    let told = stage.run("apply plan.json --yes --step-timeout 8s", 5);
     assert!(told.contains("its peers cannot connect to it at `http://"), "{told}");
     let told = stage.run("status -f test.yaml", 3);
     assert!(told.contains("voters 3, healthy 2, quorum 2, can lose 0"), "{told}");

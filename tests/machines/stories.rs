@@ -16,6 +16,7 @@ pub(crate) const ALL: &[(&str, fn())] = &[
     ("a dead member is replaced", a_dead_member_is_replaced),
     ("a reboot changes nothing", a_reboot_changes_nothing),
     ("a removed member stays stopped, and its data is cleared", a_member_is_removed),
+    ("the timer of the manual saves a backup", a_timer_saves_a_backup),
 ];
 
 fn a_cluster_is_adopted() {
@@ -104,6 +105,27 @@ fn a_member_is_removed() {
     apply(0);
     let state = "systemctl is-active etcd; systemctl is-enabled etcd; ls /var/lib/etcd/default";
     assert_eq!(run(5, &format!("{state}; true")), "inactive\ndisabled\n");
+}
+
+fn a_timer_saves_a_backup() {
+    let scp = |from: &[&str], to: &str| {
+        let mut scp = Command::new("scp");
+        scp.arg("-OF").arg(folder().join("ssh/config")).args(from).arg(format!("{to}:/tmp"));
+        assert!(scp.status().unwrap().success());
+    };
+    let units = ["service", "timer"]
+        .map(|kind| format!("{}/examples/backup/etcd-backup.{kind}", env!("CARGO_MANIFEST_DIR")));
+    scp(&[env!("CARGO_BIN_EXE_etcdplan"), &units[0], &units[1]], &address(1));
+    let script = "set -e
+        install /tmp/etcdplan /usr/local/bin && cp /tmp/etcd-backup.* /etc/systemd/system
+        mkdir /etc/etcdplan && cd /etc/etcd
+        /usr/local/bin/etcdplan adopt --name prod-eu -o /etc/etcdplan/prod-eu.yaml \
+          --endpoints 127.0.0.1:2379 --cacert ca.crt --cert server.crt --key server.key
+        systemctl enable --now etcd-backup.timer
+        systemctl start etcd-backup.service || journalctl -u etcd-backup
+        ls /var/lib/etcd-backup";
+    let saved = run(1, script);
+    assert!(saved.starts_with("prod-eu-"), "{saved}");
 }
 
 /// The only thing that a user writes.

@@ -13,7 +13,7 @@ use crate::plans::planned;
 
 fn folder(program: &str) -> Folder {
     let driver = "{ kind: exec, exec: { start: [./start, a b, $HOME], restore: [./start], \
-                  moveData: [./start], timeout: 2s } }";
+                  moveData: [./start] } }";
     let folder = Folder::new(driver);
     folder.program("start", program);
     folder
@@ -119,7 +119,8 @@ fn a_failure_is_told() {
 /// At the timeout a program ends with all that it started.
 #[test]
 fn the_timeout_ends_the_whole_group() {
-    let folder = folder("sleep 30 & echo $! >pid; wait");
+    let folder = Folder::new("{ kind: exec, exec: { start: [./start], timeout: 2s } }");
+    folder.program("start", "sleep 600 & echo $! >pid; wait");
     let failed = folder.perform(&start(&folder)).0.unwrap_err();
     assert_eq!(failed.to_string(), "E0511: `./start` did not end within 2s");
     let pid = fs::read_to_string(folder.path("pid")).unwrap();

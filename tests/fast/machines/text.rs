@@ -56,12 +56,8 @@ fn a_person_can_read_it() {
     insta::assert_snapshot!(scripts()[3]);
 }
 
-/// Where it is installed, as in CI.
 #[test]
 fn scripts_pass_shellcheck() {
-    if Command::new("shellcheck").arg("--version").output().is_err() {
-        return;
-    }
     for script in scripts() {
         let arguments = ["--shell=sh", "--severity=warning", "-"];
         let (complaints, _) = run("shellcheck", &arguments, &script.to_string());
