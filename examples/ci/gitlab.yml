@@ -6,9 +6,12 @@ plan:
   stage: test
   rules:
     - if: $CI_PIPELINE_SOURCE == "merge_request_event"
+      changes: [clusters/prod-eu.yaml]
     - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
+      changes: [clusters/prod-eu.yaml]
   script:
     - etcdplan plan -f clusters/prod-eu.yaml -o plan.json --format html >plan.html
+    - etcdplan show plan.json
     - etcdplan show plan.json --format gitlab >counts.json
   artifacts:
     when: always # the page also says why there is no plan
@@ -22,6 +25,7 @@ apply:
   stage: deploy
   rules:
     - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
+      changes: [clusters/prod-eu.yaml]
       when: manual
   environment: prod-eu # protect it: its deployers approve
   resource_group: prod-eu

@@ -35,4 +35,4 @@ jobs:
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: { name: plan }
       - run: etcdplan apply plan.json --yes
-        env: { ETCDPLAN_PASSWORD: "${{ secrets.ETCD_ROOT_PASSWORD }}" }
+        env: { ETCDPLAN_USER: root, ETCDPLAN_PASSWORD: "${{ secrets.ETCD_ROOT_PASSWORD }}" }

@@ -1,8 +1,7 @@
 # Shows in a pull request what its merge would change in the cluster.
 name: plan etcd members
-on:
-  pull_request:
-    paths: [clusters/prod-eu.yaml]
+# Without `paths`: a push that reverts the file must replace the comment too.
+on: pull_request
 
 permissions: {}
 concurrency:
