@@ -1,8 +1,8 @@
-//! The one list of what can be done to a member.
+//! Every action that can be performed on a member.
 //!
-//! The planner writes an action with all that it needs. It stands in the plan as it is, the rule
-//! book judges it, the run sends it, and whoever performs it gets exactly its own group:
-//! etcd's API never sees a host task.
+//! The planner creates each action with all the data it needs. The plan stores it unchanged, the rule book
+//! judges it, and the run sends it. Each performer receives only its own group of actions: etcd's API never
+//! sees a host task.
 //!
 //! ```json
 //! { "member": "m4", "kind": "start", "at": { "host": "10.0.0.4", "dataDir": "/var/lib/etcd" } }
@@ -18,10 +18,10 @@ use crate::member::{ClusterId, MemberId, Name};
 use crate::url::Urls;
 use crate::version::Version;
 
-/// What is done, and to whom.
+/// An operation and the member that it applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Action {
-    /// The member, as the plan calls it.
+    /// The member's name in the plan.
     pub member: Name,
     /// What is done to it.
     #[serde(flatten)]
@@ -61,8 +61,7 @@ pub enum MemberCall {
         /// The next leader.
         to: Name,
     },
-    /// Tells the others where they find it. A bad URL makes every other member crash, again and
-    /// again (etcd issue 9173).
+    /// Changes its peer URLs. A bad URL puts every other member into a crash loop (etcd issue 9173).
     #[serde(rename = "updatePeerURLs")]
     #[strum(serialize = "updatePeerURLs")]
     UpdatePeerUrls {
@@ -79,12 +78,12 @@ pub enum MemberCall {
 #[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[strum(serialize_all = "camelCase")]
 pub enum HostTask {
-    /// Starts its process, also after a reboot.
+    /// Starts its process, and enables it at boot.
     Start {
         /// Where it runs.
         at: DataLocation,
     },
-    /// Stops its process, also after a reboot.
+    /// Stops its process, and disables it at boot.
     Stop {
         /// Where it runs.
         at: DataLocation,
@@ -93,7 +92,7 @@ pub enum HostTask {
     Restart {
         /// Where it runs.
         at: DataLocation,
-        /// The etcd that it runs then; none: the one that is installed.
+        /// The etcd version after the restart; if absent, whichever is installed.
         version: Option<Version>,
     },
     /// Copies the data of a stopped member to another host.
@@ -112,16 +111,15 @@ pub enum HostTask {
     PutAside {
         /// Where it is.
         at: DataLocation,
-        /// The lost cluster, whose data alone is put aside.
+        /// The lost cluster. Only its data is put aside.
         #[serde(rename = "clusterID")]
         cluster: ClusterId,
     },
-    /// Makes a new cluster of this member alone, with all data of the lost one and with later
-    /// revisions.
+    /// Creates a new single-member cluster with the data of the lost one, and with higher revisions.
     Restore {
         /// Where it will run.
         at: DataLocation,
-        /// The new cluster. etcd makes its id of the token and the peer URLs.
+        /// The new cluster's id, which etcd derives from the token and the peer URLs.
         #[serde(rename = "clusterID")]
         cluster: ClusterId,
         /// The member's id in it.
@@ -143,18 +141,18 @@ pub enum HostTask {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Origin {
-    /// The data that was put aside there, with all that its log holds (`etcdplan salvage`).
+    /// The data that was put aside on that host, with its log replayed (`etcdplan salvage`).
     Log,
     /// A backup.
     Backup {
-        /// The file, where etcdplan runs.
+        /// The path on the machine that runs etcdplan.
         path: String,
         /// Its digest when the plan was made.
         sha256: String,
     },
 }
 
-/// Care for a member's database, by etcd's API.
+/// Maintenance of a member's database through etcd's API.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, IntoStaticStr, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[strum(serialize_all = "camelCase")]
@@ -172,16 +170,16 @@ pub enum Upkeep {
 pub struct DataLocation {
     /// The machine, as the driver reaches it.
     pub host: String,
-    /// etcd's `--data-dir`; none: what the machine says.
+    /// etcd's `--data-dir`; if absent, the one configured on the machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_dir: Option<String>,
-    /// etcd's `--wal-dir`, where the log is kept apart.
+    /// etcd's `--wal-dir`, if the log has a separate directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wal_dir: Option<String>,
 }
 
 impl Kind {
-    /// Whether the member serves nobody while this is done.
+    /// Whether the member is unavailable during this action.
     pub const fn interrupts(&self) -> bool {
         matches!(self, Self::Host(HostTask::Stop { .. } | HostTask::Restart { .. }))
     }
@@ -196,14 +194,14 @@ impl Kind {
         matches!(self, Self::Host(HostTask::MoveData { .. }))
     }
 
-    /// Whether its member leaves the cluster, for good or for a moment.
+    /// Whether it removes, stops or restarts its member.
     pub fn takes_down(&self) -> bool {
         self.interrupts() || *self == Self::Member(MemberCall::Remove)
     }
 }
 
 impl Action {
-    /// `removing m2`, as people say it.
+    /// The action as a phrase for messages: `removing m2`.
     pub fn doing(&self) -> String {
         let verb = match <&str>::from(&self.kind) {
             "promote" => "promoting",

@@ -1,7 +1,7 @@
-//! A topology file for a cluster that is there already: `etcdplan adopt`.
+//! `etcdplan adopt`: writes a topology file for an existing cluster.
 //!
-//! A plan says `No changes.` of it, as far as a file can say what is live. What it cannot say (two
-//! members of one name, a member that never started) is a comment in the file, and a warning.
+//! Planning that file gives `No changes.` if the format can express the live cluster. Anything it cannot
+//! express (two members with one name, a member that never started) gets a comment and a warning.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::observation::{LiveMember, Observation};
 use crate::topology::Connect;
 use crate::url::{Url, Urls};
 
-/// Writes a live cluster as a topology file. `name` is what people call it.
+/// Writes a live cluster as a topology file. `name` is the cluster's display name.
 pub fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (String, Vec<Finding>) {
     let services = Urls::services(live.members.iter().map(|member| &member.client_urls));
     let mut file = File { services, ..File::default() };
@@ -37,7 +37,7 @@ pub fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (Stri
     (file.text, file.warnings)
 }
 
-/// The text as it grows.
+/// The file being built.
 #[derive(Default)]
 struct File {
     text: String,
@@ -58,11 +58,11 @@ impl File {
         self.line("cluster:");
         match name {
             Some(name) => self.line(&format!("  name: {}", scalar(name))),
-            None => self.line("  name: my-cluster                # write what people call it"),
+            None => self.line("  name: my-cluster                # choose a name"),
         }
         self.line(&format!("  id: \"{}\"          # refuses any other cluster", live.cluster_id));
         if let Some(version) = live.members.iter().filter_map(|member| member.version).max() {
-            let hint = format!("  # version: \"{version}\"             # the etcd of every member");
+            let hint = format!("  # version: \"{version}\"             # pins the etcd version");
             self.line(&hint);
         }
     }
@@ -95,7 +95,7 @@ impl File {
         let (mut comments, mut guesses) = (Vec::new(), Vec::new());
         if Some(&name) != member.name.as_ref() {
             guesses.push(match &member.name {
-                Some(name) => format!("its name `{name}` cannot stand in a file, or not twice"),
+                Some(name) => format!("its name `{name}` is invalid or already in use"),
                 None => "it has never started, so it has no name".to_owned(),
             });
         }
@@ -107,10 +107,10 @@ impl File {
             clients
         };
         if !guesses.is_empty() {
-            let message = format!("the entry of member {} has something made up", member.id);
+            let message = format!("the entry of member {} contains guessed values", member.id);
             let finding = Finding::warning("W0601", message);
             let finding = finding.details(&guesses);
-            let help = "write what is true, and look at the plan before you apply it";
+            let help = "correct the entry, and review the plan before you apply it";
             comments = guesses;
             comments.push(help.to_owned());
             self.warnings.push(finding.help(help));
@@ -124,13 +124,13 @@ impl File {
         if member.role == Role::Learner && member.name.is_some() {
             self.line("    role: learner");
         }
-        // Nothing else says which member it is.
+        // Without a name or a peer URL, only the id identifies the member.
         if member.name.is_none() || peers.is_empty() {
             self.line(&format!("    id: \"{}\"", member.id));
         }
     }
 
-    /// Its own name, where a file can have it and no other member has it.
+    /// The member's name if it is valid and unique, otherwise `member-ID`.
     fn name(&mut self, member: &LiveMember) -> Name {
         let own = member.name.clone().filter(|name| name.problem().is_none());
         let own = own.filter(|name| !self.names.contains(name));
@@ -139,7 +139,7 @@ impl File {
         name
     }
 
-    /// The URLs that a file can have: valid, reachable for others, and of one member only.
+    /// The URLs that the file can list: valid, not wildcards, and not used twice, except for services.
     fn own(&mut self, urls: &Urls) -> Urls {
         let is_usable = |url: &Url| Url::parse(url.as_str()).is_ok() && !url.is_wildcard();
         urls.iter()
@@ -150,9 +150,9 @@ impl File {
     }
 }
 
-/// A text as YAML writes it, in quotes where it needs them.
+/// Formats text as a YAML scalar, quoted if necessary.
 fn scalar(text: &str) -> String {
-    // In double quotes YAML takes every JSON string.
+    // Every JSON string is a valid double-quoted YAML scalar.
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
     let is_word = text.starts_with(|c: char| c.is_ascii_alphabetic() || "./".contains(c));
     let words = ["true", "false", "yes", "no", "on", "off", "null", "y", "n"];

@@ -26,13 +26,13 @@ pub struct TimeSpan(pub Duration);
 pub struct Size(pub u64);
 
 impl TimeSpan {
-    /// So many minutes.
+    /// A span of `N` minutes.
     pub const fn minutes<const N: u64>() -> Self {
         Self(Duration::from_secs(60 * N))
     }
 }
 
-/// This moment as documents have it: UTC, RFC 3339, whole seconds.
+/// The current time as written in documents: UTC, RFC 3339, whole seconds.
 #[expect(clippy::disallowed_methods, reason = "only what looks and acts asks for the time")]
 pub fn now() -> String {
     humantime::format_rfc3339_seconds(SystemTime::now()).to_string()

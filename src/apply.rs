@@ -1,8 +1,7 @@
-//! Performing a plan: look, decide, write down, act, and look again.
+//! Performing a plan: look, decide, write to the journal, act, and look again.
 //!
-//! The loop below is all there is. A change of members, work on a machine, a backup and the way back
-//! from a lost quorum are steps like any other. [`Run`] decides, without input or output of its own;
-//! [`World`] does the rest, on real servers ([`live`]) or simulated ones.
+//! One loop performs every step: membership changes, host tasks, backups and quorum recovery. [`Run`] decides
+//! without doing any I/O; [`World`] does the rest, on real servers ([`live`]) or simulated ones.
 
 pub mod known;
 pub mod live;
@@ -20,23 +19,23 @@ use crate::text::Text;
 
 pub use run::{Next, Run};
 
-/// How old the look and the lock may be on which an act is sent. The lock runs out 15 s after its
-/// last renewal, and a membership call is given up after 5 s: it ends before anybody else may begin.
+/// The maximum age of the look and the lock when an action is sent. The lock expires 15 s after its last
+/// renewal and a membership call times out after 5 s, so the call ends before another apply can start.
 const MAX_AGE: Duration = Duration::from_secs(5);
 
-/// Everything outside that a run touches.
+/// A run's interface to the outside world.
 pub trait World {
-    /// Looks at the cluster and its machines, and sees to it that the lock is still ours.
+    /// Looks at the cluster and its machines, and checks that this run still holds the lock.
     fn look(&mut self) -> impl Future<Output = Look>;
 
-    /// Performs an action; to repeat it is safe. Only the next look tells what happened: after *not yet*
-    /// it may still take effect, after any other error it will not, however often it is tried.
+    /// Performs an action, which is safe to repeat. Only the next look shows the outcome: after *not yet* the
+    /// action may still take effect; after any other error it will not, even if retried.
     fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Finding>>;
 
-    /// Tells people and the journal. It is on the disk when this returns.
+    /// Reports an event to the operator and the journal. The entry is on disk when this returns.
     fn note(&mut self, event: Event<'_>) -> Result<(), Finding>;
 
-    /// Ends early when somebody interrupts.
+    /// Sleeps, returning early on an interrupt.
     fn rest(&mut self, span: Duration) -> impl Future<Output = ()>;
 
     /// Time since some fixed moment.
@@ -46,8 +45,7 @@ pub trait World {
 /// What is known at one moment.
 #[derive(Clone, Debug)]
 pub struct Look {
-    /// When the look began, or when the last renewal of the lock that was confirmed had been sent:
-    /// whichever is earlier.
+    /// When the look began or the last confirmed lock renewal was sent, whichever is earlier.
     pub since: Duration,
     /// The cluster and its machines, or why they cannot be seen.
     pub cluster: Result<ClusterModel, Vec<Finding>>,
@@ -58,8 +56,8 @@ pub struct Look {
 }
 
 impl Look {
-    /// Whether an act that was decided on this look may still be sent. Else another apply may have
-    /// taken the lock and changed the cluster meanwhile.
+    /// Whether this look is recent enough to act on. If not, another apply may have taken the lock and
+    /// changed the cluster.
     pub fn is_fresh(&self, now: Duration) -> bool {
         now.saturating_sub(self.since) <= MAX_AGE
     }
@@ -68,7 +66,7 @@ impl Look {
 /// How long a run may take, and how far it goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RunOptions {
-    /// How long a step may wait, not counting the time that its act takes.
+    /// How long a step may wait, not counting the time that its action takes.
     pub step_timeout: Duration,
     /// How long the whole run may take before it stops waiting.
     pub timeout: Option<Duration>,
@@ -76,7 +74,7 @@ pub struct RunOptions {
     pub until: Option<usize>,
 }
 
-/// The terms that the plan's file sets.
+/// The options set by the plan's topology file.
 impl From<&Plan> for RunOptions {
     fn from(plan: &Plan) -> Self {
         let step_timeout = plan.topology.policy.step_timeout.0;
@@ -84,24 +82,22 @@ impl From<&Plan> for RunOptions {
     }
 }
 
-/// What happens in a run: people and the journal are told.
+/// An event in a run, reported to the operator and the journal.
 #[derive(Clone, Copy, Debug)]
 pub enum Event<'a> {
-    /// A look shows how many steps are done, and how the cluster stands, if it can be seen.
+    /// The result of a look: the number of steps done, and the standing if the cluster can be seen.
     Look(usize, Option<Standing>),
-    /// This is about to be done. It is not always the step's own action: leadership may have to move
-    /// first, or a failed move be undone.
+    /// This action comes next: the step's own, a leadership transfer, or the rollback of a failed move.
     Act(&'a Action),
     /// A person has to run this script.
     Script(&'a Script),
-    /// A script or program says this.
+    /// A line of output from a script or program.
     Output(&'a Text),
-    /// What was said about the act.
+    /// The result of the action.
     Answer(&'a Result<(), Finding>),
-    /// The step waits for this to pass.
+    /// The step is waiting for these findings to clear.
     Wait(&'a [Finding]),
-    /// The run is over. If every step is done, this is what is left for a person to do; else it is
-    /// why the run stopped.
+    /// The run is over: why it stopped or, if every step is done, what is left for the operator.
     End(&'a [Finding]),
 }
 
@@ -138,7 +134,7 @@ pub async fn apply(
             }
             Next::End(end) => {
                 let (Ok(findings) | Err(findings)) = &end;
-                // Why a run ended counts more than that it could not be written down.
+                // The run's outcome matters more than a failure to record it.
                 let _ = world.note(Event::End(findings));
                 return end.map(drop);
             }

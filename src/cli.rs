@@ -52,7 +52,7 @@ enum Exit {
 }
 
 impl Exit {
-    /// How a command ends that stops for these reasons, with nothing changed.
+    /// The exit code of a command that stops with these findings before changing anything.
     fn after(findings: &[Finding]) -> Self {
         let codes = [
             ("E0001", Self::Usage),
@@ -72,7 +72,7 @@ impl Exit {
         }
     }
 
-    /// How a command ends that did several things.
+    /// The combined exit code of several results.
     fn worst(exits: &[Self]) -> Self {
         let order = [Self::Usage, Self::Error, Self::Refused, Self::Changes];
         order.into_iter().find(|exit| exits.contains(exit)).unwrap_or(Self::Done)
@@ -156,12 +156,12 @@ fn schema(name: Schema) -> String {
     })
 }
 
-/// Runs what waits for a network, processes or signals.
+/// Runs async work to completion on a new runtime.
 fn block_on<T>(work: impl Future<Output = Result<T, Vec<Finding>>>) -> Result<T, Vec<Finding>> {
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Finding::error("E0002", error))?;
     let ended = runtime.block_on(work);
-    // A question may be open that nobody will answer.
+    // Do not wait for blocking tasks: one may still be reading the answer to a prompt.
     runtime.shutdown_background();
     ended
 }

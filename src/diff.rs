@@ -28,14 +28,14 @@ use pair::{Pairing, pair};
 pub struct Change {
     /// What happens.
     pub kind: ChangeKind,
-    /// What the plan calls the live member, or the new one where there is none.
+    /// The plan's name for the live member, or for the new member if there is no live one.
     pub member: Name,
     /// The live member.
     #[serde(rename = "memberID")]
     pub member_id: Option<MemberId>,
     /// The entry of the file that it becomes, or that takes its place.
     pub entry: Option<Name>,
-    /// Why.
+    /// The reason for the change.
     pub reason: Cow<'static, str>,
 }
 
@@ -52,23 +52,23 @@ pub enum ChangeKind {
     Remove,
     /// A new member takes its place.
     Replace,
-    /// It stops voting, which only a new member can.
+    /// It becomes a learner, which requires replacing it with a new member.
     Demote,
     /// It was added, and does not run or vote yet.
     Finish,
     /// It goes to another host, with its data.
     Move,
-    /// Its peers find it at another address.
+    /// Its peer URLs change.
     Readdress,
     /// Its name or its client URLs change.
     Rename,
-    /// It runs another etcd.
+    /// Its etcd version changes.
     Upgrade,
     /// It is restarted as it is.
     Restart,
 }
 
-/// What was asked for beyond the file.
+/// Restarts and replacements requested on the command line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requests {
     /// `--restart NAME`.
@@ -81,7 +81,7 @@ pub struct Requests {
 ///
 /// # Errors
 ///
-/// Everything that the file asks for and cannot have, and where it does not say who is who.
+/// Every change that is refused, and every entry that cannot be matched unambiguously.
 pub fn between(
     topology: &Topology,
     live: &Observation,
@@ -106,7 +106,7 @@ pub fn between(
         let (kind, reason) = difference(wanted, old, topology, machine, asked);
         refusals.extend(refuse(wanted, old, kind, topology, machine));
         changes.push(change(kind, reason, Some(wanted), Some(old)));
-        // Where the new member has joined already, only the old one of its name is left to go.
+        // If the new member has already joined, the old one with the same name only needs removing.
         let replaced = surplus.extract_if(.., |other| other.name.as_ref() == Some(&wanted.name));
         let reason = "a new member has taken its place";
         changes.extend(replaced.map(|old| change(ChangeKind::Remove, reason, None, Some(old))));
@@ -129,7 +129,7 @@ fn is_this_cluster(topology: &Topology, live: &Observation) -> Result<(), Findin
         return Err(second);
     }
     for MemberSpec { name, client_urls, peer_urls, .. } in &topology.members {
-        // At a member's own address, a process that does not tell its cluster (0) is that member.
+        // At a member's own address, a process with an unknown cluster id (0) is taken to be that member.
         let is_there = live.members.iter().any(|it| it.peer_urls.shares_any(peer_urls));
         let is_ours = |id: ClusterId| id == live.cluster_id || (is_there && id == ClusterId(0));
         let is_taken = |url: &&Url| live.strangers.get(url).is_some_and(|id| !is_ours(*id));
@@ -148,7 +148,7 @@ fn is_this_cluster(topology: &Topology, live: &Observation) -> Result<(), Findin
         .help("correct `cluster.id`, or the endpoints"))
 }
 
-/// How a live member differs from its entry. What mends the most comes first.
+/// How a live member differs from its entry. The change that fixes the most takes precedence.
 fn difference(
     wanted: &MemberSpec,
     live: &LiveMember,
@@ -164,7 +164,7 @@ fn difference(
     let versions = live.version.zip(topology.cluster.version);
     let upgraded = versions.is_some_and(|(old, new)| old != new);
     let is_copied = machine == Machine::Other && wanted.data == DataPolicy::Copy;
-    // A process runs on it, or somebody has looked there. The disk of a dead member may be gone.
+    // A disk is known to exist if etcd runs on it or it was inspected. A dead member's disk may be gone.
     let runs = live.health.may_run() && !matches!(live.health, Health::Corrupt | Health::Unknown);
     let disk_is_seen = runs || live.health == Health::Stopped;
 
@@ -176,20 +176,20 @@ fn difference(
         (demoted, Demote, "a voter becomes a learner only as a new member"),
         (stays && is_copied && disk_is_seen, Move, "its data goes to another host"),
         (stays && readdressed && machine != Machine::Other, Readdress, "its peer URLs differ"),
-        (readdressed && is_copied, Replace, "nobody has seen a disk to copy: the leader sends it"),
-        (readdressed, Replace, "its address differs, and the leader sends the data anew"),
+        (readdressed && is_copied, Replace, "no known disk to copy: the leader sends the data"),
+        (readdressed, Replace, "its address differs, and the leader resends the data"),
         (!started, Finish, "added and never started"),
         (live.name.as_ref() != Some(&wanted.name), Rename, "its name differs"),
         (live.client_urls != wanted.client_urls, Rename, "its client URLs differ"),
-        (upgraded, Upgrade, "its etcd has another version"),
+        (upgraded, Upgrade, "its etcd version differs"),
         (asked.restart.contains(&wanted.name), Restart, "asked for by --restart"),
         (!votes && wanted.role == Role::Voter, Finish, "still a learner"),
     ];
     let found = differences.into_iter().find(|(differs, ..)| *differs);
-    found.map_or((Keep, "as it is wanted"), |(_, kind, reason)| (kind, reason))
+    found.map_or((Keep, "it matches the file"), |(_, kind, reason)| (kind, reason))
 }
 
-/// What the file asks of a live member and cannot have.
+/// Why the requested change to a live member is refused, if it is.
 fn refuse(
     wanted: &MemberSpec,
     live: &LiveMember,
@@ -214,7 +214,7 @@ fn refuse(
     unreachable_version(name, live.version?, topology.cluster.version?)
 }
 
-/// A new member at a host that is known by another name, where a member has that port.
+/// Refuses a new member whose peer URL is another member's address under a different host name.
 fn place_is_taken(change: &Change, topology: &Topology, live: &Observation) -> Option<Finding> {
     let wanted = topology.member(change.entry.as_ref()?).filter(|_| change.arrives())?;
     let others = topology.members.iter().filter(|other| other.name != wanted.name);
@@ -234,7 +234,7 @@ fn place_is_taken(change: &Change, topology: &Topology, live: &Observation) -> O
         .into()
 }
 
-/// Whoever joins takes the place of one that leaves: of a dead one first, of the leader last.
+/// Pairs each joining member with a leaving one: dead members first, the leader last.
 fn turnover<'a>(
     mut missing: Vec<&'a MemberSpec>,
     mut surplus: Vec<&'a LiveMember>,
@@ -270,7 +270,7 @@ impl ChangeKind {
 }
 
 impl Requests {
-    /// Names that the file does not have.
+    /// Refuses requested names that are not in the file.
     fn unknown(&self, topology: &Topology) -> impl Iterator<Item = Finding> {
         let names = topology.members.iter().map(|member| &*member.name);
         let asked = self.restart.iter().chain(&self.replace);

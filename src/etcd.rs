@@ -1,9 +1,9 @@
 //! A live etcd cluster.
 //!
-//! [`Cluster::look`] asks every member side by side, and one pure function judges the answers.
-//! [`Cluster::call`] sends a membership call to the member that can serve it; whatever that one
-//! answers, the next look tells what happened. A [`Lock`] keeps other runs out, and
-//! [`Cluster::backup`] saves the database.
+//! [`Cluster::look`] queries all members concurrently, and one pure function evaluates the answers.
+//! [`Cluster::call`] sends a membership call to a member that can serve it. Its effect is taken from the next
+//! look, not from the response. A [`Lock`] prevents concurrent runs, and [`Cluster::backup`] saves the
+//! database.
 
 mod backup;
 mod call;
@@ -38,7 +38,7 @@ use crate::url::Url;
 pub use connect::{Password, Settings};
 pub use lock::{Lock, lock_holder, lock_machine};
 
-/// How to talk to the members of a cluster. Nothing is sent before the first question.
+/// A client for all members of a cluster. It does not connect until the first request.
 #[derive(Debug)]
 pub struct Cluster {
     settings: Settings,
@@ -50,16 +50,16 @@ pub struct Cluster {
 #[derive(Default)]
 struct Known {
     clients: BTreeMap<Url, (Client, Option<Arc<Login>>)>,
-    /// The pages that were read last, and when.
+    /// The cached metrics pages, and when each was read.
     pages: BTreeMap<Url, (Instant, Metrics)>,
-    /// Where the members of the last look are: first the leader, which needs nobody else to renew a
-    /// lease, then those that are healthy.
+    /// The member endpoints from the last look: first the leader, which renews a lease without forwarding the
+    /// request, then the healthy members.
     endpoints: Vec<Url>,
-    /// Members that we have removed, and where they were. One that is asked for its status before its
-    /// process has ended panics (`IsLocalMemberLearner` in etcd's `membership/cluster.go`).
+    /// Members that we removed, and their endpoints. A removed member panics if it gets a status request
+    /// before its process exits (`IsLocalMemberLearner` in etcd's `membership/cluster.go`).
     removed: BTreeMap<MemberId, Url>,
-    /// When members last refused a change because they take another one for inactive: that can last as
-    /// long as they run.
+    /// When each member last refused a change because it considers a peer inactive. That state can last until
+    /// the member restarts.
     refusals: BTreeMap<MemberId, Instant>,
 }
 
@@ -70,8 +70,8 @@ impl Cluster {
         Ok(Self { connector: Connector::new(&settings)?, known: Mutex::default(), settings })
     }
 
-    /// Sends a call to one member. Where the login has expired, logs in again and repeats the call:
-    /// etcd checks the login first, so the refused call has changed nothing.
+    /// Sends a call to one member. If the login has expired, logs in again and retries. That is safe: etcd
+    /// checks the login first, so the refused call changed nothing.
     async fn ask<T, F>(
         &self,
         endpoint: &Url,
@@ -85,7 +85,7 @@ impl Cluster {
         let Some(login) = login else { return within(limit, call(client)).await };
         let began = Instant::now();
         if login.is_logged_out() {
-            // An attempt that nobody answered is not repeated at once: it takes seconds.
+            // Do not retry an unanswered login immediately: each attempt takes seconds.
             let recently = began.checked_sub(login::LIMIT).unwrap_or(began);
             self.log_in(&login, recently, endpoint).await?;
         }
@@ -105,7 +105,7 @@ impl Cluster {
         login.renew(since, members).await.map_err(Error::GRpcStatus)
     }
 
-    /// Whether somebody should be logged in at an endpoint, and could not be.
+    /// Whether a user is configured but is not logged in at this endpoint.
     fn is_logged_out(&self, endpoint: &Url) -> bool {
         let known = self.known();
         let login = known.clients.get(endpoint).and_then(|(_, login)| login.as_ref());
@@ -136,7 +136,7 @@ impl Cluster {
         Ok(self.known().clients.entry(endpoint.clone()).or_insert((client, login)).clone())
     }
 
-    /// Where the members of the last look are; before that, the endpoints that people gave.
+    /// The member endpoints from the last look, or the configured endpoints before the first look.
     fn endpoints(&self) -> Vec<Url> {
         let known = self.known().endpoints.clone();
         if known.is_empty() { self.settings.endpoints.iter().cloned().collect() } else { known }
@@ -147,7 +147,7 @@ impl Cluster {
     }
 }
 
-/// An answer, or an error after this time. A call of the client crate is large, so it is boxed.
+/// Puts a timeout on a call. The futures of `etcd_client` are large, so the result is boxed.
 fn within<T>(
     limit: Duration,
     answer: impl Future<Output = Result<T, Error>>,
@@ -160,7 +160,7 @@ fn within<T>(
     })
 }
 
-/// etcd's own words, which people search for.
+/// etcd's error message, unchanged so that operators can search for it.
 fn words(error: &Error) -> String {
     if let Error::GRpcStatus(status) = error {
         return status.message().to_owned();

@@ -1,7 +1,7 @@
-//! Anything that people are told: an error, a refusal, a warning.
+//! Errors, refusals and warnings reported to the user.
 //!
-//! Whoever decides builds the whole finding: code, words, numbers and help are in one place.
-//! Code and severity tell what it means to the program; nobody reads its text for that.
+//! The code that detects a problem builds the whole finding, so code, message, numbers and help are in one
+//! place. The program acts on a finding's code and severity, not on its text.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -13,22 +13,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::Text;
 
-/// Anything that people are told.
+/// An error, refusal or warning reported to the user.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
     /// How bad it is.
     pub severity: Severity,
-    /// What `etcdplan explain` takes: `E0310`.
+    /// The code to pass to `etcdplan explain`: `E0310`.
     pub code: Cow<'static, str>,
     /// What is wrong, and with what.
     pub message: Text,
     /// The evidence: numbers, names, a server's own words.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub details: Vec<Text>,
-    /// How to fix it, an alternative each.
+    /// Alternative ways to fix it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub help: Vec<Text>,
-    /// Where it is written.
+    /// The file locations that it refers to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub at: Vec<Location>,
 }
@@ -39,9 +39,9 @@ pub struct Finding {
 )]
 #[serde(rename_all = "camelCase")]
 pub enum Severity {
-    /// People should know it; nothing stops.
+    /// Worth knowing, but blocks nothing.
     Warning,
-    /// Refused now, but it may pass without anybody's doing: a run waits for it.
+    /// Refused for now, but it may clear by itself, so a run waits.
     NotYet,
     /// A rule forbids it.
     Refusal,
@@ -66,19 +66,19 @@ pub struct Location {
     pub bytes: Range<usize>,
 }
 
-/// Whether nothing but warnings was found.
+/// Returns `Ok` if all findings are warnings.
 pub fn permit(findings: Vec<Finding>) -> Result<Vec<Finding>, Vec<Finding>> {
     let is_safe = findings.iter().all(|finding| finding.severity == Severity::Warning);
     if is_safe { Ok(findings) } else { Err(findings) }
 }
 
 impl Finding {
-    /// Something that people should know; nothing stops.
+    /// Something that is worth knowing, but blocks nothing.
     pub fn warning(code: &'static str, message: impl Into<Text>) -> Self {
         Self::new(Severity::Warning, code, message)
     }
 
-    /// Something that is refused now and may pass without anybody's doing.
+    /// Something that is refused for now, but may clear by itself.
     pub fn not_yet(code: &'static str, message: impl Into<Text>) -> Self {
         Self::new(Severity::NotYet, code, message)
     }
@@ -121,7 +121,7 @@ impl Finding {
 }
 
 impl Location {
-    /// The place of some bytes of a file's text.
+    /// The location of a byte range in a file's text.
     pub fn new(file: &Arc<str>, text: &Arc<str>, bytes: Range<usize>) -> Self {
         let before = text.get(..bytes.start).unwrap_or(text);
         let line = before.rsplit('\n').next().unwrap_or_default();
@@ -135,7 +135,7 @@ impl Location {
     }
 }
 
-/// So that `?` takes one finding where a list is returned.
+/// Lets `?` convert a single finding in a function that returns a list.
 impl From<Finding> for Vec<Finding> {
     fn from(finding: Finding) -> Self {
         vec![finding]

@@ -1,8 +1,8 @@
-//! The journal of a run: what was done and when, one line an entry, each on the disk before the run
-//! goes on.
+//! The journal of a run: what was done and when. Each entry is one line, and is synced to disk before the run
+//! continues.
 //!
-//! `$XDG_STATE_HOME/etcdplan/<cluster id>/<plan id>.jsonl`. It is there for people. No run reads it, so
-//! to lose it makes none unsafe.
+//! The file is `$XDG_STATE_HOME/etcdplan/<cluster id>/<plan id>.jsonl`. It is only for operators: no run
+//! reads it, so losing it does not affect safety.
 
 use std::env;
 use std::fmt;
@@ -19,12 +19,12 @@ use crate::amount::now;
 use crate::finding::Finding;
 use crate::plan::Plan;
 
-/// A journal that is written.
+/// A journal that is open for writing.
 #[derive(Debug)]
 pub struct Journal {
     path: PathBuf,
     file: File,
-    /// What was written since the last act that succeeded.
+    /// The entries written since the last successful action.
     unclear: Vec<String>,
 }
 
@@ -42,27 +42,27 @@ pub struct JournalEntry {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Fact {
-    /// Somebody begins to perform this plan, or the rest of it.
+    /// An operator starts or resumes this plan.
     Begin(String, Box<Plan>),
-    /// This is about to be done.
+    /// This action is about to be performed.
     Act(Action),
     /// A person was asked to run this script.
     Script(String),
-    /// What was said about it. Nothing: it was done.
+    /// The result of the action; `None` means success.
     Answer(Option<Finding>),
     /// The run is over: why it stopped, or what is left for a person to do.
     End(Vec<Finding>),
 }
 
 impl Journal {
-    /// Opens the journal of a plan below a folder: [`folder`], unless somebody wants it elsewhere.
+    /// Opens a plan's journal under the given folder, normally [`folder`].
     pub fn open(folder: &Path, plan: &Plan) -> Result<Self, Finding> {
         let folder = folder.join(plan.base.cluster_id.to_string());
         let path = folder.join(&plan.plan_id).with_extension("jsonl");
         let open = || {
             DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
             let mut file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path)?;
-            // Everybody may write what a link shows.
+            // This also rejects a symlink, whose mode is world-writable.
             let about = path.symlink_metadata()?;
             if about.uid() != geteuid().as_raw() || about.mode() & 0o022 != 0 {
                 return Err(io::Error::other("somebody else can write it"));
@@ -78,8 +78,7 @@ impl Journal {
         Ok(Self { path, file, unclear: Vec::new() })
     }
 
-    /// Writes an entry. It is on the disk when this returns. A call that etcd does not accept yet is
-    /// repeated many times, and written once.
+    /// Writes an entry and syncs it to disk. A call that is retried until etcd accepts it is recorded once.
     pub fn write(&mut self, fact: Fact) -> Result<(), Finding> {
         let told = format!("{fact:?}");
         if self.unclear.contains(&told) {
@@ -99,7 +98,7 @@ impl Journal {
 }
 
 impl JournalEntry {
-    /// The entries of a journal. A line that was cut off is none.
+    /// Parses a journal, skipping truncated lines.
     pub fn read(text: &str) -> Vec<Self> {
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
     }

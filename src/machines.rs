@@ -1,10 +1,10 @@
 //! Work on the machines that etcd runs on.
 //!
-//! etcd's API cannot start a process. What is to be done on a host for one step is a [`Job`], and a
-//! pure function makes one short shell script of it. A person runs it, or this machine, or ssh takes
-//! it to the host: it is the same text. Whoever runs it, and whenever, it first makes sure that it
-//! is about this very member. Programs of the operator's can take the place of the scripts. Whatever
-//! they say, the effect is observed.
+//! etcd's API cannot start a process. A [`Job`] is the work on a host for one step, and a pure function turns
+//! it into one short shell script. The script is the same whether it runs by hand, locally or over ssh. Each
+//! time it runs, it first checks that it is acting on the right member. The operator's own programs can
+//! replace the scripts. In either case the effect is verified by observing the cluster, whatever the script
+//! or program reports.
 
 mod certificate;
 pub mod data;
@@ -42,18 +42,18 @@ pub use script::Script;
 /// The machines of a topology, and how they are reached.
 #[derive(Debug)]
 pub struct Machines {
-    /// What people call the cluster.
+    /// The cluster's name.
     cluster: String,
     driver: Driver,
     defaults: HostDefaults,
-    /// The folder of the topology file: relative paths begin there.
+    /// The folder of the topology file, against which relative paths are resolved.
     folder: PathBuf,
     ssh: Option<Ssh>,
-    /// The settings that each new member takes over from a peer, as a check has shown them.
+    /// The settings that each new member inherits from a peer, as found by the preflight check.
     taken_over: BTreeMap<Name, BTreeMap<String, String>>,
 }
 
-/// How long a script may take. What waits in it has limits of its own.
+/// The overall timeout of a script. The waits inside it have their own limits.
 const LIMIT: Duration = Duration::from_secs(3600);
 
 impl Machines {
@@ -64,7 +64,7 @@ impl Machines {
         let config = settings.config_file.map(|file| folder.join(file));
         let ssh = (driver.kind == DriverKind::Ssh).then(|| {
             let connections = TempDir::new().map_err(|error| {
-                Finding::error("E0003", "cannot make a folder for the connections of ssh")
+                Finding::error("E0003", "cannot create a folder for ssh control sockets")
                     .detail(error)
                     .help("make room there, or set `TMPDIR`")
             })?;
@@ -80,8 +80,8 @@ impl Machines {
         })
     }
 
-    /// What is in the data directories of the members of the file, and why nobody could look at others.
-    /// None: there is no data. Where a driver cannot look at all, nobody is listed.
+    /// Inspects the data directory of each member in the file, and returns a finding for each failure.
+    /// `None`: the directory has no data. The map is empty if the driver cannot inspect disks.
     pub async fn disks(&self, topology: &Topology) -> (BTreeMap<Name, Option<Disk>>, Vec<Finding>) {
         let looks = topology.members.iter().map(|entry| async move {
             let disk = self.inspect(&Job::at_home(entry)).await?;
@@ -97,7 +97,7 @@ impl Machines {
         (disks, findings)
     }
 
-    /// What is in a member's data directory. The outer none: this driver cannot look.
+    /// Inspects a member's data directory. The outer `None` means that this driver cannot do so.
     async fn inspect(&self, job: &Job) -> Result<Option<Option<Disk>>, Finding> {
         let host = self.host(job);
         let output = match self.driver.kind {
@@ -109,7 +109,7 @@ impl Machines {
         output.map(|output| Disk::from_json(&job.member, &output)).transpose()
     }
 
-    /// Looks at the data that a member is to go on with: without it, it has forgotten its votes.
+    /// Checks that an existing member has its data before it starts. Without data it would forget its votes.
     async fn check_data(&self, job: &Job) -> Result<(), Finding> {
         let Some(live) = job.live.as_ref().filter(|_| job.starts() && !job.is_new()) else {
             return Ok(());
@@ -135,15 +135,15 @@ impl Machines {
         Err(Finding::refusal("E0342", format!("`{}` {problem}", job.member)).help(help))
     }
 
-    /// The script that a person runs for this job. None: [`perform`](Self::perform) does it.
+    /// The script that the operator must run for this job. `None`: [`perform`](Self::perform) does the job.
     pub fn by_hand(&self, job: &Job) -> Option<Script> {
         self.driver.is_by_hand(&job.task).then(|| Script::new(job, &self.host(job)))
     }
 
-    /// Does a job, and passes on what is said meanwhile, line by line. To repeat it is safe.
+    /// Performs a job, and passes each line of its output to `say`. It is safe to repeat.
     ///
-    /// An error with `Severity::NotYet` means that it may have taken effect, or may yet; any other,
-    /// that it will not be done, however often it is tried.
+    /// After an error with `Severity::NotYet`, the job may have taken effect or may still do so. Any other
+    /// error is final: a retry will not help.
     pub async fn perform(
         &self,
         job: &Job,
@@ -157,13 +157,13 @@ impl Machines {
         self.run(&Script::new(job, &self.host(job)), LIMIT, &mut |line| say(line.into())).await
     }
 
-    /// What scripts need to know of the host, as far as the file tells.
+    /// The host details that scripts need, as far as the topology file gives them.
     fn host(&self, job: &Job) -> Host {
         let given = |value: Option<&String>| value.cloned().unwrap_or_default();
         let place = job.place();
         let unit = job.entry.as_ref().and_then(|entry| entry.host.unit.as_ref());
         let mut settings = job.settings();
-        // Once a member has data, etcd does not read them.
+        // etcd ignores `ETCD_INITIAL_*` once a member has data.
         settings.retain(|name, _| job.is_new() || !name.starts_with("ETCD_INITIAL_"));
         let mut taken_over = self.taken_over.get(&job.member).cloned().unwrap_or_default();
         taken_over.retain(|name, _| !settings.contains_key(name));
@@ -188,7 +188,7 @@ impl Machines {
         host
     }
 
-    /// The output of a script that only looks. Where the disk hangs, nobody waits for it.
+    /// Runs a read-only script and returns its output. The timeout is short, in case a disk hangs.
     async fn output(&self, script: &Script) -> Result<String, Finding> {
         let mut output = String::new();
         let limit = Duration::from_secs(60);
@@ -196,7 +196,7 @@ impl Machines {
         Ok(output)
     }
 
-    /// Runs a script here or on its host. `on_line` gets its output, and the finding what it complains of.
+    /// Runs a script locally or on its host. Stdout goes to `on_line`, and stderr into the finding.
     async fn run(
         &self,
         script: &Script,
@@ -204,7 +204,7 @@ impl Machines {
         on_line: &mut (dyn FnMut(String) + Send),
     ) -> Result<(), Finding> {
         let host = &script.host;
-        // Scripts come by standard input, so that nothing of them is seen in a list of processes.
+        // The script is passed on standard input, which keeps it out of the process list.
         let mut command = match &self.ssh {
             Some(ssh) => ssh.command(host),
             None => Command::new("sh"),
@@ -232,7 +232,7 @@ impl Machines {
     }
 }
 
-/// A bare name is looked up on `PATH`; anything else begins at the topology file.
+/// A bare name is looked up on `PATH`; a path is relative to the topology file.
 fn program_path(folder: &Path, program: &str) -> PathBuf {
     if program.contains('/') { folder.join(program) } else { program.into() }
 }

@@ -1,4 +1,4 @@
-//! What we believe of a cluster, and what an action makes of it.
+//! The model of a cluster, and how each action changes it.
 //!
 //! [`ClusterModel::after`] is the only place that knows what an action does. The rest follows:
 //!
@@ -7,9 +7,9 @@
 //! | Is a step done? | Its action would change nothing. |
 //! | Where does a run continue? | At the first step that is not done. |
 //! | Is the next step safe? | Compare the cluster before, during and after it. |
-//! | Did somebody else interfere? | The members are neither as before the step nor as after it. |
+//! | Did another operator interfere? | The members match neither the stage before the step nor after it. |
 //!
-//! Therefore every action leaves alone what is there already: to repeat it changes nothing.
+//! Every action is therefore idempotent: repeating it changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,18 +22,18 @@ use crate::text::Text;
 use crate::url::Urls;
 use crate::version::Version;
 
-/// A cluster and its machines. No index, time or float: it is compared, hashed and explored.
+/// A cluster and its machines. It holds no index, time or float, so it can be compared, hashed and explored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ClusterModel {
-    /// etcd's cluster id. A restored cluster is another one.
+    /// etcd's cluster id. A restored cluster gets a new one.
     pub id: ClusterId,
     /// etcd's member list.
     pub members: BTreeMap<Name, Member>,
-    /// The member that leads.
+    /// The current leader.
     pub leader: Option<Name>,
-    /// The version that the cluster runs as.
+    /// The cluster version.
     pub version: Option<Version>,
-    /// What makes a change of members unwise.
+    /// Conditions that make a membership change risky.
     pub disturbances: BTreeSet<Disturbance>,
     /// Removed members whose process may still run.
     pub leftover: BTreeSet<Name>,
@@ -48,20 +48,20 @@ pub struct ClusterModel {
 pub struct Member {
     /// Whether it votes.
     pub role: Role,
-    /// How it is.
+    /// Its health.
     pub health: Health,
-    /// Where its peers look for it.
+    /// The URLs that its peers connect to.
     pub peer_urls: Urls,
-    /// The etcd that it runs.
+    /// Its etcd version.
     pub version: Option<Version>,
-    /// Its process was there before the plan: it is well connected, and has its old settings.
+    /// Its process predates the plan, so it is well connected and still has its old settings.
     pub settled: bool,
-    /// Its data came to another host after the plan was made.
+    /// Its data was moved to another host after the plan was made.
     pub data_moved: bool,
 }
 
 impl ClusterModel {
-    /// Takes from an observation what judging needs, with the members called as `name` says.
+    /// Builds the model from an observation, using `name` to name each member.
     pub fn observed(live: &Observation, max_lag: u64, name: impl Fn(&LiveMember) -> Name) -> Self {
         let member = |old: &LiveMember| {
             let is_behind = old.role == Role::Learner && old.lag.is_some_and(|lag| lag > max_lag);
@@ -81,7 +81,7 @@ impl ClusterModel {
         }
     }
 
-    /// The cluster when the action has had its effect.
+    /// The cluster after the action has taken effect.
     pub fn after(&self, action: &Action) -> Result<Self, Finding> {
         let mut next = self.clone();
         let member = &action.member;
@@ -93,7 +93,7 @@ impl ClusterModel {
         Ok(next)
     }
 
-    /// Whether the action has had its effect already.
+    /// Whether the action has already taken effect.
     pub fn satisfies(&self, action: &Action) -> bool {
         self.after(action).is_ok_and(|after| after == *self)
     }
@@ -167,7 +167,7 @@ impl ClusterModel {
                 let members = [(name.clone(), sole)].into();
                 *self = Self { id: *cluster, members, ..Self::default() };
             }
-            // The new cluster is there: its data is neither put aside nor restored again.
+            // The new cluster already exists: its data is neither put aside nor restored again.
             HostTask::PutAside { .. } | HostTask::Restore { .. } => {}
         }
         Ok(())
@@ -175,8 +175,8 @@ impl ClusterModel {
 
     /// The `moveLeader` that must come before an action that takes the leader down.
     ///
-    /// Without it no write succeeds for 1 to 2 s, with it for about 10 ms. It goes to a voter that no
-    /// `later` action takes down, so that it need not move again, and that has been there for long.
+    /// It cuts the pause in writes from 1 to 2 s to about 10 ms. The preferred target is a voter that no
+    /// `later` action takes down, so that leadership moves only once, and then one that is `settled`.
     pub fn move_leader_first<'a>(
         &self,
         action: &Action,
@@ -194,7 +194,7 @@ impl ClusterModel {
         Some(Action { member, kind: Kind::Member(MemberCall::MoveLeader { to }) })
     }
 
-    /// With enough voters there is a leader, and whoever waited for one is healthy.
+    /// Models an election: if a quorum of voters is running, leaderless members become healthy.
     pub fn elect(&mut self) {
         let votes = |it: Health| it.may_run() && !matches!(it, Health::Corrupt | Health::Unknown);
         let healthy = self.voters().filter(|(_, voter)| votes(voter.health)).count();
@@ -214,7 +214,7 @@ impl ClusterModel {
         self.members.get_mut(name).ok_or_else(unlisted)
     }
 
-    /// The members that vote, also those that are down.
+    /// All voters, including those that are down.
     pub fn voters(&self) -> impl Iterator<Item = (&Name, &Member)> {
         self.members.iter().filter(|(_, member)| member.role == Role::Voter)
     }
@@ -235,8 +235,7 @@ impl ClusterModel {
         self.leader.as_ref() == Some(name)
     }
 
-    /// Whether both list the same members, in the same roles and places: what changes only by an
-    /// operator.
+    /// Whether both have the same members, roles and locations. Only an operator can change these.
     pub fn same_members(&self, other: &Self) -> bool {
         let listed = |it: &Self| -> Vec<_> {
             let place = |it: &Member| (it.role, it.data_moved, it.peer_urls.clone());
@@ -250,10 +249,10 @@ impl ClusterModel {
         Standing { voters: self.voters().count(), healthy: self.healthy_voters().count() }
     }
 
-    /// Why nobody can decide, if so: too few voters are known to be healthy, or none leads.
+    /// Why the cluster cannot commit, if it cannot: too few voters are known to be healthy, or none leads.
     ///
-    /// The quorum is lost only where most voters are known to be down. Those that cannot be reached from here
-    /// may serve others.
+    /// Quorum counts as lost only if too many voters are known to be down. Voters that are unreachable from
+    /// here may still serve other clients.
     pub fn lost_quorum(&self) -> Option<Finding> {
         let standing = self.standing();
         if standing.has_quorum() && self.leader.is_some() {
@@ -269,7 +268,7 @@ impl ClusterModel {
         if standing.has_quorum() || self.disturbances.contains(&Disturbance::Election) {
             return Some(Disturbance::Election.finding());
         }
-        // Whoever reaches a leader serves reads. Without one, nobody does.
+        // A member serves reads only if it can reach a leader.
         let could_work: fn(Health) -> bool = match self.leader {
             Some(_) => |it| matches!(it, Health::Healthy | Health::Isolated),
             None => |it| it.may_run() && it != Health::Unknown,
@@ -286,7 +285,7 @@ impl ClusterModel {
         Some(finding.detail(standing))
     }
 
-    /// The worst moment from before the action until `after` it.
+    /// The worst standing before, during or `after` the action.
     pub fn lowest(&self, action: &Action, after: &Self) -> Standing {
         let before = self.standing();
         let goes_down =
@@ -298,7 +297,7 @@ impl ClusterModel {
 }
 
 impl Member {
-    /// As etcd lists it after `MemberAdd`.
+    /// A member as etcd lists it right after `MemberAdd`.
     pub fn added(peer_urls: Urls) -> Self {
         Self {
             role: Role::Learner,
@@ -313,13 +312,13 @@ impl Member {
 
 /// Whether a member runs in the same process as before. A member that was down has a new one now.
 pub fn is_same_process(before: &LiveMember, now: &LiveMember) -> bool {
-    // Linux counts the start of a process from the time of the boot in whole seconds, which can shift by
-    // one when the clock is set.
+    // Linux derives the start time of a process from the boot time in whole seconds, which can shift by one
+    // second when the clock is set.
     let dates = before.started_at.zip(now.started_at);
     before.health.may_run() && dates.is_none_or(|(a, b)| matches!(a.abs_diff(b), 0 | 1000))
 }
 
-/// Enough voters run for a quorum, but an election will not bring them together.
+/// The finding for voters that are enough for a quorum, but cannot all reach each other.
 pub fn kept_apart() -> Finding {
     Finding::not_yet("E0481", "enough voters run, but they cannot all reach each other")
         .help("make each peer URL reach its member: see `listenPeerURLs`, firewalls, certificates")
@@ -333,12 +332,12 @@ pub fn look_elsewhere(finding: Finding) -> Finding {
         .help("run this where every member can be reached, or name URLs that work: `--endpoints`")
 }
 
-/// What people should know about a member that is not healthy yet.
+/// Details for the operator about a member that is not healthy yet.
 pub fn evidence(member: &LiveMember) -> Option<Text> {
     let is_learner = member.role == Role::Learner;
     let lag = member.lag.filter(|lag| is_learner && *lag > 0);
     let lag = lag.map(|lag| format!("{lag} entries behind the leader").into());
-    // Nobody catches up whom the others do not reach.
+    // The reason takes precedence over the lag: a learner that its peers cannot reach never catches up.
     let reason = member.reason.clone().or(lag)?;
     Some(format!("`{member}`: {}", reason.as_str()).into())
 }

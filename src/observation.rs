@@ -1,7 +1,7 @@
-//! What one look at a live cluster has seen: the whole of what a plan knows about it.
+//! The result of one look at a live cluster: everything that a plan knows about it.
 //!
 //! `etcdplan observe` writes it as JSON, and `plan --live` reads it back: the plan is the same, byte
-//! for byte. So the time and all else from outside stand in here.
+//! for byte. The time and all other external inputs are therefore recorded here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -26,37 +26,36 @@ pub const MEMBER_LIMIT: usize = 100;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Observation {
-    /// The version of this form.
+    /// The version of this format.
     pub format_version: String,
     /// When it was made: UTC, RFC 3339, whole seconds.
     pub observed_at: String,
-    /// The cluster that every answering member names; none where a backup is all that is left.
+    /// The cluster id that every answering member reports; absent if only a backup is left.
     #[serde(rename = "clusterID", default, skip_serializing_if = "json::is_default")]
     pub cluster_id: ClusterId,
-    /// The version that the cluster runs as: the least minor version of its members.
+    /// The cluster version: the lowest minor version of its members.
     pub version: Option<Version>,
     /// The members, sorted by id.
     pub members: Vec<LiveMember>,
-    /// The leader that all follow who serve reads.
+    /// The leader followed by all members that serve reads.
     pub leader: Option<MemberId>,
-    /// What makes a change of members unwise now, with the evidence for people.
+    /// Conditions that currently make a membership change risky, each with its evidence.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub disturbances: BTreeMap<Disturbance, Text>,
-    /// Raft's index when it was made, as the leader knows it.
+    /// The leader's raft index at the time of the look.
     pub raft_index: Option<u64>,
-    /// Where DNS says that the members' hosts are, those of the topology file included.
+    /// The DNS addresses of the members' hosts, including those in the topology file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub addresses: BTreeMap<String, BTreeSet<String>>,
-    /// URLs that lead to another process than the member that is expected there, and its cluster (0: it does
-    /// not tell us).
+    /// URLs where a process other than the expected member answers, with its cluster id (0 if unknown).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub strangers: BTreeMap<Url, ClusterId>,
-    /// The apply that changed the cluster last.
+    /// The most recent apply that changed the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_apply: Option<LastApply>,
 }
 
-/// What an apply leaves in the cluster, before its first act and at its end.
+/// The record that an apply writes to the cluster, before its first action and when it finishes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LastApply {
@@ -71,32 +70,32 @@ pub struct LastApply {
     pub finished: bool,
 }
 
-/// A member as etcd lists it, with what was seen of it.
+/// A member as etcd lists it, with its observed state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LiveMember {
     /// Its id.
     pub id: MemberId,
-    /// Its name. It has none until it has started, and others may have the same.
+    /// Its name: absent until it has started, and not necessarily unique.
     pub name: Option<Name>,
     /// Where its peers reach it.
     #[serde(rename = "peerURLs")]
     pub peer_urls: Urls,
-    /// Where clients reach it, as it says itself; empty until it has started.
+    /// The client URLs that it advertises; empty until it has started.
     #[serde(rename = "clientURLs")]
     pub client_urls: Urls,
     /// Whether it votes.
     pub role: Role,
-    /// How it is, judged from all sides.
+    /// Its health, judged from all available evidence.
     pub health: Health,
-    /// Whether it runs by the word of others, though it does not answer: a peer is connected to it, or
-    /// somebody listens at its address.
+    /// Whether it appears to be running although it does not answer: a peer is connected to it, or a process
+    /// listens at its address.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub connected: bool,
-    /// Why it is not healthy, for people.
+    /// A human-readable reason why it is not healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<Text>,
-    /// The etcd that it runs.
+    /// Its etcd version.
     pub version: Option<Version>,
     /// Where it answered.
     pub endpoint: Option<Url>,
@@ -104,14 +103,14 @@ pub struct LiveMember {
     pub lag: Option<u64>,
     /// The size of its database file.
     pub db_size: Option<Size>,
-    /// How large that may become; none: it has no limit, or did not tell.
+    /// Its database size limit; absent if it has none or did not report one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<Size>,
     /// When its process started, in milliseconds since 1970 by its own clock.
     pub started_at: Option<u64>,
 }
 
-/// Something in the cluster that makes a change of members unwise.
+/// A cluster condition that makes a membership change risky.
 #[derive(
     Clone,
     Copy,
@@ -130,24 +129,24 @@ pub struct LiveMember {
 #[serde(rename_all = "camelCase")]
 #[strum(serialize_all = "camelCase")]
 pub enum Disturbance {
-    /// The alarm NOSPACE is up: the cluster takes no writes.
+    /// The NOSPACE alarm is active: the cluster accepts no writes.
     #[serde(rename = "NOSPACE")]
     #[strum(serialize = "NOSPACE")]
     NoSpace,
-    /// The alarm CORRUPT is up: members hold different data. The member that it is up for has
-    /// `Health::Corrupt`, unless it was removed.
+    /// The CORRUPT alarm is active: members hold different data. The affected member has `Health::Corrupt`,
+    /// unless it was removed.
     #[serde(rename = "CORRUPT")]
     #[strum(serialize = "CORRUPT")]
     Corrupt,
-    /// The alarm CORRUPT is up, and does not say for which member, or for most voters.
+    /// The CORRUPT alarm is active, and names either no member or most voters.
     Inconsistent,
     /// A downgrade is enabled: a new member would have to be exactly one minor version lower.
     Downgrade,
     /// Members follow different leaders, or the term rises: an election is going on.
     Election,
-    /// Members list different members.
+    /// Members disagree on the member list.
     ListsDiffer,
-    /// Other processes with this cluster's id decide without it.
+    /// Other processes form a separate cluster with the same id.
     SecondCluster,
 }
 
@@ -158,7 +157,7 @@ pub enum Machine {
     Same,
     /// They are two machines.
     Other,
-    /// Nobody knows the address of a name, or the evidence is at odds.
+    /// A host name could not be resolved, or the evidence conflicts.
     Unknown,
 }
 
@@ -173,7 +172,7 @@ impl Observation {
         self.leader == Some(member.id)
     }
 
-    /// The members that vote, also those that are down.
+    /// All voters, including those that are down.
     pub fn voters(&self) -> impl Iterator<Item = &LiveMember> {
         self.members.iter().filter(|member| member.role == Role::Voter)
     }
@@ -184,18 +183,18 @@ impl Observation {
         Standing { voters: self.voters().count(), healthy: healthy.count() }
     }
 
-    /// Something that makes a change of members unwise, with the evidence.
+    /// The finding for this disturbance, with its evidence, if it was observed.
     pub fn disturbance(&self, what: Disturbance) -> Option<Finding> {
         self.disturbances.get(&what).map(|evidence| what.finding().detail(evidence.as_str()))
     }
 
-    /// Who answers at a URL where another member is expected.
+    /// Describes the process that answers at a URL instead of the expected member.
     pub fn stranger(&self, url: &Url) -> String {
         let is_advertised = self.members.iter().flat_map(|it| &it.client_urls).any(|it| it == url);
         match self.strangers.get(url).copied().unwrap_or_default() {
             ClusterId(0) => "a process that refuses our connection".to_owned(),
             other if other != self.cluster_id => format!("a member of another cluster: {other}"),
-            _ if is_advertised => "another process than the member that advertises it".to_owned(),
+            _ if is_advertised => "a process other than the member that advertises it".to_owned(),
             _ => "a process that is not a member of this cluster".to_owned(),
         }
     }
@@ -213,16 +212,16 @@ impl Observation {
         let answers = member.endpoint.iter().filter(|url| !services.contains(url));
         let ran = match self.compare_hosts(wanted(), answers) {
             Machine::Same => Machine::Same,
-            // Its client URLs tell where it ran last, so that half a move is seen too.
+            // Its client URLs show where it last ran, so a half-finished move is detected too.
             _ => self.compare_hosts(wanted(), &member.client_urls.without(&services)),
         };
         let listed = self.compare_hosts(peers, &member.peer_urls);
         match (ran, listed) {
             (Machine::Other, _) | (Machine::Unknown, Machine::Other) => Machine::Other,
-            // Its peers look for it in vain where it is listed.
+            // Its peers cannot reach it at its listed address.
             (Machine::Same, Machine::Other) if member.health == Health::Isolated => Machine::Same,
             (Machine::Same, Machine::Other) => Machine::Unknown,
-            // What etcd advertises by default is corrected.
+            // Correcting etcd's default peer URL (localhost) does not count as a move.
             (Machine::Unknown, Machine::Unknown)
                 if !member.peer_urls.iter().all(Url::is_localhost) =>
             {
@@ -250,7 +249,7 @@ impl Observation {
     /// The hosts of URLs, by their names and by their addresses.
     fn hosts<'u>(&self, urls: impl IntoIterator<Item = &'u Url>) -> BTreeSet<String> {
         let found = |url: &Url| self.addresses.get(&url.canonical_host()).into_iter().flatten();
-        // Where members have one port, there is a load balancer, or DNS has one answer for every name.
+        // An address at which members share a port is a load balancer or a wildcard DNS answer.
         let is_shared = |address: &String| {
             let mut ports = BTreeSet::new();
             let urls = self.members.iter().flat_map(|member| &member.peer_urls);
@@ -261,15 +260,15 @@ impl Observation {
             let addresses = found(url).filter(|address| !is_shared(address));
             addresses.cloned().chain([url.canonical_host()])
         });
-        // Debian's machines find themselves at 127.0.1.1 by their own names.
+        // On Debian, a machine's own name resolves to 127.0.1.1.
         hosts.filter(|host| !is_localhost(host)).collect()
     }
 
-    /// That another apply has changed the cluster since a plan was made on what was `planned`.
+    /// A refusal if another apply has changed the cluster since the `planned` observation.
     pub fn apply_since(&self, planned: &Self, plan_id: &str) -> Option<Finding> {
         let is_continued = |last: &&LastApply| !last.finished && last.plan_id.as_str() == plan_id;
         let last = self.last_apply.as_ref().filter(|last| !is_continued(last))?;
-        // A restored cluster counts anew, and a lost one may have shown less than it had.
+        // A restore resets the raft index, and a cluster without a leader may have reported too low an index.
         let is_restored = self.raft_index < Some(last.raft_index);
         let index = planned.leader.and(planned.raft_index).filter(|_| !is_restored)?;
         (index < last.raft_index).then(|| {
@@ -305,18 +304,18 @@ impl Observation {
 }
 
 impl Disturbance {
-    /// What goes on, and what settles it.
+    /// Describes the disturbance and how to resolve it.
     pub fn finding(self) -> Finding {
         match self {
             Self::NoSpace => Finding::refusal("E0330", "the cluster is out of space")
-                .detail("the alarm NOSPACE is up: etcd takes no writes")
+                .detail("the NOSPACE alarm is active: etcd takes no writes")
                 .help("free space: `etcdctl compact REVISION`, then `etcdctl defrag --cluster`")
                 .help("then let it take writes again: `etcdctl alarm disarm`")
                 .help("to change members before that: `--allow-outage`"),
             Self::Corrupt => Finding::refusal("E0331", "members hold different data")
-                .detail("the alarm CORRUPT is up")
-                .help("replace the member that it is up for: `--replace NAME`")
-                .help("if that one has left the cluster: `etcdctl alarm disarm`"),
+                .detail("the CORRUPT alarm is active")
+                .help("replace the member that the alarm names: `--replace NAME`")
+                .help("if that member has left the cluster: `etcdctl alarm disarm`"),
             Self::Inconsistent => Finding::refusal("E0331", "most voters may hold corrupt data")
                 .help("find the member that differs: `etcdctl endpoint hashkv --cluster`")
                 .help("then `etcdctl alarm disarm`, and replace that member: `--replace NAME`")
@@ -328,11 +327,11 @@ impl Disturbance {
                 .help("finish the downgrade, or cancel it: `etcdctl downgrade cancel`"),
             Self::Election => Finding::not_yet("E0333", "an election is going on")
                 .help("try again: it takes 2 s, and longer where `--election-timeout` is larger")
-                .help("if it lasts, look at what keeps them apart: network, clocks, certificates"),
-            Self::ListsDiffer => Finding::not_yet("E0335", "members list different members")
+                .help("if it lasts, check the members' network, clocks, certificates"),
+            Self::ListsDiffer => Finding::not_yet("E0335", "members disagree on the member list")
                 .help("wait until they agree"),
             Self::SecondCluster => Finding::refusal("E0337", "two clusters have the same id")
-                .detail("one was split off by `--force-new-cluster`, or began again on old data")
+                .detail("one was split off by `--force-new-cluster`, or restarted on old data")
                 .help(
                     "decide which one is right, and stop every process of the other one for good",
                 ),

@@ -1,4 +1,4 @@
-//! A plan: actions in order, judged one by one on the cluster that they will find.
+//! A plan: an ordered list of actions, each judged against the cluster state that precedes it.
 //!
 //! One document is the truth: people review it, `apply` performs it, every output is made from it.
 
@@ -31,34 +31,34 @@ use crate::topology::{Cluster, MemberSpec, Topology};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Plan {
-    /// The version of this form.
+    /// The version of this format.
     pub format_version: String,
-    /// A digest of all the rest.
+    /// A digest of all other fields.
     #[serde(rename = "planID")]
     pub plan_id: String,
     /// When the cluster was looked at.
     pub created_at: String,
     /// The topology file.
     pub source: Source,
-    /// What it says.
+    /// The content of that file.
     pub topology: Topology,
     /// The cluster: its name in the file, and its live id and version.
     pub cluster: Cluster,
-    /// The cluster as it was.
+    /// The cluster when the plan was made.
     pub base: Observation,
     /// What the operator allows.
     pub limits: Limits,
     /// The plan in numbers.
     pub summary: Summary,
-    /// What happens to each member, also of those that stay as they are.
+    /// What happens to each member, including unchanged ones.
     pub changes: Vec<Change>,
     /// What is done, in order.
     pub steps: Vec<Step>,
-    /// Warnings, or why there is no safe way.
+    /// Warnings, or the reasons why no safe plan exists.
     pub findings: Vec<Finding>,
     /// Whether `apply` would perform it.
     pub applyable: bool,
-    /// Members that are given up unseen, by name or id. Somebody types each before the plan is performed.
+    /// Members given up without inspection, by name or id. The operator types each one to confirm the plan.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub confirm_lost: BTreeSet<Name>,
     /// The cluster before each step, and after the last one.
@@ -79,13 +79,13 @@ pub struct Source {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Summary {
-    /// Members that come.
+    /// Members that join.
     pub add: usize,
     /// Members that stay and change.
     pub change: usize,
     /// Members that leave.
     pub destroy: usize,
-    /// Steps in all.
+    /// The total number of steps.
     pub steps: usize,
     /// Steps that a person performs.
     pub manual_steps: usize,
@@ -99,7 +99,7 @@ pub struct Summary {
 pub struct Step {
     /// Its number, counted from 1.
     pub id: usize,
-    /// What is done, and to whom.
+    /// The operation and its member.
     #[serde(flatten)]
     pub action: Action,
     /// The member's id, unless the plan adds it.
@@ -112,11 +112,11 @@ pub struct Step {
     pub depends_on: Vec<Dependency>,
     /// Who performs it.
     pub by: Performer,
-    /// How the cluster stands before it.
+    /// The standing before the step.
     pub before: Standing,
-    /// How it stands at the worst moment.
+    /// The standing at the step's worst moment.
     pub lowest: Standing,
-    /// How it stands afterwards.
+    /// The standing after the step.
     pub after: Standing,
 }
 
@@ -143,7 +143,7 @@ pub enum Performer {
 }
 
 impl Step {
-    /// A step that waits for none. The plan that takes it fills in the rest.
+    /// A step without dependencies. The remaining fields are filled in when it is added to a plan.
     pub fn new(action: Action, reason: impl Into<Cow<'static, str>>) -> Self {
         let (id, member_id, depends_on, by) = Default::default();
         let [before, lowest, after] = Default::default();
@@ -152,20 +152,20 @@ impl Step {
     }
 }
 
-/// What a plan is made of beside the file and the cluster.
+/// The inputs to a plan besides the file and the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct PlanOptions {
     /// The topology file, and its digest.
     pub source: Source,
-    /// What people should know of the file.
+    /// Warnings about the file.
     pub warnings: Vec<Finding>,
-    /// What was asked for beyond the file.
+    /// Restarts and replacements requested on the command line.
     pub requests: Requests,
     /// `--allow-outage`.
     pub allow_outage: bool,
 }
 
-/// Plans the way from what is live to what is wanted. Without a safe way, the plan says why.
+/// Plans the steps from the live cluster to the wanted one. If no safe plan exists, its findings say why.
 pub fn build(topology: &Topology, live: &Observation, options: &PlanOptions) -> Plan {
     let plan = Plan {
         source: options.source.clone(),
@@ -179,7 +179,7 @@ pub fn build(topology: &Topology, live: &Observation, options: &PlanOptions) -> 
 }
 
 impl Plan {
-    /// The whole document, with the steps that are found or with what stands in the way.
+    /// Completes the plan with the steps from `find_steps`, or with its refusals.
     pub(crate) fn completed(
         mut self,
         find_steps: impl FnOnce(&mut Self) -> Result<(), Vec<Finding>>,
@@ -191,7 +191,7 @@ impl Plan {
         self.sealed()
     }
 
-    /// Takes these steps, each judged on the cluster that it will find.
+    /// Sets the plan's steps, judging each against the cluster state that precedes it.
     pub(crate) fn follow(
         &mut self,
         steps: impl IntoIterator<Item = Step>,
@@ -213,7 +213,7 @@ impl Plan {
         self.follow(steps)
     }
 
-    /// Takes one more step. Refuses what the rule book refuses, and what could not be resumed.
+    /// Appends a step, unless the rule book refuses it or a run could not be resumed after it.
     pub fn push(&mut self, step: Step) -> Result<(), Vec<Finding>> {
         let (id, cluster) = (self.steps.len() + 1, self.goal().clone());
         let warnings = permit(assess(&cluster, &step.action, &self.limits))?;
@@ -224,7 +224,7 @@ impl Plan {
         self.steps.push(Step { id, before, lowest, after, ..step });
         self.stages.push(next);
         if self.position(self.goal()) != Some(self.steps.len()) {
-            let message = format!("after step {id} the cluster looks as before an earlier one");
+            let message = format!("after step {id} the cluster matches an earlier stage");
             let help = "split the change into two files, and apply one after the other";
             return Err(Finding::refusal("E0302", message).help(help).into());
         }
@@ -241,7 +241,7 @@ impl Plan {
         }
     }
 
-    /// The whole document, with what follows from its steps.
+    /// Fills in the derived fields, including the plan id.
     fn sealed(mut self) -> Self {
         json::FORMAT_VERSION.clone_into(&mut self.format_version);
         self.created_at.clone_from(&self.base.observed_at);
@@ -251,7 +251,7 @@ impl Plan {
         let ids = self.changes.iter().filter_map(|it| Some((it.member.clone(), it.member_id?)));
         let mut ids: BTreeMap<_, _> = ids.collect();
         for step in &mut self.steps {
-            // All have other ids in the cluster that a recovery makes.
+            // Every member gets a new id in a restored cluster.
             if let Kind::Host(HostTask::Restore { new_member, .. }) = step.action.kind {
                 ids = [(step.action.member.clone(), new_member)].into();
             }
@@ -281,7 +281,7 @@ impl Plan {
         }
     }
 
-    /// The members that come, those that stay and change, and those that leave.
+    /// The members that join, those that stay and change, and those that leave.
     pub fn turnover(&self) -> [BTreeSet<&Name>; 3] {
         let [mut come, mut change, mut leave] = [const { BTreeSet::new() }; 3];
         for (step, stages) in self.steps.iter().zip(self.stages.windows(2)) {
@@ -316,7 +316,7 @@ impl Plan {
     /// The cluster before the first step.
     fn first_stage(&self) -> ClusterModel {
         let mut cluster = self.observed(&self.base);
-        // Who is behind will have caught up when its turn comes: the run waits for it.
+        // A lagging member will have caught up by its turn, because the run waits for it.
         let behind = cluster.members.values_mut().filter(|member| member.health == Health::Behind);
         behind.for_each(|member| member.health = Health::Healthy);
         cluster
@@ -328,7 +328,7 @@ impl Plan {
         if let Some(change) = self.changes.iter().find(is_it) {
             return change.member.clone();
         }
-        // Whoever has taken the place of a member that stays is not that member.
+        // Match only members that the plan adds: a stranger at a kept member's address is not that member.
         let joined = self.steps.iter().find(|step| match &step.action.kind {
             Kind::Member(MemberCall::AddLearner { peer_urls })
             | Kind::Host(HostTask::Restore { peer_urls, .. }) => *peer_urls == member.peer_urls,
@@ -337,14 +337,14 @@ impl Plan {
         joined.map_or_else(|| member.id.to_string().into(), |step| step.action.member.clone())
     }
 
-    /// What a look at the cluster shows, with the members called as the plan calls them.
+    /// The model of an observed cluster, using the plan's member names.
     pub fn observed(&self, live: &Observation) -> ClusterModel {
         let max_lag = self.topology.policy.max_learner_lag;
         let mut cluster = ClusterModel::observed(live, max_lag, |member| self.name(member));
         for member in &live.members {
             let (name, before) = (self.name(member), self.base.member(member.id));
             let Some(now) = cluster.members.get_mut(&name) else { continue };
-            // One that ran and crashed may have begun again with its old settings: it publishes the old URLs.
+            // A member that crashed may have restarted with its old settings: it then publishes its old URLs.
             let entry = self.topology.member(&name).map(|entry| &entry.client_urls);
             let has_old_settings = |before: &LiveMember| {
                 let (old, now) = (&before.client_urls, &member.client_urls);
@@ -356,11 +356,11 @@ impl Plan {
         cluster
     }
 
-    /// The index of the first step that is not done; `None` if the cluster is no stage of this plan.
+    /// The index of the first step that is not done; `None` if the cluster matches no stage of this plan.
     ///
-    /// Nothing else tells where a run is: to continue and to start again are the same thing.
+    /// This alone determines a run's position, so resuming and starting again are the same thing.
     pub fn position(&self, live: &ClusterModel) -> Option<usize> {
-        // Leadership moves by itself. Where it stands in the way of a step, the run moves it.
+        // Leadership can change at any time. The run moves it whenever a step requires that.
         let is_done = |step: &&Step| {
             matches!(step.action.kind, Kind::Member(MemberCall::MoveLeader { .. }))
                 || live.satisfies(&step.action)
@@ -370,7 +370,7 @@ impl Plan {
     }
 }
 
-/// A digest says it all.
+/// The id is already a digest of the whole plan.
 impl Hash for Plan {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.plan_id.hash(state);

@@ -1,4 +1,4 @@
-//! What people read: a plan, why there is none, or how a cluster is.
+//! Human-readable reports: a plan, the reasons why there is none, or a cluster's status.
 //!
 //! ```text
 //! Plan         report()  ─┐           ┌─ text()      a terminal of 80 columns
@@ -7,8 +7,8 @@
 //!                                     └─ github()    annotations beside a change
 //! ```
 //!
-//! A report holds no markup. What comes from elsewhere is a [`Text`], and each writer escapes it for
-//! its format. [`dot`] and [`gitlab`] are for programs, and are made from the plan itself.
+//! A report holds no markup. Untrusted strings are [`Text`] values, which each writer escapes for its format.
+//! [`dot`] and [`gitlab`] are for programs, and are built directly from the plan.
 
 mod aligned;
 mod chart;
@@ -37,20 +37,20 @@ pub use status::status;
 pub use steps::title;
 pub use text::text;
 
-/// What there is to say, the same in every format.
+/// The content of a report, independent of the output format.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// The cluster, with what is wrong with it if that is all there is to say; or the file.
+    /// The cluster or the file. For a status or an empty plan, it includes the cluster's worst problems.
     pub subject: Text,
-    /// What it is about, by name: first the cluster or the file, then ids and dates.
+    /// Metadata as (name, value): first the cluster or the file, then ids and dates.
     pub facts: Vec<(&'static str, Text)>,
-    /// What it comes to: `Plan: 1 to add, 0 to change, 1 to destroy.`
+    /// The one-line result: `Plan: 1 to add, 0 to change, 1 to destroy.`
     pub headline: Text,
-    /// What to know before going on.
+    /// Notes shown below the headline.
     pub notes: Vec<Text>,
     /// Errors, refusals and warnings, the worst first.
     pub findings: Vec<Finding>,
-    /// The evidence.
+    /// The tables, such as members and steps.
     pub sections: Vec<Section>,
 }
 
@@ -59,7 +59,7 @@ pub struct Report {
 pub struct Section {
     /// Its heading.
     pub title: &'static str,
-    /// Who needs it.
+    /// The lowest level of detail that shows it.
     pub depth: Depth,
     /// Its columns.
     pub columns: Vec<Column>,
@@ -67,12 +67,12 @@ pub struct Section {
     pub rows: Vec<Row>,
 }
 
-/// How much a reader wants to know.
+/// The level of detail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Depth {
-    /// What it takes to approve a plan and to perform it.
+    /// Enough to approve and perform a plan.
     Normal,
-    /// All, with the reasons: `-v`.
+    /// Everything, including reasons: `-v`.
     Verbose,
 }
 
@@ -88,40 +88,40 @@ pub enum Column {
 /// A row of a table.
 #[derive(Clone, Debug)]
 pub struct Row {
-    /// What happens to what it is about.
+    /// Whether the row's item is added, changed or removed.
     pub sign: Sign,
     /// Its cells.
     pub cells: Vec<Cell>,
-    /// How the cluster stands at that moment: three numbers, or a part of a chart.
+    /// The cluster's standing at this row, shown as three numbers or as part of a chart.
     pub standing: Option<Standing>,
-    /// Why it is there, and where it is.
+    /// Explanations, such as why a step is needed and why it comes at this position.
     pub reasons: Vec<Text>,
 }
 
 /// A cell of a table.
 #[derive(Clone, Debug)]
 pub struct Cell {
-    /// What it says.
+    /// Its content.
     pub text: Text,
-    /// Whether it must not be missed.
+    /// Whether it is highlighted as a problem.
     pub is_alarming: bool,
 }
 
-/// What happens to something, as `diff` and terraform write it.
+/// The kind of change, as `diff` and terraform mark it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Sign {
-    /// It stays as it is.
+    /// Unchanged.
     Same,
-    /// It goes.
+    /// Removed.
     Remove,
-    /// It changes.
+    /// Changed.
     Change,
-    /// It comes.
+    /// Added.
     Add,
 }
 
 impl Section {
-    /// Whether anything comes, goes, or changes in it.
+    /// Whether any row is added, changed or removed.
     fn is_signed(&self) -> bool {
         self.rows.iter().any(|row| row.sign != Sign::Same)
     }
@@ -131,7 +131,7 @@ impl Section {
         self.columns.iter().any(|column| matches!(column, Column::Number(_)))
     }
 
-    /// The section with how the cluster stands in three columns, for formats that cannot draw.
+    /// A copy with the standing as three numeric columns, for formats without a chart.
     fn in_numbers(&self) -> Self {
         let mut section = self.clone();
         if section.rows.iter().any(|row| row.standing.is_some()) {
@@ -157,7 +157,7 @@ impl Row {
         Self { sign, cells, standing: None, reasons: Vec::new() }
     }
 
-    /// The row with how the cluster stands then.
+    /// Sets the cluster's standing at this row.
     #[must_use]
     pub fn at(self, standing: Standing) -> Self {
         Self { standing: Some(standing), ..self }
@@ -200,12 +200,12 @@ fn can_lose(standing: Standing) -> Cell {
     Cell { text, is_alarming: standing.can_lose() < 1 }
 }
 
-/// A name, an address or a command, to stand in a [`Text`].
+/// Marks a name, an address or a command as code for a [`Text`].
 fn code(name: impl Display) -> String {
     format!("`{}`", name.to_string().replace('`', "\\u{60}"))
 }
 
-/// What stands before the message of a finding. Other tools look for `Error: `.
+/// The prefix of a finding's message. Other tools look for `Error: `.
 pub(crate) fn label(severity: Severity) -> &'static str {
     match severity {
         Severity::Warning => "Warning: ",
@@ -214,7 +214,7 @@ pub(crate) fn label(severity: Severity) -> &'static str {
     }
 }
 
-/// What stands below the message of a finding: where it is, the evidence, and what to do.
+/// The lines below a finding's message: its location, details and help.
 fn explanation(finding: &Finding) -> Vec<Text> {
     let places = finding.at.iter().map(|at| {
         let place = format!("{}:{}:{}", at.file, at.line, at.column);

@@ -1,8 +1,8 @@
 //! The rule book: whether an action is safe on a cluster.
 //!
-//! The planner asks it to find an order, and the run asks again before each act, on a fresh look.
-//! A rule is one function: when it applies, its code, its words, the numbers, and what to do about
-//! it. To add a rule, write the function and list it in [`RULES`].
+//! The planner uses it to find an order, and the run checks it again before each action, on a fresh look. A
+//! rule is one function that holds its condition, code, message, numbers and help. To add a rule, write the
+//! function and list it in [`RULES`].
 
 mod addresses;
 mod data;
@@ -59,7 +59,7 @@ struct Case<'a> {
     after: Standing,
 }
 
-/// Every rule, in the order in which people are told. It finds what is wrong, if anything.
+/// Every rule, in reporting order. A rule returns a finding if something is wrong.
 const RULES: &[fn(&Case<'_>) -> Option<Finding>] = &[
     quorum::quorum_is_needed,
     disturbances::nothing_disturbs,
@@ -87,7 +87,7 @@ const RULES: &[fn(&Case<'_>) -> Option<Finding>] = &[
     data::only_a_lost_cluster_is_restored,
 ];
 
-/// Judges an action. An empty list: it is safe.
+/// Judges an action. An empty list means that it is safe.
 pub fn assess(cluster: &ClusterModel, action: &Action, limits: &Limits) -> Vec<Finding> {
     let after = match cluster.after(action) {
         Ok(after) => after,
@@ -106,7 +106,7 @@ fn when(applies: bool) -> Option<()> {
 }
 
 impl<'a> Case<'a> {
-    /// The member as it is, if it is listed.
+    /// The action's member, if it is listed.
     fn target(&self) -> Option<&'a Member> {
         self.cluster.members.get(self.member)
     }
@@ -119,23 +119,21 @@ impl<'a> Case<'a> {
         self.cluster.voters().filter(|(name, _)| *name != self.member)
     }
 
-    /// Whether a new member joins by this.
     fn adds(&self) -> bool {
         matches!(self.action.kind, Kind::Member(MemberCall::AddLearner { .. }))
     }
 
-    /// Whether a learner becomes a voter by this.
     fn promotes(&self) -> bool {
         self.action.kind == Kind::Member(MemberCall::Promote)
     }
 
-    /// Whether the list of members changes, or an entry of it.
+    /// Whether the action changes the member list or one of its entries.
     fn changes_members(&self) -> bool {
         let moves_leader = matches!(self.action.kind, Kind::Member(MemberCall::MoveLeader { .. }));
         matches!(self.action.kind, Kind::Member(_)) && !moves_leader
     }
 
-    /// Whether a listed member serves nobody for a moment.
+    /// Whether the action makes a listed member temporarily unavailable.
     fn interrupts(&self) -> bool {
         self.action.kind.interrupts() && self.target().is_some()
     }

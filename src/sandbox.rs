@@ -1,6 +1,6 @@
 //! A cluster to practise on: etcd processes on this machine, each at an address of its own.
 //!
-//! They are those of the driver `process`, so `plan` and `apply` go on from there.
+//! It uses the driver `process`, so `plan` and `apply` work on it.
 
 use std::fs;
 use std::io;
@@ -18,27 +18,27 @@ use crate::machines::data::entries;
 use crate::machines::{Job, Machines};
 use crate::topology::{Topology, load};
 
-/// How its topology file begins, so that no other folder is ever cleared.
+/// The first line of a sandbox's topology file. `down` never deletes a folder without it.
 const MARK: &str = "# An etcdplan sandbox. Change the members below, then plan and apply.\n";
 
-/// How long new members may take to elect a leader, and old ones to end, in tenths of a second.
+/// How long to wait for a leader to be elected, or for processes to exit, in tenths of a second.
 const PATIENCE: usize = 300;
 
-/// What a sandbox is made of.
+/// The options of a new sandbox.
 #[derive(Clone, Debug)]
 pub struct Sandbox {
-    /// Its folder, which is not there yet.
+    /// Its folder, which must not exist yet.
     pub folder: PathBuf,
     /// The etcd program: a path, or a name on `PATH`.
     pub etcd: String,
     /// How many members.
     pub members: u8,
-    /// The address of the first member; the others follow. None: where nobody listens yet.
+    /// The first member's address; the others get consecutive ones. `None`: pick a free address.
     pub first_address: Option<Ipv4Addr>,
 }
 
-/// Starts a new cluster, with all that it writes in its folder, and returns its topology file. What does
-/// not come up leaves nothing behind.
+/// Starts a new cluster that keeps all its files in the sandbox folder, and returns the path of its topology
+/// file. If the cluster fails to start, the folder is deleted.
 pub async fn up(sandbox: &Sandbox) -> Result<PathBuf, Vec<Finding>> {
     let folder = &sandbox.folder;
     let file = folder.join("topology.yaml");
@@ -77,8 +77,8 @@ async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
     Err(Finding::error("E0505", "the new members did not elect a leader").into())
 }
 
-/// Ends every process of a sandbox, also of members that a plan added, and deletes its folder. Returns
-/// how many there were.
+/// Stops every process of a sandbox, including members that a plan added, and deletes its folder. Returns the
+/// number of processes.
 pub async fn down(folder: &Path) -> Result<usize, Finding> {
     let file = fs::read_to_string(folder.join("topology.yaml")).unwrap_or_default();
     if !file.starts_with(MARK) {
@@ -93,7 +93,7 @@ pub async fn down(folder: &Path) -> Result<usize, Finding> {
         }
         let signal = if round < PATIENCE / 2 { Signal::TERM } else { Signal::KILL };
         for pid in left {
-            // Whoever has ended meanwhile cannot be ended again.
+            // Ignore errors: the process may have exited already.
             let _ = kill_process(pid, signal);
         }
         sleep(Duration::from_millis(100)).await;
@@ -110,7 +110,7 @@ fn processes(folder: &Path) -> Vec<Pid> {
     let running = |place: PathBuf| {
         let pid = fs::read_to_string(place.join("etcd.pid")).ok()?;
         let pid = Pid::from_raw(pid.trim().parse().ok()?)?;
-        // Another process may have its number now.
+        // The pid may have been reused, so check the working directory.
         let works_in = fs::read_link(format!("/proc/{}/cwd", pid.as_raw_nonzero())).ok()?;
         (works_in == place.canonicalize().ok()?).then_some(pid)
     };
@@ -125,7 +125,7 @@ impl Sandbox {
             let help = "a sandbox is for this machine alone: `--first-address 127.0.0.11`";
             return Err(Finding::error("E0506", message).help(help));
         }
-        // A path is the user's, and those in the file begin at its folder.
+        // Make the path absolute: in the topology file it would be relative to the sandbox folder.
         let etcd = if self.etcd.contains('/') {
             fs::canonicalize(&self.etcd)
         } else {
@@ -151,7 +151,7 @@ impl Sandbox {
     }
 }
 
-/// The first address of a loopback network where nobody listens.
+/// The first address `127.0.N.11` whose peer port is free.
 fn free_address() -> Ipv4Addr {
     let mut addresses = (0..=u8::MAX).map(|network| Ipv4Addr::new(127, 0, network, 11));
     let is_free = |host: &Ipv4Addr| TcpListener::bind((*host, 2380)).is_ok();

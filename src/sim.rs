@@ -17,20 +17,20 @@ pub struct Servers {
     pub cluster: ClusterModel,
     /// Members whose process has run for less than 5 s.
     pub fresh: BTreeSet<Name>,
-    /// An act that takes effect when nobody waits for it any more.
+    /// A delayed action, which takes effect after the caller has stopped waiting.
     pub late: Option<Action>,
 }
 
-/// What can go wrong with an act.
+/// What can go wrong with an action.
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
-    /// It is done, and nobody hears of it.
+    /// It takes effect, but the answer is lost.
     AnswerLost,
     /// It never arrives.
     RequestLost,
-    /// It arrives when nobody waits for it any more.
+    /// It arrives after the caller has stopped waiting.
     Delayed,
-    /// Its script has failed, and says so.
+    /// Its script reports a failure.
     Failed,
 }
 
@@ -53,8 +53,7 @@ impl Servers {
         Err(Finding::not_yet("E0427", "no answer"))
     }
 
-    /// Performs an action. Servers do what the rule book refuses: they promote a learner whoever is
-    /// dead.
+    /// Performs an action. Servers allow more than the rule book: they promote even while members are dead.
     pub fn perform(&mut self, action: &Action) -> Result<(), Finding> {
         if let Kind::Member(call) = &action.kind {
             self.check(&action.member, call)?;
@@ -65,7 +64,7 @@ impl Servers {
         }
         let was_up = self.health(&action.member) == Some(Health::Healthy);
         self.cluster = after;
-        // Whoever was down has to catch up first.
+        // A member that was down has to catch up first.
         let is_up = self.health(&action.member) == Some(Health::Healthy);
         if is_up && (!was_up || action.kind.interrupts()) {
             self.set_health(&action.member, Health::Behind);
@@ -93,13 +92,13 @@ impl Servers {
         }
     }
 
-    /// A process ends by itself.
+    /// Simulates a crash of the member's process.
     pub fn kill(&mut self, name: &str) {
         self.set_health(name, Health::Dead);
         self.cluster.leader.take_if(|leader| **leader == *name);
     }
 
-    /// What died may come back by itself. What was stopped does not.
+    /// Brings a dead member back. A stopped member stays stopped.
     pub fn revive(&mut self, name: &str) {
         if self.health(name) == Some(Health::Dead) {
             let has_quorum = self.cluster.standing().has_quorum();

@@ -1,7 +1,7 @@
-//! What is left of a cluster that has lost its quorum, as far as anybody could look.
+//! What is left of a cluster that has lost its quorum, as far as it could be inspected.
 //!
-//! Three witnesses: the members that answer, their data directories, and the operator. What none of
-//! them tells is unknown, and unknown is not lost.
+//! There are three witnesses: the members that answer, their data directories, and the operator. Anything
+//! that none of them reports is unknown, and unknown does not mean lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,16 +19,15 @@ use crate::url::Urls;
 /// All evidence.
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
-    /// When somebody looked: UTC, RFC 3339, whole seconds.
+    /// When the survey was made: UTC, RFC 3339, whole seconds.
     pub observed_at: String,
-    /// What the members see that answer. None: nobody answers.
+    /// The cluster as the answering members see it; `None` if no member answers.
     pub live: Option<Observation>,
-    /// The data directory of each member of the file whose host somebody could look at. None: it has
-    /// no data.
+    /// The data directory of each member in the file whose host was inspected; `None` if it has no data.
     pub disks: BTreeMap<Name, Option<Disk>>,
     /// The backup that the operator wants to restore.
     pub backup: Option<Backup>,
-    /// The members that the operator calls gone for good, by name or id.
+    /// The members that the operator has declared lost, by name or id.
     pub lost: BTreeSet<Name>,
 }
 
@@ -36,7 +35,7 @@ pub struct Survey {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Disk {
-    /// The member whose data it is; none where only a database is left, which does not tell.
+    /// The member that owns the data; absent if only the database is left, which does not record its owner.
     #[serde(rename = "memberID", default, skip_serializing_if = "json::is_default")]
     pub member: MemberId,
     /// Its cluster, if its member is known.
@@ -47,9 +46,9 @@ pub struct Disk {
     /// Why etcd does not start on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flaw: Option<Flaw>,
-    /// How far it goes.
+    /// The extent of its log.
     pub log: Log,
-    /// The member list in force, and the one that the rest of the log would make of it.
+    /// The current member list, and the list after applying the rest of the log.
     pub lists: [Vec<ListedMember>; 2],
 }
 
@@ -59,10 +58,10 @@ pub struct Disk {
 pub enum DiskState {
     /// etcd runs on it.
     Runs,
-    /// Nobody uses it.
+    /// No process uses it.
     #[default]
     Stopped,
-    /// A recovery has renamed it, so that nobody starts on it.
+    /// A recovery has renamed it, so that etcd does not start on it.
     PutAside,
 }
 
@@ -70,7 +69,7 @@ pub enum DiskState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Flaw {
-    /// The log is damaged. What stands before the damage can be restored.
+    /// The log is damaged. The entries before the damage can be restored.
     BrokenLog,
     /// The log is missing, or does not belong to the database, which can be restored alone.
     LostLog,
@@ -102,20 +101,20 @@ pub struct ListedMember {
 /// A database file that can be restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Backup {
-    /// The file, where etcdplan runs.
+    /// The path on the machine that runs etcdplan.
     pub path: String,
     /// The digest of the whole file.
     pub sha256: String,
-    /// The last entry that it has.
+    /// The index of its last entry.
     pub index: u64,
-    /// The members as it lists them.
+    /// Its member list.
     pub members: Vec<ListedMember>,
 }
 
-/// How far a log goes, and in which terms.
+/// The extent of a raft log, and its terms.
 ///
-/// Raft promises that two logs with the same term at an index are the same up to there. So the terms
-/// tell whether one log has what is in another.
+/// Raft guarantees that two logs with the same term at an index are identical up to that index. The terms are
+/// therefore enough to decide whether one log contains another.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Log {
     /// The term that begins at each index. Older entries are in the database: they were committed.
@@ -124,11 +123,11 @@ pub struct Log {
     pub last: u64,
     /// How much of it is known to be committed.
     pub committed: u64,
-    /// Where the first write is, and a digest of it: each cluster has another one.
+    /// The index and digest of the first write, which differ between clusters.
     pub beginning: Option<(u64, u32)>,
 }
 
-/// An entry. The greater one is further ahead: raft's own rule for whom to vote for.
+/// The position of a log entry. Greater means more up to date, as in raft's voting rule.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogPosition {
     /// The term of the leader that wrote it.
@@ -149,15 +148,15 @@ impl Log {
         self.at(self.last).unwrap_or_default()
     }
 
-    /// The last entry that it proves to be committed, and with it all before.
+    /// The last entry that this log proves committed. All earlier entries are committed too.
     pub fn proves(&self) -> LogPosition {
         self.at(self.committed).unwrap_or_default()
     }
 
-    /// Whether a committed entry is in it.
+    /// Whether this log contains the given committed entry.
     pub fn has(&self, committed: LogPosition) -> bool {
         let own = self.at(committed.index).unwrap_or_default();
-        // A database of etcd 3.4 does not tell the term.
+        // An etcd 3.4 database does not record the term.
         let is_told = own.term > 0 && committed.term > 0;
         let end = if is_told { self.last } else { self.committed };
         committed.index <= end && (own == committed || !is_told)
@@ -171,7 +170,7 @@ impl Log {
 }
 
 impl Disk {
-    /// Whether its member would win with these votes, by this list.
+    /// Whether this disk's member would win an election among `voting`, given this member list.
     pub fn is_elected(&self, list: &[ListedMember], voting: &[&Self]) -> bool {
         let voters = list.iter().filter(|member| member.role == Role::Voter);
         let voters: Vec<_> = voters.map(|voter| voter.id).collect();
@@ -200,13 +199,13 @@ impl Survey {
         self.disks.values().flatten()
     }
 
-    /// Whether a log has all that any other proves to be committed.
+    /// Whether a log contains every entry that any disk proves committed.
     pub fn is_complete(&self, log: &Log) -> bool {
         self.disks().all(|other| log.has(other.log.proves()))
     }
 }
 
-/// Members that have lost their disks may begin a second cluster, and etcd makes the same ids again.
+/// Detects a second cluster bootstrapped by members that lost their disks: etcd generates the same ids again.
 pub fn second_cluster(disks: &BTreeMap<Name, Option<Disk>>) -> Result<(), Finding> {
     let mut clusters = BTreeMap::<_, Vec<String>>::new();
     for (name, disk) in disks.iter().filter_map(|(name, disk)| Some((name, disk.as_ref()?))) {
@@ -222,7 +221,7 @@ pub fn second_cluster(disks: &BTreeMap<Name, Option<Disk>>) -> Result<(), Findin
     let message = "two clusters have the same id: one of them began on empty disks";
     Err(Finding::refusal("E0487", message)
         .details(clusters.values().map(|disks| disks.join(", ")))
-        .help("stop the members of the one that nobody needs, and move their data away"))
+        .help("stop the members of the unwanted cluster, and move their data away"))
 }
 
 impl From<&ListedMember> for LiveMember {

@@ -1,7 +1,7 @@
-//! Text for people, from anywhere: a file, a server, a program's own words.
+//! Human-readable text from any source: a file, a server, a program's output.
 //!
-//! Whatever a terminal would obey instead of showing is escaped when a [`Text`] is made, and markup
-//! when it is written. Names, addresses and commands stand in backticks. A password in a URL is left out.
+//! Terminal control characters are escaped when a [`Text`] is created, and markup when it is rendered. Names,
+//! addresses and commands go in backticks. Passwords in URLs are redacted.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 #[serde(from = "String")]
 pub struct Text(String);
 
-/// What a run of text is.
+/// The style of a span of text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
     /// Words.
@@ -48,7 +48,7 @@ impl<T: Display> From<T> for Text {
 }
 
 impl Text {
-    /// The text in a format, given how that format writes a run.
+    /// Renders the text, calling `run` to format each span.
     pub fn write(&self, run: impl Fn(Style, &str) -> String) -> String {
         let runs = self.0.split('`').zip([Style::Plain, Style::Code].into_iter().cycle());
         runs.map(|(text, style)| run(style, text)).collect()
@@ -60,7 +60,7 @@ impl Text {
     }
 }
 
-/// A URL, or any word, without what may be a password: `***@10.0.4.11` for `root:secret@10.0.4.11`.
+/// Redacts a possible password in a URL or word: `root:secret@10.0.4.11` becomes `***@10.0.4.11`.
 pub fn without_userinfo(url: &str) -> Cow<'_, str> {
     match url.rsplit_once('@') {
         Some((user, host)) if user.contains(':') => {
@@ -71,8 +71,8 @@ pub fn without_userinfo(url: &str) -> Cow<'_, str> {
     }
 }
 
-/// Whether a character does something instead of showing: controls, marks that turn the reading
-/// order, and what is invisible, so that two names that look the same are the same.
+/// Whether a character must be escaped: control characters, bidirectional marks, and invisible characters,
+/// which could make two different names look the same.
 pub fn acts(character: char) -> bool {
     character.is_control()
         || matches!(
@@ -86,7 +86,7 @@ pub fn acts(character: char) -> bool {
         )
 }
 
-/// Lets documents have a type as the text that its `FromStr` reads and its `Display` writes.
+/// Implements the `String` conversions that serde needs, using the type's `FromStr` and `Display`.
 macro_rules! written_as_text {
     ($name:ident) => {
         impl TryFrom<String> for $name {

@@ -1,4 +1,4 @@
-//! What is wanted: the topology file.
+//! The desired state: the topology file.
 //!
 //! These types are the format. `serde_yaml` reads a file into them, the schema for editors is
 //! generated from them, and the rest of the program uses them as they are.
@@ -33,12 +33,12 @@ pub use load::{Loaded, load};
 pub struct Topology {
     /// The version of this format: `etcdplan/v1`.
     pub api_version: String,
-    /// Which cluster, and which etcd it should run.
+    /// The cluster's identity, and the etcd version it should run.
     pub cluster: Cluster,
     /// How the cluster is reached.
     #[serde(default)]
     pub connect: Connect,
-    /// How processes on hosts are reached.
+    /// How etcd is started and stopped on the hosts.
     #[serde(default)]
     pub driver: Driver,
     /// Defaults for every member's host; a member's own entries win.
@@ -46,18 +46,18 @@ pub struct Topology {
     pub host: HostDefaults,
     /// The members.
     pub members: Vec<MemberSpec>,
-    /// The operator's choices.
+    /// Safety limits and options for plans.
     #[serde(default)]
     pub policy: Policy,
 }
 
-/// Which cluster, and which etcd it should run.
+/// The cluster's identity, and the etcd version it should run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Cluster {
-    /// What people call it; etcd does not know this name.
+    /// The cluster's display name; etcd does not know this name.
     pub name: String,
-    /// Refuse any other cluster: 16 hex digits.
+    /// The cluster id, as 16 hex digits. Any other cluster is refused.
     pub id: Option<ClusterId>,
     /// The etcd version that every member should run, in quotes.
     pub version: Option<Version>,
@@ -67,21 +67,21 @@ pub struct Cluster {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Connect {
-    /// Client URLs to begin with; default: the members' clientURLs.
+    /// Client URLs to connect to first; default: the members' clientURLs.
     pub endpoints: Urls,
-    /// Authorities that sign the servers' certificates; relative to this file.
+    /// The CAs that sign the servers' certificates; relative to this file.
     pub ca_file: Option<String>,
-    /// Our certificate.
+    /// The client certificate.
     pub cert_file: Option<String>,
-    /// Its key.
+    /// The private key of the client certificate.
     pub key_file: Option<String>,
-    /// The user to log in as; the password comes by `ETCDPLAN_PASSWORD` or `passwordFile`.
+    /// The user to log in as; the password comes from `ETCDPLAN_PASSWORD` or `passwordFile`.
     pub user: Option<String>,
     /// The file that holds the password.
     pub password_file: Option<String>,
 }
 
-/// How processes on hosts are reached.
+/// How etcd is started and stopped on the hosts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Driver {
@@ -99,32 +99,32 @@ pub struct Driver {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum DriverKind {
-    /// A person does it: each step prints a script.
+    /// Each step on a host prints a script for you to run.
     #[default]
     Manual,
     /// The same scripts, sent by ssh to machines with systemd.
     Ssh,
-    /// A program of yours for each action.
+    /// Your own program for each action.
     Exec,
     /// etcd processes on this machine.
     Process,
 }
 
 impl DriverKind {
-    /// Whether etcd is a unit of systemd there. Its host is looked at before a plan is performed, and a new
-    /// member takes over the settings of a peer.
+    /// Whether etcd runs as a systemd unit. If so, hosts are checked before a plan is applied, and a new
+    /// member inherits the settings of a peer.
     pub(crate) fn has_units(self) -> bool {
         self == Self::Ssh
     }
 }
 
-/// How to log in. OpenSSH's own configuration decides what is not said here.
+/// How to log in. Anything not set here comes from OpenSSH's own configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Ssh {
-    /// Whom to log in as.
+    /// The user to log in as.
     pub user: Option<String>,
-    /// Another configuration file than `~/.ssh/config`; relative to this file.
+    /// A configuration file to use instead of `~/.ssh/config`; relative to this file.
     pub config_file: Option<String>,
 }
 
@@ -135,19 +135,19 @@ pub struct Ssh {
 pub struct Exec {
     /// Starts a member's process.
     pub start: Option<Vec<String>>,
-    /// Stops it, and keeps it from coming back.
+    /// Stops a member, and prevents it from starting again.
     pub stop: Option<Vec<String>>,
-    /// Restarts it with the settings of the file.
+    /// Restarts a member with the settings in this file.
     pub restart: Option<Vec<String>>,
-    /// Brings its data directory to its new host.
+    /// Moves a member's data directory to its new host.
     pub move_data: Option<Vec<String>>,
-    /// Clears its data directory.
+    /// Clears a member's data directory.
     pub wipe: Option<Vec<String>>,
-    /// Prints what `etcdplan inspect DIR` prints there: for a recovery, and before a member starts again.
+    /// Prints the output of `etcdplan inspect DIR` on the host; used in a recovery and before a restart.
     pub check: Option<Vec<String>>,
-    /// Gives its data directory the name `ETCDPLAN_ASIDE_DIR`.
+    /// Renames a member's data directory to `ETCDPLAN_ASIDE_DIR`.
     pub put_aside: Option<Vec<String>>,
-    /// Makes its data directory from `ETCDPLAN_BACKUP`.
+    /// Restores a member's data directory from `ETCDPLAN_BACKUP`.
     pub restore: Option<Vec<String>>,
     /// How long an action may take.
     #[serde(default = "TimeSpan::minutes::<2>")]
@@ -179,7 +179,7 @@ pub struct HostDefaults {
     pub unit: Option<String>,
     /// Whether etcdplan writes etcd's settings, or only checks them.
     pub settings: SettingsPolicy,
-    /// More environment for etcd.
+    /// Extra environment variables for etcd.
     pub env: BTreeMap<String, String>,
     /// Values for the driver's programs: `ETCDPLAN_VAR_<NAME>`.
     pub vars: BTreeMap<String, String>,
@@ -189,10 +189,10 @@ pub struct HostDefaults {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum SettingsPolicy {
-    /// etcdplan writes what membership needs.
+    /// etcdplan writes the settings that membership needs.
     #[default]
     Write,
-    /// Somebody else does (Ansible, Puppet): etcdplan names what is missing.
+    /// Another tool writes them (Ansible, Puppet); etcdplan reports what is missing.
     Check,
 }
 
@@ -210,10 +210,10 @@ pub struct MemberSpec {
     pub client_urls: Urls,
     /// The failure domain.
     pub zone: Option<String>,
-    /// Voter, or learner as a lasting state.
+    /// Voter, or permanent learner.
     #[serde(default)]
     pub role: Role,
-    /// Pins the identity: 16 hex digits.
+    /// Pins this entry to a member id: 16 hex digits.
     pub id: Option<MemberId>,
     /// What happens to its data when its address changes.
     #[serde(default)]
@@ -244,7 +244,7 @@ pub struct Host {
     /// etcd's --listen-client-urls; default: the client URLs where their host is an IP.
     #[serde(rename = "listenClientURLs")]
     pub listen_client_urls: Urls,
-    /// More environment for etcd.
+    /// Extra environment variables for etcd.
     pub env: BTreeMap<String, String>,
     /// Values for the driver's programs: `ETCDPLAN_VAR_<NAME>`.
     pub vars: BTreeMap<String, String>,
@@ -259,23 +259,23 @@ pub enum DataPolicy {
     Auto,
     /// The driver copies it; the member keeps its id.
     Copy,
-    /// It is there already: a renumbered host, a re-attached disk.
+    /// The data is already there: the host got a new address, or the disk was re-attached.
     InPlace,
-    /// A new member takes its place.
+    /// A new, empty member replaces the old one.
     Replace,
 }
 
-/// The operator's choices.
+/// Safety limits and options for plans.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Policy {
-    /// How many voters must be able to fail at every moment.
+    /// How many voter failures the cluster must tolerate at every moment.
     pub min_can_lose: MinCanLose,
     /// Above this database size, a plan that replaces a member suggests `data: copy`.
     pub copy_data_above: Size,
     /// How many raft entries a learner may lag when it is promoted.
     pub max_learner_lag: u64,
-    /// The folder in which a backup is saved before the first step; default: none is.
+    /// The folder in which a backup is saved before the first step; default: no backup.
     pub backup_dir: Option<String>,
     /// Clear the data directory of a removed member.
     pub wipe_removed: bool,
@@ -287,7 +287,7 @@ pub struct Policy {
     pub step_timeout: TimeSpan,
 }
 
-/// How many voters must be able to fail at every moment.
+/// How many voter failures the cluster must tolerate at every moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", expecting = "expected `auto` or a number")]
 pub enum MinCanLose {
@@ -302,12 +302,12 @@ pub enum MinCanLose {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ZoneSpread {
-    /// Not looked at.
+    /// Zones are not checked.
     Off,
-    /// A warning where the loss of one zone would lose quorum.
+    /// Warn if losing one zone would lose quorum.
     #[default]
     Warn,
-    /// An error there.
+    /// Fail if losing one zone would lose quorum, or if a voter has no zone.
     Require,
 }
 
@@ -348,7 +348,7 @@ impl Topology {
         Urls::services(self.members.iter().map(|member| &member.client_urls))
     }
 
-    /// Where a live member runs: its host as its clients know it, and its directory as the file says.
+    /// Where a live member runs: from its entry if the host matches, else from its URLs and the defaults.
     pub fn place_of(&self, live: &LiveMember) -> DataLocation {
         let entry = live.name.as_ref().and_then(|name| self.member(name));
         let entry = entry.filter(|entry| entry.peer_urls.shares_host(&live.peer_urls));
@@ -376,7 +376,7 @@ impl Driver {
         })
     }
 
-    /// Whether a person does this.
+    /// Whether the operator performs this task by hand.
     pub fn is_by_hand(&self, task: &HostTask) -> bool {
         match self.kind {
             DriverKind::Manual => true,
@@ -410,14 +410,14 @@ impl MemberSpec {
         DataLocation { host: self.address().to_owned(), data_dir, wal_dir }
     }
 
-    /// Whether it cannot start before the other one has gone: they share an address or a directory.
+    /// Whether this member cannot start until `other` is gone: they share an address or a directory.
     pub fn needs_place_of(&self, other: &LiveMember, topology: &Topology) -> bool {
         self.peer_urls.shares_any(&other.peer_urls)
             || self.client_urls.without(&topology.services()).shares_any(&other.client_urls)
             || self.needs_directory_of(other, topology)
     }
 
-    /// Whether its data will be where that of the other one is.
+    /// Whether this member will use the data directory of `other`.
     pub fn needs_directory_of(&self, other: &LiveMember, topology: &Topology) -> bool {
         let directory = |place: DataLocation| (place.data_dir, place.wal_dir);
         self.peer_urls.shares_host(&other.peer_urls)
@@ -433,7 +433,7 @@ impl MemberSpec {
         }
     }
 
-    /// The entry as it would be for a member that stays where it was.
+    /// This entry with the URLs and location that the member had before its move.
     #[must_use]
     pub fn before_move(
         &self,
@@ -442,7 +442,7 @@ impl MemberSpec {
         topology: &Topology,
     ) -> Self {
         let DataLocation { host: address, data_dir, wal_dir } = place.clone();
-        // Where it listens follows from its URLs.
+        // Leave the listen URLs empty: `complete` derives them from the advertised URLs.
         let Host { unit, env, vars, .. } = self.host.clone();
         let host = Host { address, data_dir, wal_dir, unit, env, vars, ..Host::default() };
         let (peer_urls, client_urls) = (live.peer_urls.clone(), live.client_urls.clone());
@@ -451,7 +451,7 @@ impl MemberSpec {
         entry
     }
 
-    /// Fills in what the file leaves to defaults. It cannot listen at the URLs of services.
+    /// Fills in the defaults. Service URLs are not used as listen URLs: a member cannot bind to them.
     fn complete(&mut self, defaults: &HostDefaults, services: &BTreeSet<Url>) {
         self.host.address = self.address().to_owned();
         let host = &mut self.host;
@@ -473,7 +473,7 @@ impl MemberSpec {
     }
 }
 
-/// Where to listen for an advertised URL: etcd takes no names there, so for these every interface.
+/// The listen URL for an advertised URL. etcd cannot bind to a host name, so a name becomes `0.0.0.0`.
 fn listen_url(url: &Url) -> Url {
     match url.host().parse::<IpAddr>() {
         Ok(_) => url.clone(),

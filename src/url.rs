@@ -3,7 +3,7 @@
 //! etcd compares peer URLs as strings and never checks them in `MemberUpdate`:
 //! a list that `types.NewURLs` refuses makes every other member crash for ever
 //! (etcd issue 9173). So a [`Url`] that will be sent has passed [`Url::parse`],
-//! which judges as `client/pkg/types/urls.go` does.
+//! which applies the rules of `client/pkg/types/urls.go`.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -22,14 +22,14 @@ const USER: &str = "the user belongs in `--user` or `connect.user`";
 
 /// One URL of a member: `http://10.0.4.11:2380`.
 ///
-/// Two URLs are equal that name the same place: `http://Infra0:2380/` and `http://infra0:2380`.
+/// Two URLs are equal if they name the same address: `http://Infra0:2380/` and `http://infra0:2380`.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(from = "String", into = "String")]
 #[schemars(with = "String")]
 pub struct Url {
-    /// Without userinfo: it would be a password in plans and messages.
+    /// Without userinfo, which would leak a password into plans and messages.
     written: Arc<str>,
-    /// The one way of writing it that is compared with others.
+    /// The canonical form, used for comparison.
     place: Arc<str>,
 }
 
@@ -111,24 +111,24 @@ impl Url {
         host.trim_start_matches('[').trim_end_matches(']')
     }
 
-    /// The host in the one way of writing it that is compared with others.
+    /// The host in canonical form, for comparison.
     pub fn canonical_host(&self) -> String {
         canonical_host(self.host())
     }
 
-    /// Whether only one process can listen at both: it is one port of one host, whatever the scheme.
+    /// Whether both URLs have the same host and port, whatever the scheme.
     pub fn is_at(&self, other: &Self) -> bool {
         let [mine, theirs] = [self, other].map(|url| url.place.split("://").last());
         mine == theirs
     }
 
-    /// Whether it names every interface of a machine, and so no machine.
+    /// Whether the host is a wildcard address such as `0.0.0.0`, which identifies no machine.
     pub fn is_wildcard(&self) -> bool {
         let address = self.host().parse::<IpAddr>();
         address.is_ok_and(|address| address.to_canonical().is_unspecified())
     }
 
-    /// Whether every machine finds itself there: etcd advertises that unless it is told otherwise.
+    /// Whether the host is localhost, which etcd advertises by default.
     pub fn is_localhost(&self) -> bool {
         is_localhost(&self.canonical_host())
     }
@@ -161,7 +161,7 @@ impl Url {
     }
 }
 
-/// A host in the one way of writing it that is compared with others.
+/// A host in canonical form, for comparison.
 pub fn canonical_host(host: &str) -> String {
     let (address, zone) = host.split_at(host.find('%').unwrap_or(host.len()));
     match address.parse::<IpAddr>() {
@@ -170,7 +170,7 @@ pub fn canonical_host(host: &str) -> String {
     }
 }
 
-/// Whether a canonical host is what machines call themselves, as Debian and Red Hat have it in `/etc/hosts`.
+/// Whether a canonical host is one of the localhost entries in `/etc/hosts` on Debian or Red Hat.
 pub fn is_localhost(host: &str) -> bool {
     matches!(host, "127.0.0.1" | "127.0.1.1" | "::1" | "ip6-loopback") || host.contains("localhost")
 }
@@ -231,7 +231,7 @@ impl Hash for Url {
     }
 }
 
-/// As people write it: with a slash at the end, `etcdctl` takes a URL and `etcd` does not.
+/// Strips a trailing slash from user input: `etcdctl` accepts one, but `etcd` does not.
 impl From<String> for Url {
     fn from(text: String) -> Self {
         Self::observed(text.strip_suffix('/').unwrap_or(&text))
@@ -244,7 +244,7 @@ impl From<Url> for String {
     }
 }
 
-/// URLs of a member. Their order is kept, and means nothing. Cheap to copy.
+/// URLs of a member. Their order is preserved, but ignored in comparisons. Cheap to copy.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 #[schemars(with = "Vec<Url>")]
@@ -279,8 +279,8 @@ impl Urls {
         texts.iter().map(|text| Url::observed(text.as_ref())).collect()
     }
 
-    /// What is wrong with URLs that people wrote, by their numbers. None is shown if one has a user in it:
-    /// a comma in the password has cut that in two.
+    /// The problems in user-supplied URLs, by index. If any URL has userinfo, none is quoted: a comma in the
+    /// password may have split it across two URLs.
     pub fn problems(&self) -> impl Iterator<Item = (usize, String)> {
         let has_user = self.iter().any(|url| url.as_str().contains('@'));
         self.iter().enumerate().filter_map(move |(index, url)| {
@@ -295,7 +295,7 @@ impl Urls {
         self.first().map_or("", Url::host)
     }
 
-    /// Whether both sets have a place in common, whatever the scheme.
+    /// Whether both sets have a host and port in common, whatever the scheme.
     pub fn shares_any(&self, other: &Self) -> bool {
         self.iter().any(|mine| other.iter().any(|theirs| mine.is_at(theirs)))
     }
@@ -306,8 +306,8 @@ impl Urls {
             .any(|mine| other.iter().any(|theirs| mine.canonical_host() == theirs.canonical_host()))
     }
 
-    /// Whether no machine of the others finds any of these. Members on one machine may have a loopback
-    /// address each, and a name for it.
+    /// Whether these are all loopback URLs, while `others` are on another machine. Members that share a
+    /// machine may each have their own loopback address, and a host name for it.
     pub fn is_hidden_from(&self, others: &Self) -> bool {
         let address = |url: &Url| url.canonical_host().parse::<IpAddr>().ok();
         let is_near =
@@ -317,8 +317,8 @@ impl Urls {
         self.iter().all(is_near) && others.iter().any(is_far)
     }
 
-    /// Client URLs that several members have: those of a service in front of them. If a member has none of
-    /// its own, somebody has copied an entry and not changed it.
+    /// Client URLs that several members share, which belong to a service in front of them. A member with no
+    /// URL of its own is taken for a copy-and-paste mistake, and its URLs are excluded.
     pub fn services<'a>(members: impl Iterator<Item = &'a Self> + Clone) -> BTreeSet<Url> {
         let mut seen = BTreeSet::new();
         let all = members.clone().flat_map(|urls| urls.iter().collect::<BTreeSet<_>>());
@@ -329,13 +329,13 @@ impl Urls {
         shared
     }
 
-    /// The URLs that are not among these.
+    /// The URLs that are not in `others`.
     #[must_use]
     pub fn without(&self, others: &BTreeSet<Url>) -> Self {
         self.iter().filter(|url| !others.contains(url)).cloned().collect()
     }
 
-    /// The peer URLs of a member as etcd takes them, or why it cannot take them.
+    /// The URLs as strings for etcd's API, or why they are invalid as peer URLs.
     ///
     /// ```
     /// # use etcdplan::url::Urls;
@@ -355,7 +355,7 @@ impl Urls {
         problem.map_or_else(|| Ok(self.to_strings()), Err)
     }
 
-    /// As they are written.
+    /// The URLs as they were written.
     pub fn to_strings(&self) -> Vec<String> {
         self.iter().map(ToString::to_string).collect()
     }

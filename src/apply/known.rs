@@ -1,7 +1,7 @@
-//! What a run knows of its cluster: what etcd shows, and what was done that etcd does not show.
+//! What a run knows about its cluster: what etcd shows, plus completed actions that etcd does not show.
 //!
-//! Whether a process will stay stopped, and where data is, shows only on machines. Whoever does it there
-//! makes sure of it, and says so. A run that begins again repeats it, which is safe.
+//! Only the machines show whether a process will stay stopped and where its data is, so the driver or
+//! operator verifies and reports those actions. A restarted run repeats them, which is safe.
 
 use std::mem;
 
@@ -25,7 +25,7 @@ pub struct Known<'p> {
 }
 
 impl Known<'_> {
-    /// Takes a look. That nobody answers is no surprise where the plan has left too few voters.
+    /// Records a look. Getting no answer is expected if the plan has left too few voters running.
     pub fn take(
         &mut self,
         look: Result<Observation, Vec<Finding>>,
@@ -43,14 +43,14 @@ impl Known<'_> {
         let running = cluster.voters().filter(|(_, voter)| voter.health.may_run()).count();
         let could_answer = Standing { healthy: running, ..cluster.standing() }.has_quorum();
         match silence {
-            // Whoever refuses our connection may have a quorum.
+            // Members that reject our connection may still have a quorum.
             Some(why) if could_answer || why.iter().any(|it| it.code != "E0402") => Err(why),
             _ => Ok(cluster),
         }
     }
 
-    /// Refuses a plan that was made before the last apply, which it would undo, unless every step of it is
-    /// done. What etcd does not show was done then.
+    /// Refuses a plan that predates the last apply and would undo it, unless all its steps are done. Steps
+    /// that etcd does not show are assumed to have been done by that apply.
     pub fn check_age(&mut self, cluster: ClusterModel) -> Result<ClusterModel, Finding> {
         let plan = self.plan;
         let last = self.seen.apply_since(&plan.base, &plan.plan_id);
@@ -62,10 +62,10 @@ impl Known<'_> {
         if is_done { Ok(cluster) } else { Err(stale) }
     }
 
-    /// Whether etcd would show that this is done. Else whoever did it must say so.
+    /// Whether etcd would show that this action is done. If not, the driver or operator must confirm it.
     pub fn shows(&self, act: &Action) -> bool {
         let member = self.member(act);
-        // A new process has another date. A busy member may not tell it at every look.
+        // A new process has a new start time, but a busy member may not report it on every look.
         let before = member.and_then(|live| self.plan.base.member(live.id));
         let is_dated = before.is_some_and(|before| before.started_at.is_some());
         match act.kind {
@@ -87,25 +87,25 @@ impl Known<'_> {
             };
             let before = self.plan.base.member(live.id);
             if let Some(member) = cluster.members.get_mut(&name) {
-                // Whom people have given up to bring back the quorum stays lost, unless somebody sees it.
+                // A member given up during recovery stays lost, unless there is a sign that it is running.
                 let lost =
                     before.filter(|it| is_recovery && !it.health.may_run() && !live.connected);
                 if let (Health::Unknown | Health::Dead, Some(lost)) = (member.health, lost) {
                     member.health = lost.health;
                 }
                 member.data_moved = was(Kind::moves_data) || self.has_moved(live);
-                // Another process may have begun within a second, and without metrics nothing shows it.
+                // A restart is not visible if it happened within a second, or if there are no metrics.
                 let started_at = before.and_then(|before| before.started_at);
                 let is_same = live.started_at.is_some() && live.started_at == started_at;
                 member.settled &= is_same || !was(Kind::starts);
-                // From 3.5 on, a new process serves nobody without a leader. None starts without data.
+                // Since 3.5, a new process does not answer without a leader. A wiped member cannot start.
                 let may_wait = !matches!(member.health, Health::Healthy | Health::Wiped);
                 if may_wait && self.seen.leader.is_none() && was(Kind::starts) {
                     member.health = Health::Leaderless;
                 }
             }
         }
-        // Whoever was removed may still run, and has its data, until more is known.
+        // Until more is known, assume that a removed member may still run and still has its data.
         if let Some(stage) = self.plan.stages.iter().find(|stage| stage.same_members(&cluster)) {
             cluster.leftover.clone_from(&stage.leftover);
             cluster.uncleared.clone_from(&stage.uncleared);
@@ -115,8 +115,8 @@ impl Known<'_> {
         hidden.fold(cluster, |cluster, act| cluster.after(act).unwrap_or(cluster))
     }
 
-    /// A process that answers is not stopped: a person may yet run the script. A copy of its data is worth
-    /// nothing. Of what a recovery did, a cluster that serves tells by its id.
+    /// A process that answers is not stopped (the operator may not have run the script yet), and a copy of
+    /// its data is stale. Once the cluster has a leader, its id shows whether recovery steps are done.
     fn still_holds(&self, act: &Action) -> bool {
         if let Kind::Host(HostTask::PutAside { .. } | HostTask::Restore { .. }) = act.kind {
             return self.seen.leader.is_none();
@@ -126,8 +126,8 @@ impl Known<'_> {
         answering.is_none_or(|live| !is_stop && (!act.kind.moves_data() || self.has_moved(live)))
     }
 
-    /// Whether a member's data must be at its new place: its process has published its URLs from there,
-    /// or its peers look for it there, where the plan tells them only afterwards.
+    /// Whether a member's data must be at its new location: its process has published its URLs from there, or
+    /// it has the peer URLs that the plan sets only after the move.
     fn has_moved(&self, live: &LiveMember) -> bool {
         let name = self.plan.name(live);
         let has_stage = |moved: bool| {
@@ -136,7 +136,7 @@ impl Known<'_> {
         };
         let new = self.plan.topology.member(&name).map(|entry| &entry.client_urls);
         let old = self.plan.base.member(live.id).map(|before| &before.client_urls);
-        // A process publishes its client URLs when it starts. Where they change, they show its place.
+        // A process publishes its client URLs when it starts. If the plan changes them, they show its host.
         let is_at_new = new != old && new == Some(&live.client_urls);
         let is_at_old = new != old && !is_at_new && live.endpoint.is_some();
         has_stage(true) && !is_at_old && (is_at_new || !has_stage(false))

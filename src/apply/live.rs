@@ -20,7 +20,7 @@ use crate::observation::LiveMember;
 use crate::plan::Plan;
 use crate::text::Text;
 
-/// What a run works on, and who may interrupt it.
+/// The resources that a run uses, and its interrupt signal.
 #[derive(Debug)]
 pub struct Access {
     /// The cluster. Its endpoints include the client URLs of members that move.
@@ -29,18 +29,18 @@ pub struct Access {
     pub machines: Machines,
     /// How long to wait for another apply that has the lock. None: no lock is taken.
     pub lock: Option<Duration>,
-    /// Where each act is written down.
+    /// Where each action is recorded.
     pub journal: Journal,
     /// How often Ctrl-C was pressed.
     pub interrupts: watch::Receiver<u32>,
 }
 
-/// Whoever watches a run.
+/// The user interface of a run.
 pub trait Operator {
     /// Shows what happens.
     fn show(&mut self, event: Event<'_>);
 
-    /// Asks whether the script that was shown last has run. False: no, or nobody can be asked.
+    /// Asks whether the last script shown has been run. Also false if there is no operator to ask.
     fn confirm(&mut self) -> impl Future<Output = bool>;
 }
 
@@ -58,7 +58,7 @@ pub async fn perform(
     let mut live = Live { access, operator, holder, lock, machine_lock, began, known };
     let end = apply(plan, options, &mut live).await;
     if end.is_ok() {
-        // Without it the run counts as unfinished, until the next one.
+        // If this write fails, the run counts as unfinished until the next apply.
         let (cluster, seen) = (&live.access.cluster, &live.known.seen);
         let _ = cluster.note(&live.holder, &plan.plan_id, seen, true).await;
     }
@@ -74,7 +74,7 @@ struct Live<'a, O> {
     operator: &'a mut O,
     holder: String,
     lock: Option<Lock>,
-    /// Instead of the lock, where etcd can write none.
+    /// A local substitute for the lock, used when etcd cannot write keys.
     machine_lock: Option<UnixListener>,
     began: Instant,
     known: Known<'a>,
@@ -85,7 +85,7 @@ impl<O: Operator + Send> World for Live<'_, O> {
         let mut since = self.now();
         let cluster = self.see().await;
         let has_quorum = cluster.as_ref().is_ok_and(|seen| seen.standing().has_quorum());
-        // Without a quorum nobody else can take the lock, nor can we renew it.
+        // Without a quorum, no other apply can take the lock, and we cannot renew it.
         if let Some(lock) = self.lock.as_ref().filter(|_| has_quorum) {
             since = since.min(lock.renewed_at().saturating_duration_since(self.began));
         }
@@ -95,7 +95,7 @@ impl<O: Operator + Send> World for Live<'_, O> {
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
         let (plan, seen) = (self.known.plan, &self.known.seen);
-        // Whoever could write the lock can write this.
+        // A run that could write the lock must be able to write this record too.
         let noted = self.access.cluster.note(&self.holder, &plan.plan_id, seen, false).await;
         if self.lock.is_some() {
             noted?;
@@ -150,7 +150,7 @@ impl<O: Operator + Send> Live<'_, O> {
         Ok(self.known.check_age(cluster)?)
     }
 
-    /// Takes the lock as soon as there is a quorum to give it, and sees whether it is still ours.
+    /// Takes the lock as soon as there is a quorum, or checks that this run still holds it.
     async fn hold_lock(&mut self) -> Result<(), Finding> {
         let has_quorum = self.known.seen.standing().has_quorum();
         let Some(wait) = self.access.lock.filter(|_| has_quorum) else { return Ok(()) };
@@ -199,7 +199,7 @@ impl<O: Operator + Send> Live<'_, O> {
         }
         tokio::select! {
             saved = self.access.cluster.backup(&self.known.seen, &file) => saved.map(drop),
-            // Nobody waits for it any more, and half a backup leaves nothing.
+            // A second Ctrl-C cancels the backup, which leaves no partial file.
             Ok(_) = self.access.interrupts.wait_for(|interrupts| *interrupts > 1) => {
                 Err(Finding::not_yet("E0427", "the backup was interrupted"))
             }

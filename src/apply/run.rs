@@ -4,9 +4,8 @@
 //! look -> which step is next? -> is it safe now? -> act -> look until its effect is seen -> next step
 //! ```
 //!
-//! Whatever stands in the way is a [`Finding`], and its severity says what happens to it. *Not yet* is
-//! waited for until the step's time is over. A *refusal* ends the run once it has lasted for longer
-//! than an election. An *error* ends it.
+//! Anything that blocks a step is a [`Finding`]. On *not yet*, the run waits until the step times out. A
+//! *refusal* ends the run once it has lasted longer than an election. An *error* ends it at once.
 
 mod failures;
 
@@ -27,11 +26,11 @@ use crate::text::Text;
 
 use failures::Failure;
 
-/// Longer than an election takes. Meanwhile a healthy member may look dead, leadership may come back,
-/// and raft may drop a change that etcd has accepted.
+/// Longer than an election takes. During one, a healthy member may look dead, leadership may move back, and
+/// raft may drop a change that etcd has accepted.
 const ELECTION: Duration = Duration::from_secs(3);
 
-/// How far apart the two looks are that must both find a learner in sync.
+/// The interval between the two looks that must both find a learner in sync.
 const TWO_LOOKS: Duration = Duration::from_millis(100);
 
 /// The shortest and the longest pause between two looks. What etcd does by itself takes about 10 ms,
@@ -43,35 +42,35 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_
 pub enum Next {
     /// Do this.
     Act(Action),
-    /// Look again after a pause: this may pass.
+    /// Look again after a pause: these findings may clear.
     Wait(Duration, Vec<Finding>),
     /// Stop. `Ok` says what is left for a person to do, `Err` why not every step is done.
     End(Result<Vec<Finding>, Vec<Finding>>),
 }
 
-/// A run of a plan. Every look tells where it is, so it remembers only what no look can show.
+/// A run of a plan. Each look shows its position, so it stores only what a look cannot show.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Run<'p> {
     plan: &'p Plan,
     options: RunOptions,
-    /// The index of the step whose turn it is.
+    /// The index of the current step.
     step: Option<usize>,
     turn: Turn,
-    /// Steps that failed, by number, without which the run goes on.
+    /// Failed steps that did not end the run, by number.
     failed: BTreeMap<usize, Failure>,
     /// How long the whole run has taken, up to its time limit; 0 if it has none.
     taken: Duration,
 }
 
-/// What happened in a step's turn.
+/// The state of the current step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Turn {
-    /// The last act, and what was said about it until that is dealt with.
+    /// The last action sent, and its answer until that is handled.
     sent: Option<Action>,
     answer: Option<Result<(), Finding>>,
     /// How long the step has waited.
     waited: Duration,
-    /// What was found last, and for how long it has been the same.
+    /// The most recent condition, and how long it has lasted.
     found: Cow<'static, str>,
     lasted: Duration,
 }
@@ -88,7 +87,7 @@ impl<'p> Run<'p> {
         self.step.unwrap_or_default()
     }
 
-    /// Takes a look, and says what to do. `elapsed` is the time since the last look or answer.
+    /// Decides what to do after a look. `elapsed` is the time since the last look or answer.
     pub fn next(&mut self, look: &Look, elapsed: Duration) -> Next {
         self.turn.waited = (self.turn.waited + elapsed).min(self.options.step_timeout);
         self.pass(elapsed);
@@ -108,7 +107,7 @@ impl<'p> Run<'p> {
         }
     }
 
-    /// Takes the answer to an act, and how long that took.
+    /// Records the answer to an action, and how long the action took.
     pub fn record_answer(&mut self, action: Action, answer: Result<(), Finding>, took: Duration) {
         self.forget_failure(&action, &answer);
         (self.turn.sent, self.turn.answer) = (Some(action), Some(answer));
@@ -121,7 +120,7 @@ impl<'p> Run<'p> {
         self.taken = (self.taken + time).min(self.options.timeout.unwrap_or_default());
     }
 
-    /// The next act, nothing if all is done, or what stands in its way.
+    /// The next action, `None` if all steps are done, or the findings that block it.
     fn decide(&mut self, look: &Look) -> Result<Option<Action>, Vec<Finding>> {
         let seen = look.cluster.as_ref().map_err(Clone::clone)?;
         let cluster = &self.without_clean_ups(seen)?;
@@ -139,7 +138,7 @@ impl<'p> Run<'p> {
 
     /// The first step that is not done.
     fn find_step(&mut self, cluster: &ClusterModel) -> Result<Option<&'p Step>, Finding> {
-        // As before the current step or after any later one: else somebody else changed them.
+        // The members must match the current stage or a later one, or someone else has changed them.
         let mut expected = self.plan.stages.iter().skip(self.done());
         let is_ours = self.is_putting_back() || expected.any(|stage| stage.same_members(cluster));
         let Some(step) = self.plan.position(cluster).filter(|_| is_ours) else {
@@ -147,7 +146,7 @@ impl<'p> Run<'p> {
             return Err(Finding::refusal("E0422", "the member list does not match this plan")
                 .detail(format!("now: {cluster} in cluster {}", cluster.id))
                 .detail(format!("planned: {planned} in cluster {}", planned.id))
-                .help("somebody else changed them: plan again"));
+                .help("someone else changed the members: plan again"));
         };
         if self.step != Some(step) && !self.is_putting_back() {
             self.check_connections(cluster)?;
@@ -156,8 +155,8 @@ impl<'p> Run<'p> {
         Ok(self.current())
     }
 
-    /// A process that ended has left connections behind, and its peers notice only when a new one fails:
-    /// after up to 2 s. Until then nobody knows whether they can connect to the new process.
+    /// A stopped process leaves stale connections, which its peers notice only when a new one fails, up to
+    /// 2 s later. Until then it is unknown whether they can connect to the new process.
     fn check_connections(&mut self, cluster: &ClusterModel) -> Result<(), Finding> {
         let Some(Step { action, member_id: Some(_), .. }) = self.current() else { return Ok(()) };
         let is_new = action.kind.starts() && self.turn.sent.as_ref() == Some(action);
@@ -172,12 +171,12 @@ impl<'p> Run<'p> {
         self.plan.steps.get(self.step?)
     }
 
-    /// What was said about this very act, if that has not been dealt with.
+    /// Handles the pending answer to this action, if there is one.
     fn check_answer(&mut self, action: &Action, cluster: &ClusterModel) -> Result<(), Finding> {
         let no_effect = Finding::not_yet("E0428", format!("{action} has no effect yet"));
         let answer = self.turn.answer.take().filter(|_| self.turn.sent.as_ref() == Some(action));
-        // Raft may drop a change that etcd has accepted, and leadership may come back before anybody
-        // looks. So a call is repeated after a while. A script takes as long as it takes.
+        // Raft may drop a change that etcd has accepted, and leadership may move back before the next look.
+        // So an API call is retried after a while, but a script is not.
         let is_lost = matches!(action.kind, Kind::Member(_))
             && self.turn.found == no_effect.code
             && self.turn.lasted >= ELECTION;
@@ -193,7 +192,7 @@ impl<'p> Run<'p> {
         }
     }
 
-    /// Asks the rule book, and keeps to the numbers that people approved with the plan.
+    /// Checks the rule book, and that the step is as safe as in the approved plan.
     fn check_safety(
         &self,
         action: &Action,
@@ -203,7 +202,7 @@ impl<'p> Run<'p> {
         self.check_lost(cluster)?;
         permit(assess(cluster, action, &self.plan.limits))?;
         let lowest = cluster.lowest(action, &cluster.after(action)?);
-        // Where people have agreed to an outage, there is no quorum to take.
+        // If the operator approved an outage, there is no quorum to protect.
         let is_less = step.lowest.has_quorum() && lowest.can_lose() < step.lowest.can_lose();
         if action.kind.takes_down() && is_less {
             return Err(Finding::not_yet("E0424", format!("{action} is less safe than planned"))
@@ -215,7 +214,7 @@ impl<'p> Run<'p> {
         Ok(())
     }
 
-    /// A new cluster begins only while those are gone whom the plan gives up: else both would serve.
+    /// A new cluster may start only while the members given up are still gone, or two clusters would serve.
     fn check_lost(&self, cluster: &ClusterModel) -> Result<(), Finding> {
         let planned = self.plan.stages.get(self.done()).filter(|it| it.id != self.plan.goal().id);
         let was = |name: &Name| Some(planned?.members.get(name)?.health);
@@ -238,7 +237,7 @@ impl<'p> Run<'p> {
             return Some(Finding::error("E0430", "interrupted").help("run it again to continue"));
         }
         let until = self.options.until.filter(|until| *until <= self.done())?;
-        let message = format!("stopped after step {until}, as asked for");
+        let message = format!("stopped after step {until}, as requested");
         Some(Finding::error("E0431", message).help("run it again without --until to continue"))
     }
 
@@ -256,7 +255,7 @@ impl<'p> Run<'p> {
         self.turn.lasted
     }
 
-    /// Waits for what may pass. The rest ends the run, unless it can go on without this step.
+    /// Waits for findings that may clear. Others end the run, unless it can continue without this step.
     fn wait(&mut self, mut findings: Vec<Finding>, evidence: &[Text]) -> Next {
         findings.sort_by_key(|finding| Reverse(finding.severity));
         if let Some(worst) = findings.first_mut() {
@@ -289,7 +288,7 @@ impl<'p> Run<'p> {
     }
 }
 
-/// Whether the action is done once its member is healthy: a process that starts is not started again.
+/// Whether the action only needs its member to become healthy. A starting process is not started again.
 fn is_under_way(action: &Action, cluster: &ClusterModel) -> bool {
     let mut cluster = cluster.clone();
     let Some(member) = cluster.members.get_mut(&action.member) else { return false };

@@ -27,9 +27,9 @@ use crate::report::status;
 
 pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> {
     let console = Console { can_ask: console.can_ask && !args.no_input, ..console };
-    // Also where nothing would change: a pipeline should not fail on the first day that matters.
+    // Checked even if nothing would change, so that a pipeline fails now and not on its first real change.
     if !args.yes && !console.can_ask {
-        let finding = Finding::error("E0005", "nobody can confirm this: pass `--yes`")
+        let finding = Finding::error("E0005", "cannot ask for confirmation: pass `--yes`")
             .detail("there is no terminal, or CI or `--no-input` is set");
         return Err(finding.into());
     }
@@ -49,7 +49,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             build(&wanted, &live, &args.requests)
         };
         print(&plan, Format::Text, args.verbose, console)?;
-        // A new plan has them among its findings.
+        // A freshly built plan already has these warnings among its findings.
         if args.plan.is_some() {
             console.report(&wanted.warnings);
         }
@@ -57,7 +57,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             return Ok(Exit::after(&plan.findings));
         }
         if plan.steps.is_empty() {
-            // With a member that is not healthy, that is no success.
+            // An empty plan counts as success only if the cluster is healthy.
             let is_healthy = status(&plan.base, "").findings.is_empty();
             if is_healthy && args.plan.is_none() {
                 settle(&plan.base, &cluster.into()).await;
@@ -69,7 +69,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         confirm(&plan, args, console)?;
         if !plan.base.standing().has_quorum() {
             check_disks(&plan, machines.disks(&plan.topology).await.0)?;
-            // Members that still run may not list the others: the plan does.
+            // Surviving members may be unable to return the member list, so take it from the plan.
             settings.lost = plan.base.clone();
             cluster = Cluster::new(settings)?;
         }
@@ -89,7 +89,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
     })
 }
 
-/// Where nothing is left to do, an apply that did not finish counts as finished, unless it still runs.
+/// With nothing left to do, marks an unfinished earlier apply as finished, unless it still holds the lock.
 async fn settle(live: &Observation, cluster: &Arc<Cluster>) {
     let Some(last) = live.last_apply.as_ref().filter(|last| !last.finished) else { return };
     if let Ok(lock) = etcd::Lock::take(cluster, last.by.as_str(), Duration::ZERO).await {
@@ -98,7 +98,7 @@ async fn settle(live: &Observation, cluster: &Arc<Cluster>) {
     }
 }
 
-/// How long the run may take, and how far it goes.
+/// The run's timeouts, and the step to stop after.
 fn options(args: &Apply, plan: &Plan) -> Result<RunOptions, Finding> {
     if let Some(until) = args.until.filter(|until| *until > plan.steps.len()) {
         let message = format!("there is no step {until}: the plan has {}", plan.steps.len());
@@ -109,11 +109,11 @@ fn options(args: &Apply, plan: &Plan) -> Result<RunOptions, Finding> {
     Ok(RunOptions { step_timeout, timeout: args.timeout.map(|time| time.0), until: args.until })
 }
 
-/// Asks for the cluster's name where the plan takes something away, and for `yes` otherwise.
+/// Asks for the cluster's name if the plan removes a voter or lowers fault tolerance, otherwise for `yes`.
 fn confirm(plan: &Plan, args: &Apply, console: Console) -> Result<(), Finding> {
     let is_confirmed = |name: &str| args.confirm_lost.iter().any(|given| given == name);
     for lost in plan.confirm_lost.iter().filter(|lost| !is_confirmed(lost)) {
-        let question = format!("Nobody could look at the machine of `{lost}`.");
+        let question = format!("Could not inspect the machine of `{lost}`.");
         if args.yes {
             let help = format!("if it is gone for good: `--confirm-lost {lost}`");
             return Err(Finding::error("E0005", question).help(help));
@@ -153,7 +153,7 @@ fn ask(question: &str, answer: &str, console: Console) -> Result<(), Finding> {
     Err(Finding::error("E0007", "cancelled: the answer did not match; nothing was changed"))
 }
 
-/// Counts Ctrl-C. SIGTERM and a closed terminal count too, but only once: neither cuts a step off.
+/// Counts Ctrl-C presses. SIGTERM and SIGHUP raise the count to 1 at most, so they never abort a step.
 fn count_interrupts(console: Console) -> Result<watch::Receiver<u32>, Finding> {
     let listen = |kind| signal(kind).map_err(|error| Finding::error("E0002", error));
     let mut interrupt = listen(SignalKind::interrupt())?;
@@ -180,7 +180,7 @@ fn count_interrupts(console: Console) -> Result<watch::Receiver<u32>, Finding> {
     Ok(interrupts)
 }
 
-/// Says how the run ended: why it stopped, how the cluster stands, what is left, and how to go on.
+/// Reports how the run ended: why it stopped, the cluster's standing, the steps left, and how to continue.
 fn conclude(
     plan: &Plan,
     ended: Result<(), Vec<Finding>>,
@@ -193,7 +193,7 @@ fn conclude(
     let Err(findings) = ended else {
         console.note(format!("`{cluster}` has {standing}"));
         if !progress.has_acted {
-            return console.print("No changes. Every step was done before.\n");
+            return console.print("No changes. Every step was already done.\n");
         }
         let Summary { add, change, destroy, .. } = plan.summary;
         return console.print(&format!(
@@ -213,12 +213,12 @@ fn conclude(
     for (number, step) in (1..).zip(&progress.steps).skip(done) {
         console.note(format!("   {number:>2}  {step}"));
     }
-    // Whoever has taken the place of a replaced member is not replaced as well.
+    // Drop `--replace` once the old member is removed, or the next run would replace the new member too.
     let is_removal = |step: &Step| step.action.kind == Kind::Member(MemberCall::Remove);
     let is_replaced = !plan.steps.iter().skip(done).any(is_removal);
     let left_out: &[_] = if is_replaced { &["until", "replace"] } else { &["until"] };
     console.note(format!("To continue: `{}`", command_line(&["apply"], left_out)));
-    // Of a lost cluster that starts again, the others may do without one. A restored one begins with one.
+    // A recovery that restarts members may be able to leave one out. A restored cluster starts with only one.
     let is_recovery = !plan.base.standing().has_quorum() && plan.goal().id == plan.base.cluster_id;
     let next = plan.steps.get(done).filter(|step| is_recovery && step.action.kind.starts());
     if let Some(Step { action, .. }) = next {
@@ -227,6 +227,6 @@ fn conclude(
         let recover = shell_words::join(recover);
         console.note(format!("If etcd does not start on its data, do without it: `{recover}`"));
     }
-    // With `--until`, this is what was asked for.
+    // Stopping at `--until` is a success.
     Ok(if ended_by("E0431") { Exit::Done } else { Exit::Partial })
 }

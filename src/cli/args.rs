@@ -152,7 +152,7 @@ pub(super) struct Plan {
     pub(super) connection: Connection,
 }
 
-/// What is planned beyond the file.
+/// Changes requested by flags, in addition to those in the file.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "More changes")]
 pub(super) struct Requests {
@@ -205,7 +205,7 @@ pub(super) struct Apply {
     #[arg(long, env = "ETCDPLAN_NO_INPUT", hide_env_values = true)]
     #[arg(value_parser = clap::builder::FalseyValueParser::new())]
     pub(super) no_input: bool,
-    /// Confirm that this member is gone for good, without a question
+    /// Confirm without a prompt that this member is gone for good
     #[arg(long, value_name = "NAME", help_heading = "Recovery")]
     pub(super) confirm_lost: Vec<String>,
     /// Stop after this step, for example s3
@@ -239,7 +239,7 @@ pub(super) enum Lock {
 /// Reads a step as the plan names it, `s3`, or as the report counts it, `3`.
 fn step_number(text: &str) -> Result<usize, String> {
     let number = text.strip_prefix('s').unwrap_or(text).parse();
-    number.ok().filter(|number| *number > 0).ok_or("a step is written s3".to_owned())
+    number.ok().filter(|number| *number > 0).ok_or("expected a step like s3".to_owned())
 }
 
 #[derive(Debug, Args)]
@@ -286,7 +286,7 @@ pub(super) struct Cluster {
 <bold,green>Examples:</>
   etcdplan adopt --endpoints https://10.0.4.11:2379 --name prod > prod.yaml"))]
 pub(super) struct Adopt {
-    /// What people call the cluster
+    /// Name of the cluster
     #[arg(long)]
     pub(super) name: Option<String>,
     /// Write a new file, instead of standard output
@@ -351,7 +351,7 @@ pub(super) struct Salvage {
     /// Database file to write
     #[arg(short, long, value_name = "FILE")]
     pub(super) out: PathBuf,
-    /// The etcd that replays the WAL, of the version that wrote it
+    /// The etcd binary that replays the WAL; use the version that wrote it
     #[arg(long, value_name = "PROGRAM", default_value = "etcd")]
     pub(super) etcd: PathBuf,
 }
@@ -363,19 +363,19 @@ pub(super) enum Sandbox {
         /// The etcd program: a path, or a name on PATH
         #[arg(long, value_name = "PROGRAM", default_value = "etcd")]
         etcd: String,
-        /// How many members
+        /// Number of members
         #[arg(long, value_name = "N", default_value = "3", value_parser = value_parser!(u8).range(1..=9))]
         members: u8,
         /// The loopback address of the first member; the others follow
         #[arg(long, value_name = "ADDRESS")]
         first_address: Option<Ipv4Addr>,
-        /// New folder for their data and the topology file
+        /// New folder for the members' data and the topology file
         #[arg(long, default_value = "sandbox")]
         dir: PathBuf,
     },
-    /// Stop them, also members that a plan added, and delete their data
+    /// Stop all members, including any added later, and delete their data
     Down {
-        /// The folder
+        /// The sandbox's folder
         #[arg(long, default_value = "sandbox")]
         dir: PathBuf,
     },
@@ -388,8 +388,8 @@ pub(super) enum Schema {
     Observation,
 }
 
-/// A command line that goes on from this one, with the flags that both have: `start` is the command,
-/// and what was `left_out` of this one. There is no password in it.
+/// Builds a follow-up command line: `start`, then the arguments of this invocation that the new command also
+/// accepts, except those in `left_out`. The password is omitted.
 pub(super) fn command_line(start: &[&str], left_out: &[&str]) -> String {
     let mut words = vec!["etcdplan".to_owned()];
     words.extend(start.iter().map(|word| (*word).to_owned()));

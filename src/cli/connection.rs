@@ -13,8 +13,8 @@ use crate::finding::Finding;
 use crate::topology::Connect;
 use crate::url::{Url, Urls};
 
-/// Everything is text here: an empty variable is one that is not set, and clap would repeat what it
-/// refuses, with the password in it.
+/// All fields are plain strings: an empty variable must count as unset, and clap would echo an invalid value,
+/// including any password in it.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Connection")]
 pub(super) struct Connection {
@@ -40,12 +40,12 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// The cluster that a command is about. Nothing is sent yet.
+    /// A client for the command's cluster. It does not connect yet.
     pub(super) fn cluster(&self, wanted: Option<&Wanted>) -> Result<Cluster, Finding> {
         Cluster::new(self.settings(wanted)?)
     }
 
-    /// How the cluster is reached: each setting comes from the first place that has it.
+    /// The connection settings. Each comes from the first source that sets it.
     pub(super) fn settings(&self, wanted: Option<&Wanted>) -> Result<Settings, Finding> {
         let file = wanted.map(Self::from_file).unwrap_or_default();
         let sources = [self.clone(), file, Self::etcdctl()];
@@ -70,7 +70,7 @@ impl Connection {
         Ok(Settings { endpoints, gave_https, ca_file, cert_file, key_file, user, password, ..file })
     }
 
-    /// What was given without a topology file, as one can hold it: no password.
+    /// The flags and variables as the `connect` section of a topology file, without the password.
     pub(super) fn connect(&self) -> Result<Connect, Finding> {
         self.clone().or(Self::etcdctl()).references()
     }
@@ -128,7 +128,7 @@ impl Connection {
         }
     }
 
-    /// Takes from another place what is missing here. A variable that is empty is not set.
+    /// Fills in missing settings from `other`. An empty value counts as unset.
     fn or(mut self, other: Self) -> Self {
         self.endpoints.retain(|endpoint| !endpoint.trim().is_empty());
         let first = |own: Option<String>, other| own.filter(|own| !own.is_empty()).or(other);
@@ -142,14 +142,14 @@ impl Connection {
     }
 }
 
-/// Reads an endpoint as etcdctl does: without a scheme, it is https where certificates are given.
+/// Parses an endpoint as etcdctl does: the scheme defaults to https if certificates are given.
 fn endpoint(text: &str, has_tls: bool) -> Url {
     let scheme = if has_tls { "https" } else { "http" };
     let text = text.trim();
     Url::from(if text.contains("://") { text.to_owned() } else { format!("{scheme}://{text}") })
 }
 
-/// The password of a user who was named without one.
+/// Finds the password when the user is not given as `name:password`.
 fn password(wanted: Option<&Wanted>) -> Result<Option<String>, Finding> {
     if let Some(password) = variable("ETCDPLAN_PASSWORD") {
         return Ok(Some(password));
@@ -159,7 +159,7 @@ fn password(wanted: Option<&Wanted>) -> Result<Option<String>, Finding> {
     });
     let Some(path) = named else { return Ok(variable("ETCDCTL_PASSWORD")) };
     let text = file::text(&path)?;
-    // An editor ends the last line. What has more lines is another secret, and not for this cluster.
+    // Editors add a final newline. A file with several lines is some other secret, and must not be sent.
     let password = text.trim_end_matches(['\r', '\n']);
     if password.contains(char::is_control) {
         let message = "`connect.passwordFile` has more than one line: it is not a password";
@@ -168,7 +168,7 @@ fn password(wanted: Option<&Wanted>) -> Result<Option<String>, Finding> {
     Ok(Some(password.to_owned()))
 }
 
-/// A variable that is set to something.
+/// An environment variable, unless it is unset or empty.
 fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }

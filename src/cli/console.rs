@@ -1,4 +1,4 @@
-//! Standard output, standard error, and the person in front of them: the only way out.
+//! The console. All output and all prompts go through this module.
 //!
 //! The result goes to standard output, all else to standard error. Everything is written in colour:
 //! `anstream` removes that where it is not wanted (no terminal, `NO_COLOR`, `TERM=dumb`), and keeps
@@ -19,11 +19,11 @@ const WIDTH: usize = 100;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Console {
-    /// Whether somebody can answer a question.
+    /// Whether an operator can answer prompts.
     pub(super) can_ask: bool,
     /// Whether a line can be drawn again.
     pub(super) can_redraw: bool,
-    /// Whether nothing is said beside the result and errors.
+    /// Whether to print only the result and errors.
     pub(super) is_quiet: bool,
 }
 
@@ -44,7 +44,7 @@ impl Console {
         self.redraw("");
         let mut stdout = anstream::stdout().lock();
         match stdout.write_all(document.as_bytes()).and_then(|()| stdout.flush()) {
-            // The reader has seen enough: `etcdplan plan -f prod.yaml | head`.
+            // The reader closed the pipe: `etcdplan plan -f prod.yaml | head`.
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(Exit::Done),
             Err(error) => {
                 Err(Finding::error("E0002", "cannot write the result").detail(error).into())
@@ -53,7 +53,7 @@ impl Console {
         }
     }
 
-    /// Prints JSON. What a terminal would obey is escaped, which changes no value.
+    /// Prints JSON. Control characters are escaped, which does not change any value.
     pub(super) fn print_json(self, json: &str) -> Result<Exit, Vec<Finding>> {
         let mut document = String::with_capacity(json.len());
         for character in json.chars() {
@@ -67,7 +67,7 @@ impl Console {
         self.print(&document)
     }
 
-    /// Prints a line beside the result: progress, or what to do next.
+    /// Prints a line to standard error: progress, or what to do next.
     pub(super) fn note(self, line: impl Into<Text>) {
         if self.is_quiet {
             return;
@@ -76,7 +76,7 @@ impl Console {
         write_stderr(&format!("{}\n", paint(&line.into())));
     }
 
-    /// Prints lines that are there to be copied, every character of them.
+    /// Prints lines without styling, so that they can be copied exactly.
     pub(super) fn quote(self, lines: &str) {
         self.redraw("");
         for line in lines.lines() {
@@ -88,7 +88,7 @@ impl Console {
     pub(super) fn redraw(self, line: &str) {
         if self.can_redraw {
             let line: String = line.chars().take(columns().saturating_sub(3)).collect();
-            // Not by `anstream`, which takes this sequence for a colour.
+            // Bypass `anstream`, which would treat this escape sequence as a colour.
             let _ = io::stderr().write_all(format!("\r\x1b[K{line}").as_bytes());
         }
     }
@@ -111,7 +111,7 @@ impl Console {
     }
 }
 
-/// Names and commands in colour, and without their backticks: they are there to be copied.
+/// Colours names and commands, and drops their backticks so that they are easy to copy.
 pub(super) fn paint(text: &Text) -> String {
     text.write(|style, run| match style {
         Style::Plain => run.to_owned(),
@@ -122,7 +122,7 @@ pub(super) fn paint(text: &Text) -> String {
     })
 }
 
-/// Whether people see more than ASCII: not on every serial console.
+/// Whether the terminal supports Unicode. Some serial consoles do not.
 pub(super) fn is_unicode() -> bool {
     supports_unicode::on(supports_unicode::Stream::Stderr)
 }
@@ -133,6 +133,6 @@ fn columns() -> usize {
 }
 
 fn write_stderr(text: &str) {
-    // If standard error is closed, there is nobody to tell.
+    // If standard error is closed, the failure cannot be reported anywhere.
     let _ = anstream::stderr().write_all(text.as_bytes());
 }

@@ -24,7 +24,7 @@ use crate::finding::{Finding, Location, Severity};
 use crate::report::label;
 use crate::text::{Text, acts, without_userinfo};
 
-/// A file with a longer line is not one that people write, and miette would print it whole.
+/// A file with a longer line gets no excerpt: it is not hand-written, and miette would print the whole line.
 const LONGEST_LINE: usize = 400;
 
 /// Draws a finding, for a terminal of this width.
@@ -37,7 +37,7 @@ pub(super) fn draw(finding: &Finding, width: usize) -> String {
     }
     // Other tools look for `Error: `.
     characters.error.replace_range(.., label(finding.severity).trim_end());
-    // A command in a help is there to be copied, so it is not hyphenated.
+    // Do not break words: operators copy commands from the help.
     let handler = GraphicalReportHandler::new_themed(GraphicalTheme { characters, styles })
         .with_width(width)
         .with_break_words(false)
@@ -50,13 +50,13 @@ pub(super) fn draw(finding: &Finding, width: usize) -> String {
     format!("{}\n\n", text.trim())
 }
 
-/// What is wrong with a command line: clap's words in the form of every other error.
+/// Converts a clap usage error to a finding, so that it looks like every other error.
 pub(super) fn usage(error: &clap::Error) -> Finding {
     let text = error.to_string().replace('\'', "`");
     let mut paragraphs = text.trim_start_matches("error: ").trim_end().split("\n\n");
     let mut lines = paragraphs.next().unwrap_or_default().lines().map(str::trim);
     let message = match lines.next().unwrap_or_default().trim_end_matches(':') {
-        // `root:secret` without `--user`.
+        // Do not echo the argument: it may be `root:secret` without `--user`.
         it if it.starts_with("unexpected argument") && it.contains(':') => "unexpected argument",
         it => it,
     };
@@ -103,7 +103,7 @@ impl Diagnostic for Drawn<'_> {
     }
 }
 
-/// The file that a finding is about. What a terminal would obey is blank in it; no byte moves.
+/// The file that a finding points into. Control characters become spaces, which keeps the byte offsets.
 fn source(places: &[Location]) -> Option<NamedSource<String>> {
     let Location { file, text, .. } = places.first()?;
     if text.is_empty() || text.lines().any(|line| line.len() > LONGEST_LINE || has_secret(line)) {
@@ -120,7 +120,7 @@ fn source(places: &[Location]) -> Option<NamedSource<String>> {
     Some(NamedSource::new(Text::from(file).as_str(), shown))
 }
 
-/// Whether a line may have a password: in a URL, behind a user's name, or as a field of its own.
+/// Whether a line may contain a password: in a URL, after a user name, or as a field.
 fn has_secret(line: &str) -> bool {
     let bare = line.to_lowercase().replace(['"', '\'', ' '], "");
     let mut fields = bare.split([',', '{', '}']).filter_map(|field| field.split_once(':'));

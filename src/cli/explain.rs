@@ -6,7 +6,7 @@ use crate::finding::Finding;
 use crate::spelling::nearest;
 use crate::text::Text;
 
-/// One heading a code: `## E0310 Quorum would be lost`.
+/// One heading per code: `## E0310 Quorum would be lost`.
 const PAGES: &str = include_str!("../errors.md");
 
 pub(super) fn run(code: Option<&str>, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -28,7 +28,7 @@ pub(super) fn run(code: Option<&str>, console: Console) -> Result<Exit, Vec<Find
     console.print(&lines.collect::<String>())
 }
 
-/// The page of each code, without the marks of its heading.
+/// The page of each code, without the leading `## `.
 fn pages() -> impl Iterator<Item = &'static str> {
     PAGES.split("\n## ").skip(1)
 }

@@ -14,7 +14,7 @@ use crate::observation::Observation;
 use crate::plan::{Plan, Source};
 use crate::topology::{self, Loaded, Topology};
 
-/// The largest file that is read: a few kilobytes a member or step, with room.
+/// The size limit for input files. It is generous: a member or a step takes a few kilobytes.
 const LARGEST: u64 = 64 << 20;
 
 /// A topology file, read and valid.
@@ -22,21 +22,21 @@ const LARGEST: u64 = 64 << 20;
 pub(super) struct Wanted {
     /// The file, and its digest.
     pub(super) source: Source,
-    /// What it says.
+    /// Its contents.
     pub(super) topology: Topology,
-    /// What people should know about it.
+    /// Warnings about the file.
     pub(super) warnings: Vec<Finding>,
 }
 
 impl Wanted {
-    /// Where the relative paths of a topology file start. Absolute, for programs that run elsewhere.
+    /// The base of the file's relative paths. It is absolute, because programs may run in another folder.
     pub(super) fn folder(&self) -> PathBuf {
         let file = absolute(&self.source.file).unwrap_or_default();
         file.parent().map(Path::to_owned).unwrap_or_default()
     }
 }
 
-/// What a saved plan was made from, and whether that file says something else now.
+/// The topology of a saved plan, with a warning if its source file has changed since.
 impl From<&Plan> for Wanted {
     fn from(plan: &Plan) -> Self {
         let (source, topology) = (plan.source.clone(), plan.topology.clone());
@@ -79,7 +79,7 @@ pub(super) fn plan(path: &Path) -> Result<Plan, Vec<Finding>> {
     plan.map_err(|findings| findings.into_iter().map(about).collect())
 }
 
-/// The topology files that were named, and those in folders that were named.
+/// Expands each folder in `paths` to the topology files in it.
 pub(super) fn topologies(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Finding> {
     let mut files = Vec::new();
     for path in paths {
@@ -105,9 +105,9 @@ fn is_topology(file: &Path) -> bool {
     is_yaml && !name.starts_with(b".") && file.is_file()
 }
 
-/// Saves a plan: whole or not at all, and readable by its owner alone.
+/// Saves a plan atomically, readable only by its owner.
 ///
-/// It replaces an earlier plan and an empty file, and nothing else.
+/// It overwrites only an earlier plan or an empty file.
 pub(super) fn save(plan: &Plan, path: &Path) -> Result<(), Finding> {
     let folder = path.parent().filter(|folder| *folder != Path::new(""));
     let exists = path.exists();
@@ -118,7 +118,7 @@ pub(super) fn save(plan: &Plan, path: &Path) -> Result<(), Finding> {
     let folder = folder.unwrap_or(Path::new("."));
     let write = || {
         fs::create_dir_all(folder)?;
-        // Beside it, so that a rename is all that is left to do.
+        // Write in the same folder, so that the final rename is atomic.
         let mut file = NamedTempFile::new_in(folder)?;
         file.write_all(json::write(&plan).as_bytes())?;
         file.as_file().sync_all()?;
@@ -128,7 +128,7 @@ pub(super) fn save(plan: &Plan, path: &Path) -> Result<(), Finding> {
     write().map(drop).map_err(|error: io::Error| unwritable(path, &error))
 }
 
-/// Whether nothing is lost with a file: it is empty, or an earlier plan.
+/// Whether a file is safe to overwrite: it is empty, or an earlier plan.
 fn is_replaceable(path: &Path) -> bool {
     read(path).is_ok_and(|bytes| bytes.is_empty() || is_plan(&bytes))
 }
@@ -155,8 +155,8 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, Finding> {
     }
 }
 
-/// Opens a regular file. A pull request can bring a link to any file of this machine, and errors quote
-/// what they are about: so a link has to lead to a file of the same kind in its own folder.
+/// Opens a regular file. A pull request can add a symlink to any file on this machine, and errors quote file
+/// contents. So a symlink's target must be inside the link's folder and have the same extension.
 fn open(path: &Path) -> Result<File, Finding> {
     if path.is_dir() {
         return Err(unreadable(path, &"it is a folder"));
@@ -172,7 +172,7 @@ fn open(path: &Path) -> Result<File, Finding> {
     File::open(&file).map_err(|error| unreadable(path, &error))
 }
 
-/// Reads a whole text.
+/// Reads a whole file as UTF-8.
 pub(super) fn text(path: &Path) -> Result<String, Finding> {
     String::from_utf8(read(path)?).map_err(|error| unreadable(path, &error.utf8_error()))
 }

@@ -25,39 +25,38 @@ use crate::observation::{Disturbance, LiveMember, Observation};
 use crate::report::{self, Depth, text};
 use crate::url::Url;
 
-/// How long an election may take: a voter waits for up to two election timeouts, which are 1 s by
-/// default, and 5 s where playbooks make room for slow disks.
+/// How long an election may take. A voter waits up to two election timeouts, each 1 s by default and 5 s in
+/// deployments tuned for slow disks.
 const ELECTION: Duration = Duration::from_secs(12);
 
 /// How long a member may take to start, and the others to connect to it.
 const START: Duration = Duration::from_secs(3);
 
-/// Looks at a cluster for a command that only looks: nothing is to be waited for.
+/// Looks at a cluster for a read-only command. The caller does not retry, so every finding is an error.
 pub(super) async fn look(cluster: &Cluster) -> Result<Observation, Vec<Finding>> {
     let as_error = |finding| Finding { severity: Severity::Error, ..finding };
     let live = look_until_settled(cluster).await;
     live.map_err(|findings| findings.into_iter().map(as_error).collect())
 }
 
-/// While members start, connect or elect a leader, it looks again: nothing can be said yet. What leaves them
-/// without a quorum for longer is no election.
+/// Repeats the look, for a limited time, while members are starting, connecting or electing a leader.
 pub(super) async fn look_until_settled(cluster: &Cluster) -> Result<Observation, Vec<Finding>> {
     let began = Instant::now();
     loop {
         let mut look = cluster.look().await;
         if look.as_ref().is_err_and(|why| why.iter().any(|it| it.severity == Severity::NotYet)) {
-            // Behind a service, the next connection may lead to a member that does not hang.
+            // Retry once: behind a load balancer, the next connection may reach a responsive member.
             look = cluster.look().await;
         }
         let mut live = look?;
         let (waited, has_quorum) = (began.elapsed(), live.standing().has_quorum());
-        // It runs, and does not answer yet, or its peers have not found it.
+        // A starting member runs but does not answer yet, or its peers have not connected to it yet.
         let starts = |it: &LiveMember| it.connected || it.health == Health::Isolated;
         let is_starting = waited < START && (!has_quorum || live.members.iter().any(starts));
         let is_electing =
             waited < ELECTION && live.disturbances.contains_key(&Disturbance::Election);
         if !is_starting && !is_electing {
-            // What leaves them without a quorum for longer is not an election.
+            // If the quorum is still missing after this long, the cause is not an election.
             if !has_quorum {
                 live.disturbances.remove(&Disturbance::Election);
             }
@@ -67,7 +66,7 @@ pub(super) async fn look_until_settled(cluster: &Cluster) -> Result<Observation,
     }
 }
 
-/// A look for a plan. It asks DNS as well: two names may lead to one machine.
+/// A look for planning. It also resolves host names, because two names may point to one machine.
 pub(super) async fn look_for(
     wanted: Option<&Wanted>,
     cluster: &Cluster,
@@ -86,7 +85,7 @@ pub(super) async fn look_for(
     Ok(Observation { addresses: answers.await.into_iter().flatten().collect(), ..live })
 }
 
-/// `etcdplan status`: ends with 3 where something needs attention.
+/// `etcdplan status`: exits with 3 if something needs attention.
 pub(super) fn status(args: &args::Cluster, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.connection.cluster(wanted.as_ref())?;
@@ -112,7 +111,7 @@ pub(super) fn observe(args: &args::Cluster, console: Console) -> Result<Exit, Ve
 pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Finding>> {
     let live = block_on(look(&args.connection.cluster(None)?))?;
     let mut connect = args.connection.connect()?;
-    // Relative paths in a topology file start at its folder, and those of the flags start here.
+    // Paths in a topology file are relative to the file, but flags are relative to the working directory.
     if args.out.as_deref().and_then(Path::parent).is_some_and(|folder| folder != Path::new("")) {
         let paths = [&mut connect.ca_file, &mut connect.cert_file, &mut connect.key_file];
         for path in paths.into_iter().flatten() {
@@ -125,7 +124,7 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
     let Some(path) = &args.out else { return console.print(&text) };
     let mut options = OpenOptions::new();
     let written = options.write(true).create_new(true).open(path);
-    // Half a file would stand in the way of the next attempt.
+    // A partial file would block the next attempt.
     let written = written.and_then(|mut new| {
         new.write_all(text.as_bytes()).inspect_err(|_| drop(fs::remove_file(path)))
     });
@@ -133,7 +132,7 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
     Ok(Exit::Done)
 }
 
-/// `etcdplan backup`: one member's database as a file, whole or not at all.
+/// `etcdplan backup`: saves one member's database to a file, atomically.
 pub(super) fn backup(args: &args::Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.cluster.connection.cluster(wanted.as_ref())?;

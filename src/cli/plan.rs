@@ -22,7 +22,7 @@ use crate::plan::{self, Plan, PlanOptions};
 use crate::report::{Depth, dot, failure, github, gitlab, html, markdown, report, text};
 use crate::text::Text;
 
-/// How many clusters are looked at side by side.
+/// How many clusters are planned concurrently.
 const AT_ONCE: usize = 16;
 
 pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -58,7 +58,7 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
     })
 }
 
-/// Shows a saved plan, also one that is stale or was applied, or the journal of a run.
+/// Shows a saved plan, even a stale or applied one, or the journal of a run.
 pub(super) fn show(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.plan.extension().is_some_and(|end| end == "jsonl") {
         return show_journal(args, console);
@@ -105,12 +105,12 @@ impl Task<'_> {
         if !args.check_hosts || !plan.applyable {
             return Ok(plan);
         }
-        // As findings of the plan, they appear in every format, and a refusal keeps it from being applied.
+        // Rebuild the plan with the host findings: every format then shows them, and a refusal blocks apply.
         wanted.warnings.extend(check_hosts(&wanted, &plan).await?);
         Ok(build(&wanted, &live, &args.requests))
     }
 
-    /// Prints and saves the plan, and says how to go on.
+    /// Prints and saves the plan, and suggests the next command.
     fn finish(self, plan: &Plan, console: Console) -> Result<Exit, Vec<Finding>> {
         let args = self.args;
         if args.format == Format::Json && !self.is_one {
@@ -123,7 +123,7 @@ impl Task<'_> {
             file::save(plan, path)?;
         }
         if !plan.applyable {
-            // On standard output the reasons are for a program, or somewhere else.
+            // Other formats go to a program or a file, so repeat the reasons on standard error.
             if args.format != Format::Text {
                 console.report(&plan.findings);
             }
@@ -145,7 +145,7 @@ impl Task<'_> {
         Ok(if args.detailed_exitcode { Exit::Changes } else { Exit::Done })
     }
 
-    /// The path of what belongs to this file; of several files each has its own in the folder.
+    /// The `--out` or `--live` path for this file. With several files, `path` is a folder with one for each.
     fn own(self, path: &Path, extension: &str) -> PathBuf {
         if self.is_one {
             return path.to_owned();
@@ -155,7 +155,7 @@ impl Task<'_> {
     }
 }
 
-/// What a look at the machines finds.
+/// Runs the preflight checks for `--check-hosts`.
 async fn check_hosts(wanted: &Wanted, plan: &Plan) -> Result<Vec<Finding>, Finding> {
     let mut machines = Machines::new(&wanted.topology, &wanted.folder())?;
     let (Ok(mut findings) | Err(mut findings)) = machines.check(plan).await;
@@ -167,7 +167,7 @@ async fn check_hosts(wanted: &Wanted, plan: &Plan) -> Result<Vec<Finding>, Findi
     Ok(findings)
 }
 
-/// Says why there is no plan, also in the document that a program or a reviewer waits for.
+/// Reports why there is no plan: on standard error, and in the output format if that can show errors.
 fn fail(
     file: &Path,
     findings: &[Finding],
@@ -185,7 +185,7 @@ fn fail(
     Ok(Exit::after(findings))
 }
 
-/// Plans the way from what is live to what is wanted.
+/// Plans the steps from the live cluster to the topology file.
 pub(super) fn build(wanted: &Wanted, live: &Observation, requests: &Requests) -> Plan {
     let Wanted { source, topology, warnings } = wanted;
     let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
@@ -222,7 +222,7 @@ pub(super) fn print(
     })
 }
 
-/// The topology files of several clusters. Refuses flags that are for one cluster, and two plans with one name.
+/// Lists the files of several clusters. Rejects single-cluster flags, and file names that would collide.
 fn several_files(args: &args::Plan) -> Result<Vec<PathBuf>, Finding> {
     let files = file::topologies(&args.file)?;
     let for_one = [

@@ -1,4 +1,4 @@
-//! A run as people see it.
+//! Shows the progress of a run.
 //!
 //! On a terminal, finished steps and below them one line for the current step:
 //!
@@ -8,7 +8,7 @@
 //!   ⠹ 3  promote infra3 when it is in sync     2310 entries behind    4s
 //! ```
 //!
-//! In a log, one line a fact.
+//! Without a terminal, one log line per event.
 
 use std::io::{self, Write as _};
 use std::time::Duration;
@@ -29,33 +29,33 @@ use crate::plan::Plan;
 use crate::quorum::Standing;
 use crate::report::{bare, counted, title};
 
-/// How often a log says what a step still waits for.
+/// How often the log repeats what a step is waiting for.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Shorter waits are not reported.
 const SOON: Duration = Duration::from_secs(1);
 
-/// A run as people see it.
+/// The progress display of a run.
 #[derive(Debug)]
 pub(super) struct ProgressView {
     console: Console,
     interrupts: watch::Receiver<u32>,
     /// All steps, as the plan names them.
     pub(super) steps: Vec<String>,
-    /// How many are done, and said to be.
+    /// How many steps have been reported as done.
     pub(super) done: usize,
-    /// How many are done by the last look.
+    /// How many steps are done according to the last look.
     seen: usize,
-    /// The numbers of the steps that move leadership. No look tells whether one is done: it is, unless
-    /// that is what happens next.
+    /// The numbers of the steps that move leadership. A look cannot show whether such a step is done, so it
+    /// counts as done unless the next action is that move.
     leader_moves: Vec<usize>,
-    /// How the cluster stood at the last look.
+    /// The cluster's standing at the last look.
     pub(super) standing: Option<Standing>,
     /// Whether anything may have been changed.
     pub(super) has_acted: bool,
     /// When the current step began.
     began: Option<Instant>,
-    /// When the log last said what it waits for.
+    /// When the reason for waiting was last logged.
     logged: Option<Instant>,
 }
 
@@ -107,7 +107,7 @@ impl Operator for ProgressView {
             }
             Event::Script(script) => self.hand_over(script),
             Event::Output(line) => self.console.note(format!("    {}", line.as_str())),
-            // Every step is done, and this is left for a person to do: the run has not failed.
+            // All steps are done, so the run succeeded. These findings are follow-up work for the operator.
             Event::End(findings) if self.done == self.steps.len() => {
                 let as_warning =
                     |it: &Finding| Finding { severity: Severity::Warning, ..it.clone() };
@@ -117,13 +117,13 @@ impl Operator for ProgressView {
         }
     }
 
-    /// Asks whether a script has run that leaves no trace in the cluster.
+    /// Asks the operator to confirm a script whose effect cannot be observed in the cluster.
     async fn confirm(&mut self) -> bool {
         let console = self.console;
         if !console.can_ask {
             return false;
         }
-        // Aside, so that Ctrl-C is heard meanwhile.
+        // Prompt on another thread, so that Ctrl-C is still handled.
         let answer = spawn_blocking(move || console.ask("    When it has run, type `yes`"));
         tokio::select! {
             answer = answer => answer.is_ok_and(|answer| answer == "yes"),
@@ -133,7 +133,7 @@ impl Operator for ProgressView {
 }
 
 impl ProgressView {
-    /// Gives a script to the person who runs it: as a file, or in a log as it is.
+    /// Hands a script to the operator: saved to a file on a terminal, otherwise printed in the log.
     fn hand_over(&self, script: &Script) {
         let (Script { purpose, host, .. }, text) = (script, script.to_string());
         let save = || {
@@ -152,7 +152,7 @@ impl ProgressView {
         }
     }
 
-    /// The current step goes on, and waits for something.
+    /// Shows that the current step is in progress, and what it is waiting for.
     fn wait(&mut self, reason: &str) {
         let time = self.began.get_or_insert_with(Instant::now).elapsed();
         if self.console.can_redraw {
@@ -169,7 +169,7 @@ impl ProgressView {
         }
     }
 
-    /// The current step is done, perhaps by an earlier run. Leadership may have moved by itself.
+    /// Reports the current step as done. An earlier run or an election may have left nothing to do.
     fn finish(&mut self) {
         let time = match self.began.take() {
             Some(began) => rounded(began.elapsed()).to_string(),

@@ -1,4 +1,4 @@
-//! The way back from a lost quorum: `recover` plans it, `inspect` and `salvage` help on the hosts.
+//! Recovery from a lost quorum: `recover` plans it, and `inspect` and `salvage` run on the hosts.
 
 use std::path::absolute;
 
@@ -17,12 +17,12 @@ use crate::member::Name;
 use crate::recovery;
 use crate::survey::{Disk, Survey};
 
-/// `etcdplan recover`: looks at what is left, and plans the way back. Nothing is changed.
+/// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
 pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = file::topology(&args.file)?;
     let mut settings = args.connection.settings(Some(&wanted))?;
     let machines = Machines::new(&wanted.topology, &wanted.folder())?;
-    // Scripts and programs elsewhere get its path, too.
+    // Make the path absolute: scripts and programs that run elsewhere use it too.
     let backup = args.backup.as_ref().map(|path| absolute(path).unwrap_or(path.clone()));
     let mut survey = Survey {
         observed_at: now(),
@@ -33,7 +33,7 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     let plan = |survey: &Survey| recovery::recover(&wanted.topology, survey, &wanted.source);
     block_on(async {
         let (disks, unseen) = machines.disks(&wanted.topology).await;
-        // A machine that nobody can look at is one more unseen member.
+        // A host that cannot be inspected is only a warning: its member counts as unseen.
         let warning = |finding| Finding { severity: Severity::Warning, ..finding };
         console.report(&unseen.into_iter().map(warning).collect::<Vec<_>>());
         survey.disks = disks;
@@ -42,18 +42,18 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
             let disk = Disk::from_json(&name, &file::text(path)?)?;
             survey.disks.insert(name, disk);
         }
-        // By now members may be elsewhere than the file says, and serve there.
+        // Also query the URLs found on the disks: members may have moved since the file was written.
         let listed = survey.disks().flat_map(|disk| &disk.lists[0]);
         let listed = listed.flat_map(|member| &member.client_urls);
         settings.members = settings.members.iter().chain(listed).cloned().collect();
         settings.lost = plan(&survey).base;
-        // Where no disk says who the members are, the plan says how to look.
+        // If no disk has a member list, the plan explains how to inspect the disks.
         let is_unknown = settings.lost.members.is_empty();
         let is_silence =
             |it: &Finding| it.severity == Severity::NotYet && (it.code != "E0480" || is_unknown);
         survey.live = match look_until_settled(&Cluster::new(settings)?).await {
             Ok(live) => Some(live),
-            // Nobody answers. Whoever does not let us in may be alive.
+            // Continue only if no member answers. A member that rejects us may be alive.
             Err(findings) if findings.iter().all(is_silence) => None,
             Err(findings) => return Err(findings),
         };

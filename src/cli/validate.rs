@@ -1,4 +1,4 @@
-//! `etcdplan validate`: everything that is wrong with topology files, at its place.
+//! `etcdplan validate`: reports every problem in topology files, with its location.
 
 use serde_json::json;
 

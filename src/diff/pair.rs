@@ -1,7 +1,7 @@
-//! Which entry of the file is which live member: decided here, and nowhere else.
+//! Matches the entries of the file to live members. No other module decides this.
 //!
 //! etcd knows a member by its id and finds it by its peer URLs. Names need not be unique. So the
-//! strongest sign decides first, and where it fits several members, nobody guesses.
+//! strongest criterion is tried first, and an ambiguous match is refused.
 
 use crate::finding::Finding;
 use crate::member::MemberId;
@@ -19,7 +19,7 @@ pub struct Pairing<'a> {
     pub surplus: Vec<&'a LiveMember>,
 }
 
-/// What shows that an entry is a live member.
+/// A test of whether an entry matches a live member.
 type Criterion = fn(&MemberSpec, &LiveMember) -> bool;
 
 /// The strongest first.
@@ -31,12 +31,12 @@ const CRITERIA: [(&str, Criterion); 5] = [
     ("client URLs", |wanted, live| wanted.client_urls == live.client_urls),
 ];
 
-/// Whether anything shows that the entry is this live member.
+/// Whether the entry matches this live member by any criterion.
 pub fn fits(wanted: &MemberSpec, live: &LiveMember) -> bool {
     CRITERIA.iter().any(|(_, fits)| fits(wanted, live))
 }
 
-/// Pairs them whatever their order, or tells every ambiguity.
+/// Pairs entries with live members regardless of their order, or reports every ambiguity.
 pub fn pair<'a>(
     topology: &'a Topology,
     live: &'a Observation,
@@ -57,7 +57,7 @@ pub fn pair<'a>(
 }
 
 impl<'a> Pairing<'a> {
-    /// Those that a sign pairs one to one, and a finding for each entry where it does not.
+    /// The one-to-one matches by a criterion, and a finding for each ambiguous entry.
     fn compare(
         &self,
         sign: &str,
@@ -85,8 +85,8 @@ impl<'a> Pairing<'a> {
     }
 }
 
-/// An id that no live member has, or that names another one than the peer URLs do. Whoever has these
-/// may lose them if its own id says where it goes.
+/// Refuses an id that no live member has, or an entry whose peer URLs belong to a different member. The
+/// latter is allowed if another entry claims that member by id.
 fn wrong_id(
     wanted: &MemberSpec,
     id: MemberId,

@@ -1,4 +1,4 @@
-//! A backup: one member's database as a file, which is there only when it is whole.
+//! Backups: saves one member's database to a file that appears only once it is complete.
 
 use std::error::Error;
 use std::fs;
@@ -19,14 +19,14 @@ use crate::member::Health;
 use crate::observation::{LiveMember, Observation};
 use crate::url::Url;
 
-/// How long a member may send nothing: others use its disk as well.
+/// How long the snapshot stream may stall. The member's disk may be busy with other work.
 const SILENCE: Duration = Duration::from_secs(30);
 
 type Result<T, E = Box<dyn Error + Send + Sync>> = std::result::Result<T, E>;
 
 impl Cluster {
-    /// Saves the database to a file, and returns its size in bytes. An existing file is never
-    /// overwritten, and a new one appears only when it is whole and on the disk.
+    /// Saves the database to a file, and returns its size in bytes. An existing file is never overwritten,
+    /// and the new one appears only once it is complete and synced to disk.
     pub async fn backup(&self, live: &Observation, file: &Path) -> Result<u64, Finding> {
         let Some((member, endpoint)) = source(live) else {
             return Err(Finding::not_yet(
@@ -50,12 +50,12 @@ impl Cluster {
         }
         let folder = file.parent().filter(|folder| *folder != "").unwrap_or(Path::new("."));
         fs::create_dir_all(folder)?;
-        // For nobody else to read, and removed again unless it is whole.
+        // The temporary file is readable only by its owner, and is deleted if the backup fails.
         let partial = tempfile::Builder::new().prefix(".etcdplan-").tempfile_in(folder)?;
         self.receive(endpoint, File::from_std(partial.reopen()?)).await?;
         let written = partial.reopen()?;
         let size = written.metadata()?.len();
-        // Aside: the lock is renewed meanwhile.
+        // Hash on another thread, so that lock renewal keeps running.
         if !spawn_blocking(move || ends_with_digest(&written)).await?? {
             return Err(format!("the SHA-256 digest does not match, after {size} bytes").into());
         }
@@ -80,8 +80,7 @@ impl Cluster {
     }
 }
 
-/// The voter that is backed up: one that has everything, and rather not the leader. Without a quorum,
-/// the one with the longest log.
+/// The voter to back up: a healthy one, preferably a follower. Without a quorum, the one that lags least.
 fn source(live: &Observation) -> Option<(&LiveMember, &Url)> {
     let voters = live.voters();
     let answering = voters.filter_map(|voter| Some((voter, voter.endpoint.as_ref()?)));

@@ -1,4 +1,4 @@
-//! Membership calls: sent once, to one member. Only the next look tells what happened.
+//! Membership calls. Each is sent once, to one member. Only the next look shows whether it took effect.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,11 +14,11 @@ use crate::finding::Finding;
 use crate::member::{Health, MemberId, Name};
 use crate::observation::{LiveMember, Observation};
 
-/// etcd sets no limit: without a quorum a call would wait for ever. One that succeeds takes
-/// milliseconds, and five seconds outlast an election.
+/// The timeout of a call. etcd sets none, so without a quorum a call would wait forever. A successful call
+/// takes milliseconds, and five seconds is longer than an election.
 pub(super) const LIMIT: Duration = Duration::from_secs(5);
 
-/// What etcd will not do, however often it is asked. Its gRPC codes do not tell, so its words do.
+/// Errors that a retry cannot fix. etcd's gRPC codes do not distinguish them, so the messages are matched.
 const REFUSALS: [&str; 7] = [
     "Peer URLs already exists",
     "bad leader transferee",
@@ -30,8 +30,8 @@ const REFUSALS: [&str; 7] = [
 ];
 
 impl Cluster {
-    /// Sends a membership call to the member that can serve it. `name` says what the members of the
-    /// last look are called. After *not yet* it may still take effect; after a refusal it will not.
+    /// Sends a membership call to a member that can serve it. `name` gives the name of each member of `live`.
+    /// After a *not yet* error the call may still take effect; after a refusal it will not.
     pub async fn call(
         &self,
         live: &Observation,
@@ -61,7 +61,7 @@ impl Cluster {
             }
             MemberCall::Remove => {
                 client.member_remove(id).await?;
-                // etcd keeps its alarms, and writes nothing meanwhile. The next look shows what is left.
+                // A removed member's alarms stay active and block writes. The next look shows any left over.
                 let alarms = [AlarmType::Nospace, AlarmType::Corrupt].into_iter();
                 for alarm in alarms.filter(|_| !live.disturbances.is_empty()) {
                     let mut its = AlarmOptions::new();
@@ -84,7 +84,7 @@ impl Cluster {
             if words.ends_with("unhealthy cluster") {
                 self.known().refusals.extend(via.map(|via| (via.id, Instant::now())));
             }
-            // Without a leader nobody can log in, and that passes.
+            // Logins fail while there is no leader. That is temporary, so it is not a refusal.
             if is_about_users(&words) && !self.is_logged_out(endpoint) {
                 refused(call, member, &words).help("log in as a user with the role `root`")
             } else if REFUSALS.iter().any(|refusal| words.ends_with(refusal)) {
@@ -103,11 +103,11 @@ fn refused(call: &MemberCall, member: &Name, words: &str) -> Finding {
     Finding::refusal("E0425", format!("etcd refuses {call} {member}: {words}"))
 }
 
-/// Each attempt can cost 1 to 2 s without writes, since the old leader steps back for it. So it is not
-/// repeated.
+/// A failed leadership transfer is not retried: each attempt can block writes for 1 to 2 s while the old
+/// leader tries to hand over.
 fn not_elected(leader: &Name, to: &Name) -> Finding {
     Finding::refusal("E0322", format!("{to} did not take over leadership from {leader}"))
-        .help(format!("see that {to} and all other members reach each other"))
+        .help(format!("check that {to} and all other members reach each other"))
         .help("or let another member lead, and run it again: `etcdctl move-leader ID`")
 }
 
@@ -131,26 +131,26 @@ fn arguments<'a>(
     Ok((member.id.0, urls))
 }
 
-/// The member that serves a call.
+/// Chooses the member to send a call to.
 fn server<'a>(
     live: &'a Observation,
     call: &MemberCall,
     target: Option<&LiveMember>,
     refusals: &BTreeMap<MemberId, Instant>,
 ) -> Option<&'a LiveMember> {
-    // Only the leader hands over leadership. Through another member, a promotion fails on clusters
-    // with users before 3.5.28 and 3.6.6.
+    // Only the leader can transfer leadership. With authentication enabled, a promotion sent to a follower
+    // fails before 3.5.28 and 3.6.6.
     if matches!(call, MemberCall::Promote | MemberCall::MoveLeader { .. }) {
         return live.member(live.leader?);
     }
-    // Another member would pass the call on to the leader. If their connection breaks, the kernel delivers
-    // it when the network heals, long after we gave it up. Without the leader, whoever has run for longest
-    // serves it: etcd adds and removes members only through one that has been connected to the others for
-    // 5 s (`isConnectedFullySince` in `etcdserver/cluster_util.go`).
+    // Prefer the leader. A follower forwards the call, and if that connection breaks, the kernel delivers the
+    // call when the network recovers, long after our timeout. The next choice is the longest-running voter:
+    // etcd adds and removes members only through a member that has been connected to its peers for 5 s
+    // (`isConnectedFullySince` in `etcdserver/cluster_util.go`).
     let healthy = live.voters().filter(|voter| voter.health == Health::Healthy);
     healthy.min_by_key(|voter| {
         let leaves = *call == MemberCall::Remove && target.is_some_and(|it| it.id == voter.id);
-        // Each in turn: one that has just started refuses it, too, for 5 s.
+        // Rotate among the voters that refused: a member that has just started refuses only for 5 s.
         let refused_at = refusals.get(&voter.id);
         (leaves, refused_at, !live.leads(voter), voter.started_at.unwrap_or(u64::MAX), voter.id)
     })

@@ -30,25 +30,25 @@ use crate::member::ClusterId;
 use crate::observation::Observation;
 use crate::url::{Scheme, Url, Urls};
 
-/// A page of a large member is 200 KB.
+/// The size limit for a page. A large member's page is about 200 KB.
 const PAGE_LIMIT: usize = 8 << 20;
 
-/// How a cluster is reached. Paths are ready to open.
+/// How to connect to a cluster. Paths are already resolved.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// Client URLs of some members of the cluster that is meant; the others are found.
+    /// Client URLs of some members of the target cluster. The other members are discovered.
     pub endpoints: Urls,
-    /// Where members may be as well. They are asked, too, and need not answer.
+    /// More client URLs where members may run. They are queried too, but need not answer.
     pub members: Urls,
-    /// The cluster that is meant, where its id is known.
+    /// The id of the target cluster, if known.
     pub cluster: Option<ClusterId>,
-    /// A cluster that has lost its quorum, for members that still run and do not list the others.
+    /// The cluster that lost its quorum. It supplies the member list if the surviving members cannot.
     pub lost: Observation,
-    /// Whether people gave `https` anywhere, be it for endpoints that others have replaced.
+    /// Whether any configured endpoint uses `https`, even one that a flag or other source overrides.
     pub gave_https: bool,
-    /// The authorities that sign the members' certificates; none: those that this machine trusts.
+    /// The CAs that sign the members' certificates. `None`: the system's trust store.
     pub ca_file: Option<PathBuf>,
-    /// Our certificate.
+    /// The client certificate.
     pub cert_file: Option<PathBuf>,
     /// Its key.
     pub key_file: Option<PathBuf>,
@@ -59,8 +59,8 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Whether nothing may go by `http`, whatever URLs members advertise: all endpoints are `https`, or
-    /// a password is sent and people spoke of TLS at all.
+    /// Whether plain `http` is forbidden, whatever URLs the members advertise. With a user, any TLS setting
+    /// forbids it, to protect the password. Without one, it is forbidden if all configured URLs are `https`.
     pub fn is_https_only(&self) -> bool {
         let mut endpoints = self.endpoints.iter();
         let has_tls = self.gave_https || self.ca_file.is_some() || self.cert_file.is_some();
@@ -103,8 +103,8 @@ impl Connector {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
-        // Else the kernel repeats a request for minutes, until the network heals. A change of members
-        // would then take effect when another apply has long begun.
+        // Without this timeout the kernel retransmits a request for minutes, until the network recovers. A
+        // membership change could then take effect long after another apply has started.
         tcp.set_tcp_user_timeout(Some(call::LIMIT));
         let tls = tls(settings)?;
         let speaking = |protocol: &[u8]| {
@@ -117,7 +117,7 @@ impl Connector {
         Ok(Self { grpc: speaking(b"h2"), pages })
     }
 
-    /// A client for one member alone, whose calls carry the login's token. The first call connects.
+    /// A client pinned to one member. Its calls carry the login's token. It connects on the first call.
     pub(super) async fn client(
         &self,
         endpoint: &Url,
@@ -133,7 +133,7 @@ impl Connector {
         Client::from_channel(Channel::Custom(BoxCloneSyncService::new(channel)), None).await
     }
 
-    /// A page that a member shows to everybody who can connect.
+    /// Fetches an HTTP page that needs no login, such as `/metrics`.
     pub(super) async fn page(
         &self,
         endpoint: &Url,
@@ -155,7 +155,7 @@ impl Connector {
         } else {
             text = sent.into();
         }
-        // Every page of etcd is text. Another server's page only shows that something answers.
+        // etcd's pages are all text. For any other server, it only matters that it answered.
         Ok(String::from_utf8(text).unwrap_or_default())
     }
 }
@@ -168,7 +168,7 @@ fn tls(settings: &Settings) -> Result<ClientConfig, Finding> {
     let mut roots = RootCertStore::empty();
     match &settings.ca_file {
         Some(file) => drop(roots.add_parsable_certificates(certificates(file)?)),
-        // Reading them takes longer than a look.
+        // Load the system's CAs only if needed: that takes longer than a whole look.
         None if settings.endpoints.iter().chain(&settings.members).any(is_https) => {
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         }
@@ -209,6 +209,6 @@ fn unusable(file: &Path, error: &dyn fmt::Display) -> Finding {
         return finding;
     }
     finding
-        .help("if a topology file names it: the path starts at the folder of that file")
+        .help("if a topology file names it: the path is relative to that file")
         .help("if it belongs to a saved plan: apply that in the folder where it was made")
 }

@@ -1,7 +1,7 @@
-//! From answers to an observation: a pure function.
+//! Builds an observation from the members' answers. This is a pure function.
 //!
-//! A member is dead only if nobody answers at its URLs *and* its peers are not connected to it. What
-//! nobody could tell stays unknown.
+//! A member is dead only if nothing answers at its URLs *and* no peer is connected to it. Anything without
+//! evidence stays unknown.
 
 mod disturbances;
 #[cfg(test)]
@@ -28,7 +28,7 @@ pub(super) fn judge(answers: &Answers) -> Result<Observation, Vec<Finding>> {
     let cluster_id = cluster(answers)?;
     let evidence = Evidence::new(answers, cluster_id).ok_or_else(|| no_members(answers))?;
     let members: Vec<_> = evidence.listed.iter().map(|listed| evidence.member(listed)).collect();
-    // Right after a leader's death the last reads of the others may still have gone through.
+    // If the leader has only just died, the reads on its followers may still have succeeded.
     let is_dead = |id| members.iter().any(|it| it.id == id && it.health == Health::Dead);
     let notes = evidence.by_member.values().filter_map(|answer| answer.last_apply.clone());
     let seen = Observation {
@@ -57,7 +57,7 @@ pub(super) fn undecided(answers: &Answers) -> Vec<PbMember> {
     evidence.listed.iter().filter(is_open).map(|member| (*member).clone()).collect()
 }
 
-/// The cluster that is meant, by its id or else by the endpoints. Another one may be where members will be.
+/// Selects the target cluster by id, or else by endpoints. Another cluster may run at a new member's URL.
 fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
     let mut all: BTreeMap<ClusterId, Vec<&str>> = BTreeMap::new();
     for (url, answer) in answered(answers).filter(|(_, answer)| answer.from.cluster_id != 0) {
@@ -83,18 +83,18 @@ fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
     Err(meant.iter().fold(finding, detail).into())
 }
 
-/// Nobody could list the members. If everybody is there and keeps us out, trying again does not help.
+/// The error when no endpoint returned a member list. It is final if every endpoint answers but rejects us.
 fn no_members(answers: &Answers) -> Vec<Finding> {
     let is_out = |it: &Obstacle| it.presence == Presence::Answers;
     let obstacles = answers.clients.iter().filter_map(|(url, answer)| {
-        // Members at other places than the given ones need not be reachable.
+        // Only the configured endpoints must be reachable. Other URLs are reported only if they reject us.
         let is_other = answers.endpoints.iter().all(|given| given != url);
         Some((is_other, answer.as_ref().err().filter(|it| !is_other || is_out(it))?))
     });
     let mut obstacles: Vec<_> = obstacles.collect();
     obstacles.sort_by_key(|(is_other, _)| *is_other);
     let is_final = obstacles.iter().all(|(_, it)| is_out(it));
-    // Those that are silent would want the same user.
+    // A login error is final too: the unreachable members would require the same credentials.
     let is_login = |it: &Obstacle| ["E0406", "E0407"].contains(&&*it.finding.code);
     if let Some((_, first)) = obstacles.iter().find(|(_, it)| is_final || is_login(it)) {
         return vec![first.finding.clone()];
@@ -102,7 +102,7 @@ fn no_members(answers: &Answers) -> Vec<Finding> {
     let mut finding = Finding::not_yet("E0402", "no member of the cluster answers");
     for (url, answer) in answered(answers) {
         finding = finding.detail(format!("`{url}` is a learner, which does not list the members"));
-        // It remembers its leader for ever, and knows whom it is connected to.
+        // A learner keeps reporting its last leader forever, but its peer connections are current.
         if answer.metrics.iter().any(|page| !page.active_peers().is_empty()) {
             finding.code = "E0480".into();
             finding = finding.detail("other members are connected to it: they may have a quorum");
@@ -130,13 +130,13 @@ fn answered(answers: &Answers) -> impl Iterator<Item = (&Url, &Answer)> {
 /// The answers of a cluster's members.
 struct Evidence<'a> {
     answers: &'a Answers,
-    /// The members, sorted by id, as the member lists them that should know best.
+    /// The members, sorted by id, as listed by the most up-to-date member.
     listed: Vec<&'a PbMember>,
     /// The answer of each of them.
     by_member: BTreeMap<MemberId, &'a Answer>,
     /// Where each of them answered.
     endpoints: BTreeMap<MemberId, &'a Url>,
-    /// The leader that all follow who serve reads.
+    /// The leader, if all members that serve reads agree on it.
     leader: Option<MemberId>,
 }
 
@@ -144,16 +144,16 @@ impl<'a> Evidence<'a> {
     fn new(answers: &'a Answers, cluster: ClusterId) -> Option<Self> {
         let is_ours = |it: &Answer| [0, cluster.0].contains(&it.from.cluster_id);
         let ours = || answered(answers).filter(|(_, answer)| is_ours(answer));
-        // What was applied was committed: whoever has applied the most knows the last change. The term
-        // says nothing, since it rises wherever somebody wants to lead.
+        // Applied entries are committed, so the highest applied index has the latest member list. The term is
+        // no guide, because any member raises it by starting an election.
         let lists = ours().filter(|(_, answer)| !answer.members.is_empty());
         let (_, best) =
             lists.max_by_key(|(_, answer)| (answer.reads, answer.status.raft_applied_index))?;
         let listed = by_id(&best.members);
-        // A process that was removed has no say.
+        // Ignore answers from removed members.
         let is_listed = |it: &Answer| listed.iter().any(|member| member.id == it.from.member_id);
         let mut answered: Vec<_> = ours().filter(|(_, it)| is_listed(it)).collect();
-        // Behind a URL that several members advertise, or none, the next call may reach another one.
+        // Prefer a URL that exactly one member advertises. Any other may reach a different member next time.
         answered.sort_by_key(|(url, _)| {
             listed.iter().filter(|member| advertises(member, url)).count() == 1
         });
@@ -170,8 +170,8 @@ impl<'a> Evidence<'a> {
         Some(evidence)
     }
 
-    /// Where somebody answers who is no member, or not the one that advertises the URL. Whoever keeps us
-    /// out there has the cluster 0.
+    /// URLs where the answering process is not a member, or not the member that advertises the URL. The
+    /// cluster id is 0 if the process rejects us.
     fn strangers(&self) -> BTreeMap<Url, ClusterId> {
         let is_expected = |url: &Url, from: &PbResponseHeader| {
             let owners = self.listed.iter().filter(|member| advertises(member, url));
@@ -191,7 +191,7 @@ impl<'a> Evidence<'a> {
 
     /// Members that serve reads, with the leader and the term that they follow.
     fn followed(&self) -> impl Iterator<Item = (MemberId, MemberId, u64)> {
-        // A follower does not tell its leader to those without rights; the leader itself does.
+        // If we lack permission for `Status`, followers report no leader. The leader still reports itself.
         let telling = self.by_member.iter().filter(|(_, it)| it.reads && it.status.leader != 0);
         telling.map(|(id, it)| (*id, MemberId(it.status.leader), it.from.raft_term))
     }
@@ -220,7 +220,7 @@ impl<'a> Evidence<'a> {
 
     fn health(&self, listed: &PbMember) -> Health {
         match self.by_member.get(&MemberId(listed.id)) {
-            // Whatever runs at its address is not that member before it has published its name.
+            // Until a member has published its name, a process at its address does not count as that member.
             _ if listed.name.is_empty() => Health::Unstarted,
             Some(_) if self.raised_for("CORRUPT").contains(&Some(MemberId(listed.id))) => {
                 Health::Corrupt
@@ -247,25 +247,25 @@ impl<'a> Evidence<'a> {
             && !self.is_isolated(learner)
     }
 
-    /// Whether a peer is connected to a member; where nobody tells, whether we could be.
+    /// Whether any peer is connected to a member. Without peer metrics: whether its peer port is open.
     fn is_connected(&self, member: &PbMember) -> bool {
         let (connected, apart) = self.peers(member);
         connected > 0 || (apart == 0 && self.has_open_port(member))
     }
 
-    /// Whether most of the others that tell are not connected to a member.
+    /// Whether most of the peers that report metrics are not connected to a member.
     ///
-    /// A voter can serve reads all the same, over connections that it has made itself. But two such voters
-    /// cannot reach each other, and without the others they elect nobody.
+    /// An isolated voter can still serve reads over its own outgoing connections. But two such voters cannot
+    /// reach each other, so they cannot elect a leader without the other voters.
     ///
-    /// The word of one is not enough: where a message to the old process of a restarted member fails late,
-    /// etcd takes the new one for inactive as long as it runs (`pipeline.post` in `rafthttp`).
+    /// One peer's report is not enough. If a message to a restarted member's old process fails late, the
+    /// sender considers the new process inactive for as long as it runs (`pipeline.post` in `rafthttp`).
     fn is_isolated(&self, member: &PbMember) -> bool {
         let (connected, apart) = self.peers(member);
         apart >= 2 && apart > connected
     }
 
-    /// How many others are connected to a member, and how many say that they are not.
+    /// How many peers report that they are connected to a member, and how many that they are not.
     fn peers(&self, member: &PbMember) -> (usize, usize) {
         let id = MemberId(member.id);
         let others = self.by_member.iter().filter(|(other, _)| **other != id);
@@ -279,16 +279,16 @@ impl<'a> Evidence<'a> {
         member.peer_ur_ls.iter().any(|url| self.answers.open_ports.contains(&Url::observed(url)))
     }
 
-    /// Whether a member that did not answer is down by everybody's word.
+    /// Whether all evidence agrees that a member that did not answer is down.
     fn is_down(&self, member: &PbMember) -> bool {
-        // One without a leader may itself be cut off from the others. It counts only where the
-        // member's own machine says that nobody listens.
+        // A witness without a leader may itself be partitioned. It counts only if the member's host also
+        // refuses our connection.
         let is_refused = self.obstacles(member).any(|it| it.presence == Presence::Refused);
         let mut witnesses = self.by_member.values().filter(|it| it.metrics.is_some());
         !self.is_heard_of(member) && witnesses.any(|witness| witness.reads || is_refused)
     }
 
-    /// Whether a peer is connected to a member that did not answer, or somebody listens at its address.
+    /// Whether a peer is connected to a member that did not answer, or a process listens at its address.
     fn is_heard_of(&self, member: &PbMember) -> bool {
         let metrics = self.by_member.values().filter_map(|witness| witness.metrics.as_ref());
         self.has_open_port(member)
@@ -296,7 +296,7 @@ impl<'a> Evidence<'a> {
             || metrics.flat_map(Metrics::active_peers).any(|peer| peer == MemberId(member.id))
     }
 
-    /// What stood in the way at the client URLs of a member.
+    /// The obstacles found at a member's client URLs.
     fn obstacles(&self, member: &PbMember) -> impl Iterator<Item = &Obstacle> {
         let answers =
             member.client_ur_ls.iter().map(|url| self.answers.clients.get(&Url::observed(url)));
@@ -312,23 +312,23 @@ impl<'a> Evidence<'a> {
         match health {
             Health::Leaderless | Health::Isolated | Health::Behind if self.is_isolated(listed) => {
                 let urls = listed.peer_ur_ls.join("`, `");
-                let advice = "if that lasts, see `listenPeerURLs`, firewalls and certificates";
+                let advice = "if this persists, check `listenPeerURLs`, firewalls and certificates";
                 Some(format!("its peers cannot connect to it at `{urls}`: {advice}").into())
             }
             Health::Leaderless if self.leader.is_some() => Some(
-                "it gets no answer from the leader: if that lasts, see the network between them"
+                "it gets no answer from the leader: if this lasts, check the network between them"
                     .into(),
             ),
             Health::Leaderless => Some("it answers, but has no leader".into()),
             Health::Behind if !self.is_connected(listed) => {
                 Some("no other member is connected to it".into())
             }
-            Health::Corrupt => Some("the alarm CORRUPT is up for it".into()),
+            Health::Corrupt => Some("it has an active CORRUPT alarm".into()),
             Health::Dead => {
                 Some(format!("{}; no other member is connected to it", obstacles()).into())
             }
             Health::Unknown if self.is_heard_of(listed) => {
-                Some((obstacles() + "; it may run: others are connected to it, or can be").into())
+                Some((obstacles() + "; it may be running: peers are or can be connected").into())
             }
             Health::Unknown => Some(obstacles().into()),
             Health::Unstarted => {
@@ -342,7 +342,7 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Raft's index as the leader knows it, or whoever knows the most.
+    /// The leader's raft index or, without a leader, the highest one reported.
     fn raft_index(&self) -> Option<u64> {
         let leader = self.leader.and_then(|leader| self.by_member.get(&leader));
         let most = || self.by_member.values().map(|it| it.status.raft_index).max();
@@ -354,8 +354,8 @@ impl<'a> Evidence<'a> {
         Some(self.raft_index()?.saturating_sub(applied))
     }
 
-    /// By etcd's own rule the least minor version of all members. A new cluster runs as 3.0 for some
-    /// seconds, which nobody should plan with; so what members report counts only where one is silent.
+    /// The lowest minor version of all members, as etcd defines it. A new cluster reports 3.0 for a few
+    /// seconds, which would mislead a plan, so the reported value is used only if a member does not answer.
     fn cluster_version(&self) -> Option<Version> {
         let versions = self.by_member.values().filter_map(|it| it.status.version.parse().ok());
         let least = versions.min().map(|least: Version| Version::new(least.major, least.minor, 0));
@@ -371,7 +371,7 @@ fn advertises(member: &PbMember, url: &Url) -> bool {
     member.client_ur_ls.iter().any(|own| Url::observed(own) == *url)
 }
 
-/// What people call these members.
+/// The members' names, or their ids if they have no name.
 fn names(members: &[&PbMember]) -> String {
     let id = |it: &PbMember| MemberId(it.id).to_string();
     let name = |it: &&PbMember| if it.name.is_empty() { id(it) } else { it.name.clone() };

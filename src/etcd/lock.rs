@@ -1,7 +1,7 @@
-//! The lock that keeps other runs out: a key in the cluster, under a lease.
+//! The lock that prevents concurrent runs: a key in the cluster, attached to a lease.
 //!
-//! The key names its holder. If the holder dies, its lease runs out and the key goes. Beside it stays a
-//! note of the last apply.
+//! The key's value names the holder. If the holder dies, the lease expires and etcd deletes the key. A
+//! second, permanent key records the last apply.
 
 use std::env;
 use std::os::linux::net::SocketAddrExt as _;
@@ -23,10 +23,10 @@ use crate::finding::{Finding, Severity};
 use crate::member::ClusterId;
 use crate::observation::{LastApply, Observation};
 
-/// Whoever applies needs the right to read and write it.
+/// The lock's key. The etcd user that applies a plan needs read and write permission on it.
 const KEY: &str = "etcdplan/lock";
 
-/// The note of the last apply, which every look reads.
+/// The key that records the last apply. Every look reads it.
 pub(super) const LAST_APPLY: &str = "etcdplan/last-apply";
 
 /// How long a lock outlives its holder.
@@ -35,13 +35,13 @@ const TTL: Duration = Duration::from_secs(15);
 /// How often the lease is renewed.
 const RENEWAL: Duration = Duration::from_secs(3);
 
-/// How long to wait after a renewal that failed, and for a lock that somebody else holds.
+/// The delay before retrying a failed renewal, or a lock that another run holds.
 const RETRY: Duration = Duration::from_millis(500);
 
 /// How long one member may take to answer.
 const LIMIT: Duration = Duration::from_secs(2);
 
-/// A lock that we hold. Dropped without a release, it runs out after 15 s.
+/// A lock that we hold. If it is dropped without being released, it expires after 15 s.
 #[derive(Debug)]
 pub struct Lock {
     cluster: Arc<Cluster>,
@@ -51,7 +51,7 @@ pub struct Lock {
 }
 
 impl Lock {
-    /// Takes the lock for a holder, and waits at most so long for another one, whom the finding names.
+    /// Takes the lock for `holder`. If another run holds it for longer than `wait`, the error names that run.
     pub async fn take(
         cluster: &Arc<Cluster>,
         holder: &str,
@@ -59,7 +59,7 @@ impl Lock {
     ) -> Result<Self, Finding> {
         let began = Instant::now();
         if cluster.known().endpoints.is_empty() {
-            // The endpoints that people gave may be dead, or those of another machine: `127.0.0.1`.
+            // Discover the members first: a given endpoint may be down, or another host's `127.0.0.1`.
             let refused = cluster.look().await.err().into_iter().flatten().next();
             if let Some(finding) = refused {
                 return Err(finding);
@@ -80,25 +80,25 @@ impl Lock {
         }
     }
 
-    /// When the last renewal was sent that the cluster has acknowledged. An act may be sent only
-    /// shortly after: the lock outlives that moment by 15 s.
+    /// When the last acknowledged renewal was sent. The lock is valid for 15 s from then, so an action may be
+    /// sent only shortly afterwards.
     pub fn renewed_at(&self) -> Instant {
         *self.renewed.borrow()
     }
 
-    /// Refuses a lock that was not confirmed for longer than this. It may be somebody else's by now.
+    /// Fails if the lock was last confirmed more than `most` ago: another run may hold it by now.
     pub fn check(&self, most: Duration) -> Result<(), Finding> {
         let age = self.renewed_at().elapsed();
         if age <= most {
             return Ok(());
         }
-        // An election may hold up its renewal.
+        // An election can delay the renewal, so the error is temporary until the lease expires.
         let refuse = if age > TTL { Finding::refusal } else { Finding::not_yet };
         Err(refuse("E0432", format!("the lock was not confirmed for {}", TimeSpan(most)))
-            .help("see that this machine reaches the members, and that nobody else applies a plan; then run it again"))
+            .help("check that this machine reaches the members and that no other apply is running; then run it again"))
     }
 
-    /// Gives the lock back. If nobody answers, it runs out.
+    /// Releases the lock. If no member answers, the lease expires by itself.
     pub async fn release(self) {
         let revoke = async |mut client: Client| client.lease_revoke(self.lease).await;
         let _ = self.cluster.ask_any(LIMIT, revoke).await;
@@ -131,7 +131,7 @@ impl Lock {
         if written.map_err(|error| unavailable(&error))?.succeeded() {
             return Ok(());
         }
-        // An earlier try may have written it without an answer, so the key decides.
+        // An earlier attempt may have written the key and lost the response, so check the key's lease.
         match find_holder(&self.cluster).await.map_err(|error| unavailable(&error))? {
             Some((_, lease)) if lease == self.lease => Ok(()),
             Some((other, _)) => Err(held(&other)),
@@ -141,8 +141,8 @@ impl Lock {
 }
 
 impl Cluster {
-    /// Leaves a note beside the lock that an apply of this plan changes the cluster, and later that it has
-    /// finished. Without a leader there is nobody to take it.
+    /// Records in the cluster that an apply of this plan has started, or has finished. Does nothing without a
+    /// leader, because the write would fail.
     pub async fn note(
         &self,
         holder: &str,
@@ -159,7 +159,7 @@ impl Cluster {
         let (plan_id, by) = (plan_id.into(), holder.into());
         let raft_index = seen.raft_index.unwrap_or_default();
         let note = LastApply { plan_id, by, raft_index, finished };
-        // It has only text and numbers.
+        // Serializing strings and numbers cannot fail.
         let note = serde_json::to_string(&note).unwrap_or_default();
         let put = async |mut client: Client| client.put(LAST_APPLY, note.clone(), None).await;
         self.ask_any(LIMIT, put).await.map(drop).map_err(|error| unavailable(&error))
@@ -178,7 +178,7 @@ async fn keep(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Instant>) 
     loop {
         sleep(pause).await;
         let sent = Instant::now();
-        // To open the stream is to renew.
+        // Opening the keep-alive stream renews the lease.
         let renewed = cluster.ask_any(LIMIT, async |mut client: Client| {
             client.lease_keep_alive(lease).await.map(drop)
         });
@@ -191,7 +191,7 @@ async fn keep(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Instant>) 
     }
 }
 
-/// Who holds the lock, and by which lease.
+/// The lock's current holder and lease id.
 async fn find_holder(cluster: &Cluster) -> Result<Option<(String, i64)>, Error> {
     let found =
         cluster.ask_any(LIMIT, async |mut client: Client| client.get(KEY, None).await).await?;
@@ -199,24 +199,24 @@ async fn find_holder(cluster: &Cluster) -> Result<Option<(String, i64)>, Error> 
     Ok(key.map(|key| (String::from_utf8_lossy(key.value()).into_owned(), key.lease())))
 }
 
-/// Who applies here, so that others find the process: `alice on bastion (process 4711)`.
+/// Identifies this run, so that other operators can find it: `alice on bastion (process 4711)`.
 pub fn lock_holder() -> String {
     let who = env::var("USER").unwrap_or_else(|_| "somebody".to_owned());
     format!("{who} on {} (process {})", uname().nodename().to_string_lossy(), process::id())
 }
 
-/// Keeps other runs on this machine out, as long as somebody has what it returns.
+/// Locks out other runs on this machine until the returned listener is dropped.
 pub fn lock_machine(id: ClusterId) -> Result<UnixListener, Finding> {
     let name = SocketAddr::from_abstract_name(format!("{KEY}/{id}"));
     let taken = name.and_then(|name| UnixListener::bind_addr(&name));
-    taken.map_err(|_| held("somebody else on this machine"))
+    taken.map_err(|_| held("another process on this machine"))
 }
 
 fn held(holder: &str) -> Finding {
     Finding::not_yet("E0440", format!("another apply is running: {holder}"))
         .help("wait for it: `--lock-timeout`")
         .help("if its terminal is gone: `kill -KILL` its process, and run this again to continue")
-        .help(format!("if it has died, its lock runs out within {}", TimeSpan(TTL)))
+        .help(format!("if it has died, its lock expires within {}", TimeSpan(TTL)))
 }
 
 fn unavailable(error: &Error) -> Finding {
@@ -228,7 +228,7 @@ fn unavailable(error: &Error) -> Finding {
     } else if words.contains("space exceeded") || words.contains("corrupt cluster") {
         Finding::warning(
             "W0441",
-            "an alarm is up, so the lock only stops other applies on this machine",
+            "an alarm is active, so the lock only stops other applies on this machine",
         )
     } else {
         Finding::not_yet("E0441", "the lock cannot be taken")

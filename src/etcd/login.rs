@@ -1,7 +1,7 @@
-//! A login at each endpoint: another cluster may run there, which has tokens of its own.
+//! Logins. Each endpoint has its own, because it may belong to another cluster with different tokens.
 //!
-//! etcd takes 60 ms to check a password. Learners refuse logins, but accept the tokens of the voters. So
-//! where an endpoint gives no token, one of the others is used.
+//! etcd takes 60 ms to check a password. Learners refuse logins but accept tokens issued by voters. So if an
+//! endpoint issues no token, the login goes through another endpoint.
 
 use std::time::Duration;
 
@@ -16,10 +16,10 @@ use super::connect::{Password, Settings};
 use super::words;
 use crate::finding::Finding;
 
-/// A login takes 60 ms, and longer while a leader is elected. Without a quorum there is none.
+/// The login timeout. A login takes 60 ms, longer during an election, and never succeeds without a quorum.
 pub(super) const LIMIT: Duration = Duration::from_secs(3);
 
-/// How long an endpoint has to give a token before the others are asked.
+/// How long to wait for an endpoint's token before also trying the other endpoints.
 const HEAD_START: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(super) struct Login {
     user: String,
     password: Password,
     session: watch::Sender<Session>,
-    /// When the last attempt ended, and the refusal of a wrong password. Held during an attempt.
+    /// When the last attempt ended, and its error if the password was wrong. Locked during an attempt.
     last: Mutex<Option<(Instant, Result<(), Status>)>>,
 }
 
@@ -35,13 +35,13 @@ pub(super) struct Login {
 enum Session {
     #[default]
     LoggedOut,
-    /// The cluster has no users.
+    /// Authentication is disabled.
     Open,
     Token(HeaderValue),
 }
 
 impl Login {
-    /// The login that the settings ask for, if they do.
+    /// Creates a login if the settings name a user.
     pub(super) fn new(settings: &Settings) -> Result<Option<Self>, Finding> {
         let Some(user) = settings.user.clone() else { return Ok(None) };
         let Some(password) = settings.password.clone() else {
@@ -61,14 +61,14 @@ impl Login {
         request
     }
 
-    /// Whether to log in before a call. To wait for a refusal is not enough: without a token, etcd
-    /// takes the name in a client certificate for the user.
+    /// Whether to log in before a call. Waiting for a refusal is not enough: without a token, etcd uses the
+    /// name in the client certificate as the user.
     pub(super) fn is_logged_out(&self) -> bool {
         matches!(*self.session.borrow(), Session::LoggedOut)
     }
 
-    /// Logs in at the first of these members, or else at another one, unless that has been tried `since`.
-    /// The only error is a wrong password: where nobody could check it, the next call says more.
+    /// Logs in through the first of `members`, or else any other. Reuses an attempt that ended after `since`.
+    /// Only a wrong password is an error. If no member could check it, the next call reports the cause.
     pub(super) async fn renew(&self, since: Instant, members: Vec<Client>) -> Result<(), Status> {
         let mut last = self.last.lock().await;
         if let Some((ended, result)) = &*last
@@ -96,7 +96,7 @@ impl Login {
         Ok(())
     }
 
-    /// The inner result is the cluster's word. The outer error is only this member's.
+    /// The inner result holds for the whole cluster. The outer error concerns only this member.
     async fn authenticate(&self, member: Client) -> Result<Result<Session, Status>, Error> {
         let mut member = member.auth_client();
         let answer = member.authenticate(self.user.clone(), self.password.0.clone()).await;
@@ -116,7 +116,7 @@ impl Login {
     }
 }
 
-/// Whether a call was refused for want of a valid token, and so has changed nothing.
+/// Whether a call was refused because it had no valid token. Such a call changed nothing.
 pub(super) fn has_expired(error: &Error) -> bool {
     let words = words(error);
     let reasons = ["invalid auth token", "user name is empty", "revision of auth store is old"];

@@ -1,4 +1,4 @@
-//! One look at a cluster: every member is asked at once.
+//! One look at a cluster: queries all members concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,44 +24,43 @@ use crate::url::{Url, Urls};
 /// etcd's default election timeout, after which its peers give up on a member as well.
 pub(super) const LIMIT: Duration = Duration::from_secs(1);
 
-/// A member that answers within this time is on the local network. It sends its metrics page faster than it
-/// compresses it. From far away, compression saves three round trips.
+/// A member that answers within this time is on the local network, where compressing the metrics page takes
+/// longer than sending it. For a distant member, compression saves three round trips.
 const NEAR: Duration = Duration::from_millis(10);
 
-/// What was answered to one look.
+/// All answers collected in one look.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Answers {
-    /// The cluster that is meant, where its id is known.
+    /// The id of the target cluster, if known.
     pub(super) cluster: Option<ClusterId>,
-    /// The endpoints that people gave: else whoever answers there is meant.
+    /// The configured endpoints. They identify the target cluster if its id is unknown.
     pub(super) endpoints: Urls,
     /// What each client URL answered.
     pub(super) clients: BTreeMap<Url, Result<Answer, Obstacle>>,
-    /// The peer URLs that accept connections, of members that need this evidence.
+    /// The peer URLs that accept connections. Only members that need more evidence are probed.
     pub(super) open_ports: BTreeSet<Url>,
 }
 
-/// What a member said.
+/// One member's answer.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Answer {
-    /// Who it is. The cluster is 0 where a learner may not tell it to us.
+    /// Its member and cluster ids. The cluster id is 0 for a learner whose status we may not read.
     pub(super) from: PbResponseHeader,
     pub(super) status: PbStatusResponse,
     /// It served a linearizable read: it has a leader, and the leader has a quorum.
     pub(super) reads: bool,
-    /// The last apply, as that read or else the member's own data shows it.
+    /// The record of the last apply, from that read or, without a leader, from the member's local data.
     pub(super) last_apply: Option<LastApply>,
-    /// The members that it knows. After such a read, no older than the cluster's own list.
+    /// Its member list. After a linearizable read, the list is up to date.
     pub(super) members: Vec<PbMember>,
     pub(super) metrics: Option<Metrics>,
 }
 
 impl Cluster {
-    /// Looks at the whole cluster once. That writes nothing.
+    /// Observes the whole cluster once, without writing to it.
     ///
-    /// A look takes milliseconds, and about a second where a member does not answer. After a
-    /// [`Disturbance::Election`](crate::observation::Disturbance::Election) and after an error that is
-    /// not yet final, another look may show more.
+    /// A look takes milliseconds, or about a second if a member does not answer. Another look may show more
+    /// after a [`Disturbance::Election`](crate::observation::Disturbance::Election) or a *not yet* error.
     pub async fn look(&self) -> Result<Observation, Vec<Finding>> {
         let observed_at = now();
         let Settings { endpoints, members, cluster, .. } = &self.settings;
@@ -92,14 +91,14 @@ impl Cluster {
         seen.map(|seen| Observation { observed_at, ..seen })
     }
 
-    /// Waits up to a second for a member that was just started. In an earlier look, its peers would answer
-    /// before they are connected to it.
+    /// Waits up to a second for a newly started member to answer. Otherwise the next look could query its
+    /// peers before they have connected to it.
     pub async fn wait_for_start(&self, client_urls: &Urls) {
         join_all(client_urls.iter().map(|url| self.status(url))).await;
         self.forget_pages();
     }
 
-    /// The members that need more evidence. One that lags may still list a removed one.
+    /// The members that need more evidence, except removed ones, which a lagging member may still list.
     fn undecided(&self, answers: &Answers) -> Vec<PbMember> {
         let known = self.known();
         let mut members = judge::undecided(answers);
@@ -114,7 +113,7 @@ impl Cluster {
         if !seen.is_some_and(|seen| seen.members.iter().all(is_well)) {
             known.pages.clear();
         }
-        // Over a broken connection no answer may ever come.
+        // Reconnect to endpoints that did not answer: a broken connection can hang forever.
         known.clients.retain(|url, _| answered(url));
         known.removed.retain(|_, url| !answered(url));
         if let Some(seen) = seen {
@@ -142,13 +141,13 @@ impl Cluster {
             let status = if let Some(early) = early { early? } else { status.await? };
             Ok((self.ask_voter(endpoint, &status).await, status))
         };
-        // A member needs longer for this page than for all the rest.
+        // Fetch the metrics concurrently: they take longer than all other requests together.
         let (metrics, told) = join(self.metrics(endpoint, encoding), told).await;
         let (told, status) = match told {
             Ok(told) => told,
             Err(error) => match self.public_status(endpoint, metrics.as_ref(), &error).await {
                 Some(status) => {
-                    // Nothing else tells how far it is.
+                    // The page is now the only source of this member's raft index, so do not cache it.
                     self.known().pages.remove(endpoint);
                     (self.ask_voter(endpoint, &status).await, status)
                 }
@@ -156,7 +155,7 @@ impl Cluster {
             },
         };
         let from = status.header.unwrap_or_default();
-        // Behind a service, the page may be that of another member.
+        // Behind a load balancer, the page may come from a different member.
         let owner = |page: &Metrics| page.status()?.header.map(|owner| owner.member_id);
         let is_its = |page: &Metrics, id| owner(page).is_none_or(|owner| owner == id);
         let metrics = metrics.filter(|page| is_its(page, from.member_id));
@@ -164,14 +163,14 @@ impl Cluster {
         let past = &self.settings.lost;
         let is_lost = past.member(MemberId(from.member_id)).is_some();
         if is_lost {
-            // Whoever keeps us out tells its own id alone.
+            // A member that denies us access reveals its member id, but not its cluster id.
             answer.from.cluster_id = from.cluster_id.max(past.cluster_id.0);
             answer.members = past.members.iter().map(listed).collect();
         }
         let Some((read, list)) = told else { return Ok(answer) };
         (answer.reads, answer.last_apply) = read;
         match list {
-            // No member has the id 0. A proxy answers with itself.
+            // No member has id 0. A gRPC proxy lists itself with that id.
             Ok(list) if list.0.members.iter().any(|member| member.id == 0) => Err(answers(
                 not_etcd(endpoint).detail("it is a gRPC proxy in front of the members"),
             )),
@@ -181,7 +180,7 @@ impl Cluster {
                 answer.members = list.0.members;
                 Ok(answer)
             }
-            // Without a leader nobody can log in.
+            // Logins are impossible without a leader.
             Err(_) if is_lost && self.is_logged_out(endpoint) => Ok(answer),
             Err(error) => Err(self.explain(endpoint, &error).await),
         }
@@ -208,7 +207,7 @@ impl Cluster {
         Some((read, self.ask(endpoint, LIMIT, list).await))
     }
 
-    /// What a member shows to everybody, for those who may not ask for its status.
+    /// Builds a status from the pages that need no login, if the user lacks permission for `Status`.
     async fn public_status(
         &self,
         endpoint: &Url,
@@ -224,7 +223,7 @@ impl Cluster {
         Some(status)
     }
 
-    /// Whether a member serves linearizable reads, and what it shows of the last apply.
+    /// Whether a member serves linearizable reads, and its record of the last apply.
     async fn read(&self, endpoint: &Url, has_leader: bool) -> (bool, Option<LastApply>) {
         let own = (!has_leader).then(|| GetOptions::new().with_serializable());
         let read = async |mut client: Client| client.get(lock::LAST_APPLY, own.clone()).await;
@@ -233,16 +232,16 @@ impl Cluster {
                 let note = found.kvs().first().map(|note| serde_json::from_slice(note.value()));
                 (has_leader, note.and_then(Result::ok))
             }
-            // etcd checks the user after the read has gone through, so a refusal proves as much.
+            // etcd checks permissions after linearizing the read, so a denial also proves a quorum.
             Err(error) => (has_leader && is_about_users(&words(&error)), None),
         }
     }
 }
 
-/// What `Status` says where the member has no leader.
+/// The error that `Status` lists when the member has no leader.
 pub(super) const NO_LEADER: &str = "etcdserver: no leader";
 
-/// As etcd would list it: a member of a lost cluster may list nobody.
+/// Converts a member to etcd's format, for survivors of a lost cluster that cannot return a member list.
 fn listed(member: &LiveMember) -> PbMember {
     PbMember {
         id: member.id.0,
@@ -253,7 +252,7 @@ fn listed(member: &LiveMember) -> PbMember {
     }
 }
 
-/// Where to ask a member next time: where it answered, or at all that it advertises.
+/// Where to query a member next time: the URL where it answered, or else all its advertised URLs.
 fn endpoints(member: &LiveMember) -> Vec<Url> {
     let advertised = || member.client_urls.iter().cloned().collect();
     member.endpoint.clone().map_or_else(advertised, |endpoint| vec![endpoint])

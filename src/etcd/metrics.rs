@@ -1,7 +1,7 @@
-//! What a member's `/metrics` page tells about its cluster.
+//! Reads cluster state from a member's `/metrics` page.
 //!
-//! No call tells who is connected to whom, or when a process has started. With
-//! `--listen-metrics-urls` the page is elsewhere, and these things stay unknown.
+//! No gRPC call reports peer connections or the process start time. With `--listen-metrics-urls` the page is
+//! served elsewhere, and these values stay unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::member::MemberId;
 use crate::url::Url;
 use crate::version::Version;
 
-/// What is read of the page, which has 2,000 lines more.
+/// The prefixes of the series that are kept. The page has about 2,000 other lines.
 const WANTED: [&str; 5] = [
     "etcd_cluster_version",
     "etcd_mvcc_db_total_size_in_bytes",
@@ -26,7 +26,7 @@ const WANTED: [&str; 5] = [
     "process_start_time_seconds",
 ];
 
-/// How long a page is cached while all members are healthy. It costs a member more than all other questions.
+/// How long a page is cached while all members are healthy. It costs a member more than all other requests.
 const MAX_AGE: Duration = Duration::from_millis(250);
 
 /// The same for the leader's page. The two looks before a promotion are this far apart, so each reads it.
@@ -66,7 +66,7 @@ impl Cluster {
 }
 
 impl Metrics {
-    /// Reads a whole page, if it is one of etcd's.
+    /// Parses a page. `None`: it has none of the wanted series.
     pub(super) fn read(page: &str) -> Option<Self> {
         let lines = page.lines().filter(|line| WANTED.iter().any(|name| line.starts_with(name)));
         let series = lines.filter_map(|line| {
@@ -77,7 +77,7 @@ impl Metrics {
         (!series.is_empty()).then_some(Self(series))
     }
 
-    /// The peers that the member is connected to. One that it was never connected to has no line.
+    /// The peers that the member is connected to. A peer that has never connected has no series.
     pub(super) fn active_peers(&self) -> BTreeSet<MemberId> {
         self.labels("Remote").filter_map(|id| id.parse().ok()).collect()
     }
@@ -99,8 +99,8 @@ impl Metrics {
         self.number("etcd_server_quota_backend_bytes").map(Size)
     }
 
-    /// Most of what `Status` tells: from 3.5.28 to 3.5.31 and from 3.6.9 to 3.6.11 etcd tells that
-    /// only to the role `root`. A member that follows does not show its leader here.
+    /// Most fields of `Status`, which etcd 3.5.28 to 3.5.31 and 3.6.9 to 3.6.11 restrict to the role `root`.
+    /// A follower's metrics do not name its leader.
     pub(super) fn status(&self) -> Option<PbStatusResponse> {
         let is_set = |name| self.number(name).map(|value| value == 1);
         let id = self.labels("server_id").next()?.parse::<MemberId>().ok()?;
@@ -119,7 +119,7 @@ impl Metrics {
         })
     }
 
-    /// The values of a label in series that are not 0. No two wanted series have one in common.
+    /// The values of a label in all non-zero series. Each label name belongs to only one wanted metric.
     fn labels(&self, label: &str) -> impl Iterator<Item = &str> {
         let label = format!("{label}=\"");
         let series = self.0.iter().filter(|(_, value)| **value > 0.0);

@@ -24,20 +24,20 @@ pub(super) struct Obstacle {
     pub(super) finding: Finding,
 }
 
-/// What an attempt tells about the process at an endpoint.
+/// What a failed request shows about the process at an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Presence {
-    /// Nothing: no answer came.
+    /// There was no response.
     Unknown,
-    /// Its machine says that nobody listens.
+    /// The host refused the connection: nothing listens there.
     Refused,
-    /// Somebody answers, and keeps us out. So a member there is not dead, whatever its peers say.
+    /// A process answers but rejects us. A member there is not dead, whatever its peers report.
     Answers,
 }
 
 impl Cluster {
-    /// What stood in the way of a question. gRPC hides why a connection failed, so a plain request
-    /// follows: its error tells.
+    /// Diagnoses a failed request. gRPC hides why a connection failed, so this sends a plain HTTP request and
+    /// examines its error.
     pub(super) async fn explain(&self, endpoint: &Url, error: &ClientError) -> Obstacle {
         let said = words(error);
         if said.starts_with("etcdserver: ") {
@@ -65,7 +65,7 @@ impl Cluster {
         }
     }
 
-    /// What etcd itself has refused.
+    /// Explains an error that etcd itself returned.
     fn refusal(&self, endpoint: &Url, words: &str) -> Finding {
         let user = self.settings.user.as_deref().unwrap_or_default();
         let finding = if words.contains("authentication failed") {
@@ -74,20 +74,20 @@ impl Cluster {
         } else if !is_about_users(words) {
             Finding::not_yet("E0410", format!("`{endpoint}` refuses to answer"))
         } else if self.is_logged_out(endpoint) {
-            let problem = format!("`{endpoint}`: nobody could check the password of user `{user}`");
+            let problem = format!("`{endpoint}`: cannot verify the password of user `{user}`");
             Finding::not_yet("E0435", problem)
-                .help("etcd needs a leader for it: start the members that are down")
+                .help("logins need a leader: start the members that are down")
         } else if user.is_empty() {
             Finding::error("E0407", format!("`{endpoint}` requires a login"))
                 .help("name a user and its password: `--user` and ETCDPLAN_PASSWORD")
         } else {
-            Finding::error("E0407", format!("`{endpoint}`: user `{user}` has too few rights"))
+            Finding::error("E0407", format!("`{endpoint}`: user `{user}` lacks permission"))
                 .help("log in as a user with the role `root`")
         };
         finding.detail(words)
     }
 
-    /// etcd closes a plain connection to its TLS port without a word. So it is asked by TLS.
+    /// Probes with TLS, because etcd silently closes a plaintext connection to its TLS port.
     async fn speaks_tls(&self, endpoint: &Url) -> bool {
         let https = endpoint.with_scheme(Scheme::Https);
         match self.connector.page(&https, "/version", Encoding::Identity).await {
@@ -142,7 +142,7 @@ fn unreachable(endpoint: &Url, words: &str) -> Obstacle {
     let help = if words.contains("failed to lookup") {
         "check the host name, and this machine's DNS"
     } else if words.contains("unsupported scheme") {
-        "you gave https, maybe in ETCDCTL_ENDPOINTS: http is for URLs you name, without a password"
+        "https is set (see ETCDCTL_ENDPOINTS too): to use http, name the URL and use no password"
     } else {
         "check that etcd runs there, its --listen-client-urls, and firewalls on the way"
     };
@@ -189,7 +189,7 @@ fn tls_error<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e rustls::Error> 
     causes(error).find_map(<dyn Error>::downcast_ref)
 }
 
-/// An error and everything behind it. An I/O error hides its own cause from `source`.
+/// An error and its chain of causes. `io::Error::source` skips the wrapped error, hence `get_ref`.
 fn causes<'e>(error: &'e (dyn Error + 'static)) -> impl Iterator<Item = &'e (dyn Error + 'static)> {
     iter::successors(Some(error), |&error| {
         let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);

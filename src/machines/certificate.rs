@@ -1,11 +1,11 @@
-//! The public part of a certificate that members show to each other.
+//! Reads the TLS certificates of members.
 
 use std::net::IpAddr;
 
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::parse_x509_pem;
 
-/// A certificate, as far as members care.
+/// The fields of a certificate that the preflight checks need.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Certificate {
     /// The file it is in.
@@ -14,12 +14,12 @@ pub(super) struct Certificate {
     pub expires: i64,
     /// The addresses and names that it is valid for.
     pub names: Vec<String>,
-    /// Whether whoever connects may show it, not only whoever answers.
+    /// Whether it is valid for client authentication.
     pub is_for_clients: bool,
 }
 
 impl Certificate {
-    /// Reads the Base64 part of a PEM file. None: it is no certificate.
+    /// Parses the Base64 body of a PEM file. `None`: it is not a certificate.
     pub(super) fn parse(path: &str, base64: &str) -> Option<Self> {
         let pem = format!("-----BEGIN CERTIFICATE-----\n{base64}\n-----END CERTIFICATE-----\n");
         let (_, pem) = parse_x509_pem(pem.as_bytes()).ok()?;

@@ -1,7 +1,7 @@
-//! What a data directory holds: whose it is, how far its log goes, and who the members are.
+//! Reads a data directory: its member and cluster ids, the extent of its log, and its member list.
 //!
-//! What etcd itself wrote there is the best evidence of a cluster that nobody can ask any more. Reading
-//! changes nothing, and a damaged file becomes a [`Flaw`].
+//! etcd's own files are the best evidence about a cluster that no longer answers. Reading changes nothing,
+//! and a damaged file is reported as a [`Flaw`].
 
 mod backup;
 mod database;
@@ -30,14 +30,14 @@ pub(crate) use backup::ends_with_digest;
 pub use backup::read_backup;
 pub use salvage::salvage;
 
-/// Reads a data directory of etcd 3.4 to 3.7, also one that a recovery has put aside. None: it has no
-/// data. `wal_dir` is etcd's `--wal-dir`, where the log is kept apart.
+/// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery has put aside. `None`: it has no
+/// data. `wal_dir` is etcd's `--wal-dir`, if set.
 pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<Disk>, Finding> {
     Ok(Directories::find(data_dir, wal_dir)?.map(|(_, disk)| disk))
 }
 
-/// The name that a recovery gives to `member` in the data directory, and to a log that is kept apart
-/// (`put_aside.sh`). They stay beside their places: a data directory may be a mount point.
+/// The name that a recovery gives to the `member` directory and to a separate WAL directory (`put_aside.sh`).
+/// Both are renamed in place, because the data directory may be a mount point.
 pub fn aside(name: &str, cluster: ClusterId) -> String {
     format!("{name}.{cluster}")
 }
@@ -51,7 +51,7 @@ struct Directories {
 }
 
 impl Directories {
-    /// What is at its place counts, else what was put aside last: each cluster counts its entries anew.
+    /// Prefers the data in place, then the data put aside last. Indexes are not comparable across clusters.
     fn find(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<(Self, Disk)>, Finding> {
         let candidates = Self::candidates(data_dir, wal_dir).map_err(unreadable(data_dir))?;
         let found = candidates.into_iter().map(|place| Ok(place.read()?.map(|disk| (place, disk))));
@@ -63,7 +63,7 @@ impl Directories {
     fn candidates(data_dir: &Path, wal_dir: Option<&Path>) -> io::Result<Vec<Self>> {
         let within = entries(data_dir)?.into_iter();
         let within = within.filter_map(|path| Some((ending(&path, "member")?, path)));
-        // Programs of the operator's rename the data directory itself.
+        // The programs of the `exec` driver rename the data directory itself.
         let own = data_dir.file_name().and_then(OsStr::to_str).unwrap_or_default();
         let beside = entries(&data_dir.with_file_name(".")).unwrap_or_default().into_iter();
         let beside = beside.filter_map(|path| Some((ending(&path, own)?, path.join("member"))));
@@ -82,7 +82,7 @@ impl Directories {
         let database = Database::open(&path).ok();
         // A member that has not joined yet has an empty database.
         let is_new = database.as_ref().map_or(!path.exists(), |database| database.index() == 0);
-        // With `--wal-dir` etcd makes no folder here.
+        // An empty folder means a lost log. A missing one may only mean that etcd uses `--wal-dir`.
         let is_lost = || fs::read_dir(&self.wal).is_ok_and(|mut left| left.next().is_none());
         match wal.owner {
             None if is_new && !wal.is_damaged => return Ok(None),
@@ -107,13 +107,13 @@ impl Directories {
             let members = database.members();
             return Ok(Some(Disk { log, lists: [members.clone(), members], ..disk }));
         }
-        // The log records late what is committed, and only that is applied to the database.
+        // The WAL's commit index can lag. Every entry applied to the database is committed too.
         wal.log.committed = wal.log.committed.max(index).min(wal.log.last);
         Ok(Some(Disk { lists: lists(begin, members, &wal), log: wal.log, ..disk }))
     }
 
-    /// The newest snapshot that the log relies on and that can be read: the last entry in it, and the
-    /// members then. Older entries may be gone from the log.
+    /// The index and member list of the newest readable snapshot that the log refers to. Older entries may be
+    /// gone from the log.
     fn snapshot(&self, wal: &Wal) -> Option<(u64, Members)> {
         let is_committed = |index| index <= wal.log.committed;
         let newest_first = wal.snapshots.iter().rev().filter(|it| is_committed(it.index));
@@ -123,23 +123,23 @@ impl Directories {
         })
     }
 
-    /// Why etcd would not start, or would lose entries without a word: from 3.5 on it drops what is behind
-    /// a damaged length.
+    /// Why etcd would not start, or would silently lose entries: since 3.5 it drops everything after a
+    /// damaged length field.
     fn flaw(&self, begin: u64, wal: &Wal, database: Option<&Database>) -> Option<Flaw> {
         let first = wal.log.terms.keys().next().copied().unwrap_or_default();
         let has_snapshot = |term| wal.snapshots.iter().any(|it| it.index > 0 && it.term <= term);
         let is_unsaved = !has_snapshot(u64::MAX);
-        // What a leader has sent takes the place of the database when etcd starts.
+        // A snapshot received from the leader replaces the database when etcd starts.
         let is_sent = || self.snapshots.join(format!("{begin:016x}.snap.db")).exists();
         let fits = |it: &Database| first <= begin + 1 && (it.index() >= begin || is_sent());
         match database {
             Some(database) if database.index() > wal.log.last => Some(Flaw::LostLog),
-            // A start on an empty directory: no leader has written there, and the votes are forgotten.
+            // etcd was started on an empty directory: no leader has written to it, and its votes are lost.
             _ if wal.log.end().term < 2 && is_unsaved => Some(Flaw::LostData),
             Some(database) if fits(database) => wal.is_damaged.then_some(Flaw::BrokenLog),
-            // A restored cluster begins in the first term with a snapshot, which only the database has.
+            // The log is complete. A restored cluster's is not: its term 1 snapshot is only in the database.
             _ if first == 1 && !has_snapshot(1) => {
-                // etcd itself makes it anew if nothing is in the way.
+                // etcd itself rebuilds a missing database if the log is intact and has no snapshot.
                 let has_database = self.snapshots.join("db").exists();
                 (has_database || !is_unsaved || wal.is_damaged).then_some(Flaw::LostDatabase)
             }
@@ -150,13 +150,13 @@ impl Directories {
 
     fn has_no_log(&self) -> Finding {
         let place = self.wal.display();
-        Finding::refusal("E0486", format!("`{place}` has no log that tells whose data this is"))
+        Finding::refusal("E0486", format!("`{place}` has no log to identify the data's member"))
             .help("if etcd runs with `--wal-dir`: write it into the file as `host.walDir`")
             .help(format!("if the log is lost: make an empty folder `{place}`, and run this again"))
     }
 }
 
-/// The member list in force, and the one when all entries are applied.
+/// The committed member list, and the list after all entries are applied.
 fn lists(begin: u64, mut members: Members, wal: &Wal) -> [Vec<ListedMember>; 2] {
     let mut changes = wal.changes.range(begin + 1..).peekable();
     [wal.log.committed, wal.log.last].map(|end| {
@@ -176,7 +176,7 @@ fn ending(path: &Path, name: &str) -> Option<String> {
     (ending.is_empty() || is_aside).then(|| ending.to_owned())
 }
 
-/// The paths of what is in a folder; none if it is not there.
+/// The paths in a folder. Empty if the folder does not exist.
 pub(crate) fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
     match fs::read_dir(folder) {
         Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect(),
@@ -190,7 +190,7 @@ fn unreadable(path: &Path) -> impl Fn(io::Error) -> Finding {
     move |error| Finding::error("E0130", format!("cannot read `{path}`: {error}"))
 }
 
-/// Whether etcd uses this database: bbolt holds a lock on it for as long (`bolt_unix.go`).
+/// Whether etcd has this database open: bbolt locks the file while it is open (`bolt_unix.go`).
 fn is_locked(database: &Path) -> io::Result<bool> {
     let file = match File::open(database) {
         Ok(file) => file,

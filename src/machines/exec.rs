@@ -1,7 +1,7 @@
-//! Programs of the operator's in place of the scripts.
+//! The driver `exec`: runs the operator's programs instead of the scripts.
 //!
-//! They run without a shell, in the folder of the topology file, and learn from their environment what
-//! to do: `ETCDPLAN_*` says it, and `ETCD_*` is ready for etcd itself.
+//! They run without a shell, in the folder of the topology file. In their environment, `ETCDPLAN_*` describes
+//! the job, and `ETCD_*` can be passed to etcd unchanged.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -74,7 +74,7 @@ impl Machines {
     }
 }
 
-/// What to do, and ready settings for etcd.
+/// A program's environment: the description of the job, and etcd's settings.
 fn environment(job: &Job) -> BTreeMap<String, String> {
     let place = job.place();
     let previous = if let HostTask::MoveData { from, .. } = &job.task { from } else { place };

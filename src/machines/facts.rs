@@ -1,4 +1,4 @@
-//! What a look at a host found: whether etcd could start there.
+//! The results of a host check, which show whether etcd could start there.
 
 use std::collections::BTreeMap;
 
@@ -6,31 +6,31 @@ use crate::finding::Finding;
 use crate::machines::certificate::Certificate;
 use crate::version::Version;
 
-/// What a look at a host found. Looking changes nothing.
+/// The results of a read-only check of one host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
     /// What keeps etcd from starting there, by the name of the check (`check.sh`).
     pub(super) problems: Vec<(String, Finding)>,
     /// The settings that etcd has there, without secrets.
     pub(super) settings: BTreeMap<String, String>,
-    /// Those that are to be written.
+    /// The settings that will be written.
     pub(super) new_settings: BTreeMap<String, String>,
-    /// The etcd that the unit starts.
+    /// The version of the etcd binary that the unit starts.
     pub(super) version: Option<Version>,
-    /// What the data takes, in KiB.
+    /// The size of the data directory, in KiB.
     pub(super) disk_used: u64,
-    /// How much more there is room for, in KiB.
+    /// The free disk space, in KiB.
     pub(super) disk_free: u64,
     /// The host's clock, in seconds since 1970.
     pub(super) time: i64,
-    /// How trying to connect went, by `host:port`: `connected`, `refused`, `timed out`, or why not.
+    /// The result of connecting to each `host:port`: `connected`, `refused`, `timed out`, or another error.
     pub(super) reach: BTreeMap<String, String>,
     /// The certificates in the files that etcd reads.
     pub(super) certificates: Vec<Certificate>,
 }
 
 impl Facts {
-    /// Reads what the script printed. None: it was cut off.
+    /// Parses the output of `check.sh`. `None`: the output is incomplete.
     pub fn parse(host: &str, output: &str) -> Option<Self> {
         let mut facts = Self::default();
         let lines = output.strip_suffix("end\n")?.lines();

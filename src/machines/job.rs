@@ -1,4 +1,4 @@
-//! What is to be done on a host for one step, with everything that it needs.
+//! The work on a host for one step, with all the inputs that it needs.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::plan::{Plan, Step};
 use crate::topology::MemberSpec;
 use crate::url::Urls;
 
-/// What is to be done on a host for one step.
+/// The work on a host for one step.
 #[derive(Clone, Debug)]
 pub struct Job {
     /// The plan's id.
@@ -24,23 +24,23 @@ pub struct Job {
     pub task: HostTask,
     /// The member as the cluster lists it, or did before it was removed. None: it is not listed yet.
     pub live: Option<LiveMember>,
-    /// Its entry in the topology file. None: it leaves.
+    /// Its entry in the topology file. `None`: the member is being removed.
     pub entry: Option<MemberSpec>,
-    /// Every member that the cluster lists, this one too, each with a name of its own.
+    /// Every member that the cluster lists, including this one, each with a unique name.
     pub members: Vec<(Name, Urls)>,
-    /// The cluster. None: these members begin a new one.
+    /// The cluster's id. `None`: these members bootstrap a new cluster.
     pub cluster: Option<ClusterId>,
-    /// In a recovery that restores: the cluster that was, and the one that will be.
+    /// In a recovery that restores data: the ids of the lost cluster and of the new one.
     pub recovery: Option<(ClusterId, ClusterId)>,
 }
 
 impl Job {
-    /// The work of a step on a host, given the last look at the cluster. None: etcd's API does it.
+    /// The job for a step, given the last look at the cluster. `None`: the step uses etcd's API.
     pub fn new(plan: &Plan, step: &Step, live: &Observation) -> Option<Self> {
         let Kind::Host(task) = &step.action.kind else { return None };
         let member = &step.action.member;
         let entry = plan.topology.member(member);
-        // Whom it replaces may have been where it is.
+        // The replaced member may have the same peer URLs, so skip members that predate the plan.
         let joined = |live: &&LiveMember| {
             let is_there = entry.is_some_and(|it| it.peer_urls == live.peer_urls);
             is_there && plan.base.member(live.id).is_none()
@@ -65,7 +65,7 @@ impl Job {
         Some(restores.fold(job, |job, step| job.restored(&step.action.kind)))
     }
 
-    /// The work of a run on a host: that of a step, or what undoes the move of its member.
+    /// The job for an action: either a step of the plan, or the rollback of a member's move.
     pub(crate) fn for_action(plan: &Plan, action: &Action, live: &Observation) -> Option<Self> {
         let is_move = |it: &&Step| it.action.member == action.member && it.action.kind.moves_data();
         if let Some(step) = plan.steps.iter().find(|step| step.action == *action) {
@@ -81,7 +81,7 @@ impl Job {
         Some(Self { entry, ..job })
     }
 
-    /// All work of a plan on hosts, with the members that the cluster will list by then.
+    /// All jobs of a plan, each with the member list expected at its step.
     pub(super) fn all(plan: &Plan) -> Vec<Self> {
         let steps = plan.steps.iter().zip(&plan.stages);
         let jobs = steps.filter_map(|(step, before)| {
@@ -92,7 +92,7 @@ impl Job {
         jobs.collect()
     }
 
-    /// The start of a listed member where it is: what a look at its host is about.
+    /// A start job for a live member at its current location, used to check its host.
     pub(super) fn listed(plan: &Plan, live: &LiveMember) -> Self {
         let mut entries = plan.topology.members.iter();
         Self {
@@ -103,19 +103,19 @@ impl Job {
         }
     }
 
-    /// The start of a member of the file, whatever is live.
+    /// A start job for a member of the topology file, regardless of the live cluster.
     pub fn at_home(entry: &MemberSpec) -> Self {
         Self { entry: Some(entry.clone()), ..Self::start(entry.name.clone(), entry.place()) }
     }
 
-    /// The start of a member of which nothing else is known.
+    /// A start job with only a name and a location.
     fn start(member: Name, at: DataLocation) -> Self {
         let (plan, step, live, entry, members, cluster, recovery) = Default::default();
         let task = HostTask::Start { at };
         Self { plan, step, member, task, live, entry, members, cluster, recovery }
     }
 
-    /// The same with the ids of the new cluster, which nobody can ask before the member has started.
+    /// Takes the new ids from a restore step: they cannot be queried before the member starts.
     fn restored(self, kind: &Kind) -> Self {
         if let Kind::Host(HostTask::Restore { cluster, new_member, peer_urls, .. }) = kind
             && self.cluster != Some(*cluster)
@@ -127,7 +127,7 @@ impl Job {
         self
     }
 
-    /// Where the work is: of a move, where the data goes.
+    /// Where the job runs. For a move, this is the destination.
     pub fn place(&self) -> &DataLocation {
         match &self.task {
             HostTask::Start { at }
@@ -140,24 +140,24 @@ impl Job {
         }
     }
 
-    /// Whether the member has never run. Only then may it begin without data: any other one would
-    /// have forgotten what it voted for.
+    /// Whether the member has never run. Only a new member may start without data: an existing one would have
+    /// forgotten its votes.
     pub fn is_new(&self) -> bool {
         self.live.as_ref().is_none_or(|live| live.name.is_none())
     }
 
-    /// Whether its process is started.
+    /// Whether the job starts or restarts etcd.
     pub(super) const fn starts(&self) -> bool {
         matches!(self.task, HostTask::Start { .. } | HostTask::Restart { .. })
     }
 
-    /// Its ids as each log of etcd has them: fields 1 and 2 of `Metadata` in etcd's
-    /// `etcdserver.proto`. Empty: nobody knows them yet.
+    /// The member and cluster ids as encoded in the WAL: fields 1 and 2 of `Metadata` in etcd's
+    /// `etcdserver.proto`. Empty if they are not known yet.
     pub(super) fn ids(&self) -> Vec<u8> {
         let mut member = self.live.as_ref().map(|live| live.id.0);
         let mut cluster = self.cluster.filter(|_| member.is_some());
         if let HostTask::PutAside { cluster: lost, .. } = &self.task {
-            // Whichever member's data it is, it belongs to the lost cluster.
+            // Match the data of any member of the lost cluster.
             (member, cluster) = (None, Some(*lost));
         }
         let mut bytes = Vec::new();
@@ -170,7 +170,7 @@ impl Job {
         bytes
     }
 
-    /// The member's name: what its process is started with.
+    /// The `--name` that the member is started with.
     pub(super) fn name(&self) -> &Name {
         let listed = || self.live.as_ref().and_then(|live| live.name.as_ref());
         let own = self.entry.as_ref().map(|entry| &entry.name).or_else(listed);
@@ -186,7 +186,7 @@ impl Job {
             for (name, value) in &entry.host.env {
                 let value = value.replace("${name}", &entry.name);
                 let value = value.replace("${address}", entry.address());
-                // Several lines would be several settings.
+                // A line break would start another setting.
                 set(name, value.lines().collect::<Vec<_>>().join(" "));
             }
             set("ETCD_LISTEN_PEER_URLS", entry.host.listen_peer_urls.to_string());

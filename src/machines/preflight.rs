@@ -1,7 +1,7 @@
-//! What would go wrong later, found before the first step changes anything.
+//! Preflight checks: finds problems on the hosts before the first step changes anything.
 //!
-//! A learner that is added and cannot start blocks the next change. So every host is looked at first,
-//! all side by side, and all that is wrong is told at once.
+//! A learner that is added but cannot start blocks the next change. So all hosts are checked first,
+//! concurrently, and all problems are reported together.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -26,18 +26,18 @@ const MAY_WRITE: &str = "may_write";
 impl Machines {
     /// Looks at every host that a plan touches, and refuses what would fail later.
     ///
-    /// Gives what people should know before they agree, above all the settings of etcd that will
-    /// change. Exactly these are written by [`perform`](Self::perform).
+    /// Returns warnings for the operator to read before confirming, above all the etcd settings that will
+    /// change. [`perform`](Self::perform) writes exactly those settings.
     pub async fn check(&mut self, plan: &Plan) -> Result<Vec<Finding>, Vec<Finding>> {
         let jobs = Job::all(plan);
         let is_dead =
             |job: &&Job| job.live.as_ref().is_some_and(|live| live.health == Health::Dead);
-        // Its disk may be the last one of the cluster that people know.
+        // A dead member's disk may be the last copy of the original cluster, if a second one replaced it.
         if jobs.iter().any(|job| is_dead(&job)) {
             second_cluster(&self.disks(&plan.topology).await.0)?;
         }
         if !self.driver.kind.has_units() {
-            // The process of any other member shows that its data is there.
+            // Check only dead members: a running member evidently has its data.
             let looks = join_all(jobs.iter().filter(is_dead).map(|job| self.check_data(job))).await;
             return permit(looks.into_iter().filter_map(Result::err).collect());
         }
@@ -65,21 +65,21 @@ impl Machines {
         let running = plan.base.members.iter().filter(|member| member.health.may_run());
         let urls = running.flat_map(|member| &member.peer_urls);
         let urls = urls.chain(plan.topology.members.iter().flat_map(|member| &member.peer_urls));
-        // Behind a network address translation, a host may not reach itself.
+        // Behind NAT, a host may be unable to reach its own address.
         let others = urls.filter(|url| !job.entry.iter().any(|it| it.peer_urls.contains(url)));
         let peers: BTreeSet<_> = others.map(|url| url.authority().to_owned()).collect();
         let host = Host { peers: peers.into_iter().collect(), ..self.host(job) };
         let script = Script::check(job, &host);
         let output = self.output(&script).await?;
         Facts::parse(&script.host, &output).ok_or_else(|| {
-            let message = format!("the look at `{}` was cut off", script.host);
+            let message = format!("the check of `{}` was cut off", script.host);
             let last = output.lines().next_back().unwrap_or("it printed nothing");
             Finding::error("E0511", message).detail(last).help("run the same command again")
         })
     }
 
-    /// Looks at the hosts of all members, and tells which cannot be reached. Where only a dead member is
-    /// to be cleaned up, that is no reason to refuse what makes the cluster whole.
+    /// Checks the hosts of all members, and reports the unreachable ones. An unreachable host of a dead
+    /// member is only a warning: cleaning it up must not block the repair of the cluster.
     async fn look_at_members(&self, plan: &Plan, jobs: &[Job]) -> (Peers, Vec<Finding>) {
         let looks = plan.base.members.iter().map(|live| async move {
             (live, self.check_host(plan, &Job::listed(plan, live)).await)
@@ -105,14 +105,14 @@ impl Machines {
 /// What was found on the hosts of the members.
 pub type Peers = BTreeMap<MemberId, Facts>;
 
-/// The member whose settings a new one takes over: the one that it replaces, else the leader.
+/// The member whose settings a new member inherits: the one that it replaces, or else the leader.
 fn model<'p>(plan: &Plan, job: &Job, peers: &'p Peers) -> Option<&'p Facts> {
     let replaced = plan.changes.iter().find(|change| change.entry.as_ref() == Some(&job.member));
     let ids = [replaced.and_then(|change| change.member_id), plan.base.leader];
     ids.into_iter().flatten().find_map(|id| peers.get(&id)).or_else(|| peers.values().next())
 }
 
-/// All settings but those that are a member's own, and secrets, which never leave their host.
+/// All settings except member-specific ones and secrets, which never leave their host.
 fn shared_settings(peer: &Facts) -> BTreeMap<String, String> {
     let is_shared = |(name, value): &(&String, &String)| {
         identity(name).is_none() && !name.starts_with("ETCD_LISTEN_") && *value != "(secret)"
@@ -121,10 +121,10 @@ fn shared_settings(peer: &Facts) -> BTreeMap<String, String> {
     settings.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
-/// Everything that can be said of a host on which a job will start etcd.
+/// All findings about a host on which a job will start etcd.
 pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Finding> {
     let host = &job.place().host;
-    // An earlier step may make room: what it removes is no obstacle.
+    // An earlier stop or wipe on this host may free the ports and the data directory.
     let makes_room = |step: &Step| {
         let kind = &step.action.kind;
         matches!(kind, Kind::Host(HostTask::Stop { at } | HostTask::Wipe { at }) if at.host == *host)
@@ -166,7 +166,7 @@ struct Started<'a> {
     peers: &'a Peers,
 }
 
-/// What is asked of a host that gets a new member.
+/// The checks for a host that gets a new member.
 const CHECKS: [fn(Started<'_>) -> Option<Finding>; 4] = [
     disk_is_large_enough,
     certificates_are_valid,
@@ -187,8 +187,8 @@ impl Started<'_> {
     }
 }
 
-/// An upgrade restarts what somebody has installed. A new member is not older than the others: etcd
-/// refuses a minor version below the cluster's, and a patch version brings back its bugs.
+/// An upgrade only restarts etcd, so the version must be installed. A new member must not be older than its
+/// peers: etcd refuses a minor version below the cluster's, and an older patch brings back fixed bugs.
 fn version_is_installed(started: Started<'_>) -> Option<Finding> {
     let installed = started.facts.version?;
     let newest = || started.peers.values().filter_map(|peer| peer.version).max();
@@ -201,7 +201,7 @@ fn version_is_installed(started: Started<'_>) -> Option<Finding> {
     (installed < needed).then(|| problem().help(format!("install etcd {needed} there")))
 }
 
-/// The leader sends its whole database, which lies beside the log until it is taken over.
+/// The leader sends its whole database, which takes extra space until the member has applied it.
 fn disk_is_large_enough(started: Started<'_>) -> Option<Finding> {
     let needed = 2 * started.peers.values().map(|peer| peer.disk_used).max()?;
     let free = started.facts.disk_free;
@@ -229,7 +229,7 @@ fn certificates_are_valid(started: Started<'_>) -> Option<Finding> {
     })
 }
 
-/// A member connects to its peers with the same certificate that it shows them.
+/// A member uses its peer certificate both as a server and as a client.
 fn peer_certificate_is_for_clients_too(started: Started<'_>) -> Option<Finding> {
     let certificate = started.certificate("ETCD_PEER_CERT_FILE")?;
     let file = &certificate.path;
@@ -242,7 +242,7 @@ fn peer_certificate_is_for_clients_too(started: Started<'_>) -> Option<Finding> 
     (!certificate.is_for_clients).then(problem)
 }
 
-/// Before a member runs, being refused is as good as connected. A dead one need not be reached.
+/// A refused connection is fine if the member has not started yet. Dead members need not be reachable.
 fn members_reach_each_other(started: Started<'_>) -> Option<Finding> {
     let live = &started.plan.base.members;
     let is_at = |urls: &Urls, to: &str| urls.iter().any(|url| url.authority() == to);

@@ -1,6 +1,6 @@
 //! The driver `process`: etcd on this machine, for sandboxes, rehearsals and tests.
 //!
-//! Everything of a member is below `process.root`, in a folder for each host that it was on:
+//! A member's files are under `process.root`, in one folder for each host that it has run on:
 //! `infra0/127.0.0.11` has `data`, `etcd.log` and `etcd.pid`.
 
 use std::env;
@@ -14,7 +14,7 @@ use crate::machines::{Job, LIMIT, Machines, program_path};
 use crate::url::Urls;
 
 impl Machines {
-    /// Tells scripts where the member is.
+    /// Sets the member's directories and programs for the scripts.
     pub(super) fn place_process(&self, job: &Job, host: &mut Host) {
         let process = self.driver.process.clone().unwrap_or_default();
         let (home, found) = self.home(job);
@@ -28,8 +28,8 @@ impl Machines {
         host.programs = programs.map(|path| path.unwrap_or_default().display().to_string());
     }
 
-    /// Where the member belongs, and the folder of its earlier name or address that its data is still in.
-    /// What lies where it belongs counts, whosever it is.
+    /// The member's folder and, if its data is still under an earlier name or address, that old folder.
+    /// Except in a move, data already in the member's folder wins, even if it is another member's.
     fn home(&self, job: &Job) -> (PathBuf, Option<PathBuf>) {
         let process = self.driver.process.clone().unwrap_or_default();
         let root = self.folder.join(process.root);
@@ -46,7 +46,7 @@ impl Machines {
         (home, hosts.map(|host| folder(name, host)).into_iter().find(has_data))
     }
 
-    /// A member that has got another name or address takes its folder along.
+    /// After a change of name or address, stops the member and moves its data to the new folder.
     pub(super) async fn bring_home(&self, job: &Job) -> Result<(), Finding> {
         let (home, found) = self.home(job);
         let Some(old) = found else { return Ok(()) };
@@ -60,7 +60,7 @@ impl Machines {
     }
 }
 
-/// A name that is one folder and no more, whatever the member is called.
+/// Turns any name into a single safe path component.
 fn folder_name(text: &str) -> String {
     let name = text.replace('/', "_");
     if name.starts_with('.') { format!("_{name}") } else { name }

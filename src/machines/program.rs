@@ -1,4 +1,4 @@
-//! A program that runs to its end, while somebody hears what it says.
+//! Runs a program to completion, and streams its output to the caller.
 
 use std::io;
 use std::process::{ExitStatus, Stdio};
@@ -12,26 +12,26 @@ use tokio::time::{sleep, timeout};
 /// How long a program has to end after TERM.
 const TERM_TO_KILL: Duration = Duration::from_secs(10);
 
-/// How long output may pause once the program has ended: what it left running may hold the pipe open
-/// for ever.
+/// How long to wait for more output after the program exits. A process that it left running may hold the pipe
+/// open forever.
 const DRAIN: Duration = Duration::from_millis(200);
 
-/// Where a program says something.
+/// Standard output or standard error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Pipe {
     Out,
     Err,
 }
 
-/// Whoever hears what a program says.
+/// The callback for each line of output.
 pub(super) type OnLine<'a> = dyn FnMut(Pipe, String) + Send + 'a;
 
-/// Variables that may hold a password. It is for the cluster, and for nobody on the way to a host.
+/// Variables that may hold the etcd password. Child processes must not inherit them.
 const SECRETS: [&str; 4] =
     ["ETCDPLAN_PASSWORD", "ETCDPLAN_USER", "ETCDCTL_PASSWORD", "ETCDCTL_USER"];
 
-/// Gives the program its input, and passes on each line that it writes. `None`: it did not end in time,
-/// and was ended with everything that it had started.
+/// Writes `input` to the program, and passes each line of output to `on_line`. `None`: the program timed out,
+/// and its process group was killed.
 pub(super) async fn run(
     command: &mut Command,
     input: &str,
@@ -46,7 +46,7 @@ pub(super) async fn run(
     let mut child = command.process_group(0).spawn()?;
     let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
     if let Some(mut stdin) = child.stdin.take() {
-        // Where ssh could not connect nobody reads it. Its words and its status tell.
+        // The write fails if ssh could not connect. Its stderr and exit status report why.
         let _ = stdin.write_all(input.as_bytes()).await;
     }
     if let Ok(status) = timeout(limit, attend(&mut child, on_line)).await {
@@ -87,7 +87,7 @@ async fn attend(child: &mut Child, on_line: &mut OnLine<'_>) -> io::Result<ExitS
     child.wait().await
 }
 
-/// Ends a program with everything that it started and that stayed in its group.
+/// Terminates a program and its process group.
 async fn end(child: &mut Child, group: Pid) {
     // A group that is gone already needs no signal.
     let _ = kill_process_group(group, Signal::TERM);

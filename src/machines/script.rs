@@ -1,7 +1,7 @@
 //! One short shell script for each job, which a person can read.
 //!
-//! It is the same text whoever runs it: a person, this machine, or ssh on the host. It relies on no
-//! earlier look, and makes sure itself that the data on that host is this member's.
+//! The script is the same whether it runs by hand, locally or over ssh. It does not rely on an earlier look:
+//! it checks for itself that the data on the host belongs to this member.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,20 +19,20 @@ pub struct Script {
     text: String,
 }
 
-/// What a script needs to know beside the job. What is empty it finds out.
+/// The inputs of a script besides the job. The script detects an empty unit or directory on the host.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Host {
     /// The unit that runs etcd, or `none`.
     pub unit: String,
     pub data_dir: String,
     pub wal_dir: String,
-    /// Where the data is that is moved; empty: on this host.
+    /// The host that data is moved from. Empty: this host.
     pub source: String,
-    /// Its directories there: data, and a log that lies apart.
+    /// The data directory and the separate WAL directory on that host.
     pub source_dirs: [String; 2],
     /// What etcd is started with.
     pub settings: BTreeMap<String, String>,
-    /// The names of those that count only where the unit says nothing.
+    /// The names of the settings that apply only if the unit does not set them.
     pub defaults: Vec<String>,
     /// Whether the settings may be written on the host.
     pub writes: bool,
@@ -49,7 +49,7 @@ macro_rules! file {
     };
 }
 
-/// What scripts have in common, in the order in which it runs, each with a function that it defines.
+/// The shared script fragments in execution order, each keyed by a function that it defines.
 const COMMON: [(&str, &str); 7] = [
     ("fail", file!("member")),
     ("property", file!("unit")),
@@ -61,36 +61,36 @@ const COMMON: [(&str, &str); 7] = [
 ];
 
 impl Script {
-    /// Does a job.
+    /// The script that performs a job.
     pub(super) fn new(job: &Job, host: &Host) -> Self {
         let (verb, main) = match &job.task {
             HostTask::Start { .. } => ("start", file!("start")),
             HostTask::Restart { .. } => ("restart", file!("start")),
             HostTask::Stop { .. } => ("stop", file!("stop")),
             HostTask::Wipe { .. } => ("clear the data of", file!("wipe")),
-            HostTask::MoveData { .. } => ("bring the data of", file!("move_data")),
+            HostTask::MoveData { .. } => ("move the data of", file!("move_data")),
             HostTask::PutAside { .. } => ("put aside the data of", file!("put_aside")),
             HostTask::Restore { .. } => ("restore the data of", file!("restore")),
         };
         Self::assemble(verb, main, job, host)
     }
 
-    /// Looks whether etcd could start for a job, and changes nothing.
+    /// A read-only script that checks whether etcd could start for a job.
     pub(super) fn check(job: &Job, host: &Host) -> Self {
         Self::assemble("look at", file!("check"), job, host)
     }
 
-    /// Prints what the data directory holds.
+    /// A script that prints what the data directory holds.
     pub(super) fn inspect(job: &Job, host: &Host) -> Self {
         Self::assemble("inspect", file!("inspect"), job, host)
     }
 
-    /// Puts a script together: what it does comes first, for whoever reads it, with the functions that
-    /// it calls and the values that it asks for.
+    /// Assembles a script from the variables that it uses, its main part, and the functions that it calls.
+    /// The main part precedes the functions, for readability.
     ///
-    /// The parentheses have three uses. The shell reads all of the script before it runs any of it, so
-    /// half a script, after a cut connection, does nothing. No command in it can read the rest of the
-    /// script as its input. And whoever pastes it keeps the shell when it exits.
+    /// The subshell has three purposes. The shell parses all of it before running any, so a script truncated
+    /// by a lost connection does nothing. No command can consume the rest of the script as its input. And
+    /// `exit` does not close the shell of an operator who pastes the script.
     fn assemble(verb: &str, main: &str, job: &Job, host: &Host) -> Self {
         let finds = host.data_dir.is_empty() || (host.unit.is_empty() && main.contains("UNIT"));
         let mut common = if finds { file!("find").to_owned() } else { String::new() };
@@ -112,7 +112,7 @@ impl Script {
     }
 }
 
-/// Everything that scripts ask for, by name.
+/// All variables that scripts can use.
 fn values(job: &Job, host: &Host) -> Vec<(&'static str, String)> {
     let yes_or_no = |is_so| if is_so { "yes" } else { "no" }.to_owned();
     let ids: Vec<_> = job.ids().iter().map(|byte| format!("{byte:02x}")).collect();
@@ -122,7 +122,7 @@ fn values(job: &Job, host: &Host) -> Vec<(&'static str, String)> {
     let is_restart = matches!(job.task, HostTask::Restart { .. });
     let mut values = vec![
         ("MEMBER", job.member.to_string()),
-        // No log begins with a dash.
+        // A dash never matches the hex dump of a log.
         ("IDS", if ids.is_empty() { "-".to_owned() } else { ids.concat() }),
         ("IS_NEW", yes_or_no(job.is_new())),
         ("IS_RESTORED", yes_or_no(job.recovery.is_some() && !job.is_new())),
@@ -135,7 +135,7 @@ fn values(job: &Job, host: &Host) -> Vec<(&'static str, String)> {
         ("WRITES", yes_or_no(host.writes)),
         ("PEERS", host.peers.join(" ")),
         ("FROM_HOST", host.source.clone()),
-        // A shell there reads them once more.
+        // Quoted twice, because a shell on the source host parses them again.
         ("FROM_DIR", quote(from_dir)),
         ("FROM_WAL_DIR", if from_wal_dir.is_empty() { String::new() } else { quote(from_wal_dir) }),
         ("ETCD", etcd),
@@ -161,7 +161,7 @@ fn values(job: &Job, host: &Host) -> Vec<(&'static str, String)> {
     values
 }
 
-/// Between single quotes the shell changes nothing; a single quote itself has to stand outside.
+/// Quotes a value for the shell. A single quote must be escaped outside the quotes.
 fn quote(value: &str) -> String {
     format!("'{}'", value.replace('\'', r"'\''"))
 }

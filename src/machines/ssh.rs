@@ -7,33 +7,33 @@ use tokio::process::Command;
 
 use crate::finding::Finding;
 
-/// How hosts are reached by ssh: each by one connection, which closes a minute after the last script,
-/// also if we are killed.
+/// The ssh settings. Each host gets one shared connection, which closes a minute after the last script, even
+/// if this process is killed.
 #[derive(Debug)]
 pub(super) struct Ssh {
-    /// Whom to log in as; else ssh's configuration decides.
+    /// The user to log in as. `None`: ssh's configuration decides.
     pub user: Option<String>,
-    /// Another configuration file than `~/.ssh/config`.
+    /// A configuration file to use instead of `~/.ssh/config`.
     pub config: Option<PathBuf>,
-    /// Where the connections are kept. It is for this run alone: in the next one, the same address may
-    /// be another machine.
+    /// The folder for the control sockets. It is private to this run: in the next run, the same address may
+    /// be a different machine.
     pub connections: TempDir,
 }
 
-/// What runs there: a shell that reads a script, as root.
+/// The remote command: a root shell that reads the script from standard input.
 const AS_ROOT: &str =
     r#"sh -c 'if [ "$(id -u)" = 0 ]; then exec sh -s; else exec sudo -n sh -s; fi'"#;
 
-/// What ssh ends with when it fails itself.
+/// The exit status of ssh for its own errors.
 pub(super) const FAILED: i32 = 255;
 
-/// What ssh says, what it means, and what helps. The first that fits counts.
+/// Known ssh errors as (pattern, problem, help). The first match wins.
 const SSH: [(&str, &str, &str); 8] = [
     ("ControlPath too long", "`TMPDIR` has a long path", "set a shorter one: `TMPDIR=/tmp`"),
     (
         "Offending ",
         "its host key has changed",
-        "if it was installed anew, delete that line; else somebody may be in between",
+        "if the host was reinstalled, delete that line; otherwise suspect a man-in-the-middle",
     ),
     (
         "Host key verification failed",
@@ -51,7 +51,7 @@ const SSH: [(&str, &str, &str); 8] = [
     ("Permission denied (", "it accepts none of our keys", "try it by hand: `ssh -v HOST`"),
 ];
 
-/// The same of sudo.
+/// The same for sudo.
 const SUDO: [(&str, &str, &str); 2] = [
     (
         "sudo: a password is required",
@@ -62,7 +62,7 @@ const SUDO: [(&str, &str, &str); 2] = [
 ];
 
 impl Ssh {
-    /// Runs the script that it gets on a host.
+    /// The command that runs its standard input as a script on a host.
     pub(super) fn command(&self, host: &str) -> Command {
         let mut command = Command::new("ssh");
         command.args(self.login()).args([
@@ -84,7 +84,7 @@ impl Ssh {
         config.chain(user).flatten().collect()
     }
 
-    /// Why a host cannot be worked on, by the words of ssh and sudo. None: it was reached.
+    /// Diagnoses an ssh or sudo failure from its stderr. `None`: the script itself failed.
     pub(super) fn obstacle(&self, host: &str, status: i32, words: &[String]) -> Option<Finding> {
         let known = if status == FAILED { SSH.as_slice() } else { SUDO.as_slice() };
         let login = shell_words::join(self.login().iter().map(String::as_str).chain([host]));
@@ -95,7 +95,7 @@ impl Ssh {
                 return Some(Finding::error("E0510", message).detail(line).help(help));
             }
         }
-        // Of a connection that breaks later, ssh says nothing. What was begun may go on there.
+        // ssh prints nothing if an established connection breaks. The script may still be running.
         let lost = || Finding::not_yet("E0510", format!("lost the connection to `{host}`"));
         (status == FAILED).then(|| lost().details(words))
     }

@@ -1,7 +1,7 @@
-//! What comes before what, and why.
+//! The dependencies between steps, and their reasons.
 //!
-//! A node holds the steps of one member. An edge says what must come first. Where nothing must, the
-//! nodes stand in the order that one would prefer, so that a plan does not wander.
+//! A node holds the steps of one member. An edge says what must come first. The nodes are stored in the
+//! preferred order, which keeps plans predictable where no edge applies.
 
 use std::collections::BTreeMap;
 use std::ptr;
@@ -24,10 +24,10 @@ use crate::topology::Topology;
 /// The steps of each member, and what must come first.
 pub type Graph<'a> = DiGraph<Sequence<'a>, &'static str>;
 
-/// What one would do first. The words say why it comes after what stands above it.
+/// The preferred order of changes. Each string says why its phase follows the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
 enum Phase {
-    /// Members that are down and stay, or are not yet what they should be.
+    /// Members that stay, but are down or have not finished joining.
     Finish,
     #[strum(serialize = "what is half done is finished first")]
     DeadLeave,
@@ -47,9 +47,9 @@ pub fn required(plan: &Plan) -> Result<Graph<'_>, Finding> {
     changes.sort_by_key(|change| {
         let phase = phase(change, plan);
         let is_leader = change.member_id.is_some() && change.member_id == plan.base.leader;
-        // It may hang. Whoever answers can tell what its restart brings.
+        // An unreachable member may be hung, so it goes first. One that answers can report on its restart.
         let answers = plan.live(change).is_none_or(|live| live.health != Health::Unknown);
-        // One learner can join at a time, so a lasting one comes last. It is restarted first.
+        // Only one learner can join at a time, so a permanent learner joins last. It is restarted first.
         let is_learner = plan.wanted(change).is_some_and(|wanted| wanted.role == Role::Learner);
         (phase, answers, is_leader, is_learner != (phase == Phase::Restart))
     });
@@ -73,7 +73,7 @@ fn phase(change: &Change, plan: &Plan) -> Phase {
     let is_down = live.is_some_and(|live| !live.health.may_run());
     let leaves_first =
         wanted.zip(live).is_some_and(|(new, old)| new.needs_place_of(old, &plan.topology));
-    // A new member of its name has taken its place, and only its removal is left.
+    // A new member with the same name has replaced it, and only its removal is left.
     let name = live.and_then(|live| live.name.as_ref());
     let is_replaced = name.is_some_and(|name| plan.topology.member(name).is_some());
     match change.kind {
@@ -106,7 +106,7 @@ fn free_places_first(graph: &mut Graph<'_>, topology: &Topology) {
     }
 }
 
-/// Unless the new one waits for the place of the old one, if only by way of others.
+/// Adds no edge if the new member waits, directly or indirectly, for the old member's place.
 fn vote_before_the_old_one_leaves(graph: &mut Graph<'_>) {
     for (joining, leaving) in graph.node_indices().zip(graph.node_indices().skip(1)) {
         let (new, old) = (&graph[joining], &graph[leaving]);
@@ -119,7 +119,7 @@ fn vote_before_the_old_one_leaves(graph: &mut Graph<'_>) {
     }
 }
 
-/// The steps in the order that was found. Each says after which others it comes, and why.
+/// The steps in the chosen order, each with its dependencies and their reasons.
 pub fn explain(mut graph: Graph<'_>, mut order: Order, plan: &Plan) -> Vec<Step> {
     clean_up_last(&mut graph, &mut order, &plan.topology);
     for ((before, _), (after, _)) in order.iter().zip(order.iter().skip(1)) {
@@ -137,7 +137,7 @@ pub fn explain(mut graph: Graph<'_>, mut order: Order, plan: &Plan) -> Vec<Step>
         });
         let mut depends_on: Vec<_> = depends_on.collect();
         depends_on.sort_by_key(|before| before.step);
-        // Only the first node follows no other one: what precedes it is the backup.
+        // Only the first node has no dependency, so the step before it is the backup.
         if depends_on.is_empty() && !all.is_empty() {
             depends_on.push(Dependency { step: 1, reason: "a backup comes first".into() });
         }
@@ -151,8 +151,8 @@ pub fn explain(mut graph: Graph<'_>, mut order: Order, plan: &Plan) -> Vec<Step>
     all
 }
 
-/// The host of a dead member may be gone with it, so what is left to do there comes last. The edge from a
-/// node to itself says that these steps follow its first one.
+/// The host of a dead member may be gone too, so its clean-up comes last. An edge from the node to itself
+/// makes the clean-up depend on the node's first step, the removal.
 fn clean_up_last(graph: &mut Graph<'_>, order: &mut Order, topology: &Topology) {
     let mut clean_ups = Order::new();
     for (node, steps) in &mut *order {
@@ -164,7 +164,7 @@ fn clean_up_last(graph: &mut Graph<'_>, order: &mut Order, topology: &Topology) 
     order.append(&mut clean_ups);
 }
 
-/// The backup that the policy wants: of a follower, since the leader has enough to do.
+/// The backup that the policy requires, preferably from a follower to spare the leader.
 fn backup(plan: &Plan) -> Option<Step> {
     let dir = plan.topology.policy.backup_dir.clone()?;
     let base = plan.first_stage();
@@ -179,7 +179,7 @@ fn preference(graph: &Graph<'_>, before: NodeIndex, after: NodeIndex, plan: &Pla
     if after < before {
         "the other way round is less safe, or impossible"
     } else if earlier == later {
-        "one member changes at a time, the leader's last"
+        "one member changes at a time, the leader last"
     } else {
         later.into()
     }

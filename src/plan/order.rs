@@ -1,7 +1,7 @@
-//! The safest order: that in which the most members can be lost at its worst moment.
+//! Finds the safest order: the one that can lose the most voters at its worst moment.
 //!
 //! 1. Take the first node of the graph that may come next and that the rule book allows.
-//! 2. Go on like that. Where it leads nowhere, go back and take the next one.
+//! 2. Repeat. At a dead end, backtrack and try the next node.
 //! 3. Raise the floor for can-lose until there is no order left. Below the floor only those steps
 //!    are allowed that make nothing worse.
 //!
@@ -23,7 +23,7 @@ use crate::safety::{Limits, assess};
 /// Nodes in their order, each with its steps.
 pub type Order = Vec<(NodeIndex, Vec<Step>)>;
 
-/// Finds the safest order, or tells what stands in the way of any.
+/// Finds the safest order, or reports why no order is safe.
 pub fn safest(graph: &Graph<'_>, plan: &Plan) -> Result<Order, Vec<Finding>> {
     let (base, limits, voters) = (plan.first_stage(), plan.limits, plan.topology.voters().count());
     // No order does better than the cluster that it ends with.
@@ -45,10 +45,10 @@ pub fn safest(graph: &Graph<'_>, plan: &Plan) -> Result<Order, Vec<Finding>> {
     Ok(safest.unwrap_or_default())
 }
 
-/// After more dead ends no order is looked for. In hundreds of clusters, 20 were the most before one.
+/// The search gives up beyond this. Over hundreds of clusters, no successful search hit more than 20.
 const MOST_DEAD_ENDS: usize = 200;
 
-/// What decides when the steps of a member can be taken: neither its name nor its address.
+/// A key of the properties that decide when a member's steps can run. Its name and address do not matter.
 fn likeness(node: NodeIndex, graph: &Graph<'_>, plan: &Plan) -> String {
     let Sequence { live, steps, .. } = &graph[node];
     let live = live.map(|it| (it.role, it.health, it.version, plan.base.leads(it)));
@@ -59,20 +59,20 @@ fn likeness(node: NodeIndex, graph: &Graph<'_>, plan: &Plan) -> String {
 
 struct Search<'g> {
     graph: &'g Graph<'g>,
-    /// What each node is like, and those that wait for it.
+    /// The `likeness` of each node, and of the nodes that wait for it.
     alike: &'g [(String, BTreeSet<String>)],
     limits: Limits,
-    /// What was done where there was no way on. Who leads by then does not matter: where the quorum
-    /// stays, leadership can be moved.
+    /// Sets of completed nodes from which no order exists. The leader is not part of the key: as long as
+    /// there is a quorum, leadership can be moved.
     dead_ends: BTreeSet<BTreeSet<NodeIndex>>,
-    /// How much was done at the farthest point.
+    /// The number of nodes completed at the deepest point of the search.
     farthest: usize,
-    /// What stood in the way of all else there.
+    /// The findings that blocked the remaining nodes at that point.
     obstacles: Vec<Finding>,
 }
 
 impl Search<'_> {
-    /// A safe order for all that is not `done`.
+    /// A safe order for the nodes that are not `done`.
     fn finish(&mut self, cluster: &ClusterModel, done: &BTreeSet<NodeIndex>) -> Option<Order> {
         if done.len() == self.graph.node_count() {
             return Some(Order::new());
@@ -84,7 +84,7 @@ impl Search<'_> {
         for next in self.graph.node_indices().filter(|next| !done.contains(next)) {
             let mut before = self.graph.neighbors_directed(next, Incoming);
             let is_free = before.all(|before| done.contains(&before));
-            // Of nodes that are alike, trying one is enough.
+            // Among equivalent nodes, trying one is enough.
             if !is_free || !tried.insert(self.alike.get(next.index())) {
                 continue;
             }
@@ -107,7 +107,7 @@ impl Search<'_> {
         None
     }
 
-    /// The steps of a node, with leadership moved where it must be, and the cluster then.
+    /// The steps of a node, including any leadership transfer, and the resulting cluster.
     fn take(
         &self,
         node: NodeIndex,
@@ -120,7 +120,7 @@ impl Search<'_> {
         for step in &self.graph[node].steps {
             let later = later.iter().map(|later| &later.action);
             let first = cluster.move_leader_first(&step.action, later);
-            let first = first.map(|action| Step::new(action, "its member is about to go down"));
+            let first = first.map(|action| Step::new(action, "the leader is about to go down"));
             for step in first.into_iter().chain([step.clone()]) {
                 permit(assess(&cluster, &step.action, &self.limits))?;
                 cluster = cluster.after(&step.action)?;

@@ -18,11 +18,11 @@ use crate::topology::{MemberSpec, Topology};
 /// The steps of one member. Nothing comes between them, so no member is left half-way.
 #[derive(Clone, Debug)]
 pub struct Sequence<'a> {
-    /// What happens to it.
+    /// The change that these steps belong to.
     pub change: &'a Change,
-    /// As the member will be. None: it leaves.
+    /// The member's entry in the file; `None` if it leaves.
     pub wanted: Option<&'a MemberSpec>,
-    /// As it was. None: it is new.
+    /// The live member; `None` if it is new.
     pub live: Option<&'a LiveMember>,
     /// What is done, in order.
     pub steps: Vec<Step>,
@@ -43,7 +43,7 @@ pub fn sequences<'a>(change: &'a Change, plan: &'a Plan) -> Vec<Sequence<'a>> {
 }
 
 impl Sequence<'_> {
-    /// Whether the member leaves, its host may be gone with it, and nobody needs its place.
+    /// Whether the member leaves, its host may be gone too, and no other member needs its place.
     pub fn may_be_gone(&self, topology: &Topology) -> bool {
         let Some(old) = self.live.filter(|_| self.wanted.is_none()) else { return false };
         matches!(old.health, Health::Dead | Health::Unknown)
@@ -72,11 +72,11 @@ fn leave(change: &Change, old: &LiveMember, plan: &Plan) -> Vec<Step> {
     };
     let (coming, staying): (Vec<_>, Vec<_>) =
         plan.changes.iter().filter(needs_directory).partition(|other| other.arrives());
-    // A new member never begins on old data. What another one may use is not cleared.
+    // A new member never starts on old data. A directory that a remaining member may use is not wiped.
     let is_cleared = !coming.is_empty() || plan.topology.policy.wipe_removed;
     let wipes = is_cleared && staying.is_empty();
     let why_it_stops = if is_cleared && !wipes {
-        "it must not run on; its directory stays, since another member may use it"
+        "it must not keep running; its directory stays, since another member may use it"
     } else {
         "a removed etcd exits, and systemd would restart it"
     };
@@ -87,7 +87,7 @@ fn leave(change: &Change, old: &LiveMember, plan: &Plan) -> Vec<Step> {
         [
             (true, remove, change.reason.clone()),
             (wipes || old.health.may_run(), stop, why_it_stops.into()),
-            (wipes, Kind::Host(HostTask::Wipe { at }), "nobody begins on its data".into()),
+            (wipes, Kind::Host(HostTask::Wipe { at }), "its data must not be reused".into()),
         ],
     )
 }
@@ -97,9 +97,9 @@ fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, topology: &Topology
 
     let readdressed = new.peer_urls != old.peer_urls;
     let moves = change.kind == Move;
-    // With one or two voters a stopped process takes the quorum, and with it the update.
+    // With one or two voters, stopping one loses the quorum that the update needs.
     let update_first = !moves || topology.voters().count() <= 2;
-    // A process may hang where nobody can see it, and who asks for a restart means that one.
+    // A member that looks dead may be hung, so a requested restart is never reduced to a start.
     let starts = moves || (!matches!(change.kind, Keep | Restart) && !old.health.may_run());
     let restarts = !starts && matches!(change.kind, Readdress | Rename | Upgrade | Restart);
     let promotes = old.role == Role::Learner && new.role == Role::Voter;
@@ -127,7 +127,7 @@ fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, topology: &Topology
     )
 }
 
-/// Those steps that are needed.
+/// Builds the steps whose condition is true.
 fn steps<const N: usize>(member: &Name, steps: [(bool, Kind, Cow<'static, str>); N]) -> Vec<Step> {
     let needed = steps.into_iter().filter(|(is_needed, ..)| *is_needed);
     let step = |(_, kind, reason)| Step::new(Action { member: member.clone(), kind }, reason);

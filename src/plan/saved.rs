@@ -9,7 +9,7 @@ use crate::json;
 use crate::plan::Plan;
 use crate::safety::Limits;
 
-/// A digest of the whole plan but its id.
+/// A digest of the whole plan except its id.
 pub fn digest(plan: &Plan) -> String {
     let unnamed = Plan { plan_id: String::new(), ..plan.clone() };
     let digest = Sha256::digest(json::write(&unnamed));
@@ -18,8 +18,8 @@ pub fn digest(plan: &Plan) -> String {
 }
 
 impl Plan {
-    /// Reads a saved plan, whole or not at all: its steps are judged anew, and all that follows from
-    /// them must be what the file says.
+    /// Reads and verifies a saved plan: its steps are judged again, and everything derived from them must
+    /// match the file.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
         const HELP: &str = "make the plan again: `etcdplan plan -o PLAN`";
         let saved: Self = json::read_versioned(text).map_err(|reason| {
@@ -29,7 +29,7 @@ impl Plan {
                 .help(HELP)
         })?;
         let mut again = saved.clone();
-        // A recovery has no other way than the one that is left.
+        // `policy.minCanLose` does not apply to a recovery, which has no alternative.
         if saved.base.standing().has_quorum() {
             again.limits.min_can_lose = Limits::from(&saved.topology.policy).min_can_lose;
         }
@@ -42,8 +42,7 @@ impl Plan {
         Ok(again)
     }
 
-    /// Whether each live member has one name, and one that people know it by: its own, its id, or
-    /// that of its entry.
+    /// Whether each live member has a unique, recognizable name: its own, its id, or that of its entry.
     fn names_every_member(&self) -> bool {
         let is_known = |change: &Change| {
             let Some(id) = change.member_id else { return true };

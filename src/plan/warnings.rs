@@ -1,6 +1,6 @@
-//! What is allowed, and people should know before they approve a plan.
+//! Warnings that reviewers should see before they approve a plan.
 //!
-//! All of it follows from the document, so that a saved plan can hide none of it.
+//! They are all derived from the plan itself, so a saved plan cannot hide them.
 
 use crate::amount::Size;
 use crate::diff::{Change, ChangeKind};
@@ -14,7 +14,7 @@ use crate::topology::DataPolicy;
 pub(super) fn warnings(plan: &Plan) -> Vec<Finding> {
     let is_recovery = !plan.steps.is_empty() || plan.limits.allow_outage;
     if is_recovery && plan.first_stage().lost_quorum().is_some() {
-        // It says itself what may be lost.
+        // A recovery has its own warnings about what may be lost.
         return Vec::new();
     }
     let of_the_plan = [no_voter_to_spare(plan), unfinished_apply(&plan.base)];
@@ -48,7 +48,7 @@ fn no_voter_to_spare(plan: &Plan) -> Option<Finding> {
     Some(finding.detail("the cluster is in this state already: waiting does not make it safer"))
 }
 
-/// A plan starts what the file keeps only if it is asked to. The disk of a dead member may be gone.
+/// A plan starts an unchanged member only on request. The disk of a dead member may be gone.
 fn a_member_is_down(plan: &Plan, change: &Change) -> Option<Finding> {
     let (live, Change { kind, member, .. }) = (plan.live(change)?, change);
     let is_well = matches!(live.health, Health::Healthy | Health::Behind);
@@ -88,9 +88,9 @@ pub(super) fn quota_is_small(plan: &Plan, change: &Change) -> Option<Finding> {
     const SETTING: &str = "ETCD_QUOTA_BACKEND_BYTES";
     let entry = plan.wanted(change).filter(|_| change.kind != ChangeKind::Keep)?;
     let set = entry.host.env.get(SETTING).and_then(|bytes| bytes.parse::<i64>().ok());
-    // A member that stays has its own, and where it is a unit, a new one takes over that of a peer.
+    // An existing member keeps its quota. With systemd units, a new member inherits a peer's.
     let is_default = change.arrives() && !plan.topology.driver.kind.has_units();
-    // For etcd, 0 is the default, and a negative one is none.
+    // For etcd, 0 means the default, and a negative value means no limit.
     let bytes = set.filter(|bytes| *bytes != 0).or(is_default.then_some(2 << 30))?;
     let (quota, size) = (Size(bytes.try_into().ok()?), plan.base.db_size()?);
     let others = plan.base.members.iter().filter_map(|live| live.quota).min();

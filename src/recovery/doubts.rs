@@ -1,7 +1,7 @@
-//! What stands in the way back, and what would tell more.
+//! Checks that block a recovery, and how to get the missing evidence.
 //!
-//! A doubt is one function, as a rule of the rule book is. Its help leads on: a law follows it until
-//! the cluster is back, or nothing is left of it.
+//! Each doubt is one function, like a rule in the rule book. Its help must make progress: a test follows the
+//! help until the cluster is back, or nothing is left to recover.
 
 use crate::finding::{Finding, permit};
 use crate::member::{Health, Name, Role};
@@ -13,7 +13,7 @@ use crate::text::Text;
 
 type Doubt = fn(&Roster<'_>) -> Vec<Finding>;
 
-/// Whichever way it is.
+/// Checked before any recovery.
 pub(super) const ALWAYS: &[Doubt] = &[
     a_lost_name_is_unknown,
     a_lost_member_is_there,
@@ -23,7 +23,7 @@ pub(super) const ALWAYS: &[Doubt] = &[
     data_is_of_another_cluster,
 ];
 
-/// Before a new cluster begins.
+/// Checked before restoring a new cluster.
 pub(super) const RESTORE: &[Doubt] = &[a_disk_is_unseen, a_running_member_is_silent];
 
 pub(super) fn check(doubts: &[Doubt], roster: &Roster<'_>) -> Result<(), Vec<Finding>> {
@@ -39,7 +39,7 @@ fn each(
     roster.members.iter().filter(is_doubtful).map(finding).collect()
 }
 
-/// One linearizable read is proof, whoever else is unseen or called lost.
+/// One linearizable read proves a quorum, even if other members are unreachable or declared lost.
 pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
     let Some(live) = &roster.survey.live else { return Vec::new() };
     if let Some(second) = live.disturbance(Disturbance::SecondCluster) {
@@ -71,7 +71,7 @@ fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
 }
 
 fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
-    // The others may do without one whose etcd does not start.
+    // A member whose etcd does not start may be declared lost if the others have a quorum without it.
     let is_needed = election::quorum(roster).is_none();
     let has_data = |old: &Old<'_>| is_needed && old.data().is_some();
     let is_there = |old: &&Old<'_>| old.is_lost && (old.health().may_run() || has_data(old));
@@ -92,7 +92,7 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
     })
 }
 
-/// Nobody looks at its host, and it may be part of a quorum.
+/// The host of such a member is not inspected, and the member may be part of a quorum.
 fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
     let is_missing = |old: &&Old<'_>| old.listed.is_some() && old.spec.is_none() && !old.is_lost;
     each(roster, is_missing, |old| {
@@ -116,7 +116,7 @@ fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
     })
 }
 
-/// It does not know that it was removed, and could win the votes of older disks.
+/// Such a member does not know that it was removed, and could win the votes of members with older disks.
 fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
     let runs = |old: &&Old<'_>| match old.disk {
         Some(disk) => disk.state == DiskState::Runs && old.data().is_none(),
@@ -130,7 +130,7 @@ fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
 
 fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     let place = |old: &Old<'_>| Some((old.disk?.cluster, format!("the data of `{}`", old.name)));
-    let live = roster.survey.live.as_ref().map(|live| (live.cluster_id, "who answers".to_owned()));
+    let live = roster.survey.live.as_ref().map(|live| (live.cluster_id, "live members".to_owned()));
     let file = roster.topology.cluster.id.map(|id| (id, "`cluster.id` in the file".to_owned()));
     let found: Vec<_> = roster.members.iter().filter_map(place).chain(live).chain(file).collect();
     if found.iter().all(|(id, _)| found.first().is_some_and(|(first, _)| first == id)) {
@@ -141,7 +141,7 @@ fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     vec![found.iter().fold(finding, |it, (id, what)| it.detail(format!("cluster {id}: {what}")))]
 }
 
-/// Whoever cannot be seen is not lost until somebody says so.
+/// A member whose data was not found counts as lost only when the operator says so.
 fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
     let is_unseen = |old: &&Old<'_>| old.listed.is_some() && old.data().is_none() && !old.is_lost;
     each(roster, is_unseen, |old| {
@@ -155,23 +155,23 @@ fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
                 .help("if it was deleted: `etcdctl snapshot save FILE`, stop it, and use `--backup FILE`");
         } else if old.is_seen() {
             let finding = Finding::refusal("E0482", format!("`{name}` has no data"))
-                .help("look whether its disk is mounted, and where the file says");
-            let other = |disk: &Disk| format!("at its place is the data of member {}", disk.member);
+                .help("check that its disk is mounted where the file says");
+            let other = |disk: &Disk| format!("the data there belongs to member {}", disk.member);
             finding.details(old.disk.map(other))
         } else {
-            let message = format!("nobody has seen the disk of `{name}`: it may be alive");
+            let message = format!("`{name}` may be alive: its disk was not inspected");
             look_there(Finding::refusal("E0482", message), name)
         };
         finding.help(format!("if it is gone for good: `--lost {name}`"))
     })
 }
 
-/// It may have a quorum with members that nobody sees from here.
+/// Such a member may form a quorum with members that are unreachable from here.
 fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
     let runs = |old: &Old<'_>| old.disk.is_some_and(|disk| disk.state == DiskState::Runs);
     let is_silent = |old: &&Old<'_>| old.votes() && runs(old) && !old.answers();
     each(roster, is_silent, |old| {
-        let message = format!("`{}` runs, but could not be asked for a quorum", old.name);
+        let message = format!("`{}` runs, but did not answer the quorum check", old.name);
         Finding::refusal("E0482", message)
             .help("run this from where it can be reached, or name an address: `--endpoints`")
             .help("if it hangs: stop it, and run this again")

@@ -1,4 +1,4 @@
-//! Who the members were, and what is left of each.
+//! The members of the lost cluster, and what is left of each.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::survey::{Disk, DiskState, ListedMember, Survey};
 use crate::topology::{MemberSpec, Topology};
 use crate::url::Urls;
 
-/// Everybody that the file or any disk knows.
+/// Every member that the file or any disk lists.
 #[derive(Debug)]
 pub(super) struct Roster<'a> {
     pub topology: &'a Topology,
@@ -26,17 +26,17 @@ pub(super) struct Old<'a> {
     pub name: Name,
     /// Its entry in the file.
     pub spec: Option<&'a MemberSpec>,
-    /// As the lost cluster lists it. None: it is no member, or it was one earlier.
+    /// Its entry in the lost cluster's member list; `None` if it is not, or no longer, a member.
     pub listed: Option<LiveMember>,
-    /// As only an older disk lists it: it was a member earlier.
+    /// Its entry on an older disk, if it is a former member.
     pub former: Option<LiveMember>,
-    /// What is at its place in the file, whoever wrote it.
+    /// The data at its location in the file, which may belong to another member.
     pub disk: Option<&'a Disk>,
-    /// Whether somebody looked there.
+    /// Whether that location was inspected.
     is_looked_at: bool,
-    /// As the members see it that answer.
+    /// Its state according to the members that answer.
     live: Option<&'a LiveMember>,
-    /// Whether the operator calls it gone for good.
+    /// Whether the operator has declared it lost.
     pub is_lost: bool,
 }
 
@@ -51,7 +51,7 @@ impl<'a> Roster<'a> {
         });
         let older = survey.disks().map(|disk| observed(&disk.lists[0]));
         let former = outside(topology, older, &list);
-        // Who answers may know members that no disk lists yet.
+        // Running members may know of members that no disk lists yet.
         let mut newer = outside(topology, survey.live.iter().cloned(), &list);
         newer.retain(|id, _| !former.contains_key(id));
         let others = surplus.into_iter().cloned().chain(newer.into_values()).map(|listed| {
@@ -63,7 +63,7 @@ impl<'a> Roster<'a> {
         Ok(Self { topology, survey, members: in_file.chain(others).chain(former).collect() })
     }
 
-    /// The lost cluster, as the first step finds it; with `all`, also whoever has data and is no member.
+    /// The lost cluster before the first step. With `all`, it includes non-members that have data.
     pub(super) fn observation(&self, all: bool) -> Observation {
         let members = self.members.iter().filter(|old| old.listed.is_some() || all);
         let mut members: Vec<_> = members.filter_map(Old::observed).collect();
@@ -80,7 +80,7 @@ impl<'a> Roster<'a> {
     }
 }
 
-/// A database alone does not tell whose it is. It is taken for that of the member at its place.
+/// A database without a log does not record its owner, so it is attributed to the member at its location.
 pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
     let cluster = survey.disks().map(|disk| disk.cluster).max().unwrap_or_default();
     let listed = list(&survey).members;
@@ -95,7 +95,7 @@ pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
     survey
 }
 
-/// The members by the farthest log; else as those list them that answer, or the backup.
+/// The member list from the most up-to-date log, or else from the answering members, or from the backup.
 fn list(survey: &Survey) -> Observation {
     let rank = |disk: &&Disk| (survey.is_complete(&disk.log), disk.log.end());
     let farthest = survey.disks().max_by_key(rank);
@@ -107,7 +107,7 @@ fn list(survey: &Survey) -> Observation {
     }
 }
 
-/// Whom only these other lists have, and no place of the file.
+/// Members that appear only in the `others` lists, and share no peer URL with an entry in the file.
 fn outside(
     topology: &Topology,
     others: impl Iterator<Item = Observation>,
@@ -163,25 +163,25 @@ impl<'a> Old<'a> {
         }
     }
 
-    /// Whether it tells us itself that it runs.
+    /// Whether the member itself reports that it is running.
     pub(super) fn answers(&self) -> bool {
         self.live.is_some_and(|live| live.health.may_run() && live.health != Health::Unknown)
     }
 
-    /// Its own data. At its place there may be that of a member that it has replaced.
+    /// Its own data. Its location may instead hold the data of a member that it replaced.
     pub(super) fn data(&self) -> Option<&'a Disk> {
         let listed = self.listed.as_ref()?;
         self.disk.filter(|disk| disk.member == listed.id)
     }
 
-    /// Where the others look for it, if that is another host than the file's, and its data is not there.
+    /// Its listed peer URLs, if the file names a different host and its data is not on that host.
     pub(super) fn elsewhere(&self) -> Option<&Urls> {
         let listed = &self.listed.as_ref()?.peer_urls;
         let is_there = self.spec?.peer_urls.shares_host(listed) || self.data().is_some();
         (!is_there).then_some(listed)
     }
 
-    /// Whether somebody looked at its host.
+    /// Whether its host was inspected.
     pub(super) fn is_seen(&self) -> bool {
         self.is_looked_at && self.elsewhere().is_none()
     }
@@ -190,12 +190,12 @@ impl<'a> Old<'a> {
         self.listed.as_ref().is_some_and(|listed| listed.role == Role::Voter)
     }
 
-    /// Whether it is taken for gone though nobody looked at its host.
+    /// Whether it is treated as lost although its host was not inspected.
     pub(super) fn is_given_up(&self) -> bool {
         !self.is_seen() && (self.is_lost || self.former.is_some())
     }
 
-    /// What etcd starts on, where the other members look for it.
+    /// Its disk, if etcd can start on it at the peer URLs that the other members know.
     pub(super) fn startable(&self) -> Option<&Disk> {
         let (listed, spec) = (self.listed.as_ref()?, self.spec?);
         let is_found = listed.peer_urls == spec.peer_urls;

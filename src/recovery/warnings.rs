@@ -1,11 +1,11 @@
-//! What people should know before they agree: what may be lost, and who is left out.
+//! Warnings to read before approving a recovery: what may be lost, and which members are left out.
 
 use crate::finding::Finding;
 use crate::quorum::Standing;
 use crate::recovery::roster::{Old, Roster};
 use crate::survey::{Backup, DiskState};
 
-/// Every acknowledged write is in the logs of a quorum. Fewer may lack some.
+/// Every acknowledged write is in the logs of a quorum. With fewer logs, some writes may be missing.
 pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     if let Some(backup) = &roster.survey.backup {
         return what_a_backup_lacks(roster, backup);
@@ -34,13 +34,13 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
     let is_foreign = !listed.any(|id| backup.members.iter().any(|member| member.id == id));
     let names: Vec<_> = backup.members.iter().filter_map(|member| member.name.as_deref()).collect();
     let foreign = is_foreign.then(|| {
-        Finding::warning("W0488", "the backup may be another cluster's: no member is in it")
+        Finding::warning("W0488", "the backup may be another cluster's: no member matches")
             .detail(format!("its members: {}", names.join(", ")))
     });
     [lacks].into_iter().chain(foreign).collect()
 }
 
-/// The members that could be started and are not, and what to do about each.
+/// Warns about members that have data but are not started, and says what to do about each.
 pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&Old<'_>]) -> Vec<Finding> {
     let farthest = started.iter().filter_map(|old| Some(old.disk?.log.end())).max();
     let finding = |old: &Old<'_>| {
@@ -65,14 +65,14 @@ pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&Old<'_>]) -> Vec<
             }
             None if is_later => because("it could lead with entries that were never committed")
                 .help(then(&format!(" --restart {name}"))),
-            None => because("it could lead by the old member list on its disk").help(replace),
+            None => because("its outdated member list could make it leader").help(replace),
         })
     };
     let others = roster.members.iter().filter(|old| started.iter().all(|it| it.name != old.name));
     others.filter_map(finding).collect()
 }
 
-/// Whom an old disk still takes for members.
+/// Warns about former members that an old disk still lists.
 pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
     let finding = |old: &Old<'_>| {
         let (id, former) = (&old.name, old.former.as_ref()?);

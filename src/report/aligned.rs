@@ -10,8 +10,8 @@ use crate::text::Text;
 
 pub(super) const ALARM: Ink = AnsiColor::Red.on_default().bold();
 
-/// The lines of the headings over numbers, then those of each row. Where there is no room for all, the
-/// widest columns give way.
+/// Renders the headings of the numeric columns, then each row, as lines. If the table is wider than `room`,
+/// the widest columns are wrapped.
 pub(super) fn aligned(
     section: &Section,
     room: usize,
@@ -48,7 +48,7 @@ fn widths(rows: &[Texts]) -> Vec<usize> {
     widths
 }
 
-/// Takes from the widest columns what does not fit. Words stay whole: people copy names and addresses.
+/// Shrinks the widest columns to fit. Words are never split, because operators copy names and addresses.
 fn narrowed(rows: &[Texts], room: usize) -> Vec<usize> {
     let words = |cell: &Vec<String>| cell.join(" ").split(' ').map(Into::into).collect();
     let words = rows.iter().map(|row| row.iter().map(words).collect());
@@ -116,7 +116,7 @@ pub(super) fn colour(sign: Sign) -> Ink {
     }
 }
 
-/// A text where nothing needs to tell names from words.
+/// The text without the backticks around names.
 pub(crate) fn bare(text: &Text) -> String {
     text.write(|_, run| run.to_owned())
 }

@@ -1,18 +1,18 @@
-//! The chart of the quorum: a cell in each row of a table, which together make one picture.
+//! The quorum chart. It is drawn as one cell per table row, and the cells join into one picture.
 //!
-//! Time runs down, as the steps do. A dot is a voter, and a line parts those that the quorum needs from
-//! those that may fail. It runs through rows of any height, so the chart fits every screen and every
-//! length of a plan, and its labels are the table's.
+//! Time runs downwards, like the steps. Each dot is a voter, and a line separates the voters needed for
+//! quorum from those that may fail. The line stretches to any row height, so the chart fits any screen and
+//! any plan, and the table provides its labels.
 
 use maud::{Markup, html};
 
 use crate::quorum::Standing;
 use crate::report::Row;
 
-/// No cluster has more voters than this; a document may say so all the same.
+/// The most voters that are drawn. No real cluster has more, but an input file may claim to.
 const MOST: usize = 15;
 
-/// Draws the cells of the rows, each beside the one above it.
+/// Draws one cell per row, joining its quorum line to that of the row above.
 pub(super) fn cells(rows: &[Row]) -> Vec<Markup> {
     let standings: Vec<Standing> = rows.iter().filter_map(|row| row.standing).collect();
     let places = standings.iter().map(|standing| standing.voters.max(standing.quorum())).max();

@@ -4,7 +4,7 @@ use crate::plan::Plan;
 use crate::url::{Url, Urls};
 
 impl Plan {
-    /// The client URLs that come, and those that leave.
+    /// The client URLs that the plan adds, and those that it removes.
     pub fn endpoints(&self) -> (Urls, Urls) {
         let now = self.base.members.iter().flat_map(|live| &live.client_urls);
         let then = self.topology.members.iter().flat_map(|wanted| &wanted.client_urls);
@@ -15,8 +15,8 @@ impl Plan {
         (without(&then, &now), without(&now, &then))
     }
 
-    /// The last step before the first client URL leaves: `apply --until STEP` stops there, so that clients
-    /// can be told. None: the first step takes it away, or none leaves.
+    /// The last step before a client URL goes away. `apply --until STEP` stops there, so that clients can be
+    /// reconfigured. `None`: the first step already removes a URL, or no step does.
     pub fn last_step_before_departure(&self) -> Option<usize> {
         let (_, leave) = self.endpoints();
         let first = self.steps.iter().find(|step| {

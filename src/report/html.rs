@@ -50,7 +50,7 @@ pub fn html(report: &Report) -> String {
     page.into_string()
 }
 
-/// What a browser may do with the page: show it in its own style.
+/// The Content Security Policy, which allows only the page's own style sheet.
 fn policy() -> String {
     let digest = BASE64_STANDARD.encode(Sha256::digest(STYLE));
     format!("default-src 'none'; style-src 'sha256-{digest}'; base-uri 'none'; form-action 'none'")

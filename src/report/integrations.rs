@@ -1,4 +1,4 @@
-//! What other programs read.
+//! Output formats for other programs.
 
 use petgraph::dot::Dot;
 use petgraph::graph::{DiGraph, NodeIndex};
@@ -51,12 +51,12 @@ pub fn github(report: &Report) -> String {
     findings.chain([notice]).collect()
 }
 
-/// What would end a command or begin another one, written out.
+/// Escapes the characters that would end a workflow command or start another.
 fn value(text: &str) -> String {
     text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
 }
 
-/// The same, and what would end a property. A file's name comes from outside.
+/// Like `value`, but also escapes the characters that end a property. File names are untrusted.
 fn property(text: &str) -> String {
     value(Text::from(text).as_str()).replace(':', "%3A").replace(',', "%2C")
 }

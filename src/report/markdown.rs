@@ -13,13 +13,13 @@ use crate::text::{Style, Text};
 /// How long a comment may be, in bytes: GitHub takes 65,536 characters.
 const LIMIT: usize = 60_000;
 
-/// A longer table is folded.
+/// A table with more rows is collapsed.
 const LONG: usize = 20;
 
-/// Shows nothing, and breaks what would become a link.
+/// An invisible separator that prevents automatic links.
 const BREAK: &str = "<!---->";
 
-/// Writes the report. What does not fit is left out and named, the findings last.
+/// Writes the report. Parts that exceed the size limit are omitted and listed; findings have priority.
 pub fn markdown(report: &Report) -> String {
     let (subject, headline) = (inline(&report.subject), inline(&report.headline));
     let mut comment = format!("{}\n### {subject} · {headline}\n\n", marker(report));
@@ -37,7 +37,7 @@ pub fn markdown(report: &Report) -> String {
     }
     if !left_out.is_empty() {
         let names = inline(&left_out.join(", ").into());
-        comment.extend(["**Left out, since a comment has a limit:** ", &names, "\n\n"]);
+        comment.extend(["**Omitted to fit the comment size limit:** ", &names, "\n\n"]);
     }
     let facts = report.facts.iter();
     let facts: Vec<_> =
@@ -45,13 +45,13 @@ pub fn markdown(report: &Report) -> String {
     comment + "<sub>" + &facts.join(" · ") + "</sub>\n"
 }
 
-/// The first line, by which a comment is found again: `<!-- etcdplan:v1 cluster=prod-eu id=… -->`.
+/// The first line, which lets tools find the comment again: `<!-- etcdplan:v1 cluster=prod-eu id=… -->`.
 fn marker(report: &Report) -> String {
     let facts = report.facts.iter().map(|(name, fact)| format!("{name}={} ", word(fact.as_str())));
     format!("<!-- etcdplan:v1 {}-->", facts.collect::<String>())
 }
 
-/// A text as a word in an HTML comment, which two dashes would end.
+/// Percent-encodes text as one word for an HTML comment, where `--` would end the comment.
 fn word(text: &str) -> String {
     let mut word = String::new();
     for byte in text.bytes() {
@@ -80,7 +80,7 @@ fn alert(finding: &Finding) -> String {
 }
 
 fn section(section: &Section) -> String {
-    // Members read best in the colours of a difference, and numbers in a table.
+    // Members read best as a coloured diff, and numbers as a table.
     let section = section.in_numbers();
     let body = if section.has_numbers() { table(&section) } else { difference(&section) };
     let title = section.title;
@@ -95,7 +95,7 @@ fn difference(section: &Section) -> String {
     let lines = aligned(section, usize::MAX, |_: Ink, text| text.to_owned());
     let lines: Vec<String> = lines.into_iter().skip(1).flatten().collect();
     let fence = "`".repeat(lines.iter().map(|line| ticks(line)).max().unwrap_or(0).max(2) + 1);
-    // A changed line has a colour by this sign.
+    // Diff highlighting marks a changed line with `!`, not `~`.
     let lines = lines.iter().map(|line| match line.strip_prefix('~') {
         Some(changed) => format!("!{changed}\n"),
         None => format!("{line}\n"),
@@ -124,7 +124,7 @@ fn table(section: &Section) -> String {
     head.into_iter().chain(rows).collect()
 }
 
-/// A text in a line, where nothing in it is markup, a link, or a mention.
+/// Escapes inline text so that none of it becomes markup, a link or a mention.
 fn inline(text: &Text) -> String {
     text.write(|style, run| match style {
         Style::Plain => prose(run),
@@ -132,7 +132,7 @@ fn inline(text: &Text) -> String {
     })
 }
 
-/// In code nothing acts but the mark that ends it, and in a table the bar.
+/// A code span. Only backticks and, in a table, `|` are special inside it.
 fn code(run: &str) -> String {
     let run = run.replace('|', "\\|");
     match (run.trim(), ticks(&run)) {
@@ -162,7 +162,7 @@ fn prose(run: &str) -> String {
             '#' | '-' | '+' | '=' if safe.is_empty() => safe.extend(['\\', character]),
             _ => safe.push(character),
         }
-        // A mention, the number of an issue, and an address are links without any mark.
+        // Mentions, issue numbers and URLs would be linked automatically.
         let is_www = character == '.' && safe.to_ascii_lowercase().ends_with("www.");
         if matches!(character, '@' | '#') || is_www {
             safe += BREAK;

@@ -9,7 +9,7 @@ use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
 use crate::text::Text;
 use crate::url::Urls;
 
-/// Who is in the cluster before and after.
+/// The members before and after the plan.
 pub(super) fn members(plan: &Plan) -> Section {
     let [come, change, leave] = plan.turnover();
     let there = plan.base.members.iter().map(|live| {
@@ -83,7 +83,7 @@ pub(super) fn difference(plan: &Plan) -> Option<Section> {
     (!rows.is_empty()).then_some(Section { title, depth: Depth::Normal, columns, rows })
 }
 
-/// A member as the file writes it.
+/// A member in the syntax of the topology file.
 fn written(name: Option<&Name>, peers: &Urls, clients: &Urls, role: Role) -> String {
     let list = |urls: &Urls| urls.to_strings().join(", ");
     let role = (role == Role::Learner).then(|| "  role: learner".to_owned());

@@ -1,4 +1,4 @@
-//! What a plan comes to, and why there is none.
+//! Builds the report of a plan, or of a failure to make one.
 
 use std::cmp::Reverse;
 
@@ -10,7 +10,7 @@ use crate::report::steps::steps;
 use crate::report::{Report, code, counted};
 use crate::text::Text;
 
-/// The report of a plan: of changes, of none, or of a refusal.
+/// The report of a plan, whether it has changes, has none, or is refused.
 pub fn report(plan: &Plan) -> Report {
     let facts = [
         ("cluster", (&plan.topology.cluster.name).into()),
@@ -35,8 +35,8 @@ pub fn report(plan: &Plan) -> Report {
     }
 }
 
-/// The report where no plan could be made: of an invalid file, or of a cluster that nobody can reach.
-/// The file is named as the user named it.
+/// The report when no plan could be made, as for an invalid file or an unreachable cluster. `file` is the
+/// path as the user gave it.
 pub fn failure(file: &str, findings: &[Finding]) -> Report {
     Report {
         subject: code(file).into(),
@@ -50,7 +50,7 @@ pub fn failure(file: &str, findings: &[Finding]) -> Report {
 
 const NO_PLAN: &str = "No plan: nothing was changed.";
 
-/// Other tools look for the last two.
+/// Other tools match on `No changes.` and `Plan: …`.
 fn headline(plan: &Plan) -> Text {
     let Summary { add, change, destroy, .. } = plan.summary;
     if !plan.applyable {
@@ -74,7 +74,7 @@ fn notes(plan: &Plan, is_well: bool) -> Vec<Text> {
     notes.into_iter().flatten().map(Text::from).collect()
 }
 
-/// How much work it is, and how much may fail meanwhile.
+/// The number of steps, and how many voters may fail while they run.
 fn outlook(plan: &Plan) -> String {
     let Summary { steps, manual_steps, .. } = plan.summary;
     let by_hand =
@@ -82,7 +82,7 @@ fn outlook(plan: &Plan) -> String {
     format!("{}{by_hand}. At worst the cluster {}.", counted(steps, "step"), state(plan))
 }
 
-/// What the cluster can bear at the worst moment.
+/// The cluster's fault tolerance at the worst moment.
 fn state(plan: &Plan) -> String {
     match plan.summary.min_can_lose {
         ..0 => "has no quorum".to_owned(),
@@ -96,7 +96,7 @@ fn departure(plan: &Plan) -> Option<String> {
     Some(format!("{until} stops before the first client endpoint leaves."))
 }
 
-/// Members that a recovery gives up unseen.
+/// A note on the members that a recovery treats as lost without having inspected them.
 fn given_up(plan: &Plan) -> Option<String> {
     let names: Vec<_> = plan.confirm_lost.iter().map(code).collect();
     let names = names.join(", ");

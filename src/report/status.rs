@@ -8,8 +8,8 @@ use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
 use crate::text::Text;
 
-/// The report of a live cluster, called by its name or else by its id. It is healthy if the report
-/// has no findings.
+/// The status report of a live cluster. `cluster` is its name, or else its id. The cluster is healthy if the
+/// report has no findings.
 pub fn status(live: &Observation, cluster: &str) -> Report {
     let facts = [
         ("cluster", cluster.into()),
@@ -39,7 +39,7 @@ pub(super) fn problems(live: &Observation) -> Vec<Finding> {
     troubles.chain(live.members.iter().filter(is_down).map(down)).collect()
 }
 
-/// The first line: the cluster, and the worst that is wrong with it.
+/// The first line: the cluster and its most severe problems.
 pub(super) fn subject(cluster: &str, problems: &[Finding]) -> Text {
     let is_worst =
         |it: &&Finding| problems.first().is_some_and(|first| first.severity == it.severity);
@@ -78,11 +78,11 @@ fn down(member: &LiveMember) -> Finding {
         return finding;
     }
     if member.health == Health::Unstarted {
-        // It has no data yet, and no name: only its address tells people which one it is.
+        // The member has no data or name yet, so only its peer URL identifies it.
         let address = format!("it was added with the peer URL {}", code(&member.peer_urls));
         return finding.detail(address).help("start it");
     }
-    // Apply looks at its data first: a recovery may have made another cluster of it.
+    // Suggest a plan, since apply checks the data first: after a recovery it may belong to another cluster.
     let plan = |option: &str| code(format!("etcdplan plan -f FILE --{option} {member}"));
     finding
         .help(format!("start it: {}", plan("restart")))

@@ -6,7 +6,7 @@ use crate::plan::{Performer, Plan, Step};
 use crate::report::{Column, Depth, Row, Section, Sign, code};
 use crate::text::Text;
 
-/// The steps. Each is judged by its worst moment.
+/// The table of steps. Each row shows the lowest standing during its step.
 pub(super) fn steps(plan: &Plan) -> Option<Section> {
     let (first, last) = (plan.steps.first()?, plan.steps.last()?);
     let moment = |when: &str| Row::new(Sign::Same, ["", when]);
@@ -56,7 +56,7 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     format!("{what}{by_hand}").into()
 }
 
-/// The member of a step. The plan calls it by its id where another one has its name.
+/// The display name of a step's member. The plan uses the id if another member has the same name.
 fn member(plan: &Plan, step: &Step, live: Option<&LiveMember>) -> String {
     let name = &step.action.member;
     let own = live.and_then(|live| live.name.as_ref()).filter(|own| *own != name);
@@ -69,7 +69,7 @@ fn member(plan: &Plan, step: &Step, live: Option<&LiveMember>) -> String {
     }
 }
 
-/// What it does to the list of members.
+/// The step's effect on the member list.
 fn sign(step: &Step) -> Sign {
     match step.action.kind {
         Kind::Member(MemberCall::AddLearner { .. }) => Sign::Add,
@@ -79,7 +79,7 @@ fn sign(step: &Step) -> Sign {
     }
 }
 
-/// Why it is done, and why it comes after the steps of other members.
+/// Why a step is needed, and why it comes after the steps of other members.
 fn reasons(plan: &Plan, step: &Step) -> Vec<Text> {
     let is_of_another = |id| {
         plan.steps.iter().any(|other| other.id == id && other.action.member != step.action.member)

@@ -1,7 +1,7 @@
 //! The report for a terminal of 80 columns. What matters most comes last, above the prompt.
 //!
-//! It is always written in colour: `anstream` removes that where nobody can see it, and no colour
-//! says more than the words and signs do.
+//! It is always written in colour, which `anstream` strips where it is not supported. Colour never carries
+//! information that the words and signs do not.
 
 use anstyle::{AnsiColor, Style as Ink};
 use textwrap::{Options, WordSplitter};
@@ -18,7 +18,7 @@ const STRONG: Ink = PLAIN.bold();
 const FAINT: Ink = PLAIN.dimmed();
 const CAUTION: Ink = AnsiColor::Yellow.on_default().bold();
 
-/// Writes the report, down to a depth.
+/// Writes the report at the given level of detail.
 pub fn text(report: &Report, depth: Depth) -> String {
     let mut page = vec![paint(STRONG, &bare(&report.subject))];
     let facts = report.facts.iter().skip(1).filter(|_| depth == Depth::Verbose);
@@ -42,7 +42,7 @@ pub fn text(report: &Report, depth: Depth) -> String {
 fn table(section: &Section, depth: Depth) -> Vec<String> {
     let section = section.in_numbers();
     let mut rows = aligned(&section, WIDTH - 2, paint).into_iter();
-    // The title stands where the headings leave room, else above them.
+    // The title shares the line of the headings if it fits, and goes above them otherwise.
     let headings: String = rows.next().into_iter().flatten().collect();
     let room = 2 + headings.len() - headings.trim_start().len();
     let (title, headings) = (paint(STRONG, section.title), headings.trim_start());
@@ -71,7 +71,7 @@ fn message(finding: &Finding) -> Vec<String> {
     lines.collect()
 }
 
-/// Settings that change are told in lines of a difference.
+/// Colours the detail lines that show changed settings as a diff.
 fn evidence(line: &Text) -> Ink {
     match line.as_str().get(..2) {
         Some("- ") => colour(Sign::Remove),
@@ -85,9 +85,9 @@ fn paragraph(margin: &str, ink: Ink, text: &Text) -> Vec<String> {
     wrap(margin, text).into_iter().map(|line| paint(ink, &line)).collect()
 }
 
-/// The lines of a paragraph. Commands are copied from it, so none is broken.
+/// Wraps a paragraph. Commands are never split across lines, so that they can be copied.
 fn wrap(margin: &str, text: &Text) -> Vec<String> {
-    /// A space where no line ends.
+    /// A non-breaking space.
     const FIXED: &str = "\u{a0}";
 
     let options = Options::new(WIDTH)

@@ -1,4 +1,4 @@
-//! The others can read a peer URL, and reach it.
+//! Peer URLs must be valid, and reachable by the other members.
 
 use crate::action::{Kind, MemberCall};
 use crate::finding::Finding;
@@ -8,7 +8,7 @@ use crate::safety::{Case, when};
 use crate::url::{Scheme, Urls};
 use crate::version::Version;
 
-/// The peer URLs that etcd is told.
+/// The peer URLs that the action sends to etcd.
 fn new_peer_urls<'a>(case: &Case<'a>) -> Option<&'a Urls> {
     match &case.action.kind {
         Kind::Member(
@@ -20,8 +20,8 @@ fn new_peer_urls<'a>(case: &Case<'a>) -> Option<&'a Urls> {
     }
 }
 
-/// No server checks them in `MemberUpdate`, and a list that it cannot read, or an empty one, makes
-/// every other member crash for ever (etcd issue 9173).
+/// etcd does not validate peer URLs in `MemberUpdate`, and a malformed or empty list puts every other member
+/// into a crash loop (etcd issue 9173).
 pub(super) fn peer_urls_are_valid(case: &Case<'_>) -> Option<Finding> {
     let problem = new_peer_urls(case)?.as_peer_urls().err()?;
     let help = "write scheme, host and port: `http://10.0.4.11:2380`";
@@ -39,7 +39,7 @@ pub(super) fn peer_urls_are_free(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// etcd advertises `localhost` unless it is told otherwise. Only members of the same machine find that.
+/// etcd advertises `localhost` by default, which only members on the same machine can reach.
 pub(super) fn members_find_each_other(case: &Case<'_>) -> Option<Finding> {
     let new = new_peer_urls(case).filter(|urls| !urls.is_empty())?;
     let (name, urls) = case.other_members().find_map(|(name, other)| {
@@ -68,10 +68,10 @@ pub(super) fn learners_keep_their_urls(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// Where the others do not trust its certificate, a member that goes to https cannot hand over
-/// leadership, and no write succeeds for 3 to 4 s; a new one is promoted, and lost seconds later.
+/// If its peers do not trust its certificate, a member that switches to https cannot hand over leadership,
+/// and writes fail for 3 to 4 s. A new member is promoted, and then lost seconds later.
 ///
-/// No call tells who has certificates. That another member is reached by https does.
+/// No API shows which members have certificates. The only evidence is a member that already uses https.
 pub(super) fn certificates_come_first(case: &Case<'_>) -> Option<Finding> {
     let has_tls = |urls: &Urls| urls.iter().any(|url| url.scheme() == Some(Scheme::Https));
     when(has_tls(new_peer_urls(case)?))?;

@@ -11,7 +11,7 @@ pub fn troubles(live: &Observation) -> Vec<Finding> {
     let mut troubles: Vec<_> =
         live.disturbances.keys().filter_map(|what| live.disturbance(*what)).collect();
     let cluster = ClusterModel::observed(live, u64::MAX, |member| member.id.to_string().into());
-    // An election is told already.
+    // Do not report an election twice.
     let lost = cluster.lost_quorum().filter(|lost| troubles.iter().all(|it| it.code != lost.code));
     troubles.splice(0..0, lost);
     troubles
@@ -26,32 +26,32 @@ pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
         .into()
 }
 
-/// Alarms, downgrades and disputes are settled before members change.
+/// Alarms, downgrades and disagreements must be resolved before members change.
 pub(super) fn nothing_disturbs(case: &Case<'_>) -> Option<Finding> {
     when(case.changes_members() || case.interrupts())?;
     let stands_in_the_way = |what: &&Disturbance| match what {
-        // Restarts, with a larger quota or another version, are the way out of these two. And a
-        // cluster that was lost needs its members before its space.
+        // Restarts with a larger quota or another version resolve NOSPACE and a downgrade. A recovered
+        // cluster needs its members back before space is freed.
         Disturbance::NoSpace if case.limits.allow_outage => false,
         Disturbance::NoSpace | Disturbance::Downgrade | Disturbance::Inconsistent => {
             !case.interrupts()
         }
-        // Restarts may be what brings them together.
+        // A restart may be what lets the voters reach each other.
         Disturbance::Election => !(case.interrupts() && case.limits.allow_outage),
         Disturbance::ListsDiffer | Disturbance::SecondCluster => true,
-        // It concerns the member that it is up for, and nobody once that has left.
+        // This alarm affects only the member that it names, and is harmless once that member has left.
         Disturbance::Corrupt => false,
     };
     case.cluster.disturbances.iter().find(stands_in_the_way).map(|what| what.finding())
 }
 
-/// Its data differs from the others', so nothing that needs them to agree is changed beside it.
+/// A corrupt member's data differs from the others', so no other member changes while it is listed.
 pub(super) fn a_corrupt_member_leaves_first(case: &Case<'_>) -> Option<Finding> {
     when(case.changes_members() || case.interrupts())?;
     when(case.target().is_none_or(|member| member.health != Health::Corrupt))?;
     let (name, _) = case.other_members().find(|(_, other)| other.health == Health::Corrupt)?;
     Finding::refusal("E0331", format!("{name} holds different data from the others"))
-        .detail("the alarm CORRUPT is up for it")
+        .detail("the CORRUPT alarm is active for it")
         .help(format!("replace it first: `--replace {name}`"))
         .into()
 }

@@ -5,10 +5,10 @@ use crate::member::Health;
 use crate::model::look_elsewhere;
 use crate::safety::{Case, is_down, when};
 
-/// A voter that was listed and never started counts towards quorum all the same: with it beside
-/// another change, one more failure can be one too many. etcd accepts such a removal.
+/// A voter that has never started still counts towards quorum, so during another change a single failure can
+/// lose quorum. etcd itself accepts such a removal.
 pub(super) fn nothing_changes_beside_an_unstarted_voter(case: &Case<'_>) -> Option<Finding> {
-    // To take out one that does not run makes nothing worse, and without a quorum there is none to take.
+    // Removing a member that is down makes nothing worse, and without a quorum there is none to lose.
     let is_up = case.target().is_some_and(|member| member.health.may_run());
     when(is_up && case.before.has_quorum() && (case.changes_members() || case.interrupts()))?;
     let mut others = case.other_voters();
@@ -18,7 +18,7 @@ pub(super) fn nothing_changes_beside_an_unstarted_voter(case: &Case<'_>) -> Opti
         .into()
 }
 
-/// A dead voter still counts towards quorum, so it leaves before anybody joins.
+/// A dead voter still counts towards quorum, so it must leave before any member joins.
 pub(super) fn nothing_joins_beside_a_dead_voter(case: &Case<'_>) -> Option<Finding> {
     when(case.adds())?;
     let (name, voter) = case.other_voters().find(is_down)?;
@@ -33,33 +33,32 @@ pub(super) fn nothing_joins_beside_a_dead_voter(case: &Case<'_>) -> Option<Findi
         .into()
 }
 
-/// etcd up to 3.5 allows one. From 3.6 on `--max-learners` decides, whose default is one, and no
-/// call tells.
+/// etcd up to 3.5 allows one learner. Since 3.6 the limit is `--max-learners`, which defaults to one and
+/// cannot be queried.
 pub(super) fn one_learner_at_a_time(case: &Case<'_>) -> Option<Finding> {
     when(case.adds())?;
     let (name, _) = case.cluster.learners().find(|(name, _)| *name != case.member)?;
     Finding::refusal("E0316", format!("cannot add {} while {name} is a learner", case.member))
-        .detail("etcd lets one learner join at a time, and a lasting one counts")
+        .detail("etcd lets one learner join at a time, and a permanent learner counts")
         .help(format!("let {name} vote, or take it out of the file until the others have joined"))
         .into()
 }
 
-/// etcd itself promotes at 90 % of the leader's log, which at 10^9 entries is 10^8 behind; before
-/// 3.4.24 and 3.5.7 also one that never started (etcd issue 15096); and always one that nobody
-/// reaches.
+/// etcd itself promotes a learner at 90 % of the leader's log, which at 10^9 entries is 10^8 behind. It also
+/// promotes an unreachable learner and, before 3.4.24 and 3.5.7, one that never started (etcd issue 15096).
 pub(super) fn only_members_in_sync_vote(case: &Case<'_>) -> Option<Finding> {
     when(case.promotes())?;
     let health = case.target()?.health;
     when(health != Health::Healthy)?;
     Finding::not_yet("E0318", format!("{} cannot vote yet: it is {health}", case.member))
-        .help("see that it runs, and that the other members reach its peer URL")
+        .help("check that it runs, and that the other members reach its peer URL")
         .into()
 }
 
-/// A snapshot on its way would begin again. Without a quorum nobody sends one.
+/// An interrupted snapshot transfer would start over. Without a quorum, no snapshot is being sent.
 pub(super) fn learners_catch_up_undisturbed(case: &Case<'_>) -> Option<Finding> {
     when(case.interrupts() && case.before.has_quorum())?;
-    // One that receives a snapshot does not answer how far it is.
+    // A learner does not report its progress while it receives a snapshot.
     let (name, _) = case.cluster.learners().find(|(name, learner)| {
         *name != case.member && learner.health != Health::Healthy && learner.health.may_run()
     })?;

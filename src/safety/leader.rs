@@ -1,4 +1,4 @@
-//! Somebody leads, and hands over before it goes down.
+//! The leader hands over leadership before it goes down.
 
 use crate::action::{Kind, MemberCall};
 use crate::finding::Finding;
@@ -13,7 +13,7 @@ pub(super) fn leader_moves_first(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// The next leader must be able to lead, and the old one is asked to hand over.
+/// The next leader must be a healthy voter, and the current one must be reachable to hand over.
 pub(super) fn leadership_can_move(case: &Case<'_>) -> Option<Finding> {
     let Kind::Member(MemberCall::MoveLeader { to }) = &case.action.kind else { return None };
     let reason = if !case.cluster.healthy_voters().any(|voter| voter == to) {

@@ -11,7 +11,7 @@ use crate::safety::{Case, Limits, is_down, when};
 pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
     let is_running_voter = |member: &Member| member.role == Role::Voter && member.health.may_run();
     let goes_down = case.interrupts() && case.target().is_some_and(is_running_voter);
-    // Whoever serves reads without being reached has a quorum to correct its URL.
+    // An isolated member still serves reads, so there is a quorum to correct its URL.
     let mends = matches!(case.action.kind, Kind::Member(MemberCall::UpdatePeerUrls { .. }))
         && case.target().is_some_and(|member| member.health == Health::Isolated);
     let needs_it = matches!(case.action.kind, Kind::Member(_)) && !mends;
@@ -27,17 +27,17 @@ pub(super) fn last_voter_stays(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// The voters that remain must decide, and only those known to be healthy count.
+/// The remaining voters must form a quorum, and only those known to be healthy count.
 ///
-/// etcd asks the same of connected voters (`mayRemoveMember`), but 3.5 takes a frozen one for
-/// connected for 20 s.
+/// etcd checks the same for connected voters (`mayRemoveMember`), but 3.5 counts a frozen voter as connected
+/// for 20 s.
 pub(super) fn quorum_stays(case: &Case<'_>) -> Option<Finding> {
     let is_lost = case.before.has_quorum() && !case.lowest.has_quorum();
     when(is_lost && case.after.voters > 0 && !is_outage(case))?;
     Some(refuse(case, "E0310", format!("{} would lose quorum", case.action.doing())))
 }
 
-/// With one or two voters every restart, stop and move is an outage, and people must want it.
+/// With one or two voters, every restart, stop and move is an outage, which the operator must allow.
 pub(super) fn outage_is_allowed(case: &Case<'_>) -> Option<Finding> {
     when(is_outage(case))?;
     if case.limits.allow_outage {
@@ -77,7 +77,7 @@ pub fn missed_floor(now: &ClusterModel, end: &ClusterModel, limits: &Limits) -> 
         .into()
 }
 
-/// Of one or two voters none can stop without taking the quorum, whatever one does.
+/// With one or two voters, stopping any of them always loses quorum.
 fn is_outage(case: &Case<'_>) -> bool {
     let loses = case.before.has_quorum() && !case.lowest.has_quorum();
     case.interrupts() && loses && case.before.voters <= 2

@@ -1,4 +1,4 @@
-//! Members fit together, and what is known to go wrong with released versions of etcd.
+//! Version compatibility between members, and known bugs in etcd releases.
 
 use std::ops::Range;
 
@@ -8,8 +8,8 @@ use crate::member::Name;
 use crate::safety::{Case, when};
 use crate::version::Version;
 
-/// etcd supports one minor version between its members, and none below the one that the cluster runs
-/// as: such a process ends with `incompatible with current running cluster`.
+/// Members may be at most one minor version apart, and none may be older than the cluster version: such a
+/// process exits with `incompatible with current running cluster`.
 pub(super) fn versions_fit_together(case: &Case<'_>) -> Option<Finding> {
     when(case.adds() || case.promotes())?;
     let versions = || case.cluster.members.values().filter_map(|member| member.version);
@@ -26,7 +26,7 @@ pub(super) fn versions_fit_together(case: &Case<'_>) -> Option<Finding> {
 /// What keeps a member from being restarted with another version.
 pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Option<Finding> {
     if wanted.is_minor_before(live) {
-        let message = format!("{name} runs etcd {live}: no restart takes it back to {wanted}");
+        let message = format!("{name} runs etcd {live}: a restart cannot downgrade it to {wanted}");
         return Some(Finding::refusal("E0209", message).help(format!("write {live}")));
     }
     when(!live.is_beside(wanted))?;
@@ -37,10 +37,10 @@ pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Optio
         .into()
 }
 
-/// A bug of some versions that an action meets.
+/// A bug in some etcd versions that an action can trigger.
 struct KnownBug {
     is_met_by: fn(&Case<'_>) -> bool,
-    /// From the first version that has it up to the first one without.
+    /// Each range runs from the first affected version to the first fixed one.
     versions: &'static [Range<Version>],
     what: &'static str,
     source: &'static str,
@@ -55,10 +55,10 @@ fn goes_to(case: &Case<'_>, minor: u16) -> bool {
     matches!(case.action.kind, Kind::Host(HostTask::Restart { version: Some(to), .. }) if to >= v(minor, 0))
 }
 
-/// Not here is what a rule or a run guards against, so that nobody can meet it: etcd issues 9173,
-/// 15096 and 21694, and that 3.4 and 3.5 may drop a change right after another one (14040, 15528). Nor
-/// what no look shows: until its next snapshot, 3.6 does not start again (`failed to nodeToMember`) after a
-/// member got another peer URL, was removed, and a new one got its first URL.
+/// Omits bugs that a rule or the run already prevents: etcd issues 9173, 15096 and 21694, and 3.4 and 3.5
+/// dropping a change right after another (14040, 15528). Also omits one that no look can detect: if a member
+/// changes its peer URL and is removed, and a new member gets the original URL, then 3.6 cannot restart until
+/// its next snapshot (`failed to nodeToMember`).
 const KNOWN_BUGS: &[KnownBug] = &[
     KnownBug {
         is_met_by: |case| case.promotes(),
@@ -110,7 +110,7 @@ const KNOWN_BUGS: &[KnownBug] = &[
     },
 ];
 
-/// A warning for each bug that the action meets.
+/// A warning for each bug that the action can trigger.
 pub(super) fn known_bugs(case: &Case<'_>) -> impl Iterator<Item = Finding> {
     let met = KNOWN_BUGS.iter().filter(|bug| (bug.is_met_by)(case));
     met.filter_map(|bug| {

@@ -1,27 +1,27 @@
-//! Clusters as people write them, in messages, documents and tests.
+//! A short notation for clusters, used in messages, documents and tests.
 //!
 //! ```text
 //! voters=(m1* m2! m3) learners=(m4?)
 //! ```
 //!
-//! `*` leads, `~` behind, `^` without a leader, `|` unreachable for its peers, `#` corrupt, `?` not started, `%` unreachable from here,
-//! `!` dead, `-` stopped, `--` without data, `@3.6` its version.
+//! `*` leads, `~` behind, `^` without a leader, `|` unreachable for its peers, `#` corrupt, `?` not started,
+//! `%` unreachable from here, `!` dead, `-` stopped, `--` without data, `@3.6` its version.
 //!
 //! ```text
 //! m1 m2@12 m3:2390 m4/learner m5@15/copy
 //! ```
 //!
-//! What is wanted: `@12` on the host 10.0.0.12, `:2390` with another peer port, `/copy` with its
-//! data, `/https` for its peers. Unless said otherwise, `m3` lives on 10.0.0.3. Its id is `id3`.
+//! A topology: `@12` on the host 10.0.0.12, `:2390` with another peer port, `/copy` with its data, `/https`
+//! for its peers. By default, `m3` is on 10.0.0.3. Its id is 3.
 //!
 //! ```text
 //! voters=(m1-@10.15/12 m2--@10 m3-@10x m4% m5^)
 //! ```
 //!
-//! What is left: the log of m1 has a first term up to 10 and a second one up to 15, and it knows 12 of
-//! them to be committed. m2 is put aside. The log of m3 is broken; with `d` its data is lost, with `n` it
-//! began anew on an empty disk. Nobody could look at m4, to which m5 is connected. m5 answers, and its disk
-//! was not read. `@10[m1.m2]` is a disk that lists only these voters.
+//! A survey: the log of m1 has term 1 up to index 10 and term 2 up to 15, and is committed up to 12. m2 is
+//! put aside. The log of m3 is broken (`x`); `d` means lost data, `n` a fresh start on an empty disk. m4
+//! could not be inspected, but m5 is connected to it. m5 answers, but its disk was not read. `@10[m1.m2]` is
+//! a disk that lists only these voters.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -182,7 +182,7 @@ fn disturbance(word: &str) -> Result<Disturbance, String> {
     word.parse().map_err(|_| format!("unknown disturbance: `{word}`"))
 }
 
-/// Takes away the logs, which stand behind names where other notations have a version.
+/// Splits off the logs, which follow the `@` where the cluster notation has a version.
 pub fn split_logs(text: &str) -> (String, BTreeMap<Name, &str>) {
     let mut logs = BTreeMap::new();
     let bare = text.split_inclusive([' ', ')']).map(|word| {
@@ -264,7 +264,7 @@ impl FromStr for Log {
     }
 }
 
-/// The cluster that is there.
+/// The id of the existing cluster.
 pub const OLD: ClusterId = ClusterId(0x01d);
 
 fn id(name: &Name) -> MemberId {

@@ -1,6 +1,6 @@
-//! What etcd refuses, in its own words, as far as a plan or a run can meet it.
+//! The refusals that a plan or a run can get from etcd, with etcd's own messages.
 //!
-//! `tests/fast/servers.txt` holds the answers, and real servers are asked the same.
+//! `tests/fast/servers.txt` holds the answers, which are also checked against real servers.
 
 use crate::action::MemberCall;
 use crate::finding::Finding;
@@ -9,7 +9,7 @@ use crate::quorum::Standing;
 use crate::sim::Servers;
 
 impl Servers {
-    /// Judges a call as the voter does that serves it, and then the leader (`mayAddMember` and the
+    /// Checks a call as etcd does, on the serving voter and then on the leader (`mayAddMember` and the
     /// like in `etcdserver/server.go`, then `ValidateConfigurationChange`).
     pub(super) fn check(&self, name: &Name, call: &MemberCall) -> Result<(), Finding> {
         let member = self.cluster.members.get(name);
@@ -29,7 +29,7 @@ impl Servers {
                 passes(!runs || stay.has_quorum(), "unhealthy cluster")?;
             }
             MemberCall::Promote if member.is_some() && !votes => {
-                // A dead one may well have been in sync.
+                // A dead learner may still count as in sync.
                 let behind = [Some(Health::Behind), Some(Health::Unstarted)];
                 passes(
                     !behind.contains(&member.map(|member| member.health)),
@@ -60,7 +60,7 @@ impl Servers {
         }
     }
 
-    /// Voters that have been connected for 5 s to the one that serves the call, and itself.
+    /// Counts the voter that serves the call, plus the voters that have been connected to it for 5 s.
     fn connected(&self) -> usize {
         let voters = self.cluster.voters().filter(|(_, voter)| voter.health.may_run());
         voters.filter(|(name, _)| !self.fresh.contains(*name)).count().max(1)

@@ -1,4 +1,4 @@
-//! What no single value shows: whether the values fit together, and whether etcd can take them.
+//! Validation beyond types: whether the values are consistent, and whether etcd accepts them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,31 +12,30 @@ use crate::topology::{DriverKind, MemberSpec, Topology, ZoneSpread};
 use crate::url::{Urls, canonical_host};
 use crate::version::Version;
 
-/// The settings of etcd that say which member of which cluster a process is, by how their names begin,
-/// and what says it instead.
+/// Prefixes of the etcd settings that determine a process's member and cluster identity, each with the reason
+/// why `host.env` must not set it.
 const IDENTITY: [(&str, &str); 13] = [
-    ("ETCD_NAME", "`name:` says it"),
-    ("ETCD_DATA_DIR", "`host.dataDir` says it"),
-    ("ETCD_WAL_DIR", "`host.walDir` says it"),
+    ("ETCD_NAME", "`name:` sets it"),
+    ("ETCD_DATA_DIR", "`host.dataDir` sets it"),
+    ("ETCD_WAL_DIR", "`host.walDir` sets it"),
     ("ETCD_INITIAL_CLUSTER_TOKEN", "only a new cluster has one, and `recover` makes it"),
     ("ETCD_INITIAL_CLUSTER", "a member joins the cluster as it is at that moment"),
-    ("ETCD_INITIAL_ADVERTISE_PEER_URLS", "`peerURLs:` says it"),
-    ("ETCD_ADVERTISE_CLIENT_URLS", "`clientURLs:` says it"),
-    ("ETCD_LISTEN_PEER_URLS", "`host.listenPeerURLs` says it"),
-    ("ETCD_LISTEN_CLIENT_URLS", "`host.listenClientURLs` says it"),
+    ("ETCD_INITIAL_ADVERTISE_PEER_URLS", "`peerURLs:` sets it"),
+    ("ETCD_ADVERTISE_CLIENT_URLS", "`clientURLs:` sets it"),
+    ("ETCD_LISTEN_PEER_URLS", "`host.listenPeerURLs` sets it"),
+    ("ETCD_LISTEN_CLIENT_URLS", "`host.listenClientURLs` sets it"),
     ("ETCD_DISCOVERY", "members are found by their `peerURLs:`"),
-    ("ETCD_FORCE_NEW_CLUSTER", "it would begin another cluster"),
+    ("ETCD_FORCE_NEW_CLUSTER", "it would start a second cluster"),
     ("ETCD_CONFIG_FILE", "etcd would read nothing else: write its settings here"),
     ("ETCD_PROXY", "a proxy is not a member"),
 ];
 
-/// What says instead of this setting which member of which cluster a process is; `None`: it says no
-/// such thing.
+/// If a setting determines member or cluster identity, returns the reason why `host.env` must not set it.
 pub fn identity(setting: &str) -> Option<&'static str> {
     IDENTITY.iter().find(|(name, _)| setting.starts_with(name)).map(|(_, instead)| *instead)
 }
 
-/// Everything that can be said of each part of the file.
+/// Validates each section of the file.
 pub(super) fn parts(file: &Topology, out: &mut Findings) {
     if file.members.len() > MEMBER_LIMIT {
         let message = format!("no cluster has more than {MEMBER_LIMIT} members");
@@ -48,7 +47,7 @@ pub(super) fn parts(file: &Topology, out: &mut Findings) {
         out.tell("E0123", ["/apiVersion"], message, help);
     }
     if file.cluster.name.trim().is_empty() || file.cluster.name.contains(char::is_control) {
-        let help = "write what people call the cluster: `name: prod-eu`";
+        let help = "write a name for the cluster: `name: prod-eu`";
         out.tell("E0115", ["/cluster/name"], "invalid cluster name", help);
     }
     driver(file, out);
@@ -61,7 +60,7 @@ pub(super) fn parts(file: &Topology, out: &mut Findings) {
     environment("/host", &file.host.env, file, out);
     for (at, member) in members(file) {
         if let Some(problem) = member.name.problem() {
-            let help = "write what etcd is started with as --name: `name: infra0`";
+            let help = "write the value of etcd's --name: `name: infra0`";
             out.tell("E0115", [&format!("{at}/name")], problem, help);
         }
         for (field, list) in [("peerURLs", &member.peer_urls), ("clientURLs", &member.client_urls)]
@@ -76,7 +75,7 @@ pub(super) fn parts(file: &Topology, out: &mut Findings) {
     unique(file, out);
 }
 
-/// The members and their places.
+/// The members, each with its JSON pointer.
 fn members(file: &Topology) -> impl Iterator<Item = (String, &MemberSpec)> {
     let members = file.members.iter().enumerate();
     members.map(|(index, member)| (format!("/members/{index}"), member))
@@ -131,7 +130,7 @@ fn urls(at: &str, urls: &Urls, out: &mut Findings) {
     }
 }
 
-/// URLs that others are told.
+/// Validates advertised URLs.
 fn advertised(at: &str, list: &Urls, out: &mut Findings) {
     if list.is_empty() {
         let help = "write at least one URL: [http://10.0.4.11:2380]";
@@ -164,7 +163,7 @@ fn environment(at: &str, env: &BTreeMap<String, String>, file: &Topology, out: &
     }
 }
 
-/// What belongs to one member only.
+/// Checks that names, ids, addresses and data directories are unique.
 fn unique(file: &Topology, out: &mut Findings) {
     let names = members(file).map(|(at, member)| {
         let name = &*member.name;
@@ -208,7 +207,7 @@ fn unique(file: &Topology, out: &mut Findings) {
     once::<(String, PathBuf)>("E0126", directories, help, out);
 }
 
-/// Reports values that occur twice: each comes with its place, and what it is called.
+/// Reports duplicate values. Each item is (value, JSON pointer, description).
 fn once<K: Ord>(
     code: &'static str,
     values: impl Iterator<Item = (K, String, String)>,
@@ -224,7 +223,7 @@ fn once<K: Ord>(
     }
 }
 
-/// Somebody votes, an odd number of them, spread over zones. Only of a file that is whole.
+/// Checks for an odd number of voters, spread over zones. Runs only if the file parsed without errors.
 pub(super) fn voters(file: &Topology, out: &mut Findings) {
     let (voters, learners): (Vec<_>, Vec<_>) =
         members(file).partition(|(_, member)| member.role == Role::Voter);
@@ -265,7 +264,7 @@ fn zones(file: &Topology, voters: &[(String, &MemberSpec)], out: &mut Findings) 
             None => {}
         }
     }
-    // One zone in all says nothing of spreading, unless that is what is required.
+    // A file with a single zone is not trying to spread voters, so check it only if that is required.
     if zones.len() < 2 && !is_required {
         return;
     }
@@ -276,7 +275,7 @@ fn zones(file: &Topology, voters: &[(String, &MemberSpec)], out: &mut Findings) 
         {
             let count = members.len();
             let message =
-                format!("zone `{zone}` has {count} of {all} voters: its loss loses quorum");
+                format!("zone `{zone}` has {count} of {all} voters: losing it loses quorum");
             let help = "use three zones or more, or set `policy.zoneSpread: off`";
             out.tell(code, [&format!("{first}/zone")], message, help);
         }

@@ -1,7 +1,7 @@
-//! From YAML values to the types, with everything told at once that the types refuse.
+//! Deserializes YAML values into the topology types, and reports all errors at once.
 //!
-//! serde stops at the first value that it refuses. So that value is told and left out, and serde
-//! is asked again, until it has read the rest.
+//! serde stops at the first invalid value. So that value is reported and removed, and deserialization is
+//! retried until it succeeds.
 
 use serde_json::{Value, json};
 use serde_path_to_error::{Path, Segment};
@@ -11,11 +11,10 @@ use crate::topology::Topology;
 use crate::topology::findings::Findings;
 use crate::topology::places::escaped;
 
-/// How often serde is asked: nobody reads more errors at once.
+/// The maximum number of attempts, each of which finds one error.
 const MOST: usize = 100;
 
-/// Reads the values, and tells whether nothing had to be left out for it; `None` where too much is
-/// wrong.
+/// Returns the topology, and whether it was read without any repairs. `None`: the file has too many errors.
 pub(super) fn read(mut file: Value, findings: &mut Findings) -> Option<(Topology, bool)> {
     for round in 0..MOST {
         match serde_path_to_error::deserialize::<_, Topology>(&file) {
@@ -32,9 +31,9 @@ pub(super) fn read(mut file: Value, findings: &mut Findings) -> Option<(Topology
     None
 }
 
-/// Tells what serde refuses, and changes the file so far that serde can go on.
+/// Reports a serde error, and patches `file` so that the next attempt gets past it.
 ///
-/// Its words are those of [`serde::de::Error`]: ``unknown field `a`, expected `b` or `c` ``.
+/// `error` has the wording of [`serde::de::Error`]: ``unknown field `a`, expected `b` or `c` ``.
 fn refused(at: &str, error: &str, file: &mut Value, findings: &mut Findings) -> Option<()> {
     let (problem, expected) = error.rsplit_once(", expected ").unwrap_or((error, ""));
     let (parent, name) = at.rsplit_once('/').unwrap_or_default();
@@ -60,7 +59,7 @@ fn refused(at: &str, error: &str, file: &mut Value, findings: &mut Findings) -> 
         let fields = file.pointer_mut(parent)?.as_object_mut()?;
         let value = fields.remove(word)?;
         if let Some(near) = near {
-            // What is in it is judged as if it were spelt right.
+            // Validate the value as if its key were spelt correctly.
             fields.entry(near).or_insert(value);
             findings.places.part(parent).rename(name, near);
         }
@@ -74,7 +73,7 @@ fn refused(at: &str, error: &str, file: &mut Value, findings: &mut Findings) -> 
     } else if expected.is_empty() {
         findings.tell(code(name), [at], problem, "");
     } else {
-        // The text itself may be a password.
+        // Do not echo a string value: it may be a password.
         let found = problem.split_once(": ").map_or("a list", |(_, found)| found);
         let found = if found.starts_with("string") { "text" } else { found };
         let is_unquoted = expected == "a string" && found.contains('`');
@@ -86,12 +85,12 @@ fn refused(at: &str, error: &str, file: &mut Value, findings: &mut Findings) -> 
     leave_out(file.pointer_mut(parent)?, parent, name)
 }
 
-/// Takes a value out of its list or its fields.
+/// Removes a value from its list or mapping.
 fn leave_out(from: &mut Value, parent: &str, name: &str) -> Option<()> {
     if let Value::Object(fields) = from {
         return fields.remove(name).map(drop);
     }
-    // The others keep their numbers.
+    // Leave a placeholder, so that the other items keep their indexes.
     let nothing = match parent {
         "/members" => json!({ "name": "infra0", "peerURLs": [], "clientURLs": [] }),
         _ => json!(""),
@@ -100,8 +99,8 @@ fn leave_out(from: &mut Value, parent: &str, name: &str) -> Option<()> {
     Some(())
 }
 
-/// Refuses what serde lets pass: a key without a value, as if it were not there, and a list as the
-/// fields of a struct, in their order.
+/// Rejects two things that serde accepts: a key without a value, which it treats as absent, and a list in
+/// place of a struct, which it reads as the fields in order.
 fn passed(file: &Value, read: &Value, at: &str, findings: &mut Findings) {
     match (file, read) {
         (Value::Null, _) => missing(at, findings),
@@ -138,7 +137,7 @@ fn pointer(path: &Path) -> String {
     path.iter().filter_map(name).collect()
 }
 
-/// The code for a text that a field does not take.
+/// The error code for an invalid value in a field.
 fn code(field: &str) -> &'static str {
     match field {
         "name" => "E0115",
@@ -149,7 +148,7 @@ fn code(field: &str) -> &'static str {
     }
 }
 
-/// serde's name for a type, in the words of YAML.
+/// Translates serde's name for a type into plain words.
 fn plain(expected: &str) -> &str {
     match expected {
         "a sequence" => "a list",
@@ -161,7 +160,7 @@ fn plain(expected: &str) -> &str {
     }
 }
 
-/// What a field that must be there looks like.
+/// An example value for a required field.
 fn example(field: &str) -> &'static str {
     match field {
         "apiVersion" => "etcdplan/v1",

@@ -19,7 +19,7 @@ impl Source {
         Self { file: file.into(), text: text.into() }
     }
 
-    /// A finding at some bytes of the text. Codes of warnings begin with `W`.
+    /// A finding that points at byte ranges of the text. Codes that begin with `W` are warnings.
     pub(super) fn finding(
         &self,
         code: &'static str,
@@ -49,8 +49,8 @@ impl Findings {
         Self { list, source, places }
     }
 
-    /// Tells what is wrong at some values, each given as a JSON pointer: `/members/0/name`, or
-    /// `/members/0/name#` for the key. Nothing is told of a value that was refused before.
+    /// Reports a problem at some values, each given as a JSON pointer: `/members/0/name`, or
+    /// `/members/0/name#` for the key. Does nothing if one of the values was already refused.
     pub(super) fn tell<const N: usize>(
         &mut self,
         code: &'static str,
@@ -65,7 +65,7 @@ impl Findings {
         }
     }
 
-    /// Nothing more is told of this value, nor of what is in it.
+    /// Suppresses further findings about this value and its children.
     pub(super) fn refuse(&mut self, at: &str) {
         self.places.part(at).is_refused = true;
     }

@@ -1,4 +1,4 @@
-//! From the bytes of a file to its topology, or to everything that is wrong with it.
+//! Parses and validates a topology file.
 
 use serde_json::Value;
 
@@ -7,18 +7,18 @@ use crate::topology::findings::{Findings, Source};
 use crate::topology::places::Node;
 use crate::topology::{Topology, check, deserialize};
 
-/// No topology file is larger.
+/// The maximum size of a topology file.
 const SIZE_LIMIT: usize = 1 << 20;
 
-/// How many findings are told: nobody reads more at once.
+/// The maximum number of findings that are reported.
 const MOST: usize = 100;
 
 /// A valid file.
 #[derive(Debug)]
 pub struct Loaded {
-    /// What is wanted.
+    /// The desired state.
     pub topology: Topology,
-    /// What people should know of the file.
+    /// Warnings about the file.
     pub warnings: Vec<Finding>,
 }
 
@@ -28,7 +28,7 @@ pub struct Loaded {
 ///
 /// Everything that is wrong with it, in the order of the text.
 pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
-    // A link in a stranger's folder may lead to any secret: nothing of another kind of file is shown.
+    // An untrusted symlink may point to a secret, so never quote a file that is not a topology file.
     if !bytes.windows(10).any(|part| part == b"etcdplan/v") {
         let help = "write `apiVersion: etcdplan/v1`, and what follows it";
         return Err(Source::new(file, "")
@@ -84,7 +84,7 @@ fn values(text: &str, source: &Source, findings: &mut Findings) -> Option<Value>
             findings.tell("E0104", [""], "expected fields", help);
             None
         }
-        // Tags, which are told already.
+        // The cause is an unknown YAML tag, which has already been reported.
         Err(_) if !findings.list.is_empty() => None,
         Err(error) => {
             let at = error.location().map_or(0, |location| location.index());
@@ -96,7 +96,7 @@ fn values(text: &str, source: &Source, findings: &mut Findings) -> Option<Value>
     }
 }
 
-/// The topology, if serde took the file as it is.
+/// Validates the values. Returns the topology only if serde accepted them without repairs.
 fn read(values: Value, findings: &mut Findings) -> Option<Topology> {
     let (mut topology, is_whole) = deserialize::read(values, findings)?;
     let is_good = findings.list.is_empty();

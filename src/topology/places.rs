@@ -1,6 +1,6 @@
-//! Where each value stands in the text, which `serde_yaml` does not tell.
+//! The position of each value in the text, which `serde_yaml` does not provide.
 //!
-//! The same walk finds what `serde_yaml` would let pass in silence: a key that stands twice.
+//! The same pass finds duplicate keys, which `serde_yaml` would silently accept.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -10,10 +10,10 @@ use granit_parser::{Event, Parser, StrInput};
 use crate::finding::Finding;
 use crate::topology::findings::Source;
 
-/// A topology has six levels, and the time of YAML parsers grows with the depth at every token.
+/// The nesting limit. A topology has six levels, and a YAML parser's time per token grows with the depth.
 const DEEPEST: usize = 64;
 
-/// A value in the text: where it and its key are, and its parts by their names or numbers.
+/// A YAML value: its byte range, that of its key, and its children by name or index.
 #[derive(Debug, Default)]
 pub(super) struct Node {
     key: Range<usize>,
@@ -24,7 +24,7 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// Reads a text; tells what is wrong with it as YAML.
+    /// Parses a text, and reports its YAML errors.
     pub(super) fn read<'t>(
         text: &'t str,
         source: &'t Source,
@@ -49,8 +49,8 @@ impl Node {
         }
     }
 
-    /// The bytes of a value (`/members/0/name`) or a key (`/members/0/name#`). What is not there
-    /// has the place of what it belongs to; what was refused has none.
+    /// The byte range of a value (`/members/0/name`) or a key (`/members/0/name#`). A missing value gets the
+    /// range of its nearest ancestor. A refused value has none.
     pub(super) fn range(&self, pointer: &str) -> Option<Range<usize>> {
         let path = pointer.strip_suffix('#');
         let mut place = self;
@@ -64,13 +64,13 @@ impl Node {
         (!place.is_refused).then(|| range.clone())
     }
 
-    /// A part, made where there is none.
+    /// The node at `pointer`, created if it does not exist.
     pub(super) fn part(&mut self, pointer: &str) -> &mut Self {
         let names = pointer.split('/').skip(1);
         names.fold(self, |place, name| place.parts.entry(name.to_owned()).or_default())
     }
 
-    /// Gives a part the name that it was meant to have.
+    /// Renames a child whose key was misspelt.
     pub(super) fn rename(&mut self, name: &str, meant: &str) {
         if let Some(part) = self.parts.remove(name) {
             self.parts.entry(meant.to_owned()).or_insert(part);
@@ -126,13 +126,13 @@ impl<'t> Reader<'t> {
                 self.field(&key, at, &mut place, depth)?;
             }
         }
-        // Of what has many lines the first is shown.
+        // Only the first line of a multi-line value is shown.
         let first = self.text.get(place.value.clone()).and_then(|text| text.lines().next());
         place.value.end = place.value.start + first.map_or(0, |line| line.trim_end().len());
         Ok(place)
     }
 
-    /// The next part of a list or mapping, which else ends here.
+    /// The next item of a list or mapping, or `None` at its end.
     fn part(&mut self, whole: &mut Node) -> Result<Option<(Event<'t>, Range<usize>)>, Finding> {
         let (event, at) = self.next()?;
         whole.value.end = at.end;
@@ -166,7 +166,7 @@ impl<'t> Reader<'t> {
     }
 }
 
-/// A name as a part of a JSON pointer.
+/// Escapes a name for use in a JSON pointer.
 pub(super) fn escaped(name: &str) -> String {
     name.replace('~', "~0").replace('/', "~1")
 }

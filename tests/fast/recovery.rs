@@ -148,8 +148,7 @@ fn data_that_does_not_belong_here_is_told() {
         survey.lost = ["m2".into()].into();
     });
     assert!(
-        misplaced
-            .contains("`m1` has no data\n  at its place is the data of member 0000000000000007")
+        misplaced.contains("`m1` has no data\n  the data there belongs to member 0000000000000007")
     );
     let foreign = told(&file, &|survey| {
         let mut disk = survey.disks["m1"].clone().unwrap();
@@ -174,7 +173,7 @@ fn a_process_that_nobody_could_ask_is_not_given_up() {
         plan.findings[0].to_string()
     };
     let silent = told("voters=(m1^@15 m2-- m3--)", false);
-    assert!(silent.starts_with("E0482: `m1` runs, but could not be asked"), "{silent}");
+    assert!(silent.starts_with("E0482: `m1` runs, but did not answer"), "{silent}");
     // It is asked, or stopped.
     assert!(told("voters=(m1^@15 m2-- m3--)", true).starts_with("W0481"));
     assert!(told("voters=(m1-@15 m2-- m3--)", false).starts_with("W0481"));

@@ -249,7 +249,7 @@ fn a_comment_has_a_limit() {
     let comment = markdown(&report);
     assert!(comment.len() < 65_536);
     assert_eq!(comment.matches("E0102").count(), 300);
-    let left_out = "**Left out, since a comment has a limit:** Members, Steps, Client endpoints";
+    let left_out = "**Omitted to fit the comment size limit:** Members, Steps, Client endpoints";
     assert!(comment.contains(left_out), "{comment}");
 }
 

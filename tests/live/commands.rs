@@ -83,7 +83,7 @@ async fn a_cluster_from_its_first_day() {
         let whole = desk.run("apply plan.json --yes", 0);
         assert!(whole.contains("Apply complete! 1 added, 0 changed, 1 destroyed.\n"), "{whole}");
         let again = desk.run("apply plan.json --yes", 0);
-        assert!(again.contains("No changes. Every step was done before.\n"), "{again}");
+        assert!(again.contains("No changes. Every step was already done.\n"), "{again}");
 
         // After the next change it is stale, also if that took no lock.
         desk.replace("later.yaml", "infra4");

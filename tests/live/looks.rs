@@ -160,7 +160,7 @@ async fn alarms_and_downgrades() {
         while servers.try_etcdctl(&["put", "key", &value]).is_ok() {}
         let full = until(&cluster, &format!("{HEALTHY} disturbances=(NOSPACE)")).await;
         let evidence = full.disturbances[&Disturbance::NoSpace].as_str();
-        assert!(evidence.starts_with("the alarm is up for m"), "{evidence}");
+        assert!(evidence.starts_with("the alarm is active for m"), "{evidence}");
 
         // etcd raises this one where members hold different data.
         servers.etcdctl(&["alarm", "disarm"]);

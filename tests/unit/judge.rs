@@ -266,17 +266,17 @@ fn what_disturbs() {
         (
             |all| one(all, 3).status.errors = vec!["memberID:2 alarm:NOSPACE ".to_owned()],
             NoSpace,
-            "the alarm is up for m2",
+            "the alarm is active for m2",
         ),
         (
             |all| one(all, 3).status.errors = vec!["memberID:255 alarm:CORRUPT ".to_owned()],
             Corrupt,
-            "the alarm is up for 00000000000000ff (not a member)",
+            "the alarm is active for 00000000000000ff (not a member)",
         ),
         (
             |all| one(all, 3).status.errors = vec!["alarm:CORRUPT ".to_owned()],
             Disturbance::Inconsistent,
-            "the alarm is up for a member that etcd does not name, or only to the role `root`",
+            "the alarm is active for an unnamed member (etcd may name it only to the role `root`)",
         ),
         (
             |all| {
@@ -284,7 +284,7 @@ fn what_disturbs() {
                 one(all, 1).status.errors = alarms.into();
             },
             Disturbance::Inconsistent,
-            "the alarm is up for m2, m3",
+            "the alarm is active for m2, m3",
         ),
         (
             |all| {

@@ -1,5 +1,5 @@
-//! Steps that failed, and do not end the run at once. A member that could not be moved is put back first.
-//! Clean-ups after removed members are tried again when all else is done, and then left to a person.
+//! Failed steps that do not end the run at once. A member that could not be moved is put back first.
+//! Clean-ups after removed members are retried at the end, and then left to the operator.
 
 use crate::action::{Action, HostTask, Kind, MemberCall};
 use crate::apply::run::Run;
@@ -8,7 +8,6 @@ use crate::member::Health;
 use crate::model::ClusterModel;
 use crate::plan::Step;
 
-/// A step that failed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Failure {
     why: Finding,
@@ -19,7 +18,7 @@ impl Run<'_> {
     /// Goes on without this step, if that is possible.
     pub(super) fn go_on_without(&mut self, why: &Finding) -> bool {
         let Some(step) = self.current() else { return false };
-        // Whatever was not refused may still take effect.
+        // A move that has not definitely failed may still take effect.
         let is_put_back = step.action.kind.moves_data() && matches!(self.turn.answer, Some(Err(_)));
         let goes_on = is_put_back || self.is_cleaning_up();
         if !goes_on || self.failed.contains_key(&step.id) {
@@ -31,7 +30,6 @@ impl Run<'_> {
         true
     }
 
-    /// Why steps failed.
     pub(super) fn failures(&self) -> Vec<Finding> {
         self.failed.values().map(|failure| failure.why.clone()).collect()
     }
@@ -43,7 +41,7 @@ impl Run<'_> {
         self.plan.steps.get(step - 1).map(|step| step.action.clone())
     }
 
-    /// Takes note of a clean-up that went well after all.
+    /// Forgets the failure of a clean-up that succeeded on retry.
     pub(super) fn forget_failure(&mut self, action: &Action, answer: &Result<(), Finding>) {
         let its = self.plan.steps.iter().filter(|step| answer.is_ok() && step.action == *action);
         its.for_each(|step| drop(self.failed.remove(&step.id)));
@@ -56,7 +54,7 @@ impl Run<'_> {
         clean_ups.try_fold(seen.clone(), |cluster, step| cluster.after(&step.action))
     }
 
-    /// Whether the step only tidies up after a member that has left, on a machine that nobody else needs.
+    /// Whether the step only cleans up after a removed member, on a machine where no member starts later.
     pub(super) fn is_cleaning_up(&self) -> bool {
         let Some(step) = self.current() else { return false };
         let Kind::Host(HostTask::Stop { at } | HostTask::Wipe { at }) = &step.action.kind else {
@@ -73,10 +71,10 @@ impl Run<'_> {
         self.current().is_some_and(|step| step.action.kind.moves_data() && has_failed(step))
     }
 
-    /// The step's action, or what puts its member back.
+    /// The step's action or, after a failed move, the next action of the rollback.
     ///
-    /// A copy that failed has changed nothing. So the old process starts where it was, and then its
-    /// peers look for it there: of one or two voters, it is the one without which there is no quorum.
+    /// A failed copy has changed nothing, so the old process starts on its old host. Its peer URLs are
+    /// reverted after that: with one or two voters, there is no quorum until it runs.
     pub(super) fn action_for(
         &self,
         step: &Step,
@@ -91,11 +89,11 @@ impl Run<'_> {
         let peer_urls = base.map(|base| base.peer_urls.clone()).unwrap_or_default();
         let start = Kind::Host(HostTask::Start { at: from.clone() });
         let update = Kind::Member(MemberCall::UpdatePeerUrls { peer_urls });
-        // It runs already if only its peers look for it elsewhere.
+        // An isolated member is already running: only its peer URLs are wrong.
         let runs = cluster.members.get(member).is_some_and(|it| it.health == Health::Isolated);
         let kinds = if runs { vec![update] } else { vec![start, update] };
         let mut actions = kinds.into_iter().map(|kind| Action { member: member.clone(), kind });
-        // Nothing is left to do, and nothing stands in the way: the run ends with why it failed.
+        // Once the rollback is complete, the empty error ends the run with the original failure.
         actions.find(|action| !cluster.satisfies(action)).ok_or_else(Vec::new)
     }
 }

@@ -1,4 +1,4 @@
-//! What makes a change of members unwise, with the evidence.
+//! Conditions that make a membership change unsafe, each with its evidence.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::url::Url;
 
 impl Evidence<'_> {
     pub(super) fn disturbances(&self, seen: &Observation) -> BTreeMap<Disturbance, Text> {
-        // etcd names no member where it cannot tell who is right.
+        // The CORRUPT alarm names no member if etcd cannot determine which members have the correct data.
         let sound = seen.voters().filter(|voter| voter.health != Health::Corrupt).count();
         let is_clear = Standing { healthy: sound, ..seen.standing() }.has_quorum()
             && !self.raised_for("CORRUPT").contains(&None);
@@ -28,16 +28,16 @@ impl Evidence<'_> {
     }
 
     fn alarm(&self, alarm: &str, seen: &Observation) -> Option<String> {
-        let unknown = || "a member that etcd does not name, or only to the role `root`".to_owned();
+        let unknown = || "an unnamed member (etcd may name it only to the role `root`)".to_owned();
         let members = self.raised_for(alarm);
         let members = members.iter().map(|id| id.map_or_else(unknown, |id| name(seen, id)));
-        (members.len() > 0).then(|| format!("the alarm is up for {}", join(members)))
+        (members.len() > 0).then(|| format!("the alarm is active for {}", join(members)))
     }
 
-    /// The members that an alarm is up for; `None` is one that it does not name.
+    /// The members for which an alarm is active. `None` is an alarm that names no member.
     ///
-    /// They stand in every status: `memberID:10276657743932975437 alarm:NOSPACE`. The call `Alarm`
-    /// would write an entry to the log, and a look writes nothing.
+    /// Every status response lists the alarms: `memberID:10276657743932975437 alarm:NOSPACE`. The `Alarm`
+    /// call would append to the raft log, and a look must not write.
     pub(super) fn raised_for(&self, alarm: &str) -> BTreeSet<Option<MemberId>> {
         let errors = self.by_member.values().flat_map(|answer| &answer.status.errors);
         let member = |error: &String| {
@@ -47,7 +47,7 @@ impl Evidence<'_> {
         errors.filter(|error| error.contains(alarm)).map(member).collect()
     }
 
-    /// Members tell it from 3.6 on. Before that a downgrade does not work.
+    /// Members report an enabled downgrade since 3.6. Downgrades do not work in earlier versions.
     fn downgrade(&self) -> Option<String> {
         let statuses = self.by_member.values().map(|answer| &answer.status);
         let mut downgrades = statuses.filter_map(|status| status.downgrade_info.as_ref());
@@ -55,7 +55,7 @@ impl Evidence<'_> {
         Some(format!("a downgrade to {} is enabled", enabled.target_version))
     }
 
-    /// Members disagree on the leader, or not all have one, though enough of them answer to elect it.
+    /// Detects an election: members disagree on the leader, or some have none although a quorum answers.
     fn election(&self, seen: &Observation) -> Option<String> {
         let views: BTreeSet<_> = self.followed().map(|(_, leader, term)| (leader, term)).collect();
         if views.len() > 1 {
@@ -65,7 +65,7 @@ impl Evidence<'_> {
         }
         let answering = seen.voters().filter(|voter| voter.endpoint.is_some()).count();
         let standing = Standing { healthy: answering, ..seen.standing() };
-        // The first ones follow a new leader before the others do.
+        // Some members learn of a new leader before others do.
         let is_leaderless = seen.voters().any(|voter| voter.health == Health::Leaderless);
         let is_led = seen.leader.is_some() && (seen.standing().has_quorum() || !is_leaderless);
         let voters = standing.voters;
@@ -73,10 +73,10 @@ impl Evidence<'_> {
             .then(|| format!("{answering} of {voters} voters answer, without a common leader"))
     }
 
-    /// The lists of members that can decide: those behind a read, and those that most of their voters have.
+    /// Compares the authoritative member lists: those confirmed by a read, or held by most of their voters.
     ///
-    /// There is one, unless a change is under way. If each has a leader of its own, there are two clusters,
-    /// and so if two processes are one member.
+    /// Normally there is only one, unless a change is in progress. There are two clusters if each list has
+    /// its own leader, or if two processes claim the same member id.
     fn lists_that_differ(&self, seen: &Observation) -> Option<(Disturbance, String)> {
         if let Some(both) = self.two_processes(seen) {
             return Some((Disturbance::SecondCluster, both));
@@ -95,7 +95,7 @@ impl Evidence<'_> {
             let healthy = voters.clone().filter(|(id, ..)| list.holders.contains(id)).count();
             !list.leaders.is_empty() || Standing { voters: voters.count(), healthy }.has_quorum()
         });
-        // Without rights only a leader tells who it is.
+        // If we lack permission for `Status`, followers report their leader as 0.
         let is_unknown = lists.values().any(|list| list.leaders == [0].into());
         let leaders = lists.values().flat_map(|list| &list.leaders).filter(|id| **id != 0);
         let is_split =
@@ -116,7 +116,7 @@ impl Evidence<'_> {
         })
     }
 
-    /// Who lists the members of this cluster, and where.
+    /// The answers that contain a member list of this cluster, with their URLs.
     fn lists(&self, seen: &Observation) -> impl Iterator<Item = (&Url, &Answer)> {
         let cluster = seen.cluster_id.0;
         answered(self.answers)
@@ -124,23 +124,22 @@ impl Evidence<'_> {
     }
 }
 
-/// A member list, and who has it.
+/// A member list, and the members that hold it.
 #[derive(Default)]
 struct Listing {
     text: String,
     holders: BTreeSet<u64>,
-    /// The leaders of those holders that serve reads. 0: they may not tell us.
+    /// The leaders reported by the holders that serve reads. 0: we lack permission to see the leader.
     leaders: BTreeSet<u64>,
 }
 
-/// Whether two answers of one member differ in what one process cannot differ in.
+/// Whether two answers with the same member id must come from different processes.
 fn are_two_processes(one: &Answer, other: &Answer) -> bool {
     let started_at = |it: &Answer| it.metrics.as_ref()?.started_at();
     let own = |it: &Answer| it.members.iter().find(|own| own.id == it.from.member_id).cloned();
     started_at(one).zip(started_at(other)).is_some_and(|(a, b)| a != b) || own(one) != own(other)
 }
 
-/// What people call a member.
 fn name(seen: &Observation, id: MemberId) -> String {
     seen.member(id).map_or_else(|| format!("{id} (not a member)"), ToString::to_string)
 }

@@ -1,4 +1,4 @@
-//! A backup that may be restored.
+//! Reads and verifies a backup before it is restored.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -11,10 +11,10 @@ use super::unreadable;
 use crate::finding::Finding;
 use crate::survey::Backup;
 
-/// Reads a backup, and refuses one that is not whole.
+/// Reads a backup, and refuses one that is truncated or damaged.
 pub fn read_backup(path: &Path) -> Result<Backup, Finding> {
     let broken = |reason: &str| {
-        Finding::refusal("E0475", format!("`{}` is not a whole backup: {reason}", path.display()))
+        Finding::refusal("E0475", format!("`{}` is not a valid backup: {reason}", path.display()))
             .help("take another backup, or copy this one again")
     };
     // `etcdctl snapshot save` adds the digest to the pages of a database. `salvage` does not.
@@ -35,7 +35,7 @@ pub fn read_backup(path: &Path) -> Result<Backup, Finding> {
     })
 }
 
-/// Whether the last 32 bytes are the SHA-256 digest of all before. So etcd ends what it sends.
+/// Whether the last 32 bytes are the SHA-256 digest of the rest, as in a snapshot that etcd sends.
 pub(crate) fn ends_with_digest(mut file: &File) -> io::Result<bool> {
     let Some(content) = file.metadata()?.len().checked_sub(32) else { return Ok(false) };
     let (computed, mut told) = (digest(file.take(content))?, Vec::new());

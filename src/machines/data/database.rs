@@ -1,8 +1,8 @@
-//! The little that a recovery needs of etcd's database, a file of bbolt's.
+//! Minimal access to etcd's bbolt database: only what a recovery needs.
 //!
-//! The file is a row of pages. The first two say where the tree of buckets begins, in turn, so that one
-//! of them is always whole. A bucket is a tree again, and a small one lies inside its entry (`page.go`,
-//! `bucket.go`, `db.go`).
+//! The file is a sequence of pages. The first two are meta pages, which point to the tree of buckets. They
+//! are written alternately, so one is always intact. Each bucket is a tree too, and a small one is stored
+//! inline in its entry (`page.go`, `bucket.go`, `db.go`).
 
 use std::fs::File;
 use std::io;
@@ -13,7 +13,7 @@ use std::path::Path;
 use super::members;
 use crate::survey::ListedMember;
 
-/// A whole database.
+/// A database with a valid meta page.
 #[derive(Debug)]
 pub(super) struct Database {
     file: File,
@@ -21,7 +21,7 @@ pub(super) struct Database {
     pages: u64,
     /// The page where the tree of buckets begins.
     root: u64,
-    /// Counts the changes. Of the first two pages the newer counts.
+    /// The transaction id. The meta page with the higher id is the current one.
     change: u64,
 }
 
@@ -32,17 +32,17 @@ struct BoltPage {
     bytes: Vec<u8>,
 }
 
-/// The length of what stands before a page's entries, and of a bucket before its inner page.
+/// The size of a page header, and of the bucket header before an inline page.
 const HEAD: usize = 16;
 
 impl Database {
-    /// Opens a database, unless it is cut or its beginning is damaged.
+    /// Opens a database. Fails if it is truncated or both meta pages are damaged.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        // The second page begins where the first one ends, and that depends on the machine.
+        // The offset of the second meta page is the page size, which depends on the machine.
         let offsets = [0, 1 << 12, 1 << 13, 1 << 14, 1 << 15, 1 << 16];
         let found = offsets.map(|offset| Self::begin(File::open(path)?, offset));
         let whole = found.into_iter().collect::<io::Result<Vec<_>>>()?.into_iter().flatten();
-        let broken = || io::Error::new(io::ErrorKind::InvalidData, "it is not a whole database");
+        let broken = || io::Error::new(io::ErrorKind::InvalidData, "it is truncated or damaged");
         whole.max_by_key(|database| database.change).ok_or_else(broken)
     }
 
@@ -58,7 +58,7 @@ impl Database {
         let number = |at, length| page.number(HEAD + at, length).unwrap_or_default();
         let (page_size, root, pages, change) =
             (number(8, 4), number(16, 8), number(40, 8), number(48, 8));
-        // FNV-1a over all that stands before it.
+        // The checksum is FNV-1a over the preceding fields.
         let sum = page.bytes.iter().skip(HEAD).take(56).fold(0xcbf2_9ce4_8422_2325, |sum, byte| {
             (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
         });
@@ -68,7 +68,7 @@ impl Database {
         Ok(is_whole.then_some(Self { file, page_size, pages, root, change }))
     }
 
-    /// Whether every page of its trees is where it belongs. etcd panics at one that is not.
+    /// Whether every reachable page has the expected page id. etcd panics on a page that does not.
     pub(super) fn is_whole(&self) -> bool {
         let mut pages = vec![(self.root, true)];
         for _ in 0..=self.pages {
@@ -82,7 +82,7 @@ impl Database {
         false
     }
 
-    /// The last entry of the log that it has.
+    /// The index of the last log entry applied to the database.
     pub(super) fn index(&self) -> u64 {
         self.number(b"consistent_index").unwrap_or_default()
     }
@@ -98,7 +98,7 @@ impl Database {
         values.filter_map(members::in_database).collect()
     }
 
-    /// Forgets all alarms. Whoever raised one is no member of the cluster that will be made of it.
+    /// Clears all alarms: the members that raised them will not be in the restored cluster.
     pub(super) fn clear_alarms(path: &Path) -> io::Result<()> {
         let Some(page) = Self::open(path)?.bucket(b"alarm") else { return Ok(()) };
         let file = File::options().write(true).open(path)?;
@@ -127,10 +127,10 @@ impl Database {
         }
     }
 
-    /// The page of a tree on which a key is, if it is there.
+    /// The leaf page that would hold `key`.
     fn leaf(&self, root: u64, key: &[u8]) -> Option<BoltPage> {
         let mut page = self.page(root)?;
-        // No tree is deeper. A damaged one may lead in circles.
+        // Limit the depth: no valid tree is deeper, and a damaged one may have cycles.
         for _ in 0..32 {
             if page.is_leaf() {
                 return Some(page);
@@ -161,7 +161,7 @@ impl BoltPage {
         self.number(8, 2).is_some_and(|flags| flags & 2 != 0)
     }
 
-    /// Its keys, and where the value of each is: on an inner page the number of the page below.
+    /// Each key and the byte range of its value. On a branch page, the value is the child's page number.
     fn entries(&self) -> impl Iterator<Item = (&[u8], Range<usize>)> {
         let count = self.number(10, 2).unwrap_or_default();
         (0..count).zip((HEAD..).step_by(16)).map_while(|(_, at)| {
@@ -181,7 +181,7 @@ impl BoltPage {
         self.entries().find(|(found, _)| *found == key).map(|(_, value)| value)
     }
 
-    /// A number of the machine that wrote it: all that etcd supports write the lowest byte first.
+    /// Reads a little-endian number. bbolt uses the byte order of the machine that wrote the file.
     fn number(&self, at: usize, length: usize) -> Option<u64> {
         let bytes = self.bytes.get(at..at + length)?;
         Some(bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte)))

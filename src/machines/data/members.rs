@@ -1,6 +1,6 @@
-//! Who the members are, by a snapshot of raft's and the entries after it.
+//! Rebuilds the member list from a raft snapshot and the entries after it.
 //!
-//! Raft's own list tells who votes. etcd's list beside it has names and addresses, as JSON.
+//! Raft's configuration gives the roles. etcd's own member list adds names and URLs, as JSON.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,14 +20,14 @@ pub(super) type Members = BTreeMap<MemberId, ListedMember>;
 /// How an entry changes the list.
 #[derive(Clone, Debug)]
 pub(super) enum ConfChange {
-    /// It is listed in this role from now on.
+    /// Adds the member, or changes its role.
     List(MemberId, Role, Attributes),
-    /// Its name or addresses are others.
+    /// Updates the member's name or URLs.
     Describe(MemberId, Attributes),
     Remove(MemberId),
 }
 
-/// What etcd writes about a member, here all of it, there a part.
+/// etcd's JSON for a member. Some records contain only a few of the fields.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct Attributes {
@@ -67,7 +67,7 @@ pub(super) fn in_snapshot(path: &Path) -> Option<Members> {
     Some(members)
 }
 
-/// A member as the database has it. There a role may be wrong (etcd issue 19557).
+/// Parses a member stored in the database, where its role may be wrong (etcd issue 19557).
 pub(super) fn in_database(json: &[u8]) -> Option<ListedMember> {
     let attributes: Attributes = serde_json::from_slice(json).ok()?;
     let role = if attributes.is_learner { Role::Learner } else { Role::Voter };
@@ -96,8 +96,8 @@ impl ConfChange {
         }
     }
 
-    /// Whether etcd refuses to add a member when the entry's turn comes (`ValidateConfigurationChange` in its
-    /// `cluster.go`): a repeated `member add` is in the log as well. Whoever joins publishes a name.
+    /// Whether etcd rejects this addition when applying it (`ValidateConfigurationChange` in `cluster.go`). A
+    /// repeated `member add` is logged too. A member that published its name was evidently accepted.
     pub(super) fn is_refused(&self, at: u64, log: &BTreeMap<u64, Self>, members: &Members) -> bool {
         let Self::List(id, role, Attributes { peer_urls, .. }) = self else { return false };
         let is_in_the_way = |it: &ListedMember| {
@@ -116,8 +116,8 @@ impl ConfChange {
         encode(&[0, 0, member.0], context.as_bytes())
     }
 
-    /// By this a member makes itself known: up to 3.5 it writes to a path (`etcdserverpb.Request`), and
-    /// later it sends `ClusterMemberAttrSetRequest`. The database may not learn of it (seen on 3.5.16).
+    /// Parses a member's published attributes: a write to a path up to 3.5 (`etcdserverpb.Request`), and
+    /// `ClusterMemberAttrSetRequest` later. They may be missing from the database (seen on 3.5.16).
     fn publication(request: &[u8]) -> Option<Self> {
         let text = |bytes| std::str::from_utf8(bytes).ok();
         if let Some(request) = parts(request, 1301).next() {
@@ -132,7 +132,6 @@ impl ConfChange {
         Some(Self::Describe(member, serde_json::from_slice(part(request, 4)).ok()?))
     }
 
-    /// Changes the list.
     pub(super) fn apply(&self, members: &mut Members) {
         let (id, attributes) = match self {
             Self::Remove(id) => return drop(members.remove(id)),

@@ -1,4 +1,4 @@
-//! Protobuf messages, as far as etcd's log needs them: fields of numbers and of bytes.
+//! Minimal protobuf support for etcd's log: varint and length-delimited fields.
 
 use std::iter;
 
@@ -14,7 +14,7 @@ pub(super) fn numbers(message: &[u8], field: u32) -> impl Iterator<Item = u64> {
     fields(message).filter(move |(found, ..)| *found == field).map(|(_, number, _)| number)
 }
 
-/// The bytes, text or message in a field; none if there is none.
+/// The bytes, string or message in a field; empty if the field is absent.
 pub(super) fn part(message: &[u8], field: u32) -> &[u8] {
     parts(message, field).next().unwrap_or_default()
 }
@@ -24,7 +24,7 @@ pub(super) fn parts(message: &[u8], field: u32) -> impl Iterator<Item = &[u8]> {
     fields(message).filter(move |(found, ..)| *found == field).map(|(.., part)| part)
 }
 
-/// Each field, with its number or the length of its bytes. They end where the message is damaged.
+/// Each field as (tag, value or length, bytes). Iteration stops where the message is damaged.
 fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, u64, &[u8])> {
     iter::from_fn(move || {
         let (field, kind) = decode_key(&mut message).ok()?;

@@ -1,8 +1,8 @@
-//! A database with everything that a member's log holds.
+//! Rebuilds a member's database, including every entry in its log.
 //!
-//! The last writes stand in the log alone until etcd applies them, and a member learns that a write was
-//! acknowledged only with the next message of its leader. So etcd itself applies a copy of the log in
-//! which all is marked as committed. It does so alone, and the directory is not touched.
+//! The latest writes exist only in the log until etcd applies them, and a follower learns that a write is
+//! committed only from the leader's next message. So a standalone etcd replays a copy of the log in which
+//! every entry is marked as committed. The original directory is not modified.
 
 use std::fs::{self, File};
 use std::io;
@@ -21,10 +21,10 @@ use crate::finding::Finding;
 use crate::member::Role;
 use crate::survey::{Disk, DiskState, Flaw};
 
-/// Runs etcd until its input is closed, also by the death of this process.
+/// Runs etcd until standard input is closed, which also happens if this process dies.
 const UNTIL_CLOSED: &str = r#"exec 3<&0; "$@" & etcd=$!; { cat <&3; kill $etcd; } & wait $etcd"#;
 
-/// It begins a cluster alone, on ports that nobody knows, and is never full.
+/// Flags for a single-member cluster on ephemeral ports, without a quota.
 const ALONE: [&str; 6] = [
     "--force-new-cluster",
     "--name=salvage",
@@ -34,10 +34,10 @@ const ALONE: [&str; 6] = [
     "--quota-backend-bytes=-1",
 ];
 
-/// Writes a new file with the database of a stopped member, and tells what is in it. `etcd` is the program
-/// of the version that wrote the data.
+/// Writes a stopped member's database to a new file, and returns a description of its data directory. `etcd`
+/// must be the version that wrote the data.
 ///
-/// Where the log cannot be applied the file has what the database holds. Alarms are left out.
+/// If the log is lost, the file has only what the database holds. Alarms are cleared.
 pub async fn salvage(
     data_dir: &Path,
     wal_dir: Option<&Path>,
@@ -47,16 +47,16 @@ pub async fn salvage(
     let place = data_dir.display();
     let found = Directories::find(data_dir, wal_dir)?;
     let (directories, disk) =
-        found.ok_or_else(|| Finding::refusal("E0485", format!("`{place}` has no data of etcd")))?;
+        found.ok_or_else(|| Finding::refusal("E0485", format!("`{place}` has no etcd data")))?;
     if disk.state == DiskState::Runs {
         return Err(Finding::refusal("E0341", format!("etcd runs on `{place}`")).help("stop it"));
     }
     if disk.flaw == Some(Flaw::LostData) {
-        let message = format!("`{place}` has neither a whole database nor a whole log");
+        let message = format!("`{place}` has neither an intact database nor a complete log");
         return Err(Finding::refusal("E0485", message).help("take the data of another member"));
     }
     if file.exists() {
-        let message = format!("`{}` is there already", file.display());
+        let message = format!("`{}` already exists", file.display());
         return Err(Finding::refusal("E0004", message).help("name a new file"));
     }
     let unwritten = |error: io::Error| {
@@ -65,7 +65,7 @@ pub async fn salvage(
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
     let work = TempDir::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritten)?;
     let copy = directories.copy(work.path(), disk.flaw).map_err(unwritten)?;
-    // Whoever was removed could not lead itself.
+    // Skip the replay for a removed member: it could not elect itself leader.
     let own = disk.lists.iter().flatten().rfind(|member| member.id == disk.member);
     if let Some(own) = own.filter(|_| disk.flaw != Some(Flaw::LostLog)) {
         let learner = (own.role == Role::Learner).then_some(own.id);
@@ -80,14 +80,14 @@ pub async fn salvage(
 }
 
 impl Directories {
-    /// Copies the database and what belongs to it into a data directory as etcd makes it.
+    /// Copies the database and the snapshot files into a new data directory with etcd's layout.
     fn copy(&self, data_dir: &Path, flaw: Option<Flaw>) -> io::Result<Self> {
         let member = data_dir.join("member");
         let copy =
             Self { snapshots: member.join("snap"), wal: member.join("wal"), is_aside: false };
         fs::create_dir_all(&copy.snapshots)?;
         fs::create_dir_all(&copy.wal)?;
-        // What is damaged is made anew.
+        // A damaged database is not copied: etcd rebuilds it from the log.
         let files = entries(&self.snapshots)?;
         for path in files.iter().filter(|_| flaw != Some(Flaw::LostDatabase)) {
             fs::copy(path, copy.snapshots.join(path.file_name().unwrap_or_default()))?;

@@ -1,7 +1,7 @@
 //! etcd's write-ahead log (`server/storage/wal` of etcd).
 //!
-//! It is a series of segments, each a series of records. The checksum of a record goes on from the one
-//! before, over all segments, so nothing behind a damaged record can be trusted.
+//! The log is a series of segments, each a series of records. Checksums are chained from record to record
+//! across all segments, so nothing after a damaged record can be trusted.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,10 +13,10 @@ use super::message::{encode, number, part};
 use crate::member::{ClusterId, MemberId};
 use crate::survey::{Log, LogPosition};
 
-/// A log that was read to its end, or until it is damaged.
+/// A log, read up to its end or to the first damaged record.
 #[derive(Debug, Default)]
 pub(super) struct Wal {
-    /// Whose it is.
+    /// The member and cluster that the log belongs to.
     pub(super) owner: Option<(MemberId, ClusterId)>,
     pub(super) log: Log,
     /// The snapshots that it relies on, the newest last.
@@ -36,12 +36,12 @@ const CHECKSUM: u64 = 4;
 const SNAPSHOT: u64 = 5;
 
 impl Wal {
-    /// Reads all segments of a log; an empty one if there are none.
+    /// Reads all segments of a log. Returns an empty log if there are none.
     pub(super) fn read(dir: &Path) -> io::Result<Self> {
         Self::read_records(dir, &mut |_, _| ())
     }
 
-    /// The same, and passes on each record: its kind and what it holds.
+    /// Like `read`, but also passes each record's kind and data to `pass_on`.
     fn read_records(dir: &Path, pass_on: &mut dyn FnMut(u64, &[u8])) -> io::Result<Self> {
         let mut wal = Self::default();
         for segment in segments(dir)? {
@@ -53,14 +53,14 @@ impl Wal {
         Ok(wal)
     }
 
-    /// Whether the segment is whole. What a power failure has cut off was never acknowledged.
+    /// Whether the segment is intact. A write torn by a power failure is harmless: it was never acknowledged.
     fn read_segment(&mut self, segment: &[u8], pass_on: &mut dyn FnMut(u64, &[u8])) -> bool {
         let mut end = 0;
         loop {
             let rest = segment.get(end..).unwrap_or_default();
             let Some((head, rest)) = rest.split_first_chunk::<8>() else { return true };
             let (length, padding) = lengths(*head);
-            // A segment is reserved before it is used.
+            // Segments are preallocated, so a zero length marks the end.
             if length == 0 {
                 return true;
             }
@@ -78,7 +78,7 @@ impl Wal {
         }
     }
 
-    /// Takes a record: its kind, its checksum, and what it holds. False: that is not what was written.
+    /// Processes one record (kind, checksum, data). Returns false if the checksum does not match.
     fn take(&mut self, record: &[u8]) -> bool {
         let (kind, data) = (number(record, 1), part(record, 3));
         let Ok(told) = u32::try_from(number(record, 2)) else { return false };
@@ -99,7 +99,7 @@ impl Wal {
             SNAPSHOT => {
                 let (index, term) = (number(data, 1), number(data, 2));
                 self.snapshots.push(LogPosition { term, index });
-                // A leader sent it, and the log begins anew behind it.
+                // This snapshot came from the leader, and the log restarts after it.
                 if index > self.log.committed {
                     self.changes.clear();
                     let (terms, beginning) = ([(index, term)].into(), None);
@@ -111,7 +111,7 @@ impl Wal {
         true
     }
 
-    /// An entry takes the place of all from its index on: they were never committed.
+    /// Appends an entry. It replaces all entries from its index on, which were never committed.
     fn append(&mut self, entry: &[u8]) {
         let (term, index) = (number(entry, 2), number(entry, 3));
         self.log.terms.split_off(&index);
@@ -130,12 +130,12 @@ impl Wal {
         self.changes.extend(change.map(|change| (index, change)));
     }
 
-    /// Writes a new log with what can be read of another, and says that all of it is committed. A learner
-    /// becomes a voter, if it is given. Without a database beside it, etcd makes one of the whole log.
+    /// Copies the readable records into a new log, and marks every entry as committed. `learner`, if given,
+    /// is promoted to a voter. If the copy has no database, etcd rebuilds one from the whole log.
     ///
-    /// A member that begins anew alone drops what it does not know to be committed
-    /// (`bootstrapRaftFromWAL` of etcd), and it learns that a write was acknowledged only with the next
-    /// message of its leader.
+    /// This is needed because `--force-new-cluster` drops entries that are not known to be committed
+    /// (`bootstrapRaftFromWAL` in etcd), and a follower learns of a commit only from the leader's next
+    /// message.
     pub(super) fn commit_all(dir: &Path, new: &Path, learner: Option<MemberId>) -> io::Result<()> {
         let has_database = new.with_file_name("snap").join("db").exists();
         let mut checksum = 0;
@@ -157,7 +157,7 @@ impl Wal {
     }
 }
 
-/// The next record, with its length before it and filled up to a multiple of eight bytes.
+/// Encodes the next record, prefixed with its length and padded to a multiple of eight bytes.
 fn record(checksum: &mut u32, kind: u64, data: &[u8]) -> Vec<u8> {
     *checksum = crc32c::crc32c_append(*checksum, data);
     let mut record = encode(&[kind, (*checksum).into()], data);
@@ -168,7 +168,7 @@ fn record(checksum: &mut u32, kind: u64, data: &[u8]) -> Vec<u8> {
     [&(length | filled).to_le_bytes()[..], &record].concat()
 }
 
-/// The segments of a log in their order: their names are numbers of one length.
+/// The segments of a log, in order. Their names are fixed-width numbers, so they sort correctly.
 fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut segments = entries(dir)?;
     segments.retain(|path| path.extension().is_some_and(|ending| ending == "wal"));
@@ -176,7 +176,7 @@ fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(segments)
 }
 
-/// The length of a record, and how many bytes fill it up: they are in the top byte, if its first bit is
+/// The length of a record and of its padding. The padding length is in the top byte, if the highest bit is
 /// set (`decodeFrameSize`).
 fn lengths(head: [u8; 8]) -> (usize, usize) {
     let head = u64::from_le_bytes(head);
@@ -185,8 +185,8 @@ fn lengths(head: [u8; 8]) -> (usize, usize) {
     (number(head & 0x00ff_ffff_ffff_ffff), number(padding))
 }
 
-/// Whether the power failed while it was written: a disk writes whole sectors, and one of these was never
-/// reached (`isTornEntry`).
+/// Whether a power failure tore this record. Disks write whole sectors, so an all-zero sector was never
+/// written (`isTornEntry`).
 fn is_torn(frame: &[u8], begin: usize) -> bool {
     const SECTOR: usize = 512;
     let (first, rest) = frame.split_at((SECTOR - begin % SECTOR).min(frame.len()));

@@ -1,10 +1,10 @@
-# Changes nothing. Prints what keeps etcd from starting here with its new settings, and what else
-# counts, as lines of "name value". Without the last one it was cut short.
+# Read-only. Prints what prevents etcd from starting here with its new settings, and other facts about the
+# host, as "name value" lines. The output is complete only if its last line is "end".
 #
 #   PEERS   host:port of every member, to be tried from here
 
 has_unit() {
-  [ "$UNIT" != none ] || fail "no unit of systemd runs etcd" "install etcd-server, or write the name of its unit: host.unit"
+  [ "$UNIT" != none ] || fail "no systemd unit runs etcd" "install etcd-server, or write the name of its unit: host.unit"
   [ "$(property LoadState)" = loaded ] || fail "$UNIT is $(property LoadState)" "systemctl unmask $UNIT"
 }
 
@@ -24,7 +24,7 @@ files_are_readable() {
   done
 }
 
-# As root it left files of root behind, and would end when it needs them.
+# If etcd once ran as root, it left files owned by root, and would exit when it needs them.
 data_is_its_own() {
   foreign=$(find "$DATA_DIR/member" ! -user "$user" 2>/dev/null | head -n 1)
   [ "$user" = root ] || [ -z "$foreign" ] ||

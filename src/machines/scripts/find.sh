@@ -1,4 +1,4 @@
-# The file does not say where the member is. Who writes its log tells.
+# If the topology file names no data directory, find it from the process that has the member's log open.
 if [ -z "$DATA_DIR" ]; then
   logs=$(find /proc/[0-9]*/fd -lname '*/member/wal/*' -printf '%l\n' 2>/dev/null || true)
   for DATA_DIR in $(echo "$logs" | sed 's,/member/wal/.*,,' | sort -u) ''; do
@@ -6,7 +6,7 @@ if [ -z "$DATA_DIR" ]; then
   done
 fi
 
-# The unit is the one whose main process works on the data: a person's shell is in a unit, too.
+# Take only a unit whose main process uses the data: an operator's shell runs in a unit too.
 for pid in ${DATA_DIR:+$(processes)}; do
   [ -z "$UNIT" ] || break
   UNIT=$(sed -n 's,.*/\([^/]*\.service\)$,\1,p' "/proc/$pid/cgroup" | head -n 1)

@@ -1,4 +1,4 @@
-# One script at a time: an earlier one may go on here after its connection was lost.
+# One script at a time: an earlier one may still be running after its connection was lost.
 lock_host() {
   place=$(dirname "$DATA_DIR")
   mkdir -p "$place"

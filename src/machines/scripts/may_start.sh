@@ -1,4 +1,4 @@
-# A new member begins with nothing, and any other with its own data.
+# A new member may start without data. An existing member needs its own data.
 may_start() {
   found=$(data)
   case $IS_NEW/$found in

@@ -6,8 +6,8 @@ fail() {
   exit 1
 }
 
-# What the data directory holds. etcd's log begins with the ids of its member and its cluster (IDS);
-# an entry is a record of kind 2, behind its length in 8 bytes (wal/encoder.go).
+# Prints what the data directory holds. etcd's log begins with its member and cluster ids (IDS). An entry is a
+# record of kind 2, preceded by its 8-byte length (wal/encoder.go).
 data() {
   set -- "${WAL_DIR:-$DATA_DIR/member/wal}"/*.wal
   log=$1
@@ -18,8 +18,8 @@ data() {
   begin=$(head -c 16384 "$log" | od -A n -t x1 -v | tr -d ' \n')
   case $begin in
   *"$IDS"*00000000[08][0-7]080210*)
-    # etcd makes a lost database anew where no snapshot stands for the beginning of the log: a file, or a
-    # record of kind 5 as a restored cluster begins with, whose keys are in the database alone.
+    # etcd rebuilds a lost database only if there is no snapshot: neither a file nor a record of kind 5. A
+    # restored cluster's log begins with such a record, and its keys are only in the database.
     snapshots=$(find "$DATA_DIR/member/snap" -name '*.snap' 2>/dev/null || true)
     snapshots=$snapshots$(echo "$begin" | grep -o -E '080510(..){1,5}1a..08(0[1-9a-f]|[1-9a-f].)' || true)
     case ${log##*/}$snapshots in 0000000000000000-0000000000000000.wal) echo "its data" && return ;; esac
@@ -30,7 +30,7 @@ data() {
   esac
 }
 
-# The processes that work on the data. Below the same directory may be those of other clusters.
+# The processes that have files open in member/. Other clusters may use other subdirectories.
 processes() {
   find /proc/[0-9]*/fd -lname "$(readlink -m "$DATA_DIR/member")/*" 2>/dev/null | cut -d / -f 3 | sort -u
 }

@@ -1,10 +1,10 @@
 lock_host
-# Runs a command where the data is.
+# Runs a command on the source host.
 there() {
   if [ -z "$FROM_HOST" ]; then sh -c "$1"; else ssh "$FROM_HOST" "$1"; fi
 }
 
-# copy FROM TO, compared by digests
+# copy FROM TO, verified by checksums
 copy() {
   sums="find . -type f -exec sha256sum {} + | sort"
   mkdir -p "$2"
@@ -13,7 +13,7 @@ copy() {
     fail "the copy differs from $1" "see whether there is room in $DATA_DIR; nothing was changed"
 }
 
-there true || fail "cannot log in to $FROM_HOST from here" "let root do so by ssh, and run the same again"
+there true || fail "cannot log in to $FROM_HOST from here" "give root ssh access to it, and run the same command again"
 if ! there "[ -e $FROM_DIR/member ]"; then
   [ "$(data)" != "its data" ] || exit 0 # an earlier run has brought it
   fail "there is no data in $FROM_DIR" "let a new member take its place: etcdplan plan --replace $MEMBER"
@@ -21,7 +21,7 @@ fi
 pids=$(processes)$(there "find /proc/[0-9]*/fd -lname $FROM_DIR'/member/*' 2>/dev/null | cut -d / -f 3 | sort -u")
 [ -z "$pids" ] || fail "process $pids still works on the data" "stop it first"
 
-# Half a copy must never start: it gets its name when it is whole.
+# etcd must never start on a partial copy, so the copy is renamed only when it is complete.
 partial=$DATA_DIR/partial
 rm -rf "$partial"
 copy "$FROM_DIR/member" "$partial/member"
@@ -34,5 +34,5 @@ mv "$partial/member" "$DATA_DIR/member"
 rmdir "$partial"
 sync
 
-# Neither must the old data, once the copy has.
+# Rename the old data, so that etcd cannot start on both copies.
 there "mv $FROM_DIR/member $FROM_DIR/member.moved-away"

@@ -5,10 +5,10 @@ case $(data) in
 # An earlier run has done it.
 "no data" | "the data of another member") exit ;;
 esac
-[ ! -e "$DATA_DIR/member.$CLUSTER" ] || fail "$DATA_DIR/member.$CLUSTER is there already" "put it elsewhere"
-# Of several, the one that was put aside last is restored. A copy of a disk may have lost its times.
+[ ! -e "$DATA_DIR/member.$CLUSTER" ] || fail "$DATA_DIR/member.$CLUSTER already exists" "put it elsewhere"
+# The data put aside last is the one restored. Set the time now: a copied disk may have lost its timestamps.
 touch -c "${WAL_DIR:-$DATA_DIR/member/wal}"
-# The log first: whatever an interruption leaves without it is no data of anybody.
+# Move the log first: if this is interrupted, what remains does not count as any member's data.
 [ ! -e "${WAL_DIR:-/none}" ] || mv -T "$WAL_DIR" "$WAL_DIR.$CLUSTER"
 # The directory itself may be a mount point.
 [ ! -e "$DATA_DIR/member" ] || mv "$DATA_DIR/member" "$DATA_DIR/member.$CLUSTER"

@@ -25,7 +25,7 @@ if [ -z "$BACKUP" ]; then
 elif [ "$(sha256sum "$BACKUP" | cut -d ' ' -f 1)" != "$SHA256" ]; then
   fail "the backup of this plan is not on this host" "copy it here, as $BACKUP"
 fi
-# What `salvage` makes has no digest of etcd's own.
+# The output of `salvage` lacks the digest that etcd appends to a snapshot.
 set -- "$BACKUP" --skip-hash-check
 if "$tool" snapshot restore --help 2>&1 | grep -q bump-revision; then
   set -- "$@" --bump-revision "$RAISE" --mark-compacted
@@ -37,7 +37,7 @@ fi
 
 chown -R --reference="$DATA_DIR" "$new"
 if [ -n "$WAL_DIR" ]; then
-  # To another disk the log is copied.
+  # Move in two steps: to another disk, mv copies and is not atomic.
   rm -rf "$WAL_DIR.new"
   mv -T "$new/member/wal" "$WAL_DIR.new"
   mv -T "$WAL_DIR.new" "$WAL_DIR"

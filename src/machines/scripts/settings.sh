@@ -1,4 +1,4 @@
-# listen WANTED PRESENT: where etcd listens for this host alone, or everywhere, it goes on to.
+# listen WANTED PRESENT: prints the URLs to listen on, keeping existing loopback and wildcard ones.
 listen() {
   case ",$2," in
   *",$1,"* | *",${1%%:*}://0.0.0.0:${1##*:},"*) echo "$2" && return ;;
@@ -20,25 +20,25 @@ compare_settings() {
       name=${line%%=*} new=${line#*=}
       setting "$name"
       case $name in ETCD_LISTEN_*) new=$(listen "$new" "$value") ;; esac
-      # What a peer has counts only where the unit says nothing itself.
+      # A value inherited from a peer applies only if the unit does not set one.
       case " $DEFAULTS " in *" $name "*) new=${value:-$new} ;; esac
       [ "$new" = "$value" ] || echo "$name=$new"
     done
   )
 }
 
-# etcd ends where a setting is both a flag and a variable, and reads no variable beside a configuration file.
+# etcd exits if a setting is both a flag and a variable, and ignores variables if it has a configuration file.
 may_write() {
   [ -n "$missing" ] || return 0
   setting ETCD_CONFIG_FILE
   names=$(echo "$missing" | cut -d = -f 1)
   if [ "$WRITES" = no ] || [ -n "$value" ] || flags | cut -d = -f 1 | grep -qxF "$names"; then
     fail "$UNIT lacks settings of $MEMBER
-$missing" "write them where its settings are"
+$missing" "add them to the unit's configuration"
   fi
 }
 
-# The file that the unit reads last is written whole. What else is in it stays as it is.
+# Atomically rewrites the last environment file that the unit reads, keeping its other lines.
 write_settings() {
   [ -n "$missing" ] || return 0
   file=$(property EnvironmentFiles | sed -n 's/ (ignore_errors=.*//p' | tail -n 1)

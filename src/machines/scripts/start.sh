@@ -7,7 +7,7 @@ fi
 if [ "$UNIT" != none ]; then
   for pid in $(processes); do
     grep -q "/$UNIT" "/proc/$pid/cgroup" ||
-      fail "etcd runs outside of $UNIT, as process $pid" "end it (kill $pid), and run the same again"
+      fail "etcd runs outside of $UNIT, as process $pid" "stop it (kill $pid), and run the same command again"
   done
   compare_settings
   may_write
@@ -17,4 +17,4 @@ elif [ "$HOW" = restart ]; then
 fi
 # A peer may not have heard yet that this member was added (etcd issue 16687).
 said=$(start_etcd) || { sleep 1 && said=$(start_etcd); } ||
-  fail "etcd of $MEMBER ends: $said" "mend that, and run the same again"
+  fail "etcd of $MEMBER exited: $said" "fix that, and run the same command again"

@@ -1,4 +1,4 @@
-# Starts etcd, and sees that it does not end at once. A start that takes long goes on without us.
+# Starts etcd, and checks that it does not exit immediately. A slow start continues in the background.
 start_etcd() {
   if [ "$UNIT" = none ]; then start_process; else start_unit; fi
 }
@@ -20,7 +20,7 @@ END
   for _ in $(seq 50); do
     sleep 0.04
     kill -0 $! 2>/dev/null || { tail -c "+$((begin + 1))" etcd.log | last_words && return 1; }
-    # It opens its log when it has passed its own checks.
+    # etcd opens its WAL once it has passed its startup checks.
     [ -z "$(find "/proc/$!/fd" -lname '*.wal' 2>/dev/null)" ] || return 0
   done
 }
@@ -28,15 +28,15 @@ END
 start_unit() {
   owner=$(property User)
   install -d -m 700 -o "${owner:-root}" -g "$(id -g "${owner:-root}")" "$DATA_DIR"
-  # A new member is ready when it has caught up, and systemd would end it after 90 seconds.
+  # A new member is ready only when it has caught up, and systemd would kill it after 90 seconds.
   mkdir -p "/run/systemd/system/$UNIT.d"
   printf '[Service]\nTimeoutStartSec=infinity\n' >"/run/systemd/system/$UNIT.d/zz-long-start.conf"
   systemctl daemon-reload
   systemctl enable --quiet "$UNIT"
   systemctl reset-failed "$UNIT" 2>/dev/null || true
   systemctl "$HOW" --no-block "$UNIT"
-  # Its job ends when etcd is ready, or when it failed for the first time. Without a quorum it is not
-  # ready; it opens its log when it has passed its own checks.
+  # The systemd job ends when etcd is ready or has failed once. Without a quorum etcd is never ready, so an
+  # open WAL also counts: it shows that etcd has passed its startup checks.
   for round in $(seq 300); do
     invocation=$(property InvocationID)
     [ -n "$(property Job)" ] || break
@@ -53,7 +53,7 @@ start_unit() {
   esac
 }
 
-# The last grave words in a log, without all that stands around them; else its last lines.
+# Prints the last error messages in a log without their metadata, or else its last lines.
 last_words() {
   log=$(cat)
   grave='"level":"(error|fatal|panic)"|failed to verify flags|^flag provided|^panic: | [CE] \| '

@@ -1,5 +1,5 @@
 lock_host
-[ -z "${is_guess:-}" ] || echo "nothing says what ran $MEMBER: see that it does not start again at the next boot"
+[ -z "${is_guess:-}" ] || echo "cannot find what started $MEMBER: make sure that it does not start again at the next boot"
 if [ "$(data)" = "the data of another member" ]; then
   echo "$MEMBER is not here: $DATA_DIR has the data of another member"
   exit
@@ -9,7 +9,7 @@ if [ "$UNIT" != none ]; then
   if [ -n "$in_unit" ] || ! systemctl is-active --quiet "$UNIT"; then
     systemctl disable --quiet --now "$UNIT"
   else
-    echo "$UNIT works on other data than that of $MEMBER, and goes on"
+    echo "$UNIT does not use the data of $MEMBER, and is left running"
   fi
 fi
 stop_etcd

@@ -1,5 +1,5 @@
-# Ends what works on the data: by TERM, since etcd hands leadership over and closes its database
-# first, and once by KILL where that does not help.
+# Stops every process that uses the data. TERM lets etcd transfer leadership and close its database. KILL
+# follows if the process does not exit.
 stop_etcd() {
   for round in $(seq 400); do
     pids=$(processes)

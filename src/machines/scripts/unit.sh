@@ -20,7 +20,7 @@ flags() {
     name { print name $0; name = "" }'
 }
 
-# A configuration file in the same form. What is said of peers has a longer name: ETCD_PEER_CERT_FILE.
+# Prints a configuration file in the same form. Peer TLS settings get a prefix: ETCD_PEER_CERT_FILE.
 config_file() {
   awk '
     /^[^ #]/ { peer = /^peer-transport/ ? "PEER_" : "" }
@@ -34,7 +34,7 @@ config_file() {
     }' "$1"
 }
 
-# What the unit tells etcd: in its environment, in files, and in flags. The last line counts.
+# Collects the unit's etcd settings from its environment, files and flags. The last value wins.
 read_settings() {
   settings=$(
     property Environment | tr ' ' '\n'
@@ -47,7 +47,7 @@ $(echo "$settings" | tr -d "\"'")
 "
   settings="$settings$(flags | tr -d "\"'")
 "
-  # etcd reads nothing else beside it.
+  # With a configuration file, etcd ignores all other settings.
   setting ETCD_CONFIG_FILE
   [ ! -r "$value" ] || settings="
 $(config_file "$value" | tr -d "\"'")

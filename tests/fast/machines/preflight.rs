@@ -103,11 +103,7 @@ fn what_would_go_wrong_is_told_before_anything_is_changed() {
     for_servers.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     let mut problems = Vec::new();
     for (seen, instead, certificate) in [
-        (
-            "end",
-            "problem has_unit no unit of systemd runs etcd\nhelp install it\nend",
-            certificate(),
-        ),
+        ("end", "problem has_unit no systemd unit runs etcd\nhelp install it\nend", certificate()),
         ("version 3.5.30", "version 3.5.16", certificate()),
         ("free 500000", "free 100000", certificate()),
         (".1:2380 connected", ".1:2380 timed out", certificate()),
@@ -119,7 +115,7 @@ fn what_would_go_wrong_is_told_before_anything_is_changed() {
         problems.extend(told.into_iter().filter(|finding| !finding.starts_with("W0511")));
     }
     insta::assert_snapshot!(problems.join("\n"), @r#"
-    E0512: `10.0.0.2`: no unit of systemd runs etcd
+    E0512: `10.0.0.2`: no systemd unit runs etcd
       help: install it
     E0512: `10.0.0.2`: its etcd is 3.5.16, and 3.5.30 is needed
       help: install etcd 3.5.30 there

@@ -159,7 +159,7 @@ fn a_member_is_not_without_data_where_nobody_knows_its_directory() {
     let scripts = scripts.concat().replace("/var/lib/etcd", &dir.path().display().to_string());
     let known = "IDS=-\nETCDPLAN=echo\nWAL_DIR=\nDATA_DIR=\nUNIT=\nsystemctl() { echo not-found; }";
     let look = || run("sh", &["-s"], &format!("{known}\n{scripts}")).0;
-    assert!(look().starts_with("nothing says where its data is\nhelp: "), "{}", look());
+    assert!(look().starts_with("cannot find the member's data directory\nhelp: "), "{}", look());
     fs::create_dir(dir.path().join("member")).unwrap();
     assert_eq!(look(), format!("inspect {}\n", dir.path().display()));
 }
