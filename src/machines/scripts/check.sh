@@ -33,7 +33,7 @@ data_is_its_own() {
 
 ports_are_free() {
   [ -z "$(processes)" ] || return 0
-  for port in $(echo "$SETTINGS" | sed -n 's/^ETCD_LISTEN.*:\([0-9]*\)$/\1/p'); do
+  for port in $(echo "$SETTINGS" | grep ^ETCD_LISTEN | tr , '\n' | sed -n 's/.*:\([0-9]*\)$/\1/p'); do
     user=$(ss -H -l -t -n -p "sport = :$port" | sed 's/.*(("\([^"]*\)".*/\1/' | head -n 1)
     [ -z "$user" ] || fail "$user listens on port $port" "stop it, or choose another port"
   done

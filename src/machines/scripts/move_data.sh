@@ -35,4 +35,4 @@ rmdir "$partial"
 sync
 
 # Rename the old data, so that etcd cannot start on both copies.
-there "mv $FROM_DIR/member $FROM_DIR/member.moved-away"
+there "mv -T --backup=numbered $FROM_DIR/member $FROM_DIR/member.moved-away"

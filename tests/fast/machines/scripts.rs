@@ -234,6 +234,7 @@ fn moved_data_is_whole_and_the_old_is_put_aside() {
     fill(&to, &log(MemberId(u64::MAX), true));
     fill(&to.join("partial"), &log(MEMBER, true));
     fs::write(to.join("partial/member/half"), "").unwrap();
+    fs::create_dir_all(from.join("member.moved-away/of-an-earlier-move")).unwrap();
     for _ in 0..2 {
         done(&folder, &on(&folder, "moveData"));
         assert_eq!(fs::read_to_string(to.join("member/snap/db")).unwrap(), "its own");

@@ -92,6 +92,16 @@ fn a_peer_that_is_not_reached_is_told() {
     assert_eq!(look("reach", "look 127.0.0.1:1"), "reach 127.0.0.1:1 refused\n");
 }
 
+#[test]
+fn every_listen_port_is_checked() {
+    let host = r#"processes() { :; }
+        fail() { echo "$1"; }
+        ss() { case $* in *:4001) echo 'users:(("nginx",pid=7))' ;; esac; }
+        SETTINGS=ETCD_LISTEN_CLIENT_URLS=http://10.0.0.1:4001,http://10.0.0.1:2379
+        look"#;
+    assert_eq!(look("ports_are_free", host), "nginx listens on port 4001\n");
+}
+
 /// An etcd that ran as root has left them.
 #[test]
 fn files_that_etcd_cannot_write_are_told() {
