@@ -172,7 +172,8 @@ pub fn canonical_host(host: &str) -> String {
 
 /// Whether a canonical host is one of the localhost entries in `/etc/hosts` on Debian or Red Hat.
 pub fn is_localhost(host: &str) -> bool {
-    matches!(host, "127.0.0.1" | "127.0.1.1" | "::1" | "ip6-loopback") || host.contains("localhost")
+    matches!(host, "127.0.0.1" | "127.0.1.1" | "::1" | "ip6-localhost" | "ip6-loopback")
+        || host.split('.').any(|label| matches!(label, "localhost" | "localhost4" | "localhost6"))
 }
 
 fn is_name(text: &str) -> bool {

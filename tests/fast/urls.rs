@@ -78,6 +78,7 @@ fn no_other_machine_finds_a_loopback_address() {
         assert!(!is_hidden(host, "127.0.0.12") && !is_hidden("10.0.0.1", host), "{host}");
     }
     assert!(is_hidden("127.0.0.11", "10.0.0.1") && is_hidden("[::ffff:127.0.0.2]", "[fd00::1]"));
+    assert!(!is_hidden("etcd.localhosting.example", "10.0.0.1"));
     // A sandbox, and names for its members.
     assert!(!is_hidden("127.0.0.11", "127.0.0.12") && !is_hidden("127.0.0.11", "infra2"));
 }
