@@ -59,7 +59,7 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
 fn text<'t>(file: &str, bytes: &'t [u8]) -> Result<&'t str, Finding> {
     let source = Source::new(file, &String::from_utf8_lossy(bytes));
     if bytes.len() > SIZE_LIMIT {
-        let (message, help) = ("the file is larger than 1 MiB", "name the topology file");
+        let (message, help) = (format!("`{file}` is larger than 1 MiB"), "name the topology file");
         return Err(source.finding("E0110", None, message, help));
     }
     let text = str::from_utf8(bytes).map_err(|error| {
