@@ -91,8 +91,8 @@ impl Cluster {
         seen.map(|seen| Observation { observed_at, ..seen })
     }
 
-    /// Waits up to a second for a newly started member to answer. Otherwise the next look could query its
-    /// peers before they have connected to it.
+    /// Asks a newly started member for its status, which etcd holds back until it is ready. Otherwise the
+    /// next look could query its peers before they have connected to it.
     pub async fn wait_for_start(&self, client_urls: &Urls) {
         join_all(client_urls.iter().map(|url| self.status(url))).await;
         self.forget_pages();

@@ -55,6 +55,7 @@ impl Machines {
                     let help = format!("to begin without it: take {} out of the file", job.member);
                     findings.push(finding.help(help));
                 }
+                Err(finding) if findings.contains(&finding) => {}
                 Err(finding) => findings.push(finding),
             }
         }

@@ -48,6 +48,13 @@ certificate() {
     END { if (on) print "" }' "$1" 2>/dev/null
 }
 
+# These end up in plans and pull requests. ETCD_AUTH_TOKEN only names a kind of token.
+public_settings() {
+  echo "$settings" | sed -n -E '
+    /^ETCD_AUTH_TOKEN/! s/^(ETCD_[^=]*((PASS|SECRET|TOKEN|CREDENTIAL)[^=]*|KEY))=.*/\1=(secret)/
+    s/^ETCD_/setting &/p'
+}
+
 reach() {
   # shellcheck disable=SC2016 # it is bash that opens the connection and reads $0 and $1
   answer=$(timeout 2 bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$(echo "${1%:*}" | tr -d '[]')" "${1##*:}" 2>&1 ||
@@ -67,7 +74,7 @@ reach() {
     ($check) 2>&1 | sed "1s/^/problem $check /; s/^help: /help /"
   done
   echo "$missing" | sed 's/^/new /'
-  echo "$settings" | sed -n -E 's/^(ETCD_[A-Z_]*(PASSWORD|SECRET)[A-Z_]*)=.*/\1=(secret)/; s/^ETCD_/setting &/p'
+  public_settings
   for file in $files; do certificate "$file"; done
   program=$(property ExecStart | sed 's/.*path=\([^ ]*\).*/\1/')
   [ "${program##*/}" != etcd ] || as_etcd timeout 5 "$program" --version | sed -n 's/^etcd Version: /version /p'

@@ -4,7 +4,7 @@ start_etcd() {
 }
 
 start_process() {
-  [ ! -e "$DATA_DIR/member" ] || [ -z "$(processes)" ] || return 0
+  [ ! -e "$DATA_DIR" ] || [ -z "$(processes)" ] || return 0
   install -d -m 700 "$DATA_DIR"
   cd "$DATA_DIR/.."
   : >>etcd.log

@@ -93,6 +93,17 @@ fn a_peer_that_is_not_reached_is_told() {
 }
 
 #[test]
+fn secrets_stay_on_their_host() {
+    let shown = |name| look("public_settings", &format!("settings=ETCD_{name}=value\nlook"));
+    for name in ["DISCOVERY_PASSWORD", "ROOT_PASS", "S3_SECRET_KEY", "BACKUP_TOKEN", "API_KEY"] {
+        assert_eq!(shown(name), format!("setting ETCD_{name}=(secret)\n"));
+    }
+    for name in ["KEY_FILE", "AUTH_TOKEN", "AUTH_TOKEN_TTL"] {
+        assert_eq!(shown(name), format!("setting ETCD_{name}=value\n"));
+    }
+}
+
+#[test]
 fn every_listen_port_is_checked() {
     let host = r#"processes() { :; }
         fail() { echo "$1"; }
