@@ -15,9 +15,9 @@ use etcdplan::sandbox::{Sandbox, down, up};
 use etcdplan::topology::{self, Topology};
 use sha1::{Digest as _, Sha1};
 use support::{Program, Servers};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use crate::{connect, until};
+use crate::{PATIENCE, connect, until};
 
 /// The topology of a new sandbox of three members.
 async fn sandbox(program: &Program, folder: &Path) -> Topology {
@@ -78,7 +78,9 @@ async fn a_voter_that_lost_its_disk_never_starts_again() {
                 .stdout(Stdio::null());
             // It ends by itself, or runs into what it does not know.
             let mut etcd = etcd.spawn().unwrap();
+            let began = Instant::now();
             while etcd.try_wait().unwrap().is_none() && !place.join("data/member/wal").exists() {
+                assert!(began.elapsed() < PATIENCE, "etcd neither ends nor writes a log");
                 sleep(Duration::from_millis(10)).await;
             }
             sleep(Duration::from_secs(1)).await;

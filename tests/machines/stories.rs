@@ -108,22 +108,22 @@ fn a_member_is_removed() {
 }
 
 fn a_timer_saves_a_backup() {
-    let scp = |from: &[&str], to: &str| {
-        let mut scp = Command::new("scp");
-        scp.arg("-OF").arg(folder().join("ssh/config")).args(from).arg(format!("{to}:/tmp"));
-        assert!(scp.status().unwrap().success());
-    };
-    let units = ["service", "timer"]
-        .map(|kind| format!("{}/examples/backup/etcd-backup.{kind}", env!("CARGO_MANIFEST_DIR")));
-    scp(&[env!("CARGO_BIN_EXE_etcdplan"), &units[0], &units[1]], &address(1));
-    let script = "set -e
-        install /tmp/etcdplan /usr/local/bin && cp /tmp/etcd-backup.* /etc/systemd/system
+    // The program takes its C library along: the one on the hosts may be older.
+    let copy = r#"scp -OF "$1" "$2" $(ldd "$2" | grep -o '/[^ ]*') examples/backup/etcd-backup.* "$3:/tmp""#;
+    let mut shell = Command::new("sh");
+    shell.current_dir(env!("CARGO_MANIFEST_DIR")).args(["-c", copy, "sh"]);
+    shell.arg(folder().join("ssh/config")).arg(env!("CARGO_BIN_EXE_etcdplan")).arg(address(1));
+    assert!(shell.status().unwrap().success());
+    let script = r#"set -e
+        mv /tmp/etcdplan /tmp/*.so* /opt && cp /tmp/etcd-backup.* /etc/systemd/system
+        printf '#!/bin/sh\nexec /opt/ld-* --library-path /opt /opt/etcdplan "$@"' >/tmp/etcdplan
+        install /tmp/etcdplan /usr/local/bin
         mkdir /etc/etcdplan && cd /etc/etcd
         /usr/local/bin/etcdplan adopt --name prod-eu -o /etc/etcdplan/prod-eu.yaml \
           --endpoints 127.0.0.1:2379 --cacert ca.crt --cert server.crt --key server.key
         systemctl enable --now etcd-backup.timer
         systemctl start etcd-backup.service || journalctl -u etcd-backup
-        ls /var/lib/etcd-backup";
+        ls /var/lib/etcd-backup"#;
     let saved = run(1, script);
     assert!(saved.starts_with("prod-eu-"), "{saved}");
 }
