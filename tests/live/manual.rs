@@ -109,7 +109,7 @@ fn blocks(folder: &str, word: &str) -> Vec<String> {
 
 /// Runs a script in a folder and on a network of its own. Every command must succeed.
 fn run(network: u8, program: &Program, script: &[&str]) -> String {
-    let first = format!("127.6{network}.{}.11", std::process::id() % 200);
+    let first = format!("127.4{network}.{}.11", std::process::id() % 200);
     let script = script
         .join("\n")
         .replace("sandbox up", &format!("sandbox up --first-address {first}"))
