@@ -1,12 +1,12 @@
-//! How long things take with etcdplan and with etcdctl, and for how long no client can write meanwhile.
+//! Compares etcdplan with etcdctl: how long each task takes, and how long it blocks client writes.
 //!
 //! ```sh
-//! cargo bench                                  # all of it
-//! cargo bench -- leader                        # what has this word in its name
-//! ETCDPLAN_BENCH=old:new ROUNDS=5 cargo bench  # these programs, instead of the one that was just built
+//! cargo bench                                  # all tasks
+//! cargo bench -- leader                        # tasks with this word in their name
+//! ETCDPLAN_BENCH=old:new ROUNDS=5 cargo bench  # these binaries instead of the one just built
 //! ```
 //!
-//! All are measured in turns, since machines differ and are noisy. No figure passes or fails.
+//! The programs take turns, because machines differ and are noisy. There are no pass or fail thresholds.
 
 #![expect(
     clippy::unwrap_used,
@@ -28,17 +28,17 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 use writers::Writers;
 
-/// The members are at 10, 11, and so on.
+/// Member addresses end in 10, 11, and so on.
 const NETWORK: &str = "127.24.0";
 
-/// Something that people do with a cluster.
+/// A common operation on a cluster.
 struct Task {
     name: &'static str,
-    /// How many members there are. infra0 leads.
+    /// The initial number of members. infra0 is the leader.
     members: &'static str,
-    /// Which members the topology file lists then.
+    /// The members that the target topology file lists.
     wanted: &'static str,
-    /// What comes before, and is not measured.
+    /// A setup script, which is not timed.
     before: &'static str,
     etcdplan: &'static str,
     etcdctl: &'static str,
@@ -92,7 +92,7 @@ const TASKS: [Task; 6] = [
     },
 ];
 
-/// What a person types, as etcd's documentation says, without a pause between two commands.
+/// The manual procedures from etcd's documentation, with no pause between commands.
 const SHELL: &str = r#"
 set -eu
 via=0
@@ -135,7 +135,7 @@ restore() {
 }
 "#;
 
-/// Starts the cluster, and writes the file that is wanted then.
+/// Starts the cluster and writes the target topology file.
 const SET_UP: &str = r#"
 "$ETCDPLAN" sandbox up --members "$MEMBERS" --etcd "$ETCD/etcd" --first-address "$NETWORK.10"
 cd sandbox
@@ -154,7 +154,7 @@ done
 sleep 6
 "#;
 
-/// A cluster that ends with this value.
+/// A cluster that is killed on drop.
 struct Cluster<'a> {
     task: &'a Task,
     etcdplan: &'a str,
@@ -196,7 +196,7 @@ impl<'a> Cluster<'a> {
         cluster
     }
 
-    /// Runs a script while clients write, and returns how long it took, and the longest time between two writes.
+    /// Runs a script while clients write. Returns its duration and the longest gap between writes.
     async fn measure(self, script: &str) -> (Duration, Duration) {
         let urls: Vec<_> = (0..5).map(|n| format!("http://{NETWORK}.1{n}:2379")).collect();
         let writers = Writers::start(&urls);

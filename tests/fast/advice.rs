@@ -1,4 +1,4 @@
-//! Advice is followed, in `advice.txt`: what the help of a finding says is done, and gets people further.
+//! Follows the help of each finding and checks that it resolves the finding. The cases are in `advice.txt`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -11,10 +11,10 @@ use support::advice::follow;
 
 use crate::{plans, recovery, runs, sessions};
 
-/// Stories, repairs of files, and the tests that follow all other help.
+/// The three sections: stories, file repairs, and the tests that cover all other help.
 fn parts() -> [&'static str; 3] {
     let mut parts = include_str!("advice.txt").split("\n## ");
-    // Each begins with its title.
+    // Skip each section's title.
     [(); 3].map(|()| parts.next().unwrap().split_once('\n').unwrap().1)
 }
 
@@ -43,7 +43,7 @@ fn advice_leads_on() {
             let steps: Vec<_> = steps.split(", ").collect();
             crate::plan(cluster, &steps).err().unwrap_or_default()
         };
-        // What was a refusal may still be worth a warning.
+        // Include the severity: a resolved refusal may remain as a warning.
         findings.iter().map(|finding| format!("{:?}: {finding}\n", finding.severity)).collect()
     });
 }
@@ -64,7 +64,7 @@ fn files_are_repaired_as_they_are_told_to() {
     assert_eq!(&bad - &repaired, BTreeSet::new(), "nobody repairs these files");
 }
 
-/// Whoever writes help follows it in a test.
+/// Every help text needs a test that follows it.
 #[test]
 fn all_advice_is_followed() {
     let [stories, _, elsewhere] = parts();
@@ -88,7 +88,7 @@ fn all_advice_is_followed() {
     assert!(forgotten.is_empty(), "no test follows this help:\n{forgotten}");
 }
 
-/// Whether a text may have been made of a literal with names in braces.
+/// Whether `text` matches a format string with `{name}` placeholders.
 fn is_made_of(mut text: &str, literal: &str) -> bool {
     literal.split('{').map(|part| part.split_once('}').map_or(part, |it| it.1)).all(|part| {
         let rest = text.split_once(part).map(|(_, rest)| rest);
@@ -97,7 +97,7 @@ fn is_made_of(mut text: &str, literal: &str) -> bool {
     })
 }
 
-/// All help in the source. Help about topology files is followed by the repairs.
+/// All help texts in the source, except those for topology files, which the file repairs cover.
 fn advised() -> BTreeSet<String> {
     let mut advised = BTreeSet::new();
     let sources = crate::sources(Path::new("src"));

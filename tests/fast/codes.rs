@@ -1,4 +1,4 @@
-//! Every code that people can meet has a section in `src/errors.md`, and every section a code.
+//! Every finding code has a section in `src/errors.md`, and every section's code is in use.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 #[test]
 fn every_code_is_explained() {
     let pages = include_str!("../../src/errors.md");
-    // A command is coloured, and copied, as one line.
+    // A command must stay on one line to be highlighted and copied.
     assert!(pages.lines().all(|line| line.matches('`').count().is_multiple_of(2)));
     let sections = pages.lines().filter_map(|line| line.strip_prefix("## ")?.split(' ').next());
     let sections: Vec<&str> = sections.collect();
@@ -20,7 +20,7 @@ fn every_code_is_explained() {
     assert!(unexplained.is_empty() && unused.is_empty(), "{unexplained:?} {unused:?}");
 }
 
-/// `E0310`
+/// Whether `word` looks like `E0310`.
 fn is_code(word: &str) -> bool {
     let number = word.strip_prefix(['E', 'W']).unwrap_or_default();
     number.len() == 4 && number.bytes().all(|byte| byte.is_ascii_digit())

@@ -1,5 +1,5 @@
-//! What is read of data directories, in `data.txt`: of those that real servers have left, whole and damaged.
-//! `tests/live/recovery.rs` reads those of every etcd.
+//! Reads data directories written by real servers, both intact and damaged. The cases are in `data.txt`.
+//! `tests/live/recovery.rs` covers every etcd version.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
@@ -14,8 +14,8 @@ use proptest::prelude::*;
 use rustix::fs::{FlockOperation, flock};
 use tempfile::TempDir;
 
-/// m1 of 3.4 has its log from the first entry on. m4 of 3.7 is a learner that began with a snapshot, and
-/// the id of its m1 begins with a zero, which etcd does not write.
+/// The 3.4 directory belongs to m1, and its log starts at the first entry. The 3.7 one belongs to m4, a
+/// learner that started from a snapshot. In that cluster, m1's id has a leading zero, which etcd omits.
 const VERSIONS: [&str; 2] = ["3.4", "3.7"];
 
 #[test]
@@ -94,7 +94,7 @@ fn copy(version: &str) -> TempDir {
     folder
 }
 
-/// The file that ends so: `db`, `snap` or `wal`.
+/// The file whose name ends with `db`, `snap` or `wal`.
 fn part(folder: &Path, ending: &str) -> PathBuf {
     let folders = ["member/snap", "member/wal"].map(|part| fs::read_dir(folder.join(part)));
     let mut files = folders.into_iter().flatten().flatten().map(|file| file.unwrap().path());
@@ -108,7 +108,7 @@ fn open(path: &Path) -> File {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// A damaged directory is read, refused, or has a flaw, and it never has more than a whole one.
+    /// A damaged directory never reports more entries than the intact one, unless it also reports a flaw.
     #[test]
     fn a_damaged_directory_never_tells_more(
         version in 0..2_usize,
@@ -134,7 +134,7 @@ proptest! {
     }
 }
 
-/// So programs of the operator's put it aside.
+/// The operator's own programs put data aside by renaming the whole directory.
 #[test]
 fn a_directory_that_was_renamed_is_found() {
     let folder = copy("3.4");
@@ -147,7 +147,7 @@ fn a_directory_that_was_renamed_is_found() {
     assert_eq!(inspect(&place, Some(&folder.path().join("log"))), Ok(Some(found)));
 }
 
-/// Each cluster counts anew, and the one that was lost first may have gone farther.
+/// Log indexes restart in each cluster, so the cluster that was lost first may have the higher index.
 #[test]
 fn of_two_lost_clusters_the_last_one_counts() {
     let [first, second] = ["3.4", "3.5"].map(copy);
@@ -175,7 +175,7 @@ fn a_backup_is_whole_or_refused() {
     };
     let database = fs::read(&path).unwrap();
     refused(&database[..database.len() - 512]);
-    // As `etcdctl snapshot save` writes it: with a digest.
+    // `etcdctl snapshot save` appends a digest.
     let digest = <sha2::Sha256 as sha2::Digest>::digest(&database);
     let mut saved = [&database[..], &digest].concat();
     fs::write(&path, &saved).unwrap();

@@ -1,4 +1,4 @@
-//! Plans as documents: of the files in `examples/`, written and read, and tampered with.
+//! Plan documents: built from the files in `examples/`, saved, loaded and tampered with.
 
 use std::fmt::Write as _;
 use std::fs::{self, Permissions};
@@ -49,7 +49,7 @@ fn a_saved_plan_is_the_same_plan() {
     }
 }
 
-/// Changes a plan, and gives it the id that belongs to it then.
+/// Modifies a plan, recomputes its id, and loads it.
 fn signed(change: impl FnOnce(&mut Value)) -> Result<Plan, Vec<Finding>> {
     let mut plan = serde_json::to_value(example("replace", "healthy")).unwrap();
     change(&mut plan);
@@ -62,7 +62,7 @@ fn tampered(change: impl FnOnce(&mut Value)) -> Finding {
     signed(change).unwrap_err().remove(0)
 }
 
-/// The list of changes explains the steps, and hides none of them.
+/// Editing the list of changes cannot hide a step from the report.
 #[test]
 fn what_people_approve_follows_from_the_steps() {
     let plan = signed(|plan| {
@@ -91,7 +91,7 @@ fn a_plan_that_says_what_it_does_not_do_is_refused() {
     for change in changes {
         assert_eq!(tampered(change).code, "E0413");
     }
-    // The rule book is asked again.
+    // Loading a plan checks it against the rule book again.
     let remove_first = |plan: &mut Value| plan["steps"].as_array_mut().unwrap().swap(0, 4);
     assert_eq!(tampered(remove_first).code, "E0321");
     let text = json::write(&example("replace", "healthy"));
@@ -107,7 +107,7 @@ fn a_plan_that_says_what_it_does_not_do_is_refused() {
     }
 }
 
-/// Somebody has replaced m2 by hand, at the same place and with the same name.
+/// m2 was replaced by hand, with the same address and name.
 #[test]
 fn another_member_in_the_place_of_one_that_stays_is_a_stranger() {
     let plan = planned(THREE, "m1 m2 m3 --restart m2");
@@ -117,7 +117,7 @@ fn another_member_in_the_place_of_one_that_stays_is_a_stranger() {
     assert_eq!(plan.position(&plan.observed(&live)), None);
 }
 
-/// The plan was made at raft's index 100, and now it is 500.
+/// The plan was made at raft index 100, and the cluster is now at 500.
 #[test]
 fn an_old_plan_undoes_nothing() {
     let mut plan = planned(THREE, "m1 m2 m4");
@@ -131,7 +131,7 @@ fn an_old_plan_undoes_nothing() {
         (own, 200, false, THREE, ""),
         (own, 200, true, THREE, "E0422"),
         (own, 200, true, "voters=(m1* m2 m4)", ""),
-        // The cluster was restored from a backup, and counts anew.
+        // The cluster was restored from a backup, which reset its raft index.
         (other, 900, true, THREE, ""),
     ] {
         let last = LastApply { plan_id: plan_id.into(), by: "bob".into(), raft_index, finished };
@@ -224,7 +224,7 @@ fn an_id_that_is_nobodys_or_somebody_elses() {
     assert_eq!(refused(THREE, "m1 m2@12 m3", pin(2)), another);
 }
 
-/// Members of one machine, where the file says one directory for all.
+/// Two members share a machine, and the file sets one data directory for all members.
 #[test]
 fn a_directory_that_another_member_may_use_is_not_cleared() {
     let (mut wanted, mut live): (Topology, Observation) =
@@ -241,7 +241,7 @@ fn a_directory_that_another_member_may_use_is_not_cleared() {
     assert_eq!(steps(&wanted, &live), ["remove m3", "stop m3"]);
 }
 
-/// `data: copy` stays in the file when the move is over.
+/// `data: copy` stays in the file after the move.
 #[test]
 fn another_name_for_clients_is_no_move() {
     let mut wanted: Topology = "m1 m2/copy m3".parse().unwrap();
@@ -250,8 +250,8 @@ fn another_name_for_clients_is_no_move() {
     assert_eq!(plan.steps[0].action.to_string(), "restart m2");
 }
 
-/// What is told of a plan in which m4 comes where m3 was, after changes of the file and the cluster, and
-/// its steps.
+/// Plans to replace m3 with m4, after `change` edits the topology and the observation. Returns the first
+/// finding and the steps.
 fn told_of_m4(change: impl FnOnce(&mut Topology, &mut Observation)) -> (String, String) {
     let (mut wanted, mut live): (Topology, Observation) =
         ("m1 m2 m4".parse().unwrap(), THREE.parse().unwrap());
@@ -262,7 +262,7 @@ fn told_of_m4(change: impl FnOnce(&mut Topology, &mut Observation)) -> (String, 
     (told, steps.join(", "))
 }
 
-/// DNS is a part of the observation.
+/// The observation includes DNS results.
 #[test]
 fn nobody_joins_at_a_machine_that_has_another_name() {
     let at = |url: &str, name: &str, machine: usize| {
@@ -280,7 +280,7 @@ fn nobody_joins_at_a_machine_that_has_another_name() {
     assert_eq!(named("m4", 3), (expected.to_owned(), String::new()));
     assert_eq!(at("http://10.0.0.3:2380", "m4", 3).1, "restart m4");
     assert!(named("m4", 4).1.starts_with("addLearner m4, start m4, promote m4"));
-    // DNS that has one answer for every name tells nothing.
+    // DNS that resolves every name to the same address proves nothing.
     let (_, steps) = told_of_m4(|wanted, live| {
         let names = ["m1", "m2", "m3", "m4"].map(|name| format!("{name}.example"));
         let urls = names.clone().map(|name| Urls::observed(&[format!("http://{name}:2380")]));
@@ -294,7 +294,7 @@ fn nobody_joins_at_a_machine_that_has_another_name() {
     });
     assert!(steps.starts_with("addLearner m4, start m4, promote m4"), "{steps}");
 
-    // The same member, by its name instead of its address. Half of that is no move either.
+    // Switching a member between its address and its host name is not a move, even if only half applied.
     assert_eq!(named("m3", 3).1, "updatePeerURLs m3, restart m3");
     let (_, steps) = told_of_m4(|wanted, live| {
         *wanted = "m1 m2 m3/copy".parse().unwrap();
@@ -304,7 +304,7 @@ fn nobody_joins_at_a_machine_that_has_another_name() {
     assert_eq!(steps, "restart m3");
 }
 
-/// Half of a change of its address was applied, and the file says the old one again.
+/// An address change was half applied, and then the file was reverted to the old address.
 #[test]
 fn a_member_that_nobody_finds_at_its_new_address_has_not_moved() {
     let back = |health| {
@@ -330,12 +330,12 @@ fn a_machine_that_was_renumbered_is_not_another_one() {
     };
     let (old, new) = ("http://10.0.0.3:2379", "http://10.0.0.13:2379");
     assert_eq!(renumbered(new, Health::Isolated).1, "updatePeerURLs m3, restart m3");
-    // Its peers have not lost it yet, or a proxy answers there.
+    // Its peers have not noticed yet, or a proxy answers at the new address.
     assert!(renumbered(new, Health::Healthy).0.starts_with("E0205: cannot tell"));
     assert!(renumbered(old, Health::Isolated).1.contains("addLearner m3"));
 }
 
-/// etcd's default. Nobody else finds the member there, so that is corrected before others join.
+/// `localhost` is etcd's default. Peers cannot reach it, so the plan corrects it before others join.
 #[test]
 fn a_member_at_localhost_is_corrected_first() {
     let grown = |url: &str| {
@@ -380,7 +380,7 @@ fn a_quota_that_would_stop_all_writes() {
     }
 }
 
-/// Recordings and topology files are somebody's. Nobody is asked before they are read.
+/// Recordings and topology files are untrusted input, and are read without confirmation.
 #[test]
 fn a_thousand_members_are_no_cluster() {
     let member = |n: usize| {
@@ -400,8 +400,8 @@ fn a_thousand_members_are_no_cluster() {
     assert!(told.starts_with("E0211"), "{told}");
 }
 
-/// Only addresses that are known to differ tell of another machine. What is told, and the steps, where
-/// etcd has names for its members and the file has their addresses.
+/// etcd lists the members by host name, and the file by IP address. Two hosts count as different machines
+/// only if their addresses are known to differ.
 #[test]
 fn a_healthy_member_is_not_replaced_at_its_own_place() {
     let known = |name: &str,
@@ -426,18 +426,18 @@ fn a_healthy_member_is_not_replaced_at_its_own_place() {
     };
     let is_in_place =
         |steps: &str| steps.contains("updatePeerURLs m1") && !steps.contains("remove");
-    // The client URLs are the same. Debian's machines find themselves at 127.0.1.1.
+    // The client URLs match. Debian resolves a machine's own name to 127.0.1.1.
     for addresses in [&[][..], &[("infra1.internal", "127.0.1.1")]] {
         let (told, steps) = known("infra#.internal", addresses, |_, _| ());
         assert!(is_in_place(&steps), "{told}{steps}");
     }
-    // Nor is one that has another name in the file.
+    // A member that the file renames is not replaced either.
     let (told, steps) = known("infra#.internal", &[], |wanted, _| {
         wanted.members.iter_mut().for_each(|it| it.name = format!("new-{}", it.name).into());
     });
     assert!(steps.contains("updatePeerURLs new-m1") && !steps.contains("remove"), "{told}{steps}");
 
-    // Nothing tells, or not the same.
+    // The evidence is missing or contradictory.
     for addresses in [&[][..], &[("infra1", "127.0.1.1")]] {
         let (told, steps) = known("infra#", addresses, |_, _| ());
         let expected = "E0205: cannot tell whether `http://10.0.0.1:2380` and `http://infra1:2380` are the same machine
@@ -463,7 +463,7 @@ fn a_healthy_member_is_not_replaced_at_its_own_place() {
     assert!(steps.starts_with("addLearner"), "{steps}");
 }
 
-/// Each has a port of its own, so that one address is no load balancer.
+/// Each member has its own port, so the shared address is not a load balancer.
 #[test]
 fn three_members_on_one_machine_stay_there() {
     let (mut wanted, mut live): (Topology, Observation) =

@@ -1,13 +1,13 @@
-//! Every state that a small cluster comes to while a plan is applied and one thing goes wrong.
+//! The model check: visits every state that a small cluster can reach during an apply with one fault.
 //!
-//! In each of them:
+//! In each state:
 //!
-//! 1. No act of ours has taken away the quorum.
-//! 2. If nothing else goes wrong, running the plan again reaches its goal.
-//! 3. If somebody else has changed the members, we touch nothing.
-//! 4. To repeat an act changes nothing.
+//! 1. None of our actions has lost quorum, except in an outage that the plan allows.
+//! 2. If nothing else fails, running the plan again reaches its goal.
+//! 3. If someone else has changed the membership, we do nothing.
+//! 4. A step counts as done once it has taken effect, so it is not repeated.
 //!
-//! A run sees only what etcd shows, and a run that begins again has forgotten what it did on machines.
+//! A run sees only what etcd shows. A restarted run does not remember what it did on machines.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::fmt::{self, Display};
@@ -31,19 +31,19 @@ use etcdplan::survey::Survey;
 use crate::action;
 use crate::plans::{LONG_AGO, planned};
 
-/// From one look to the next. Whatever must last for a while has lasted by then.
+/// The time between looks, long enough for any debounce to expire.
 pub const WHILE: Duration = Duration::from_secs(3);
 
 /// A step may wait for one look.
 pub const TERMS: RunOptions = RunOptions { step_timeout: WHILE, timeout: None, until: None };
 
-/// Something that can be in many states.
+/// A state space to explore.
 pub trait States: Clone + Eq + Hash + Display {
-    /// Everything that may happen next, with or without us.
+    /// Every possible next state, whether our action or an outside event causes it.
     fn successors(&self) -> Vec<(String, Self)>;
 }
 
-/// Visits every state, and tells how many there are, or the shortest story that breaks a law.
+/// Visits every state. Returns the number of states, or the shortest trace that violates an invariant.
 pub fn explore<S: States>(
     start: S,
     mut violation: impl FnMut(&S) -> Option<String>,
@@ -63,7 +63,7 @@ pub fn explore<S: States>(
     Ok(seen.len())
 }
 
-/// A look that was made just now.
+/// A fresh look.
 pub fn look(cluster: Result<ClusterModel, Vec<Finding>>) -> Look {
     Look { since: Duration::ZERO, cluster, evidence: Vec::new(), interrupts: 0 }
 }
@@ -76,7 +76,7 @@ struct State<'p> {
     seen: Option<ClusterModel>,
     done: Vec<Action>,
     servers: Servers,
-    /// Members that died on the way, and may come back.
+    /// Members that died during the run and may come back.
     dead: BTreeSet<Name>,
     faults_left: u8,
     quorum_taken: bool,
@@ -131,7 +131,7 @@ impl States for State<'_> {
         let mut faults = vec![None];
         if self.faults_left > 0 {
             faults.extend([Fault::AnswerLost, Fault::RequestLost, Fault::Delayed].map(Some));
-            // Where a script finds its work done, nothing can go wrong.
+            // A script cannot fail if its work is already done.
             let can_fail = !self.servers.cluster.satisfies(&action);
             let is_script = matches!(action.kind, Kind::Host(_));
             faults.extend((is_script && can_fail).then_some(Some(Fault::Failed)));
@@ -160,13 +160,13 @@ impl<'p> State<'p> {
         (self.run, self.seen, self.done) = (Run::new(self.plan, options), None, Vec::new());
     }
 
-    /// Looks, and decides.
+    /// Looks at the cluster and decides what to do next.
     fn look(&mut self) -> Next {
         let (plan, done) = (self.plan, mem::take(&mut self.done));
         let seen = self.seen.as_ref().map_or_else(|| plan.base.clone(), |seen| observe(plan, seen));
         let mut known = Known { plan, seen, done };
         let answer = if self.answers() {
-            // How they are is soon forgotten, and who they are counts.
+            // Remember only the membership, not health or leadership.
             let mut seen = self.servers.cluster.clone();
             seen.leader = None;
             seen.members.values_mut().for_each(|member| member.health = Health::Unknown);
@@ -187,7 +187,7 @@ impl<'p> State<'p> {
     fn act(&mut self, action: &Action, fault: Option<Fault>) -> Result<(), Finding> {
         let had_quorum = self.servers.cluster.standing().has_quorum();
         let answer = self.servers.act(action, fault);
-        // An outage that people have agreed to is none of this.
+        // An outage that the operator allowed does not count.
         let was_allowed = self.plan.limits.allow_outage && matches!(action.kind, Kind::Host(_));
         let has_quorum = self.servers.cluster.standing().has_quorum();
         self.quorum_taken |= had_quorum && !has_quorum && !was_allowed;
@@ -212,7 +212,8 @@ impl<'p> State<'p> {
         self.servers.revive(name);
     }
 
-    /// The law that is broken here. What follows from the servers alone is asked once for each.
+    /// The invariant that this state violates. Checks that depend only on the servers run once per server
+    /// state.
     fn violation(&self, finished: &mut HashSet<(Servers, BTreeSet<Name>)>) -> Option<String> {
         if self.quorum_taken {
             return Some("we took the quorum".into());
@@ -235,10 +236,10 @@ impl<'p> State<'p> {
         self.clone().finish().err()
     }
 
-    /// Runs the plan again while nothing goes wrong.
+    /// Runs the plan again without faults.
     fn finish(mut self) -> Result<(), String> {
         self.dead.clone().iter().for_each(|name| self.revive(name));
-        // Nobody tells how far we had come when the only member is down: `recover` starts it again.
+        // While the only member is down, nothing shows the run's progress. `recover` restarts that member.
         if !self.answers() && self.plan.stages[0].standing().has_quorum() {
             return Ok(());
         }
@@ -270,14 +271,14 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
         let is_its =
             |change: &&Change| change.member == *name && cluster.id == plan.base.cluster_id;
         let id = plan.changes.iter().find(is_its).and_then(|change| change.member_id);
-        // A process publishes its URLs, and they stay when it ends.
+        // The URLs that a process publishes stay listed after it exits.
         let has_moved = member.data_moved && !member.settled;
         let before = id.and_then(|id| plan.base.member(id)).filter(|_| !has_moved);
         let entry = plan.topology.member(name).map(|entry| &entry.client_urls);
         let client_urls =
             before.map(|live| &live.client_urls).or(entry).cloned().unwrap_or_default();
         let new_id = 1000 + name.bytes().map(u64::from).sum::<u64>();
-        // Without a quorum, nobody tells whether a machine that is off is dead.
+        // Without quorum, no member can confirm that a silent machine is dead.
         let health = match member.health {
             Health::Dead | Health::Stopped | Health::Wiped if is_lost => Health::Unknown,
             Health::Stopped | Health::Wiped => Health::Dead,
@@ -364,7 +365,7 @@ fn a_member_is_replaced_where_it_is() {
 
 #[test]
 fn a_lost_cluster_is_recovered() {
-    // Two disks are a quorum, one begins a new cluster.
+    // Two disks are enough for quorum. A single disk seeds a new cluster.
     for (left, lost) in [
         ("voters=(m1-@10 m2-@15 m3!)", "m3"),
         ("voters=(m1-@15 m2! m3!)", "m2 m3"),
@@ -403,7 +404,7 @@ fn every_kind_of_plan() {
     }
 }
 
-/// No call of etcd's says "only if all are still healthy", so this much is left to luck.
+/// etcd cannot make a call conditional on all members still being healthy, so this race is unavoidable.
 #[test]
 fn two_faults_at_once_can_take_the_quorum() {
     let story = explore_plan(&planned("voters=(m1*)", "m1 m2"), 2);

@@ -1,5 +1,5 @@
-//! Laws of the way back, on disks that a raft has left: some put back to an older image, some seen,
-//! some named as lost, while another half may be alive somewhere.
+//! Property tests for recovery, on disks left by a simulated raft cluster. Some disks are rolled back to an
+//! older image, some are inspected, and some are declared lost. Part of the cluster may still run elsewhere.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
@@ -26,9 +26,9 @@ enum Fate {
     Runs,
     Stopped,
     PutAside,
-    /// Somebody looked at its host, and found nothing.
+    /// Its host was inspected and has no data.
     Empty,
-    /// Nobody can look at it, and it does not answer.
+    /// It cannot be inspected and does not answer.
     Unseen {
         alive: bool,
     },
@@ -39,14 +39,14 @@ enum Fate {
 struct Disaster {
     raft: Raft,
     fates: [Fate; SERVERS],
-    /// Those whose log is broken, and those whose database is.
+    /// Servers with a broken log, and servers with a broken database.
     broken: Set,
     unrestorable: Set,
     file: Members,
-    /// Those that the file has where they were before they moved, and where nothing is now.
+    /// Servers that have moved, while the file still lists their old, now empty, location.
     misplaced: Set,
     named: Set,
-    /// Whether those that are alive and not seen are cut off from the others.
+    /// Whether the live but unseen servers are partitioned from the others.
     is_split: bool,
 }
 
@@ -73,7 +73,7 @@ fn disaster() -> impl Strategy<Value = Disaster> {
             raft.happen(event);
         }
         let longest = (0..SERVERS).max_by_key(|it| raft.servers[*it].committed).unwrap();
-        // Mostly the file is as new as the cluster.
+        // The file is usually up to date.
         let file = match file {
             0 => first,
             1 => raft.servers[list_of].lists()[1],
@@ -95,7 +95,7 @@ fn disaster() -> impl Strategy<Value = Disaster> {
         let is_down = |it: &usize| fates[*it] != Fate::Runs;
         let broken = all(each(some & others).filter(is_down));
         let unrestorable = all(each(some & !others & put_back).filter(is_down));
-        // Of these only the database is left, which holds what was committed.
+        // These servers have only their database left, which holds the committed entries.
         for server in each(broken) {
             let Server { log, committed, .. } = &mut raft.servers[server];
             log.truncate(*committed);
@@ -108,7 +108,7 @@ fn name(server: usize) -> Name {
     format!("m{}", server + 1).into()
 }
 
-/// Of `m3`, or of the id that a former member is called by.
+/// The server index for a name such as `m3`, or for the id that names a former member.
 fn number(name: &str) -> usize {
     name.trim_start_matches('m').parse::<usize>().unwrap() - 1
 }
@@ -141,7 +141,7 @@ impl Disaster {
         all(each(Set::MAX).filter(|it| is_in(self.fates[*it])))
     }
 
-    /// Those that run and can be reached from here, with all that they are connected to.
+    /// The running servers that we can reach, and all servers connected to them.
     fn group(&self) -> Set {
         let is_in = |fate| match fate {
             Fate::Runs => true,
@@ -155,8 +155,8 @@ impl Disaster {
         self.raft.winners(self.group()).next()
     }
 
-    /// Whether there is another quorum, and the file, a disk or who answers knows any of its members.
-    /// If none of them does, nothing could tell.
+    /// Whether another quorum exists, with a member known to the file, a disk or an answering server. Any
+    /// other quorum is undetectable.
     fn is_served_elsewhere(&self) -> bool {
         let others = self.set(|fate| fate == Fate::Unseen { alive: true }) & !self.group();
         let lists = each(self.seen()).flat_map(|server| self.raft.servers[server].lists());
@@ -166,7 +166,7 @@ impl Disaster {
         others & known != 0 && self.raft.winners(others).next().is_some()
     }
 
-    /// Of those that answer, the one that knows the most.
+    /// The answering server with the highest commit index.
     fn newest(&self) -> Option<usize> {
         let answering = each(self.set(|fate| fate == Fate::Runs));
         answering.max_by_key(|server| self.raft.servers[*server].committed)
@@ -184,7 +184,7 @@ impl Disaster {
         topology
     }
 
-    /// The disks that somebody could look at.
+    /// The servers whose disks could be inspected.
     fn seen(&self) -> Set {
         self.in_file() & self.set(|fate| !matches!(fate, Fate::Empty | Fate::Unseen { .. }))
     }
@@ -198,8 +198,8 @@ impl Disaster {
             let is_database = has(self.broken, server);
             let mut log = log(entries, *committed);
             if is_database {
-                // It does not tell whose it is. etcd 3.4 writes no term there, so that nothing would tell
-                // of two leaders.
+                // A database does not identify its member. etcd 3.4 stores no term in it either, which would
+                // hide conflicting leaders, so keep the term if votes were forgotten.
                 let term = if self.raft.has_forgotten { log.end().term } else { 0 };
                 log.terms = [(log.last, term)].into();
             }
@@ -228,7 +228,7 @@ impl Disaster {
         survey
     }
 
-    /// What the members see that answer, by the list of the one that knows the most.
+    /// The cluster as the answering members see it, using the most up-to-date member list.
     fn live(&self) -> Option<Observation> {
         let mut live = list(self.raft.servers[self.newest()?].lists()[0]);
         let (group, leader) = (self.group(), self.leader());
@@ -262,7 +262,7 @@ impl Disaster {
         };
     }
 
-    /// The operator does as the help says. False: it is over.
+    /// Follows the finding's help as an operator would. Returns false if there is nothing left to try.
     fn follow_the_help(&mut self, finding: &Finding) -> bool {
         let words = finding.message.as_str().split('`').nth(1).unwrap_or_default();
         let member = words.trim_start_matches("--lost ");
@@ -281,14 +281,14 @@ impl Disaster {
                     proven.iter().all(|committed| self.raft.servers[it].log.starts_with(committed))
                 };
                 let whole = each(self.seen() & !self.unrestorable).find(|it| has_all(*it));
-                // Without its term, the last entry of a database may be another one.
+                // Without its term, a database's last entry cannot be matched to a log.
                 assert!(self.seen() & self.broken != 0 || whole.is_none(), "a log has everything");
             }
             "E0483" | "E0484" => self.named &= !it,
             "E0482" | "E0486" if finding.message.as_str().contains(" runs, ") => {
                 self.fates[member] = Fate::Stopped;
             }
-            // It was written into the file as it is, be it by its id.
+            // The operator lists the member correctly in the file, by id if necessary.
             "E0486" if has(self.misplaced, member) => self.misplaced &= !it,
             "E0486" if !has(self.in_file(), member) => match self.fates[member] {
                 Fate::Unseen { alive: false } => self.named |= it,
@@ -313,7 +313,7 @@ impl Disaster {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        // After a change to the recovery: `PROPTEST_CASES=300000`, optimised.
+        // After changing recovery, run an optimised build with `PROPTEST_CASES=300000`.
         cases: std::env::var("PROPTEST_CASES").map_or(400, |cases| cases.parse().unwrap()),
         failure_persistence: None,
         ..ProptestConfig::default()
@@ -328,7 +328,7 @@ proptest! {
     }
 }
 
-/// Follows the plan to its end, or makes another one after each step, as after a crash.
+/// Runs the plan to completion. With `plans_anew`, replans after each step, as after a crash.
 fn come_back(mut now: Disaster, plans_anew: bool) {
     let mut proven = Vec::new();
     for _ in 0..60 {
@@ -339,8 +339,8 @@ fn come_back(mut now: Disaster, plans_anew: bool) {
             }
             return;
         }
-        // Nobody confirms that a member is gone that is alive: one in the file is looked for, and a
-        // former one is stopped, unless it turns out that others serve.
+        // The operator never confirms a live member as lost. They look for a member that is in the file and
+        // stop a former member, unless another quorum turns out to be serving.
         let alive = now.set(|fate| fate == Fate::Unseen { alive: true });
         let outside = now.set(|fate| fate == Fate::Runs) & !now.in_file();
         let wrong = all(plan.confirm_lost.iter().map(|name| number(name))) & (alive | outside);
@@ -362,7 +362,7 @@ fn come_back(mut now: Disaster, plans_anew: bool) {
             if let Kind::Host(HostTask::Restore { .. }) = &step.action.kind {
                 let restored = number(&step.action.member);
                 let source = &now.raft.servers[restored];
-                // Nor do the terms of older entries stand in a database.
+                // A database does not store the terms of older entries.
                 let is_unclear = now.raft.has_forgotten && has(now.broken, restored);
                 assert!(
                     keeps(&source.log) || is_unclear,
@@ -376,7 +376,7 @@ fn come_back(mut now: Disaster, plans_anew: bool) {
             now.perform(&step.action);
             for winner in now.raft.winners(now.group()) {
                 let log = &now.raft.servers[winner].log;
-                // No disk that somebody can see tells of such a leader.
+                // No inspected disk has evidence of this leader.
                 if now.raft.has_forgotten && !has(now.seen(), winner) && !keeps(log) {
                     return;
                 }
@@ -397,7 +397,7 @@ fn come_back(mut now: Disaster, plans_anew: bool) {
     panic!("it goes round in circles");
 }
 
-/// What a raft of three leaves after so many more events.
+/// A three-voter raft cluster, and the number of events still to come.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct History(Raft, u8);
 
@@ -432,15 +432,15 @@ impl States for History {
     }
 }
 
-/// The same law on everything that three voters can leave behind after a few events.
+/// Checks the same property for every state that three voters can reach in a few events.
 #[test]
 fn every_small_disaster() {
-    // After a change to the recovery: `DISASTER_EVENTS=3`.
+    // After changing recovery, run with `DISASTER_EVENTS=3`.
     let events = std::env::var("DISASTER_EVENTS").map_or(2, |events| events.parse().unwrap());
     let [alive, dead] = [true, false].map(|alive| Fate::Unseen { alive });
     let (mut raft, mut seen) = (Raft::new(3), HashSet::new());
     each(0b111).for_each(|of| raft.happen(&Event::Image { of }));
-    // One write is committed, and all have heard of it.
+    // One entry is committed, and all servers know it.
     raft.happen(&Event::Elect { candidate: 0, heard_by: 0b111 });
     (0..2).for_each(|_| raft.happen(&Event::Send { leader: 0, to: 0b111, but: 0 }));
     let states = explore(History(raft, events), |History(raft, _)| {
@@ -457,12 +457,12 @@ fn every_small_disaster() {
             };
             for (server, fate) in [case % 5, case / 5 % 5, case / 25].into_iter().enumerate() {
                 now.fates[server] = [Fate::Runs, Fate::Stopped, alive, dead, Fate::Stopped][fate];
-                // The last one was put back to an older image.
+                // The last fate is a stopped server that was rolled back to an older image.
                 if fate == 4 {
                     now.raft.servers[server] = raft.images[server].clone()?;
                 }
             }
-            // All three are alike, so their order does not matter.
+            // The three servers are symmetric, so their order does not matter.
             let left = |server: usize| {
                 let Server { log, committed, .. } = &now.raft.servers[server];
                 (now.fates[server], log.clone(), *committed)

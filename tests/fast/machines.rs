@@ -1,4 +1,4 @@
-//! Work on machines: the scripts run here, with a program in place of etcd that writes as etcd does.
+//! Work on machines. The scripts run locally, with a fake etcd that writes the same files as the real one.
 
 mod exec;
 mod preflight;
@@ -46,8 +46,8 @@ members:
         self.dir.path().join(name)
     }
 
-    /// Writes a program into the folder. Another process does it: while this one had it open for writing,
-    /// other tests would fork, and nobody could run it.
+    /// Writes an executable into the folder, using a child process. If this process had the file open for
+    /// writing, forks in other tests would inherit the descriptor, and running it would fail with `ETXTBSY`.
     fn program(&self, name: &str, text: &str) {
         let source = self.path("program.txt");
         fs::write(&source, format!("#!/bin/sh\n{text}\n")).unwrap();
@@ -59,7 +59,7 @@ members:
         Machines::new(&self.topology, self.dir.path()).unwrap()
     }
 
-    /// Does a job. What was said meanwhile comes with it.
+    /// Runs a job. Returns its result and output lines.
     fn perform(&self, job: &Job) -> (Result<(), Finding>, Vec<String>) {
         let mut said = Vec::new();
         let mut say = |line: etcdplan::text::Text| said.push(line.as_str().to_owned());
@@ -72,7 +72,7 @@ fn block_on<F: Future>(future: F) -> F::Output {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
 }
 
-/// Work on `m3`, which is listed and has run.
+/// A job for `m3`, which is in the member list and has run before.
 fn job(topology: &Topology, task: HostTask) -> Job {
     let peer_urls = Urls::observed(&["http://10.0.0.3:2380"]);
     let name = Some("m3".into());
@@ -95,7 +95,7 @@ fn at(host: &str) -> DataLocation {
     DataLocation { host: host.to_owned(), ..DataLocation::default() }
 }
 
-/// The log of a member, with an entry or without.
+/// A member's WAL, with one entry or none.
 fn log(member: MemberId, has_entries: bool) -> Vec<u8> {
     let mut ids = vec![8];
     encode_varint(member.0, &mut ids);
@@ -116,7 +116,7 @@ fn log(member: MemberId, has_entries: bool) -> Vec<u8> {
     [record(4, &[]), record(1, &ids), record(5, &[8, 0, 16, 0]), entry, vec![0; 64]].concat()
 }
 
-/// Makes a data directory as etcd has it.
+/// Creates a data directory with etcd's layout.
 fn fill(dir: &Path, log: &[u8]) {
     fs::create_dir_all(dir.join("member/wal")).unwrap();
     fs::create_dir_all(dir.join("member/snap")).unwrap();

@@ -48,7 +48,7 @@ use etcdplan::plan::{Plan, Step};
 use etcdplan::safety::Limits;
 use serde_json::json;
 
-/// Compares what the program says now with a file of stories. `BLESS=1 cargo test` writes it anew.
+/// Compares the current output with a story file. `BLESS=1 cargo test` updates the file.
 fn compare(file: &str, stories: &str, told: &str) {
     if std::env::var_os("BLESS").is_some() {
         fs::write(format!("tests/fast/{file}"), told).unwrap();
@@ -75,7 +75,7 @@ fn cluster(text: &str) -> ClusterModel {
     text.parse().unwrap()
 }
 
-/// `moveLeader m1 to=m2` is the step's own JSON in fewer letters. m1 is on 10.0.0.1, and moves to
+/// Parses shorthand for a step's JSON, such as `moveLeader m1 to=m2`. m1 is on 10.0.0.1 and moves to
 /// 10.0.0.11.
 fn action(text: &str) -> Action {
     let mut words = text.split_whitespace();
@@ -104,7 +104,7 @@ fn action(text: &str) -> Action {
 
 fn plan(before: &str, steps: &[&str]) -> Result<Plan, Vec<Finding>> {
     let before = cluster(before);
-    // Of one or two voters none can stop without an outage, nor where the quorum is lost already.
+    // Allow an outage if the cluster cannot lose a voter, or has already lost quorum.
     let allow_outage = before.standing().can_lose() < 1;
     let limits = Limits { allow_outage, ..Limits::default() };
     let mut plan = Plan { limits, stages: vec![before], ..Plan::default() };

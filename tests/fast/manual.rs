@@ -1,7 +1,7 @@
-//! The manual: its commands run, it shows what they print, and its links lead somewhere.
+//! Checks that the manual's commands run, its outputs are current, and its links resolve.
 //!
-//! A `sh` block before a `text` block runs as it stands; `BLESS=1` writes the output anew. All other
-//! commands need a cluster: here only their usage is checked, and `live/manual.rs` runs them on one.
+//! A `sh` block followed by a `text` block runs verbatim; `BLESS=1` updates the output. All other commands
+//! need a cluster: only their usage is checked here, and `live/manual.rs` runs them.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-/// Every page, by its path.
+/// The path and text of every page.
 fn pages() -> Vec<(PathBuf, String)> {
     let examples = fs::read_dir("examples").unwrap().map(|entry| entry.unwrap().path());
     let folders = ["", "schemas", "tests"].map(PathBuf::from).into_iter().chain(examples);
@@ -18,7 +18,8 @@ fn pages() -> Vec<(PathBuf, String)> {
     pages.map(|page| (page.clone(), fs::read_to_string(page).unwrap())).collect()
 }
 
-/// Runs a script in a folder where nothing else can be reached, and returns all that it prints.
+/// Runs a script in `folder` with a clean environment, and returns all its output. `PATH` is etcdplan's
+/// directory followed by `path`.
 fn run(script: &str, folder: &Path, path: &str) -> String {
     let program = Path::new(env!("CARGO_BIN_EXE_etcdplan")).parent().unwrap();
     let output = Command::new("/bin/sh")
@@ -62,12 +63,12 @@ fn commands_are_right_usage() {
     for (page, text) in pages() {
         let blocks = text.split("```").skip(1).step_by(2).flat_map(str::lines);
         let blocks = blocks.map(|line| line.strip_prefix("watch ").unwrap_or(line));
-        // In prose, two words only name a command.
+        // In prose, two words are only a command's name, not a full invocation.
         let prose =
             text.split("```").step_by(2).flat_map(|part| part.split('`').skip(1).step_by(2));
         let prose = prose.filter(|code| code.matches(' ').count() > 1);
         for command in blocks.chain(prose).filter(|text| text.starts_with("etcdplan ")) {
-            // Neither machines nor data of whoever runs this are touched.
+            // Keep away from the developer's real machines and data.
             let command = command.replace("10.0.4.11:2379", "127.0.0.1:1").replace("/var/", "");
             let told = run(&command, TempDir::new().unwrap().path(), "");
             assert!(!told.contains("[E0001]"), "{}: {command}\n{told}", page.display());

@@ -1,7 +1,7 @@
-//! The planner beside a search that mixes the steps of all members at will.
+//! Compares the planner with a search over all interleavings of the members' steps.
 //!
-//! The planner lets nothing come between the steps of one member. So a safer order could exist, or
-//! one where it has none: this search would find it.
+//! The planner keeps each member's steps together. It could therefore miss a safer order, or find no order
+//! although one exists. This search would detect either case.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -26,7 +26,7 @@ struct Search {
 }
 
 impl Search {
-    /// Whether all steps can be taken of which each member has `done` so many.
+    /// Whether all remaining steps can be taken. `done` counts each member's completed steps.
     fn can_finish(&mut self, cluster: &ClusterModel, done: &[usize]) -> bool {
         let next = self.members.iter().zip(done).map(|(steps, done)| steps.get(*done).cloned());
         let next: Vec<_> = next.collect();
@@ -86,7 +86,7 @@ fn no_other_order_is_safer() {
     assert!(proved > 50, "{proved}");
 }
 
-/// Members that are alike can be sorted in more ways than anybody can try.
+/// Interchangeable members have too many orderings to try them all.
 #[test]
 fn large_clusters_are_planned() {
     let names = |members: Range<usize>| members.map(|it| format!("m{it} ")).collect::<String>();

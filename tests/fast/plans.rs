@@ -1,5 +1,5 @@
-//! Whole plans, in `plans.txt`: a cluster, the members that are wanted, what happens to each member
-//! with how many may fail at the worst moment, and the steps.
+//! Whole plans. Each case in `plans.txt` has a live cluster, the wanted members, each member's change, and
+//! the steps, with how many voters the cluster can lose at the worst moment.
 
 use std::fmt::Write as _;
 
@@ -27,10 +27,10 @@ fn plans() {
     crate::compare("plans.txt", stories, &told);
 }
 
-/// When the processes were started that are there before a plan.
+/// The start time of processes that were running before the plan.
 pub(crate) const LONG_AGO: u64 = 1_700_000_000_000;
 
-/// `m1 m2 m4 --restart m1`
+/// Builds a plan. `wanted` may include flags: `m1 m2 m4 --restart m1`.
 pub(crate) fn planned(live: &str, wanted: &str) -> Plan {
     let mut words = wanted.split(" --");
     let mut topology: Topology = words.next().unwrap().parse().unwrap();
@@ -44,7 +44,7 @@ pub(crate) fn planned(live: &str, wanted: &str) -> Plan {
             "allow-outage" => options.allow_outage = true,
             "restart" => options.requests.restart = names(),
             "replace" => options.requests.replace = names(),
-            // The rest is written in the file, or seen.
+            // The remaining flags stand for topology settings or observed values.
             "version" => topology.cluster.version = Some(value.parse().unwrap()),
             "backup" => topology.policy.backup_dir = Some("backups".into()),
             "wipe-removed" => topology.policy.wipe_removed = true,
@@ -52,7 +52,7 @@ pub(crate) fn planned(live: &str, wanted: &str) -> Plan {
                 topology.policy.min_can_lose = MinCanLose::Floor(value.parse().unwrap());
             }
             "cluster-id" => topology.cluster.id = Some(value.parse().unwrap()),
-            // `m1=2`: the entry m1 is the member with the id 2.
+            // `m1=2` pins the entry m1 to member id 2.
             "id" => value.split(' ').for_each(|pin| {
                 let (name, id) = pin.split_once('=').unwrap();
                 let mut entries = topology.members.iter_mut();
@@ -65,7 +65,7 @@ pub(crate) fn planned(live: &str, wanted: &str) -> Plan {
     build(&topology, &live, &options)
 }
 
-/// What happens to each member, the steps, and what people are told.
+/// Renders each member's change, the steps and the findings.
 pub(crate) fn told(plan: &Plan) -> String {
     let mut told = String::new();
     for change in plan.changes.iter().filter(|change| change.kind != ChangeKind::Keep) {
@@ -78,7 +78,7 @@ pub(crate) fn told(plan: &Plan) -> String {
     told
 }
 
-/// A line for each member in turn.
+/// One line for each run of consecutive steps on the same member.
 pub(crate) fn steps(plan: &Plan) -> String {
     let mut told = String::new();
     for turn in plan.steps.chunk_by(|one, next| one.action.member == next.action.member) {
@@ -114,7 +114,7 @@ fn nobody_guesses_who_is_who() {
     assert!(build_simply(&topology, &live).is_ok());
 }
 
-/// m4 would never be started there.
+/// m4 could never start at that address.
 #[test]
 fn another_cluster_runs_at_the_place_of_a_new_member() {
     let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
@@ -126,12 +126,12 @@ fn another_cluster_runs_at_the_place_of_a_new_member() {
         let expected = format!("E0403: the address of m4 is taken\n  `{taken}` leads to {who}\n");
         assert!(told.starts_with(&expected), "{told}");
         assert!(build_simply(&"m1 m2 m5".parse().unwrap(), &live).is_ok());
-        // At a member's own place, that may be the member.
+        // At a member's own address, the unidentified process may be that member.
         live.strangers = [&taken, &own].map(|url| (url.clone(), ClusterId(0))).into();
     }
 }
 
-/// How a member is, and how it is wanted.
+/// Pairs of a member's live state and its wanted state.
 const FATES: [(&str, &str); 9] = [
     ("", "m#"),
     ("", "m#@1#"),
@@ -144,8 +144,8 @@ const FATES: [(&str, &str); 9] = [
     ("!", ""),
 ];
 
-/// Three members, each with its fate and the last one leading, and up to two others that join: the
-/// live cluster, and what is wanted.
+/// Pairs of a live cluster and wanted members: three members in each combination of `FATES`, with m3 as a
+/// healthy leader, and up to two new members.
 pub(crate) fn cases() -> impl Iterator<Item = (String, String)> {
     let (fates, of_the_leader, joining) = (FATES.len(), 7, ["", "m4", "m4 m5"]);
     (0..fates * fates * of_the_leader * joining.len()).map(move |case| {
@@ -180,7 +180,7 @@ fn is_carried_out(live: &str, wanted: &str) -> bool {
     let is_transfer = |step: &&Step| <&str>::from(&step.action.kind) == "moveLeader";
     assert!(plan.steps.iter().all(|step| step.lowest.has_quorum()));
     assert!(plan.steps.iter().all(|step| step.lowest.voters >= now.healthy.min(goal.voters)));
-    // A leader that stays alone restarts while others can lead, and leads again at the end.
+    // A leader that ends up as the only voter hands over leadership to restart, then takes it back.
     assert!(plan.steps.iter().filter(is_transfer).count() <= 1 + usize::from(goal.voters == 1));
     let mut world = SimulatedWorld::new(plan.stages[0].clone(), NOTHING);
     assert_eq!(carry_out(&plan, &mut world), Ok(()));

@@ -1,5 +1,5 @@
-//! Ways back from a lost quorum, in `recovery.txt`: what is left, what the file says if it says
-//! something else, and the steps or what stands in the way.
+//! Recovery from quorum loss. Each case in `recovery.txt` has what is left of the cluster, the topology if it
+//! differs, and the steps or the refusal.
 
 use std::fmt::Write as _;
 
@@ -68,7 +68,7 @@ pub(crate) fn tell(line: &str) -> String {
     told + &steps(&plan)
 }
 
-/// The file that says what the members' own list says.
+/// A topology that matches the member list.
 pub fn same_as(list: &Observation) -> Topology {
     let words = list.members.iter().map(|member| {
         let role = if member.role == Role::Learner { "/learner" } else { "" };
@@ -77,7 +77,7 @@ pub fn same_as(list: &Observation) -> Topology {
     words.collect::<String>().parse().unwrap()
 }
 
-/// Ended after any of its acts and begun again, a recovery comes to its goal.
+/// A recovery reaches its goal if it is interrupted after any action and run again.
 fn can_be_interrupted(plan: &Plan) {
     for act in 1..=plan.steps.len() {
         let mut world =
@@ -89,7 +89,7 @@ fn can_be_interrupted(plan: &Plan) {
     }
 }
 
-/// One of three disks is left. A new cluster begins with it.
+/// A plan that restores a new cluster from the last of three disks.
 fn restore(observed_at: &str) -> Plan {
     let left = "voters=(m1^@15 m2-- m3--)";
     let mut survey: Survey = left.parse().unwrap();
@@ -107,7 +107,7 @@ fn run(event: Event) -> (Result<(), Vec<Finding>>, SimulatedWorld) {
     (carry_out(&plan, &mut world), world)
 }
 
-/// recover-twice-at-once
+/// A second recovery runs just before each action of the first, in turn.
 #[test]
 fn of_two_recoveries_at_once_one_stops() {
     let mine = restore(MINE);
@@ -118,7 +118,7 @@ fn of_two_recoveries_at_once_one_stops() {
     }
 }
 
-/// recover-unexpected-cluster-id
+/// The restored member reports the lost cluster's id instead of the planned one.
 #[test]
 fn a_new_cluster_with_the_old_id_ends_the_run() {
     let (end, _) = run((4, |world| world.servers.cluster.id = OLD));
@@ -126,7 +126,7 @@ fn a_new_cluster_with_the_old_id_ends_the_run() {
     assert!(told.contains("\n  now: voters=(m1*) in cluster 000000000000001d\n"), "{told}");
 }
 
-/// Every data directory says whose it is.
+/// Every data directory identifies its member and cluster.
 #[test]
 fn data_that_does_not_belong_here_is_told() {
     let file = "m1 m2 m3".parse::<Topology>().unwrap();
@@ -162,7 +162,7 @@ fn data_that_does_not_belong_here_is_told() {
     assert!(wrong_file.contains("\n  cluster 0000000000000007: `cluster.id` in the file\n"));
 }
 
-/// It may have a quorum with members that nobody sees.
+/// The process may have quorum with members that we cannot see.
 #[test]
 fn a_process_that_nobody_could_ask_is_not_given_up() {
     let told = |left: &str, is_asked: bool| {
@@ -174,12 +174,12 @@ fn a_process_that_nobody_could_ask_is_not_given_up() {
     };
     let silent = told("voters=(m1^@15 m2-- m3--)", false);
     assert!(silent.starts_with("E0482: `m1` runs, but did not answer"), "{silent}");
-    // It is asked, or stopped.
+    // Recovery can proceed once m1 answers or is stopped.
     assert!(told("voters=(m1^@15 m2-- m3--)", true).starts_with("W0481"));
     assert!(told("voters=(m1-@15 m2-- m3--)", false).starts_with("W0481"));
 }
 
-/// One that somebody added by hand, and that never started, took the quorum of a sole member.
+/// A single-member cluster loses quorum if a voter is added by hand and never starts.
 #[test]
 fn an_unstarted_voter_keeps_nobody_from_recovering() {
     let plan = restore(MINE);
@@ -188,7 +188,7 @@ fn an_unstarted_voter_keeps_nobody_from_recovering() {
     assert_eq!(carry_out(&plan, &mut SimulatedWorld::new(cluster, (0, |_| ()))), Ok(()));
 }
 
-/// Somebody has deleted the data directory of the last process. It still has everything, until it stops.
+/// The last member's data directory was deleted. Its process still has all the data until it stops.
 #[test]
 fn deleted_data_is_saved_from_its_process() {
     let mut survey: Survey = "voters=(m1^@15 m2-- m3--)".parse().unwrap();
@@ -206,7 +206,7 @@ fn deleted_data_is_saved_from_its_process() {
     assert!(plan(&survey).applyable);
 }
 
-/// Between the plan and its first act the lost members have come back, and serve.
+/// A lost member comes back and restores quorum between planning and the first action.
 #[test]
 fn a_quorum_that_lives_is_not_given_up() {
     let plan = restore(MINE);
@@ -216,12 +216,12 @@ fn a_quorum_that_lives_is_not_given_up() {
     let refusal = carry_out(&plan, &mut world).unwrap_err();
     let m1 = world.servers.cluster.members["m1"].health;
     assert_eq!((&*refusal[0].code, m1), ("E0480", Health::Healthy), "{:?}", world.journal);
-    // Started on what was restored, m1 would be a second cluster.
+    // If m1 started on the restored data, it would form a second cluster.
     let undo = format!("move `member` away, and rename `member.{}` to", plan.base.cluster_id);
     assert!(refusal[0].to_string().contains(&undo), "{}", refusal[0]);
 }
 
-/// Between the plan and its first act a disk has come back, or was replaced by a later one.
+/// Between planning and the first action, a disk comes back or is replaced by a newer one.
 #[test]
 fn a_plan_made_without_a_disk_is_stale() {
     let plan = |left: &str, flags: &str| {
@@ -238,13 +238,13 @@ fn a_plan_made_without_a_disk_is_stale() {
         (&survivor, "voters=(m1-@15 m2-- m3--)", ""),
         (&survivor, "voters=(m1-@15 m2% m3%)", ""),
         (&survivor, "voters=(m1-@15 m2-@10 m3--)", "`m2` has data that this plan does not know"),
-        // An earlier run has begun.
+        // An earlier run has already put the data aside.
         (&survivor, "voters=(m1--@15 m2-- m3--)", ""),
         (&damaged, "voters=(m1-@15/10 m2-@20/10d m3--)", ""),
         (&quorum, "voters=(m1^@10 m2-@10 m3--)", ""),
-        // m2 is no member any more.
+        // m2 is no longer a member.
         (&sole, "voters=(m1-@15[m1] m2-@10 m3--)", ""),
-        // Started first, the other two would overwrite what only m3 has.
+        // If the other two started first, they would overwrite entries that only m3 has.
         (&quorum, "voters=(m1-@10 m2-@10 m3-@15)", "`m3` has data that this plan does not know"),
         (&all, "voters=(m1-@10 m2-@10 m3-@15)", "`m3` has data that this plan does not know"),
         (
@@ -262,13 +262,13 @@ fn a_plan_made_without_a_disk_is_stale() {
             "{now}"
         );
     }
-    // What others have by now is the new cluster's.
+    // Data that belongs to the new cluster does not make the plan stale.
     let mut survey: Survey = "voters=(m1-@15 m2-@10 m3--)".parse().unwrap();
     survey.disks.values_mut().flatten().for_each(|disk| disk.cluster = survivor.goal().id);
     assert_eq!(check_disks(&survivor, survey.disks), Ok(()));
 }
 
-/// Nobody answers before there is a quorum. Whoever keeps us out does, and will.
+/// Silence is expected until there is quorum. Denied access is an answer, and waiting will not change it.
 #[test]
 fn only_silence_is_expected() {
     let plan = restore(MINE);
@@ -280,7 +280,7 @@ fn only_silence_is_expected() {
     }
 }
 
-/// A person stops it some time after the script was shown.
+/// The operator stops the member some time after the script is shown.
 #[test]
 fn a_member_may_be_stopped_late() {
     let plan = restore(MINE);
@@ -293,7 +293,7 @@ fn a_member_may_be_stopped_late() {
     assert!(known.take(Err(silence.into())).unwrap().satisfies(stop));
 }
 
-/// A large backup takes etcd a while, and so does a person who runs the script.
+/// etcd takes a while to load a large backup, and an operator takes a while to run the script.
 #[test]
 fn a_restored_member_may_start_late() {
     let mut survey: Survey = "voters=(m1-- m2-- m3--)".parse().unwrap();
@@ -308,7 +308,7 @@ fn a_restored_member_may_start_late() {
     assert_eq!(known.take(Err(silence.into())).unwrap().id, plan.goal().id);
 }
 
-/// recover-under-nospace
+/// A NOSPACE alarm does not block recovery, and is gone afterwards.
 #[test]
 fn a_full_cluster_comes_back() {
     let (end, world) =

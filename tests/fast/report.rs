@@ -1,5 +1,4 @@
-//! What people read: whole outputs in `report.txt`, and what holds for every name that anybody
-//! may have given.
+//! Reports: whole outputs in `report.txt`, and properties that must hold for any user-supplied name.
 
 use std::fmt::Write as _;
 
@@ -59,7 +58,7 @@ fn reports() {
     tell("an invalid file as a comment", &markdown(&invalid));
     tell("an invalid file as annotations", &github(&invalid));
 
-    // etcd lists them by their ids.
+    // etcd orders members by id, not by name.
     let mut listed = live(THREE);
     listed.members.reverse();
     tell("status", &normal(&status(&listed, "prod-eu")));
@@ -87,7 +86,7 @@ fn normal(report: &Report) -> String {
     text(report, Depth::Normal)
 }
 
-/// Many members are called as their hosts are.
+/// Members are often named after their hosts.
 #[test]
 fn lines_fit_a_terminal() {
     let host =
@@ -113,7 +112,7 @@ fn plan(before: &str, wanted: &str) -> Plan {
     let mut topology = file(wanted);
     topology.cluster.version = before.contains('@').then(|| "3.6.5".parse().unwrap());
     let mut plan = build(&topology, &live(before), &from("prod-eu.yaml"));
-    // It is a digest, and another one after every change of the form.
+    // Pin the id: it is a digest, so it changes whenever the plan format does.
     "0bee6df1cc14".clone_into(&mut plan.plan_id);
     plan
 }
@@ -136,7 +135,7 @@ fn invalid_file() -> Finding {
     Finding { at: vec![at], ..finding }
 }
 
-/// What has harmed people.
+/// Known injection attacks.
 const HOSTILE: [&str; 9] = [
     "<script>alert(1)</script>",
     "</details></style></title><img src=x onerror=alert(1)>",
@@ -149,7 +148,7 @@ const HOSTILE: [&str; 9] = [
     "- x",
 ];
 
-/// Whoever names a cluster, a file or a member has no say in anything else.
+/// A cluster, file or member name cannot change the structure of a report.
 #[test]
 fn foreign_text_is_only_shown() {
     let calm = shapes("calm");
@@ -158,7 +157,7 @@ fn foreign_text_is_only_shown() {
     }
 }
 
-/// What each format is made of, beside text.
+/// The structure of each output format, without its text.
 fn shapes(name: &str) -> String {
     let mut shapes = String::new();
     for live in [THREE, ONE_DEAD] {
@@ -201,7 +200,7 @@ fn named(name: &str, notation: &str) -> Plan {
     build(&topology, &live, &from(name))
 }
 
-/// A comment as GitHub reads it.
+/// Renders a comment as GitHub does.
 fn rendered(comment: &str) -> String {
     let mut options = comrak::Options::default();
     options.extension.autolink = true;
@@ -217,12 +216,12 @@ fn rendered(comment: &str) -> String {
 fn tags(html: &str) -> String {
     let ends = |c: char| c.is_whitespace() || c == '>';
     let tags = html.split('<').skip(1).map(|tag| tag.split(ends).next().unwrap());
-    // A comment breaks what would be a link. And whoever writes backticks has a word set as code.
+    // Two kinds of tag are harmless: HTML comments that break up links, and code spans from backticks.
     let tags = tags.filter(|tag| !matches!(*tag, "!----" | "code" | "/code"));
     tags.collect::<Vec<_>>().join(" ") + "\n"
 }
 
-/// A page says what it is about to those who do not see it, and a browser loads and runs nothing.
+/// The page is accessible to screen readers, loads no external resources, and runs no scripts.
 #[test]
 fn a_page_is_whole() {
     let page = html(&report(&plan(ONE_DEAD, "m1 m2 m4")));
@@ -238,7 +237,7 @@ fn a_page_is_whole() {
     }
 }
 
-/// GitHub takes 65,536 characters. Why there is no plan is never left out.
+/// GitHub limits a comment to 65,536 characters. The findings are never omitted.
 #[test]
 fn a_comment_has_a_limit() {
     let mut report = report(&plan(ONE_DEAD, "m1 m2 m4"));
@@ -253,7 +252,7 @@ fn a_comment_has_a_limit() {
     assert!(comment.contains(left_out), "{comment}");
 }
 
-/// WCAG 2.2, AA: 4.5 for text, in the light and in the dark.
+/// WCAG 2.2 AA requires a contrast ratio of 4.5 for text. Both the light and the dark theme must meet it.
 #[test]
 fn colours_can_be_read() {
     let style = include_str!("../../src/report/style.css");

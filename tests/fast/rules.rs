@@ -1,4 +1,4 @@
-//! What the rule book says, in `rules.txt`: clusters, steps on them, and what is found.
+//! The rule book. `rules.txt` lists clusters, steps on them, and the resulting findings.
 
 use etcdplan::finding::Severity;
 use etcdplan::safety::{Limits, assess};
@@ -29,7 +29,7 @@ fn judge(on: &str, step: &str) -> String {
     let min_can_lose = flag.strip_prefix("min-can-lose ").map(|floor| floor.parse().unwrap());
     let limits = Limits { min_can_lose, allow_outage: flag == "allow-outage" };
     let findings = assess(&cluster, &action(step), &limits).into_iter().map(|finding| {
-        // What may pass by itself is marked: a run waits for it.
+        // `~` marks a transient finding: a run waits for it to clear.
         let passes = if finding.severity == Severity::NotYet { "~" } else { "" };
         format!("{passes}{} {}", finding.code, finding.message.as_str())
     });

@@ -1,5 +1,5 @@
-//! Whole runs on simulated servers, in `runs.txt`: a cluster, the steps, and what happens just before
-//! the act of some number arrives; then what is done, how it ends, and the cluster at the end.
+//! Whole runs on simulated servers. Each case in `runs.txt` has a cluster, the steps, and an event just
+//! before a given action. The output shows the actions, the outcome and the final cluster.
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
@@ -19,7 +19,7 @@ use etcdplan::url::Urls;
 use crate::world::SimulatedWorld;
 use crate::{action, cluster, plan};
 
-/// Something that happens just before the act of this number arrives.
+/// An action number, and what happens just before that action arrives.
 pub type Event = (usize, fn(&mut SimulatedWorld));
 
 pub const NOTHING: Event = (0, |_| ());
@@ -27,7 +27,7 @@ pub const NOTHING: Event = (0, |_| ());
 const TERMS: RunOptions =
     RunOptions { step_timeout: Duration::from_secs(600), timeout: None, until: None };
 
-/// Simulated servers answer at once.
+/// Applies a plan synchronously, since simulated servers answer at once.
 pub fn carry_out(plan: &Plan, world: &mut SimulatedWorld) -> Result<(), Vec<Finding>> {
     carry_out_until(plan, TERMS, world)
 }
@@ -56,7 +56,7 @@ fn runs() {
     crate::compare("runs.txt", stories, &told);
 }
 
-/// `addLearner m4, start m4 | at 2 kill m1 | until 1 | again`
+/// Runs a story such as `addLearner m4, start m4 | at 2 kill m1 | until 1 | again`.
 pub(crate) fn tell(before: &str, story: &str) -> String {
     let mut parts = story.split(" | ");
     let steps: Vec<&str> = parts.next().unwrap().split(", ").collect();
@@ -100,7 +100,7 @@ fn happen(world: &mut SimulatedWorld, what: &str) {
     }
 }
 
-/// A run that looks every so often at a cluster that stays as it is: what it does, and when.
+/// Polls an unchanging cluster until the run stops waiting. Returns its decision and the elapsed time.
 fn watch(plan: &Plan, options: RunOptions, seen: &str, every: Duration) -> (Next, Duration) {
     let look = Look {
         since: Duration::ZERO,
@@ -150,7 +150,7 @@ fn what_passes_is_waited_for_until_the_time_is_over() {
     }
 }
 
-/// Its peers still count the connections to the old process, and then cannot connect to the new one.
+/// Peers may still count their connections to the old process, and then fail to connect to the new one.
 #[test]
 fn nobody_else_restarts_before_peers_connect() {
     let old = |seen| {
@@ -182,7 +182,7 @@ fn nobody_else_restarts_before_peers_connect() {
     }
 }
 
-/// Between the look and the act another apply has taken the lock, and restarted m3.
+/// Between the look and the action, another apply takes the lock and restarts m3.
 #[test]
 fn whoever_was_held_up_looks_again() {
     let before = "voters=(m1*@3.6.0 m2@3.5.0 m3@3.5.0)";
@@ -194,7 +194,7 @@ fn whoever_was_held_up_looks_again() {
     assert_eq!(world.journal[..3], story);
 }
 
-/// While others write, it is always some entries behind.
+/// While clients write, a learner is always a few entries behind.
 #[test]
 fn what_keeps_a_learner_from_catching_up_is_told() {
     let live: Observation = "voters=(m1*) learners=(m2~)".parse().unwrap();
@@ -215,7 +215,7 @@ fn a_restart_is_seen_however_soon_it_comes() {
     for (now, is_same) in [
         (Some(1_700_000_000_120), true),
         (Some(1_700_000_000_910), false),
-        // Its clock was set.
+        // The host's clock was adjusted.
         (Some(1_700_000_001_120), true),
         (Some(1_700_000_060_120), false),
         (None, true),
@@ -224,7 +224,7 @@ fn a_restart_is_seen_however_soon_it_comes() {
     }
 }
 
-/// It came back with its old settings, and by the time its process began it could count as restarted.
+/// The member came back with its old settings. Its start time alone would suggest that the restart is done.
 #[test]
 fn a_member_that_has_crashed_is_restarted_all_the_same() {
     let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
@@ -242,7 +242,7 @@ fn a_member_that_has_crashed_is_restarted_all_the_same() {
     assert_eq!(next(&live), "nothing");
 }
 
-/// Only a busy member keeps its date back: the next look shows whether it was restarted.
+/// A busy member may omit its start time from one look. A later look shows whether it restarted.
 #[test]
 fn nobody_is_asked_about_a_restart_that_will_show() {
     let bare: Observation = "voters=(m1* m2 m3)".parse().unwrap();
@@ -257,7 +257,7 @@ fn nobody_is_asked_about_a_restart_that_will_show() {
     }
 }
 
-/// Its etcd may advertise other URLs than the file has, as where the file has names.
+/// The advertised URLs may differ from those in the file, for example if the file uses host names.
 #[test]
 fn a_member_that_was_down_has_started_whatever_it_advertises() {
     let before: Observation = "voters=(m1* m2 m3-)".parse().unwrap();

@@ -1,5 +1,5 @@
-//! What etcd answers to membership calls, in `servers.txt`: here from simulated servers, and from real
-//! ones in `tests/live/refusals.rs`.
+//! etcd's responses to membership calls, in `servers.txt`. This test checks the simulated servers, and
+//! `tests/live/refusals.rs` checks real ones.
 
 use etcdplan::finding::Severity;
 use etcdplan::sim::Servers;

@@ -1,5 +1,5 @@
-//! The program as people and scripts meet it, in `sessions.txt`: a command line, what it prints, and
-//! its exit code. Lines of standard error begin with `2>`.
+//! The command line interface. Each case in `sessions.txt` has a command, its output and its exit code. Lines
+//! of standard error begin with `2>`.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -25,7 +25,7 @@ fn sessions() {
     crate::compare("sessions.txt", stories, &told);
 }
 
-/// Topology files of four kinds, and recordings of two clusters.
+/// A folder with four topology files and two cluster recordings.
 pub(crate) fn desk() -> TempDir {
     let desk = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| fs::write(desk.path().join(name), text).unwrap();
@@ -56,7 +56,7 @@ fn topology(members: &[u8]) -> String {
     format!("apiVersion: etcdplan/v1\ncluster: {{ name: prod-eu }}\nmembers:\n{members}")
 }
 
-/// Runs a line of shell, with nothing else in the environment than it sets itself.
+/// Runs a shell command with only `PATH`, `LANG` and `HOME` in its environment.
 pub(crate) fn run(folder: &Path, line: &str) -> String {
     let program = Path::new(env!("CARGO_BIN_EXE_etcdplan")).parent().unwrap().to_owned();
     let path = env::join_paths([program, "/usr/bin".into(), "/bin".into()]).unwrap();
@@ -76,7 +76,7 @@ pub(crate) fn run(folder: &Path, line: &str) -> String {
         told += format!("2> {line}").trim_end();
         told += "\n";
     }
-    // Lines that begin as commands and comments do would be read as such.
+    // Indent output lines that would otherwise be parsed as commands or comments.
     let told = told.replace("\n$", "\n $").replace("\n#", "\n #");
     format!("{told}exit code {}\n\n", output.status.code().unwrap())
 }

@@ -1,4 +1,4 @@
-//! How a cluster is reached: what is wrong with the files and names that people give.
+//! Connection settings: problems with the TLS files and credentials that users supply.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -49,7 +49,7 @@ fn files_that_cannot_be_used() {
     }
 }
 
-/// Members say where the others are, and a file may name any. None gets the password without TLS.
+/// Member lists and topology files can name any URL. Once TLS is configured, no plain URL gets the password.
 #[test]
 fn no_password_goes_by_http_where_people_gave_https() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -74,7 +74,7 @@ fn no_password_goes_by_http_where_people_gave_https() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async { Cluster::new(settings).unwrap().look().await }).unwrap_err();
         TcpStream::connect(address).unwrap().write_all(b"!").unwrap();
-        // HTTP begins with a letter, TLS does not, and a look at the port sends nothing.
+        // HTTP starts with a letter, TLS does not, and a port probe sends nothing.
         let firsts = record_answer.iter().take_while(|first| *first != b'!');
         firsts.filter(u8::is_ascii_alphabetic).count() > 0
     };
@@ -90,7 +90,7 @@ fn no_password_goes_by_http_where_people_gave_https() {
         assert!(Settings { endpoints, user: Some("root".to_owned()), ..tls }.is_https_only());
     }
 
-    // Nor does anything else go to a member that only others have named.
+    // Even without a user, plain HTTP is forbidden if all configured URLs are `https`.
     let endpoints = Urls::observed(&[https]);
     assert!(Settings { endpoints, ..Settings::default() }.is_https_only());
 }

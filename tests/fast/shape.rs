@@ -1,4 +1,4 @@
-//! What the design promises about itself.
+//! Design invariants: the JSON format of plans, and module layering.
 
 use std::path::Path;
 
@@ -36,7 +36,7 @@ fn a_plan_names_its_cluster() {
     assert_eq!(document["cluster"]["id"], plan.base.cluster_id.to_string());
 }
 
-/// The order is that of the table in `src/lib.rs`.
+/// The table in `src/lib.rs` defines the order.
 #[test]
 fn layers_import_downwards() {
     let rows = include_str!("../../src/lib.rs").lines().filter(|line| line.starts_with("//! | [`"));

@@ -1,4 +1,4 @@
-//! The topology file: what it may say, and what people are told of one that is wrong.
+//! The topology file: what is valid, and how errors are reported.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use etcdplan::plan::{PlanOptions, build};
 use etcdplan::topology::{Connect, Loaded, load};
 use etcdplan::url::Url;
 
-/// Every file in `bad/`, with all that is told of it.
+/// Every file in `bad/`, with all its findings.
 #[test]
 fn bad_files() {
     let files = fs::read_dir("tests/fast/bad").unwrap().map(|file| file.unwrap().path());
@@ -39,7 +39,7 @@ fn tell(finding: &Finding) -> String {
     format!("  {}{places}: {message}\n{}", finding.code, lines.collect::<String>())
 }
 
-/// Whatever a file holds, it is read or refused, and never more than once around.
+/// Hostile input is refused without a crash or a hang.
 #[test]
 fn hostile_files() {
     const HEAD: &str = "# etcdplan/v1\n";
@@ -70,7 +70,7 @@ fn hostile_files() {
     }
 }
 
-/// What would quietly drop the guard against a wrong cluster is an error.
+/// An empty id would silently disable the check for the wrong cluster, so it is an error.
 #[test]
 fn an_id_without_a_value_is_refused() {
     let file = fs::read_to_string("examples/replace.yaml").unwrap();
@@ -100,7 +100,7 @@ fn an_adopted_cluster_has_no_changes() {
     }
 }
 
-/// Charts for Kubernetes have every member advertise the service in front of all, too.
+/// Kubernetes charts make every member also advertise the shared service URL.
 #[test]
 fn members_behind_a_service() {
     let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
@@ -114,7 +114,7 @@ fn members_behind_a_service() {
         build(&load("file.yaml", text.as_bytes()).unwrap().topology, &live, &PlanOptions::default())
     };
     assert!(plan(&text).steps.is_empty());
-    // It is no place that m3 must leave first, no host to stop m3 at, and no address to listen at.
+    // m3 need not free the service URL first. Nor is it used as m3's host, or as a listen address.
     let replaced = plan(&text.replace("m3", "m4").replace("10.0.0.3:", "10.0.0.4:"));
     assert_eq!(replaced.steps[0].action.to_string(), "addLearner m4");
     assert_eq!(replaced.topology.place_of(&live.members[2]).host, "10.0.0.3");
@@ -122,7 +122,7 @@ fn members_behind_a_service() {
     assert_eq!(listens.to_string(), "http://10.0.0.4:2379");
 }
 
-/// Names that no file can have, twice the same name, and a member that never started.
+/// An invalid name, a duplicate name, and a member that never started.
 #[test]
 fn what_a_file_cannot_say_is_made_up_and_told() {
     let mut live: Observation = "voters=(m1* m2 m3 m4?)".parse().unwrap();
@@ -134,7 +134,7 @@ fn what_a_file_cannot_say_is_made_up_and_told() {
     load("adopted.yaml", text.as_bytes()).unwrap();
 }
 
-/// `BLESS=1 cargo test schemas` writes them.
+/// `BLESS=1 cargo test schemas` updates the schema files.
 #[test]
 fn schemas() {
     let schemas = [

@@ -1,6 +1,5 @@
-//! Two applies with two files, each held up at any point and for any time: together they never take the
-//! quorum that each alone would leave. What was sent arrives when it likes, within the time after which a
-//! call is given up.
+//! Two applies with different files, each of which can stall at any point for any length of time. If each
+//! alone keeps quorum, they also keep it together. A request may arrive at any time within the call timeout.
 
 use std::fmt::{self, Display};
 use std::time::Duration;
@@ -12,19 +11,19 @@ use etcdplan::sim::Servers;
 use crate::exploration::{States, TERMS, WHILE, explore, look};
 use crate::plan;
 
-/// Time passes in these.
+/// The unit of simulated time.
 const TICK: Duration = Duration::from_secs(5);
 
-/// The lock runs out so long after its last renewal was sent.
+/// The lock expires this long after its last renewal was sent.
 const LEASE: Duration = Duration::from_secs(15);
 
-/// Whether an act may be sent on a look of this age.
+/// Whether an action may be sent based on a look of this age.
 type Rule = fn(&Look, Duration) -> bool;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct State<'p> {
     servers: Servers,
-    /// Whose the lock is, as the cluster knows.
+    /// The lock holder, according to the cluster.
     holder: Option<usize>,
     applies: [Apply<'p>; 2],
     quorum_taken: bool,
@@ -34,7 +33,7 @@ struct State<'p> {
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Apply<'p> {
     run: Run<'p>,
-    /// How long ago it sent the last renewal that was confirmed. None: it has no lock yet.
+    /// The time since it sent its last confirmed renewal, or `None` before it takes the lock.
     renewed: Option<Duration>,
     /// What it is about to do, and how long ago it looked.
     decided: Option<(Action, Duration)>,
@@ -121,7 +120,7 @@ impl State<'_> {
     }
 }
 
-/// A cluster, the steps of the two files, and whether these would take the quorum together.
+/// A cluster, the steps for each of the two files, and whether together they could lose quorum.
 const PAIRS: [(&str, [&str; 2], bool); 5] = [
     (THREE, ["restart m2 version=3.6.0", "restart m3 version=3.6.0"], true),
     (THREE, ["remove m2, stop m2", "restart m3 version=3.6.0"], true),

@@ -1,4 +1,4 @@
-//! URLs: what etcd takes, and which ones name the same place.
+//! URLs: which ones etcd accepts, and which ones name the same address.
 
 use etcdplan::url::{Scheme, Url, Urls};
 
@@ -58,7 +58,7 @@ fn one_place_has_many_spellings() {
     ] {
         let [first, others @ ..] = spellings.map(Url::observed);
         assert!(others.iter().all(|other| *other == first && other.is_at(&first)), "{first}");
-        // Another scheme is a difference, and leaves no room for a second process.
+        // A different scheme makes a different URL, but it occupies the same port.
         let https = first.with_scheme(Scheme::Https);
         assert!(https != first && https.is_at(&first));
     }
@@ -66,7 +66,7 @@ fn one_place_has_many_spellings() {
     assert!(!other.is_at(&Url::observed("http://10.0.0.1:2380")));
 }
 
-/// `localhost` in any spelling, and other loopback addresses where it is known that others are elsewhere.
+/// This covers any spelling of `localhost`, and other loopback addresses if the peer is known to be remote.
 #[test]
 fn no_other_machine_finds_a_loopback_address() {
     let is_hidden = |host: &str, other: &str| {
@@ -79,11 +79,11 @@ fn no_other_machine_finds_a_loopback_address() {
     }
     assert!(is_hidden("127.0.0.11", "10.0.0.1") && is_hidden("[::ffff:127.0.0.2]", "[fd00::1]"));
     assert!(!is_hidden("etcd.localhosting.example", "10.0.0.1"));
-    // A sandbox, and names for its members.
+    // Sandbox members share a machine, and may have host names.
     assert!(!is_hidden("127.0.0.11", "127.0.0.12") && !is_hidden("127.0.0.11", "infra2"));
 }
 
-/// Whoever is told a URL, and wherever it is written, it has no password.
+/// A URL never keeps a password, so it is safe to print or save.
 #[test]
 fn holds_no_password() {
     for url in ["http://root:s3cret@a:1", "root:s3/cr@et@a:1"] {

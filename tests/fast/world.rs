@@ -1,4 +1,4 @@
-//! Simulated servers that a run can be tried on.
+//! A simulated environment for testing runs.
 
 use std::mem;
 use std::time::Duration;
@@ -12,16 +12,15 @@ use etcdplan::sim::{Fault, Servers};
 pub struct SimulatedWorld {
     /// The servers.
     pub servers: Servers,
-    /// What goes wrong with the next act.
+    /// The fault to inject into the next action.
     pub fault: Option<Fault>,
-    /// How often Ctrl-C was pressed.
+    /// How many times Ctrl-C was pressed.
     pub interrupts: u32,
-    /// What was told, a line each.
+    /// The reported events, in order.
     pub journal: Vec<String>,
-    /// What happens while we are held up between a look and the next act, for longer than the lock
-    /// lasts.
+    /// What happens while the run stalls between a look and its next action, long enough to lose the lock.
     pub held_up: Option<fn(&mut Servers)>,
-    /// The time.
+    /// The simulated time.
     pub clock: Duration,
     acts: usize,
     event: (usize, Happening),
@@ -30,7 +29,7 @@ pub struct SimulatedWorld {
 type Happening = Box<dyn FnOnce(&mut SimulatedWorld)>;
 
 impl SimulatedWorld {
-    /// A world in which something happens just before the act of this number arrives.
+    /// A world in which `event` happens just before action number `act` arrives.
     pub fn new(
         cluster: ClusterModel,
         (act, event): (usize, impl FnOnce(&mut Self) + 'static),

@@ -1,4 +1,4 @@
-//! Clusters with users: who may do what, and logins that run out.
+//! Clusters with authentication: permissions and token expiry.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::{PATIENCE, connect, log_in, name, notation, settings, until};
 
 const HEALTHY: &str = "voters=(m1 m2 m3)";
 
-/// From 3.5.28 and 3.6.9 on, only users may look.
+/// Since 3.5.28 and 3.6.9, a look requires authentication.
 fn only_users_look(program: &Program) -> bool {
     let version: Version = program.version.parse().unwrap();
     match version.minor {
@@ -26,7 +26,8 @@ fn only_users_look(program: &Program) -> bool {
     }
 }
 
-/// What somebody gets: a code or the answer, or nothing where it is allowed.
+/// Tries a look, the lock, a membership call and a backup. Each result is an error code (for the call, the
+/// help text), or empty if it succeeded or was not tried.
 async fn attempts(servers: &Servers, settings: Settings) -> [String; 4] {
     let cluster = Arc::new(Cluster::new(settings).unwrap());
     let live = match cluster.look().await {
@@ -83,7 +84,7 @@ async fn who_may_do_what() {
             assert_eq!(refused[0].code, "E0406", "{refused:?}");
         }
 
-        // Whoever may plan sees the same as root, once the last login is applied everywhere.
+        // An unprivileged user sees the same as root, once all members have applied the last login.
         let look = async |user| {
             let cluster = Cluster::new(log_in(user, settings(&servers))).unwrap();
             let seen = until(&cluster, HEALTHY).await;
@@ -99,25 +100,25 @@ async fn who_may_do_what() {
             );
         }
 
-        // Without a quorum nobody can log in.
+        // Logging in requires quorum.
         let plain = log_in("plain", settings(&servers));
         let lost = Settings { lost: look("plain").await, ..plain.clone() };
         servers.kill(2);
         servers.kill(3);
         let plain = Cluster::new(plain).unwrap();
         match plain.look().await {
-            // The last one may not have noticed yet that they are gone.
+            // The survivor may not have noticed yet that its peers are gone.
             Ok(seen) => assert_eq!(notation(&seen).replace('%', "!"), "voters=(m1^ m2! m3!)"),
             Err(findings) => assert_eq!(findings[0].code, "E0435", "{findings:?}"),
         }
-        // Whoever knows the members from elsewhere needs no list.
+        // If the members are already known, a look does not need the member list.
         until(&Cluster::new(lost).unwrap(), "voters=(m1^ m2! m3!)").await;
         servers.restart(2);
         until(&plain, "voters=(m1 m2 m3!)").await;
     }
 }
 
-/// A token of one cluster is nothing in the other.
+/// One cluster's token is invalid in the other.
 #[tokio::test]
 async fn two_clusters_with_users() {
     for program in Program::all() {
@@ -140,15 +141,15 @@ async fn a_login_outlives_its_token() {
     for program in Program::all() {
         let flags = ["--auth-token-ttl=1"];
         let mut servers = Servers::start(&program, 3, Some(Tls::SERVER), &flags);
-        // The cluster has no users yet.
+        // Authentication is not enabled yet.
         let cluster = Cluster::new(log_in("root", settings(&servers))).unwrap();
         until(&cluster, HEALTHY).await;
         servers.enable_users();
         until(&cluster, HEALTHY).await;
-        // Nobody uses it for longer than it lives.
+        // Leave the token idle until it expires.
         sleep(Duration::from_secs(3)).await;
         let live = until(&cluster, HEALTHY).await;
-        // Members that are started again forget it.
+        // Restarted members forget the token.
         (1..=3).for_each(|i| servers.restart(i));
         until(&cluster, HEALTHY).await;
         let update =
@@ -157,7 +158,7 @@ async fn a_login_outlives_its_token() {
     }
 }
 
-/// etcd takes the name in a client's certificate for the user of whoever does not log in.
+/// If a client does not log in, etcd uses its certificate's common name as the user.
 #[tokio::test]
 async fn a_certificate_is_a_login() {
     for program in Program::all() {
@@ -166,7 +167,7 @@ async fn a_certificate_is_a_login() {
         until(&connect(&servers), HEALTHY).await;
         servers.enable_users();
         assert_eq!(attempts(&servers, settings(&servers)).await, ["", "", "", ""]);
-        // And whoever logs in is that user.
+        // An explicit login overrides the certificate.
         let plain = attempts(&servers, log_in("plain", settings(&servers))).await;
         assert_eq!(plain[1], "E0442");
     }

@@ -1,4 +1,4 @@
-//! What the help of findings says is done, in `advice.txt`.
+//! Follows the help of findings on real servers. The cases are in `advice.txt`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio, id};
@@ -7,14 +7,14 @@ use std::{env, fs};
 use support::{PASSWORD, Program, Servers, Tls, advice};
 use tempfile::TempDir;
 
-/// A folder with a sandbox, which ends with this value.
+/// A folder with a sandbox, which is shut down on drop.
 struct Desk {
     folder: TempDir,
     variables: Vec<(&'static str, String)>,
 }
 
 impl Desk {
-    /// Runs a line of shell, and returns what it printed.
+    /// Runs a shell command and returns its output.
     fn run(&self, line: &str) -> String {
         let mut shell = Command::new("sh");
         shell.args(["-c", line]).current_dir(self.folder.path()).env_clear().stdin(Stdio::null());
@@ -33,7 +33,7 @@ impl Drop for Desk {
 
 #[test]
 fn advice_leads_on() {
-    // Help does not depend on the version, and this takes a minute.
+    // Use one etcd version: help does not depend on it, and this test takes a minute.
     let program = Program::all().pop().unwrap();
     let mut users = Servers::start(&program, 1, None, &[]);
     users.enable_users();

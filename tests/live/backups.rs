@@ -1,4 +1,4 @@
-//! Backups: whole, or not there.
+//! A backup is either complete or absent.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use support::{Fault, Program, Relay, Servers};
 
 use crate::{connect, settings, until};
 
-/// What etcd's own program says of a backup: its hash, revision, number of keys and size.
+/// A backup's hash, revision, key count and size, as etcd's `snapshot status` reports them.
 fn status(program: &Program, file: &Path) -> Vec<String> {
     let tool = ["etcdutl", "etcdctl"].map(|name| program.path(name));
     let tool = tool.iter().find(|tool| tool.exists()).unwrap();

@@ -1,4 +1,4 @@
-//! Membership calls, and what happens to them.
+//! Membership calls and their outcomes.
 
 use std::io::Read as _;
 use std::net::TcpListener;
@@ -13,7 +13,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use crate::{PATIENCE, connect, find, name, number, until};
 
-/// Sends a call until etcd accepts or refuses it. For 5 s after a change it does neither.
+/// Retries a call until etcd accepts it or refuses it for good. For 5 s after a change, it does neither.
 pub(crate) async fn insist(
     cluster: &Cluster,
     member: &str,
@@ -57,7 +57,7 @@ async fn a_member_joins_leads_and_leaves() {
         let added = cluster.look().await.unwrap();
         let learner = name(find(&added, false));
         until(&cluster, &format!("voters=(m1) learners=({learner}?)")).await;
-        // It has never started, and that may change.
+        // The learner has not started yet, so the error is transient.
         let early = cluster.call(&added, &learner, &MemberCall::Promote, name).await;
         assert_eq!(early.unwrap_err().code, "E0427");
 
@@ -77,7 +77,7 @@ async fn a_member_joins_leads_and_leaves() {
         refused(&insist(&cluster, "m2", &update(first)).await, "Peer URLs already exists");
         refused(&insist(&cluster, "m2", &update(Urls::default())).await, "no peer URL");
 
-        // One that is asked for its status after its removal panics, and ends with 2.
+        // A removed member panics and exits with 2 if it is asked for its status.
         assert_eq!(insist(&cluster, "m1", &MemberCall::Remove).await, Ok(()));
         while servers.exit_code(1).is_none() {
             until(&cluster, "voters=(m2)").await;
@@ -96,7 +96,7 @@ async fn nothing_is_certain_without_a_quorum() {
         let leader = find(&healthy, true);
         let others = [1, 2, 3].into_iter().filter(|other| *other != number(leader));
         others.for_each(|other| servers.freeze(other));
-        // Whoever sends it has not noticed, and etcd sets no limit.
+        // The caller has not noticed the quorum loss, and etcd does not time out the call.
         let peer_urls = leader.peer_urls.clone();
         let update = MemberCall::UpdatePeerUrls { peer_urls };
         let answer = cluster.call(&healthy, &name(leader), &update, name).await;
@@ -122,14 +122,14 @@ async fn whoever_cannot_lead_is_asked_once() {
     }
 }
 
-/// For as long as the leader takes a member for inactive, it adds nobody.
+/// The leader refuses to add members while it considers a peer inactive.
 #[tokio::test]
 async fn another_member_serves_what_the_leader_refuses() {
     for program in Program::all() {
         let mut servers = Servers::start(&program, 2, None, &[]);
         let cluster = connect(&servers);
         until(&cluster, "voters=(m1 m2)").await;
-        // m1 no longer finds m2, which connects to m1 all the same.
+        // m1 can no longer reach m2, but m2 still connects to m1.
         let peer_urls = Urls::observed(&["http://127.0.0.1:1"]);
         let update = MemberCall::UpdatePeerUrls { peer_urls };
         assert_eq!(insist(&cluster, "m2", &update).await, Ok(()));
@@ -144,12 +144,12 @@ async fn another_member_serves_what_the_leader_refuses() {
     }
 }
 
-/// The kernel would repeat it, and a change of members would take effect when another apply has begun.
+/// If the kernel retransmitted the request, a membership change could take effect during another apply.
 #[tokio::test]
 async fn a_request_that_was_given_up_does_not_arrive_when_the_network_heals() {
     let listener = Socket::from(TcpListener::bind("127.0.0.1:0").unwrap());
     let endpoint = format!("http://{}", listener.local_addr().unwrap().as_socket().unwrap());
-    // Connections are made, and everything that is sent is cut to nothing.
+    // The filter lets connections be established, but discards all payload.
     listener.attach_filter(&[SockFilter::new(0x06, 0, 0, 1)]).unwrap();
     let settings = Settings { endpoints: Urls::observed(&[endpoint]), ..Settings::default() };
     let cluster = Cluster::new(settings).unwrap();

@@ -1,6 +1,6 @@
-//! The program changes clusters while clients write, and is killed at every moment of it.
+//! etcdplan changes clusters while clients write, and is killed repeatedly along the way.
 //!
-//! Most take minutes, so they run in `tests/run --all`, or by name:
+//! Most of these tests take minutes, so they run in `tests/run --all`, or by name:
 //! `cargo test --test live changes -- --ignored --nocapture`.
 
 use std::fs::{self, File};
@@ -14,15 +14,15 @@ use tempfile::TempDir;
 
 use crate::writers::Writers;
 
-/// A cluster of which every process was started by the program, below a folder.
+/// A cluster whose processes were all started by etcdplan, in a temporary folder.
 pub(crate) struct Stage {
-    /// Keeps the network.
+    /// Reserves the subnet.
     pub(crate) servers: Servers,
     pub(crate) folder: TempDir,
 }
 
 impl Stage {
-    /// The first member is started as any etcd; it leaves when the cluster has its own members.
+    /// Starts a seed member directly, then has etcdplan replace it with `members`.
     pub(crate) fn new(program: &Program, members: &str) -> Self {
         let servers = Servers::start(program, 1, None, &[]);
         let stage = Self { servers, folder: TempDir::new().unwrap() };
@@ -46,7 +46,7 @@ impl Stage {
         fs::write(self.folder.path().join("test.yaml"), text).unwrap();
     }
 
-    /// Wherever a member may be.
+    /// Every client URL that a member may have.
     pub(crate) fn endpoints(&self) -> Vec<String> {
         [1, 2, 3, 4, 5, 6, 12, 13, 14]
             .map(|host| format!("http://{}:2379", self.servers.address(host)))
@@ -60,7 +60,7 @@ impl Stage {
         command
     }
 
-    /// Runs a command that must end with this code, and returns what it printed.
+    /// Runs a command, asserts its exit code, and returns its output.
     pub(crate) fn run(&self, line: &str, code: i32) -> String {
         let output = self.command(line).output().unwrap();
         let told = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -77,7 +77,7 @@ impl Stage {
         }
     }
 
-    /// How many lines the journals of this cluster have.
+    /// The total number of lines in this cluster's journals.
     fn journaled(&self) -> usize {
         let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
         let clusters = entries(&self.folder.path().join("etcdplan"));
@@ -86,8 +86,8 @@ impl Stage {
         lines.map(|text| text.lines().count()).sum()
     }
 
-    /// Applies a saved plan, and kills that after one line of the journal, then after two, and so on,
-    /// until it comes to its end.
+    /// Applies a saved plan repeatedly until it completes, killing the first run after one journal line, the
+    /// next after two, and so on. Returns the number of kills.
     fn apply_with_kills(&self) -> usize {
         for line in 1.. {
             let before = self.journaled();
@@ -108,8 +108,8 @@ impl Stage {
     }
 }
 
-/// Members as a topology file lists them. `m2 m3@13/copy`: m2 on the address that ends with 2, and m3 on 13
-/// with its data.
+/// Member entries for a topology file. `m2 m3@13/copy` puts m2 at the address ending in 2, and m3 at 13 with
+/// its data.
 pub(crate) fn entries(servers: &Servers, members: &str) -> String {
     let entry = |word: &str| {
         let (place, option) = word.split_once('/').unwrap_or((word, "auto"));
@@ -141,7 +141,7 @@ impl Drop for Stage {
     }
 }
 
-/// Also where another member was before, and left an empty directory.
+/// This holds even if an earlier member left an empty directory at that address.
 #[test]
 fn a_machine_keeps_its_disk_at_another_address() {
     let stage = Stage::new(&Program::all().pop().unwrap(), "m2 m3 m4@14");
@@ -151,8 +151,8 @@ fn a_machine_keeps_its_disk_at_another_address() {
     }
 }
 
-/// Brings a cluster from one list of members to another. However often `apply` is killed, it comes to its
-/// end, and no write that a client saw acknowledged is lost.
+/// Changes a cluster from one membership to another. However often `apply` is killed, it eventually
+/// completes, and no acknowledged write is lost.
 async fn survives(before: &str, wanted: &str, arguments: &str) {
     for program in Program::all() {
         let stage = Stage::new(&program, before);

@@ -1,4 +1,4 @@
-//! The commands on a real cluster, as a script uses them: exit codes, and lines that it looks for.
+//! The commands on a real cluster, as a script uses them: exit codes and key lines of output.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::{connect, find, number, until};
 
-/// A sandbox, and the commands on it.
+/// A folder for running commands against a sandbox.
 struct Desk {
     folder: TempDir,
     etcd: PathBuf,
@@ -26,7 +26,7 @@ impl Desk {
         command
     }
 
-    /// Runs a command that must end with this code, and returns what it printed.
+    /// Runs a command, asserts its exit code, and returns its output.
     fn run(&self, line: &str, code: i32) -> String {
         let output = self.command(line).output().unwrap();
         let told = [output.stdout, output.stderr].concat();
@@ -35,7 +35,7 @@ impl Desk {
         told
     }
 
-    /// Writes a topology file with another member in the place of `infra2`.
+    /// Writes a topology file that replaces `infra2` with another member.
     fn replace(&self, file: &str, name: &str) {
         let text = fs::read_to_string(self.folder.path().join("sandbox/topology.yaml")).unwrap();
         let host = format!(".1{}:", name.trim_start_matches("infra").parse::<u8>().unwrap() + 1);
@@ -64,14 +64,14 @@ async fn a_cluster_from_its_first_day() {
         let plan = desk.run("plan -f sandbox/topology.yaml --detailed-exitcode", 0);
         assert!(plan.contains("\nNo changes.\n"), "{plan}");
 
-        // Where nothing is left to do, an apply that did not finish is over.
+        // An apply with nothing to do clears the note about an unfinished apply.
         let is_told = || desk.run("status -f sandbox/topology.yaml", 0).contains("not finished");
         desk.run("apply -f sandbox/topology.yaml --restart all --yes --until s1", 0);
         assert!(is_told());
         desk.run("apply -f sandbox/topology.yaml --yes", 0);
         assert!(!is_told());
 
-        // A plan is reviewed, performed in two parts, and performed again.
+        // A plan is reviewed, applied in two parts, and applied again.
         desk.replace("next.yaml", "infra3");
         let plan = desk.run("plan -f sandbox/next.yaml -o plan.json --detailed-exitcode", 2);
         assert!(plan.contains("\nPlan: 1 to add, 0 to change, 1 to destroy.\n"), "{plan}");
@@ -85,14 +85,14 @@ async fn a_cluster_from_its_first_day() {
         let again = desk.run("apply plan.json --yes", 0);
         assert!(again.contains("No changes. Every step was already done.\n"), "{again}");
 
-        // After the next change it is stale, also if that took no lock.
+        // The next change makes the plan stale, even if that change takes no lock.
         desk.replace("later.yaml", "infra4");
         desk.run("apply -f sandbox/later.yaml --yes --lock none", 0);
         let stale = desk.run("apply plan.json --yes", 4);
         assert!(stale.contains("has been changed since this plan was made"), "{stale}");
         assert!(stale.contains("Nothing was changed."), "{stale}");
 
-        // What was recorded and adopted is the same cluster.
+        // The recording and the adopted file both match the cluster.
         let live = desk.run("observe -f sandbox/later.yaml", 0);
         fs::write(desk.folder.path().join("live.json"), live).unwrap();
         desk.run("plan -f sandbox/later.yaml --live live.json --detailed-exitcode", 0);
@@ -101,7 +101,7 @@ async fn a_cluster_from_its_first_day() {
         fs::write(desk.folder.path().join("adopted.yaml"), adopted).unwrap();
         desk.run("plan -f adopted.yaml --detailed-exitcode", 0);
 
-        // Under an alarm no lock can be written, and a restart is the way out.
+        // The alarm prevents writing the lock, but a restart must still work because it is the remedy.
         raise_alarm(&url).await;
         let status = desk.run("status -f adopted.yaml", 3);
         assert!(status.starts_with("sandbox: the cluster is out of space\n"), "{status}");
@@ -128,14 +128,14 @@ fn what_is_left_to_a_person_is_no_error() {
         let file = desk.folder.path().join("adopted.yaml");
         let adopt = "adopt --endpoints 127.0.10.11:2379 --name two -o adopted.yaml";
 
-        // On a full disk no file is left, which would stand in the way of the next attempt.
+        // A full disk must not leave a partial file that would block the next attempt.
         let mut full = Command::new("sh");
         full.args(["-c", "trap '' XFSZ; ulimit -f 0; exec \"$@\"", "sh"]);
         full.arg(env!("CARGO_BIN_EXE_etcdplan")).args(adopt.split(' ')).stderr(Stdio::null());
         assert_eq!(full.current_dir(desk.folder.path()).status().unwrap().code(), Some(1));
         assert!(!file.exists());
 
-        // Nobody runs the script for the process of the removed member.
+        // The script that stops the removed member is never run.
         desk.run(adopt, 0);
         let text = fs::read_to_string(&file).unwrap();
         let (two, _) = text.split_once("  - name: infra2").unwrap();
@@ -167,7 +167,7 @@ async fn an_adopted_file_finds_its_certificates_from_another_folder() {
     assert!(plan.contains("[W0510]") && plan.contains("No changes."), "{plan}");
 }
 
-/// Two of three are alive, and will have a leader in a few seconds: no quorum is lost.
+/// Two of three voters are alive and will elect a leader within seconds, so quorum is not lost.
 #[tokio::test]
 async fn an_election_is_waited_for() {
     for program in Program::all() {
@@ -182,7 +182,7 @@ async fn an_election_is_waited_for() {
     }
 }
 
-/// A run that waits for the lock has changed nothing yet, and says so by its exit code.
+/// A run that is waiting for the lock has changed nothing yet, and its exit code says so.
 #[test]
 fn ctrl_c_before_the_first_step() {
     let servers = Servers::start(&Program::all()[0], 1, None, &[]);

@@ -1,4 +1,4 @@
-//! Endpoints that cannot be used, and what is said of them.
+//! Unusable endpoints and how they are reported.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -13,7 +13,7 @@ use support::{Program, Servers, Tls};
 
 use crate::{PATIENCE, connect, first_answer, settings, until};
 
-/// What a look says that shows no cluster. A busy machine may keep an answer back.
+/// The first finding of a failed look. Retries on timeouts, which a busy machine can cause.
 async fn refusal(settings: &Settings) -> Finding {
     loop {
         let mut findings = Cluster::new(settings.clone()).unwrap().look().await.unwrap_err();
@@ -28,7 +28,7 @@ fn at(url: impl Into<String>, settings: &Settings) -> Settings {
     Settings { endpoints: Urls::observed(&[url.into()]), ..settings.clone() }
 }
 
-/// Answers everybody who connects with these words.
+/// Starts a server that answers every connection with `words`.
 fn server(words: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -55,7 +55,7 @@ async fn what_stands_in_the_way() {
         let anonymous = Settings { cert_file: None, key_file: None, ..known.clone() };
         let web = server("HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n");
         let shell = server("SSH-2.0-OpenSSH_9.2p1\r\n");
-        // What Go's servers say whose key is on a curve that they were not offered.
+        // The TLS alert that a Go server sends if the client does not offer its key's curve.
         let p521 = server("\x15\x03\x03\x00\x02\x02\x28");
         let with_http = mutual.client_url(1).replace("https", "http");
         let with_https = plain.client_url(1).replace("http", "https");
@@ -90,7 +90,7 @@ async fn what_stands_in_the_way() {
 
 #[tokio::test]
 async fn a_server_that_never_answers() {
-    // The system accepts the connection.
+    // The kernel accepts the connection.
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let findings = Cluster::new(at(url, &Settings::default())).unwrap().look().await.unwrap_err();
@@ -108,7 +108,7 @@ async fn a_grpc_proxy_is_no_member() {
         proxy.args(["--listen-addr", &address]).stdout(Stdio::null()).stderr(Stdio::null());
         let mut proxy = proxy.spawn().unwrap();
         let settings = at(format!("http://{address}"), &Settings::default());
-        // It serves pages before it passes on calls.
+        // The proxy serves HTTP before it starts forwarding gRPC calls.
         let began = Instant::now();
         let mut found = refusal(&settings).await.to_string();
         while !found.contains("it is a gRPC proxy") && began.elapsed() < PATIENCE {
@@ -120,7 +120,7 @@ async fn a_grpc_proxy_is_no_member() {
     }
 }
 
-/// Behind a service, the status may be that of one member and the metrics that of another.
+/// Behind a service, the status and the metrics may come from different members.
 #[tokio::test]
 async fn a_service_in_front_of_the_members() {
     for program in Program::all() {
@@ -137,7 +137,7 @@ async fn a_service_in_front_of_the_members() {
     }
 }
 
-/// Each connection goes to the next member.
+/// A round-robin proxy: each connection goes to the next member.
 fn service(members: [String; 3]) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();

@@ -1,4 +1,4 @@
-//! The lock: one holder at a time, and none for ever.
+//! The lock has one holder at a time, and expires if that holder dies.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ async fn one_run_at_a_time() {
     for program in Program::all() {
         let servers = Servers::start(&program, 1, None, &[]);
         let alice = Arc::new(connect(&servers));
-        // Where the endpoint that was given does not answer, the members do.
+        // If the configured endpoint does not answer, the members' URLs are used.
         let given =
             Settings { endpoints: Urls::observed(&["http://127.0.0.1:1"]), ..Settings::default() };
         let nobody = Arc::new(Cluster::new(given.clone()).unwrap());
@@ -30,7 +30,7 @@ async fn one_run_at_a_time() {
         assert_eq!(refused.code, "E0440");
         assert!(refused.message.as_str().ends_with("alice on bastion"), "{refused}");
 
-        // It is renewed for as long as it is held.
+        // The lock is renewed while it is held.
         let taken_at = lock.renewed_at();
         while lock.renewed_at() == taken_at {
             sleep(Duration::from_millis(100)).await;
@@ -39,13 +39,13 @@ async fn one_run_at_a_time() {
         lock.release().await;
         let lock = waiting.await.unwrap().unwrap();
 
-        // Whoever dies does not give it back.
+        // A holder that dies does not release the lock.
         let died_at = Instant::now();
         drop(lock);
         let lock = Lock::take(&alice, "alice on bastion", PATIENCE).await.unwrap();
         println!("{}: a lost lock ends after {:?}", program.version, died_at.elapsed());
 
-        // A renewed lease is no lock where somebody has deleted the key.
+        // Once the key is deleted, renewing the lease no longer confirms the lock.
         servers.etcdctl(&["del", "etcdplan/lock"]);
         let deleted_at = Instant::now();
         while lock.check(Duration::from_secs(5)).is_ok() {
@@ -56,7 +56,7 @@ async fn one_run_at_a_time() {
     }
 }
 
-/// Where etcd can write no lock.
+/// The fallback for when the lock cannot be written to etcd.
 #[test]
 fn one_run_on_this_machine() {
     let id = ClusterId(0x10cc);

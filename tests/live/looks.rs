@@ -17,7 +17,7 @@ use crate::{PATIENCE, connect, find, first_answer, number, settings, until};
 
 const HEALTHY: &str = "voters=(m1 m2 m3)";
 
-/// The notation where this member has this mark.
+/// The healthy cluster's notation, with `mark` added to one member.
 fn with(member: usize, mark: &str) -> String {
     HEALTHY.replace(&format!("m{member}"), &format!("m{member}{mark}"))
 }
@@ -30,7 +30,8 @@ async fn one_endpoint_shows_all() {
             let endpoints = Urls::observed(&[servers.client_url(i)]);
             Cluster::new(Settings { endpoints, ..settings(&servers) }).unwrap()
         });
-        // A new cluster still writes its version. Then all show the same, since a look writes nothing.
+        // A new cluster is still writing its version. After that all looks agree, since a look writes
+        // nothing.
         let began = Instant::now();
         let seen = loop {
             let mut looks = Vec::new();
@@ -73,7 +74,7 @@ async fn a_lost_connection_shows_after_100_ms() {
     assert!(seen.members.iter().all(|member| !member.connected), "{seen:#?}");
 }
 
-/// A member that answers late is asked for a compressed page.
+/// A slow member is asked for a compressed metrics page.
 #[tokio::test]
 async fn metrics_arrive_over_a_slow_link() {
     for program in Program::all() {
@@ -129,7 +130,7 @@ async fn members_fall_silent_die_and_come_back() {
         let started_at = |seen: &Observation| seen.member(follower.id).unwrap().started_at;
         assert!(started_at(&back) > started_at(&seen));
 
-        // Whatever a look shows before there is the next leader, it can be looked at again.
+        // Looks during the election may show anything, so retry until there is a new leader.
         let leader = number(find(&back, true));
         servers.kill(leader);
         let seen = until(&cluster, &with(leader, "!")).await;
@@ -155,14 +156,14 @@ async fn alarms_and_downgrades() {
             servers.etcdctl(&["downgrade", "cancel"]);
         }
         until(&cluster, HEALTHY).await;
-        // One write that the quota does not allow any more raises the alarm.
+        // The first write that exceeds the quota raises the alarm.
         let value = "x".repeat(100_000);
         while servers.try_etcdctl(&["put", "key", &value]).is_ok() {}
         let full = until(&cluster, &format!("{HEALTHY} disturbances=(NOSPACE)")).await;
         let evidence = full.disturbances[&Disturbance::NoSpace].as_str();
         assert!(evidence.starts_with("the alarm is active for m"), "{evidence}");
 
-        // etcd raises this one where members hold different data.
+        // etcd raises CORRUPT when members hold different data.
         servers.etcdctl(&["alarm", "disarm"]);
         let mut client = etcd_client::Client::connect([servers.client_url(1)], None).await.unwrap();
         let member = full.members.iter().find(|member| number(member) == 3).unwrap();
@@ -172,7 +173,8 @@ async fn alarms_and_downgrades() {
         client.alarm(activate, corrupt, Some(options)).await.unwrap();
         until(&cluster, "voters=(m1 m2 m3#) disturbances=(CORRUPT)").await;
 
-        // It leaves with its alarm, which would outlive it. As the program does, leadership moves first.
+        // Removing m3 must also clear its alarm, which etcd would keep. Move leadership first, as a plan
+        // does.
         if full.leader == Some(member.id) {
             let to = MemberCall::MoveLeader { to: "m1".into() };
             insist(&cluster, "m3", &to).await.unwrap();
@@ -182,8 +184,9 @@ async fn alarms_and_downgrades() {
     }
 }
 
-/// `--force-new-cluster` keeps the cluster's id. Where the others cannot reach that member, they go on
-/// without it; else it tells them that they were removed, and they end. The file begins at that member.
+/// `--force-new-cluster` keeps the cluster id. If the other members cannot reach that member, they continue
+/// without it. Otherwise it tells them that they were removed, and they exit. The file's only endpoint is
+/// that member.
 #[tokio::test]
 async fn two_clusters_with_one_id() {
     for program in Program::all() {

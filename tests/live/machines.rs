@@ -52,8 +52,8 @@ fn on_member(
     }
 }
 
-/// An etcd that was started on the empty directory leaves a log of its own, or a database. Neither
-/// makes it a member that knows what it voted for.
+/// etcd leaves a WAL or a database when it is started on an empty directory. Neither contains the member's
+/// earlier votes.
 #[tokio::test]
 async fn a_voter_that_lost_its_disk_never_starts_again() {
     for program in Program::all() {
@@ -76,7 +76,7 @@ async fn a_voter_that_lost_its_disk_never_starts_again() {
             etcd.env("ETCD_DATA_DIR", place.join("data"))
                 .stderr(Stdio::null())
                 .stdout(Stdio::null());
-            // It ends by itself, or runs into what it does not know.
+            // etcd either exits or gets far enough to create a WAL.
             let mut etcd = etcd.spawn().unwrap();
             let began = Instant::now();
             while etcd.try_wait().unwrap().is_none() && !place.join("data/member/wal").exists() {
@@ -99,7 +99,7 @@ async fn a_voter_that_lost_its_disk_never_starts_again() {
     }
 }
 
-/// As a person runs the scripts, on a member whose cluster is lost.
+/// Runs the scripts as an operator would, on a member of a lost cluster.
 #[tokio::test]
 async fn a_cluster_is_restored_by_hand() {
     for program in Program::all() {
@@ -118,7 +118,7 @@ async fn a_cluster_is_restored_by_hand() {
         let topology = topology::load("test.yaml", file.as_bytes()).unwrap().topology;
         let entry = &topology.members[0];
         let (at, peer_urls) = (entry.place(), entry.peer_urls.clone());
-        // As etcd makes them.
+        // Derive the ids as etcd does.
         let new_member = MemberId(digest(format!("{peer}{token}").as_bytes()));
         let (lost, cluster) = (live.cluster_id, ClusterId(digest(&new_member.0.to_be_bytes())));
 
@@ -146,7 +146,7 @@ async fn a_cluster_is_restored_by_hand() {
                 assert_eq!((Some(seen.cluster_id), seen.members[0].id), (cluster, new_member));
                 assert!(servers.etcdctl(&["get", "key"]).contains("value"));
             }
-            // To repeat it changes nothing.
+            // Each script is idempotent.
             for _ in 0..2 {
                 run(&program, &script);
             }
@@ -160,7 +160,7 @@ fn digest(bytes: &[u8]) -> u64 {
     u64::from_be_bytes(digest[..8].try_into().unwrap())
 }
 
-/// Runs a script in a shell that finds the programs.
+/// Runs a script with etcd and etcdplan on `PATH`.
 fn run(program: &Program, script: &Script) {
     let folders = [&program.path("etcd"), Path::new(env!("CARGO_BIN_EXE_etcdplan"))];
     let folders = folders.map(|program| program.parent().unwrap().to_owned());

@@ -1,6 +1,7 @@
-//! How the program gets on with real servers: `cargo test --test live`.
+//! Tests against real etcd servers: `cargo test --test live`.
 //!
-//! Each test runs on every etcd that `ETCDPLAN_TEST_ETCD` lists as `PATH` does, by default on the newest.
+//! Most tests run on every etcd in `ETCDPLAN_TEST_ETCD`, a list of folders in `PATH` format. The default is
+//! the newest etcd.
 
 #![expect(
     clippy::unwrap_used,
@@ -40,10 +41,10 @@ use etcdplan::url::Urls;
 use support::{PASSWORD, Servers};
 use tokio::time::{Instant, sleep};
 
-/// How long the servers may take until something is seen.
+/// How long to wait for the servers to reach an expected state.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How a cluster is reached through one member alone, with the certificates that it asks for.
+/// Settings that connect through m1 only, with the cluster's certificates if it has any.
 fn settings(servers: &Servers) -> Settings {
     let file = |name: &str| Some(servers.file(name)).filter(|file| file.exists());
     Settings {
@@ -68,7 +69,7 @@ fn name(member: &LiveMember) -> Name {
     member.to_string().into()
 }
 
-/// A cluster in its notation, without versions and whoever leads.
+/// The cluster's notation, without versions or the leader mark.
 fn notation(seen: &Observation) -> String {
     let mut model = ClusterModel::observed(seen, 1000, name);
     model.leader = None;
@@ -76,7 +77,7 @@ fn notation(seen: &Observation) -> String {
     model.to_string()
 }
 
-/// Some member that leads or does not.
+/// The leader if `leads` is true, otherwise any other member.
 fn find(seen: &Observation, leads: bool) -> &LiveMember {
     seen.members.iter().find(|member| seen.leads(member) == leads).unwrap()
 }
@@ -97,7 +98,7 @@ async fn first_answer(cluster: &Cluster) -> Observation {
     }
 }
 
-/// Looks until the cluster is as its notation says.
+/// Polls until the cluster matches the expected notation.
 async fn until(cluster: &Cluster, expected: &str) -> Observation {
     let began = Instant::now();
     loop {

@@ -1,4 +1,4 @@
-//! The commands of the manual and of the CI examples, as they are written, on a sandbox.
+//! Runs the commands from the manual and the CI examples against a sandbox.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,7 +7,7 @@ use std::{env, fs};
 use support::Program;
 use tempfile::TempDir;
 
-/// Plays the operator, who confirms on a terminal. No process is left, whatever happens.
+/// Simulates an operator who confirms on a terminal. Always shuts down the sandbox on exit.
 const OPERATOR: &str = r#"
 unset CI
 trap 'command etcdplan sandbox down --dir "$XDG_STATE_HOME/sandbox" || :' EXIT
@@ -98,7 +98,7 @@ fn every_way_back_from_a_lost_quorum_is_planned() {
     assert!(output.contains("Apply complete!"), "{output}");
 }
 
-/// The shell blocks with a word in them, from the README of a folder.
+/// The shell blocks in a folder's README that contain `word`.
 fn blocks(folder: &str, word: &str) -> Vec<String> {
     let page = fs::read_to_string(Path::new(folder).join("README.md")).unwrap();
     let blocks = page.split("```sh\n").skip(1).filter_map(|part| part.split("```").next());
@@ -107,7 +107,7 @@ fn blocks(folder: &str, word: &str) -> Vec<String> {
     blocks
 }
 
-/// Runs a script in a folder and on a network of its own. Every command must succeed.
+/// Runs a script in its own folder and subnet. Every command must succeed.
 fn run(network: u8, program: &Program, script: &[&str]) -> String {
     let first = format!("127.4{network}.{}.11", std::process::id() % 200);
     let script = script

@@ -1,4 +1,4 @@
-//! A lost quorum: what is left is read, planned on, and restored.
+//! Quorum loss: reads the remaining data, plans a recovery, and restores the cluster.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -21,8 +21,8 @@ fn disk(servers: &Servers, i: usize) -> Option<Disk> {
     inspect(&servers.data_dir(i), None).unwrap()
 }
 
-/// A voter, the log of another one, or a learner is all that is left of a full cluster. It has learned of the
-/// last write, and not that it was committed.
+/// A cluster with a NOSPACE alarm is restored from a single source: a voter, another voter's WAL, or a
+/// learner. The source has the last write, but may not have recorded it as committed.
 #[tokio::test]
 async fn whatever_is_left_is_restored_with_all_that_it_has() {
     for program in Program::all() {
@@ -30,7 +30,7 @@ async fn whatever_is_left_is_restored_with_all_that_it_has() {
         (0..15)
             .for_each(|key| drop(servers.etcdctl(&["put", &format!("key{key}"), "acknowledged"])));
         let url = servers.peer_url(4);
-        // For 5 s after they were connected, the members let nobody in.
+        // etcd refuses new members until its voters have been connected for 5 s.
         while servers
             .try_etcdctl(&["member", "add", "m4", "--learner", "--peer-urls", &url])
             .is_err()
@@ -40,7 +40,7 @@ async fn whatever_is_left_is_restored_with_all_that_it_has() {
         servers.join();
         let names =
             |disk: Disk| disk.lists[0].iter().filter(|member| member.name.is_some()).count();
-        // etcd writes down what is committed when it writes the next entry.
+        // etcd persists the commit index when it writes the next entry.
         while [1, 4].iter().any(|i| disk(&servers, *i).map(names) != Some(4)) {
             servers.etcdctl(&["put", "next", "entry"]);
         }
@@ -71,12 +71,12 @@ async fn whatever_is_left_is_restored_with_all_that_it_has() {
     }
 }
 
-/// It does not list the members, and is connected to those that have started already.
+/// The learner does not serve the member list, and is connected to the members that have already started.
 #[test]
 fn a_learner_that_runs_on_keeps_nobody_from_recovering() {
     for program in Program::all() {
         let stage = Stage::new(&program, "m2 m3 m4/learner");
-        // First both disks are there, and then one of them.
+        // Recover first with both voters' disks, then with only one.
         stage.kill(&["m2", "m3"]);
         stage.run("recover -f test.yaml -o start.json", 0);
         stage.run("apply start.json --yes", 0);
@@ -91,7 +91,7 @@ fn a_learner_that_runs_on_keeps_nobody_from_recovering() {
 fn a_member_whose_etcd_does_not_start_is_left_out() {
     let stage = Stage::new(&Program::all().pop().unwrap(), "m2 m3 m4");
     stage.kill(&["m2", "m3", "m4"]);
-    // m2 stands for a member on whose data etcd panics.
+    // m2 simulates a member whose data makes etcd panic.
     let (file, etcd) = (stage.folder.path().join("test.yaml"), stage.folder.path().join("etcd"));
     let real = stage.servers.program.path("etcd").display().to_string();
     let script = format!("#!/bin/sh\n[ $ETCD_NAME != m2 ] && exec {real} \"$@\"\n");

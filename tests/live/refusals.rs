@@ -1,4 +1,4 @@
-//! Real servers answer as `tests/fast/servers.txt` says, and so as the simulated ones do.
+//! Checks that real servers match `tests/fast/servers.txt`, and therefore the simulated servers.
 
 use etcdplan::action::MemberCall;
 use etcdplan::etcd::Cluster;
@@ -11,7 +11,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use crate::{PATIENCE, connect};
 
-/// A little more than etcd's 5 s.
+/// Slightly longer than the 5 s for which etcd requires its voters to be connected.
 const SETTLED: Duration = Duration::from_secs(6);
 
 #[tokio::test]
@@ -29,14 +29,15 @@ async fn real_servers_refuse_what_the_simulated_ones_refuse() {
     }
 }
 
-/// Real servers, with the names of a story.
+/// Real servers, named as in the stories.
 struct Stage {
     servers: Servers,
     cluster: Cluster,
 }
 
 impl Stage {
-    /// `voters=(m1* m2 m3!)`: all have been connected for 5 s before one dies.
+    /// Starts a cluster such as `voters=(m1* m2 m3!)`. All members are connected for 5 s before any is
+    /// killed.
     async fn new(program: &Program, before: &str) -> Self {
         let voters: Vec<_> = before["voters=(".len()..].trim_end_matches(')').split(' ').collect();
         let servers = Servers::start(program, voters.len(), None, &[]);
@@ -72,7 +73,7 @@ impl Stage {
                 return self.until(|live| live.members.iter().all(joined)).await;
             }
             "addLearner" => {
-                // Within one second, the same URLs would make the same id.
+                // Within the same second, the same URLs would produce the same member id.
                 sleep(Duration::from_millis(1100)).await;
                 MemberCall::AddLearner { peer_urls: peer_urls() }
             }

@@ -1,4 +1,4 @@
-//! Whole runs on real servers: by etcdplan's own processes, and by a person's hand.
+//! Whole runs on real servers, with the `process` and `manual` drivers.
 
 use std::fs;
 use std::path::Path;
@@ -22,13 +22,13 @@ use tokio::sync::watch;
 
 use crate::changes::entries;
 
-/// A cluster that begins with one member. All others are started by etcdplan, below a folder.
+/// A cluster that starts with one member. etcdplan starts all others, in a temporary folder.
 struct Stage {
     servers: Servers,
     folder: TempDir,
 }
 
-/// Somebody who watches, and does what a script asks for.
+/// An operator who watches the run and does what each script asks for.
 struct Person<F> {
     acts: Vec<String>,
     left: Vec<Finding>,
@@ -82,7 +82,7 @@ impl Stage {
         plan(&self.servers, self.folder.path(), &topology, options).await
     }
 
-    /// Plans and applies, and tells what was done.
+    /// Plans and applies. Returns the actions taken.
     async fn apply(&self, members: &str, options: PlanOptions) -> Vec<String> {
         let planned = self.plan(members, options).await;
         let mut person = Person::new(|_: &str| {});
@@ -92,7 +92,7 @@ impl Stage {
 }
 
 impl Stage {
-    /// There is no room for the data of m2 at its new place. Of two voters, it is half the quorum.
+    /// A file blocks the destination for m2's data. With two voters, quorum depends on m2.
     async fn fail_to_move(&self) {
         let new_place = self.folder.path().join("hosts/m2").join(self.servers.address(12));
         fs::write(&new_place, "").unwrap();
@@ -122,7 +122,7 @@ async fn plan(
     let urls = topology.members.iter().flat_map(|member| &member.client_urls).cloned();
     let endpoints = urls.chain([servers.client_url(1).into()]).collect();
     let cluster = Cluster::new(Settings { endpoints, ..Settings::default() }).unwrap();
-    // Who has just started is not connected to yet.
+    // Peers may not have connected yet to a member that just started.
     let live = loop {
         let live = crate::first_answer(&cluster).await;
         if live.members.iter().all(|member| member.health != Health::Isolated) {
@@ -160,7 +160,7 @@ impl Drop for Stage {
     }
 }
 
-/// What the process driver has started below a folder.
+/// The ids of the processes that the `process` driver started under a folder.
 pub(crate) fn pids(folder: &Path) -> Vec<String> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     entries
@@ -181,7 +181,7 @@ async fn a_cluster_is_changed_in_every_way() {
         let third = ["addLearner m3", "start m3", "promote m3"];
         assert!(third.iter().all(|act| acts.iter().any(|done| done == act)), "{acts:?}");
 
-        // The leader leaves, and its process with it.
+        // The leader is removed, and its process exits.
         stage.apply("m2 m3 m4", PlanOptions::default()).await;
         stage.apply("m2@12/copy m3 m4", PlanOptions::default()).await;
         let restart = ["m2", "m3", "m4"].map(Into::into).into();
@@ -235,13 +235,13 @@ async fn a_run_ends_that_has_lost_its_lock() {
         let folder = TempDir::new().unwrap();
         let two = topology(&servers, "{ kind: manual }", "m1 m2");
         let planned = plan(&servers, folder.path(), &two, PlanOptions::default()).await;
-        // While it waits for a person, the lock goes.
+        // The lock is deleted while the run waits for the operator.
         let run = |_: &str| drop(servers.etcdctl(&["del", "etcdplan/lock"]));
         let mut person = Person::new(run);
         let end = apply(planned, folder.path(), &mut person).await;
         assert_eq!(end.unwrap_err()[0].code, "E0432");
 
-        // Nobody else applies a plan, so it is continued.
+        // No other apply is running, so a new run can finish the change.
         let planned = plan(&servers, folder.path(), &two, PlanOptions::default()).await;
         let run = |_: &str| {
             servers.join();
@@ -251,8 +251,8 @@ async fn a_run_ends_that_has_lost_its_lock() {
     }
 }
 
-/// Each member serves reads over connections that it makes itself: one after the other would restart, and
-/// with the last one the quorum would be gone.
+/// A member with a wrong peer URL still serves reads over its outgoing connections. If that counted as
+/// healthy, the run would restart one member after another until quorum was lost.
 #[tokio::test]
 async fn a_wrong_address_costs_one_member_at_most() {
     let stage = crate::changes::Stage::new(&Program::all()[0], "m2 m3 m4");
@@ -269,14 +269,14 @@ async fn a_wrong_address_costs_one_member_at_most() {
         None => format!("{line}\n"),
     };
     fs::write(&file, right.lines().map(listens).collect::<String>()).unwrap();
-    // The short limit is only for the restart, which cannot succeed.
+    // The short timeout is only for the restart, which cannot succeed.
     stage.run("plan -f test.yaml -o plan.json", 0);
     stage.run("apply plan.json --yes --until s1", 0);
     let told = stage.run("apply plan.json --yes --step-timeout 8s", 5);
     assert!(told.contains("its peers cannot connect to it at `http://"), "{told}");
     let told = stage.run("status -f test.yaml", 3);
     assert!(told.contains("voters 3, healthy 2, quorum 2, can lose 0"), "{told}");
-    // Also where nothing is to be done.
+    // A plan with no changes reports it too.
     let endpoints = stage.endpoints().join(",");
     stage.run(&format!("adopt --endpoints {endpoints} -o seen.yaml"), 0);
     let told = stage.run("plan -f seen.yaml", 0);

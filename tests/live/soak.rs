@@ -1,10 +1,10 @@
-//! Random changes while everything else goes wrong, too: `tests/run --soak [SEED [ROUNDS]]`.
+//! Random changes under random faults: `tests/run --soak [SEED [ROUNDS]]`.
 //!
-//! Members crash and freeze, etcdplan is killed, frozen and raced by another apply, and a person changes
-//! members by hand. No acknowledged write may be lost, the quorum must come back by itself, and at the end a
-//! plain apply must reach its members.
+//! Members crash and freeze; etcdplan is killed, frozen and raced by another apply; and an operator changes
+//! the membership by hand. No acknowledged write may be lost, quorum must return by itself, and a final apply
+//! must reach the wanted membership.
 //!
-//! The seed makes the choices. The speed of the machine decides at which moment they hit.
+//! The seed determines the choices. Their timing depends on the speed of the machine.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -22,7 +22,8 @@ use crate::PATIENCE;
 use crate::changes::Stage;
 use crate::writers::{Writers, connect};
 
-/// What happens while the last apply (`$APPLY`) runs, by a shell in the folder of some member (`$PID`).
+/// Events during the latest apply (`$APPLY`). Each runs in a shell in a random member's folder; `$PID` is
+/// that member's process.
 const EVENTS: [(&str, &str); 10] = [
     ("nothing", ""),
     ("apply killed", "kill -KILL $APPLY"),
@@ -36,8 +37,8 @@ const EVENTS: [(&str, &str); 10] = [
     ("leader moved by hand", "etcdctl move-leader $(id)"),
 ];
 
-/// A service manager starts the member again. Meanwhile it has the data open, so that whoever stops the
-/// member stops this, too.
+/// Kills a member and restarts it, as a service manager would. The shell keeps the database open in between,
+/// so stopping the member also cancels the restart.
 const CRASH: &str = r#"exec 8<data/member/snap/db && kill -KILL $PID && sleep $TIME || exit
 "$ETCD/etcd" >>etcd.log 2>&1 8<&- &
 echo $! >etcd.pid"#;
@@ -50,22 +51,22 @@ id() { etcdctl member list | grep " $(basename "$(dirname "$PWD")")," | cut -d ,
 clear() { kill -KILL $PID; mv data removed-$PID; }
 "#;
 
-/// How many changes a round has.
+/// The number of changes per round.
 const LENGTH: usize = 8;
 
-/// The members at its beginning and at its end.
+/// The members at the start and end of a round.
 const MEMBERS: &str = "m3 m4 m5";
 
-/// How often each thing has happened.
+/// How many times each event has happened.
 type Counts = BTreeMap<String, u64>;
 
 struct Round {
     stage: Stage,
     random: Rng,
     began: Instant,
-    /// Those that run, by number.
+    /// The running applies, with their numbers.
     applies: Vec<(u64, Child)>,
-    /// What happens, and brings everybody back.
+    /// The event scripts. Each one brings back the member that it crashed or froze.
     events: Vec<Child>,
     counts: Counts,
 }
@@ -89,7 +90,7 @@ async fn nothing_is_lost_whatever_happens() {
             round.change();
             sleep(round.time(6));
             round.happen();
-            // Whatever etcdplan is doing or has left half done, clients can write.
+            // Writes must resume, whatever etcdplan is doing or has left half done.
             let began = Instant::now();
             while writers.last_write() < began {
                 assert!(began.elapsed() < PATIENCE, "the quorum does not come back");
@@ -138,7 +139,7 @@ impl Round {
         self.applies.push((number, apply.unwrap()));
     }
 
-    /// Waits until at most so many applies run.
+    /// Waits until at most `most` applies are running.
     fn wait_for_applies(&mut self, most: usize) {
         let began = Instant::now();
         loop {
@@ -190,7 +191,7 @@ impl Round {
         found.filter(|(_, place)| place.starts_with(&hosts)).collect()
     }
 
-    /// Less than so many seconds, more often short.
+    /// A random duration below `most` seconds, biased towards short ones.
     fn time(&mut self, most: u32) -> Duration {
         Duration::from_secs_f64(self.random.f64().powi(2)) * most
     }
@@ -200,11 +201,11 @@ impl Round {
         *self.counts.entry(what.to_owned()).or_default() += 1;
     }
 
-    /// `--replace` for each member whose etcd does not start any more.
+    /// `--replace` for each member whose etcd no longer starts.
     ///
-    /// Until its next snapshot, etcd 3.6 panics at every start where a member got another peer URL, was
-    /// removed, and another member got its first one: `UpdateRaftAttributes` in its `membership/cluster.go`
-    /// leaves out the update, so that the new member's URL is taken.
+    /// If a member changes its peer URL and is removed, and a new member takes the original URL, etcd 3.6
+    /// panics on every start until its next snapshot. `UpdateRaftAttributes` in `membership/cluster.go` skips
+    /// the update, so the new member's URL appears to be taken.
     fn panicked(&self) -> String {
         let hosts = self.stage.folder.path().join("hosts");
         let panicked = MEMBERS.split(' ').filter(|member| {
@@ -217,13 +218,14 @@ impl Round {
         panicked.flat_map(|member| [" --replace ", member]).collect()
     }
 
-    /// Everybody is back: the next apply reaches its members, and nobody else serves. Returns one of them.
+    /// Waits for all events to finish, then checks that a final apply reaches `MEMBERS` and that no other
+    /// member serves. Returns one member's client URL.
     async fn end(&mut self) -> String {
         for event in &mut self.events {
             event.wait().await.unwrap();
         }
         self.wait_for_applies(0);
-        // On a busy machine, a member that has just been started needs some seconds.
+        // On a busy machine, a member needs a few seconds to start.
         sleep(Duration::from_secs(10));
         let replace = self.panicked();
         self.note("last apply", &format!("{MEMBERS}{replace}"));
@@ -234,8 +236,8 @@ impl Round {
             if apply.status.success() {
                 break;
             }
-            // Nobody goes on with an apply that was killed after it had removed a member. So that one's data
-            // is still there, and a person has to put it aside, as the help says.
+            // An apply that was killed after removing a member is never resumed, so that member's data
+            // remains. The operator has to put it aside, as the help says.
             let told = String::from_utf8([apply.stdout, apply.stderr].concat()).unwrap();
             let mut words = told.split_whitespace().skip_while(|word| *word != "mv").skip(1);
             let [Some(from), Some(to)] = [words.next(), words.next()] else { panic!("{told}") };

@@ -10,7 +10,7 @@ use etcd_client::{Client, ConnectOptions, GetOptions};
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Clients that write some hundred times a second, each below a key of its own.
+/// Clients that write a few hundred times per second, each under its own key prefix.
 pub(crate) struct Writers {
     is_over: Arc<AtomicBool>,
     longest_gap: Arc<Mutex<(Instant, Duration)>>,
@@ -18,14 +18,14 @@ pub(crate) struct Writers {
 }
 
 impl Writers {
-    /// Begins to write to whoever of these answers.
+    /// Starts writing to whichever endpoints answer.
     pub(crate) fn start(endpoints: &[String]) -> Self {
         let is_over = Arc::new(AtomicBool::new(false));
         let longest_gap = Arc::new(Mutex::new((Instant::now(), Duration::ZERO)));
         let threads = (0..4).map(|writer| {
             let (is_over, gap) = (Arc::clone(&is_over), Arc::clone(&longest_gap));
             let endpoints = endpoints.to_vec();
-            // The tests' own runtime waits for the program.
+            // The test's own runtime is blocked while it waits for etcdplan.
             thread::spawn(move || {
                 let runtime = Builder::new_current_thread().enable_all().build().unwrap();
                 runtime.block_on(write(writer, endpoints, is_over, gap))
@@ -40,8 +40,8 @@ impl Writers {
         self.longest_gap.lock().unwrap().0
     }
 
-    /// Ends them, and reads back from this member. Every write that was acknowledged must be there.
-    /// Returns how many there were, and the longest time between two of them.
+    /// Stops the writers and checks that this member has every acknowledged write. Returns the number of
+    /// writes and the longest gap between them.
     pub(crate) async fn verify(self, endpoint: &str) -> (u64, Duration) {
         self.is_over.store(true, Ordering::Relaxed);
         let mut acknowledged = 0;
@@ -67,7 +67,7 @@ pub(crate) async fn connect(endpoint: &str) -> Result<Client, etcd_client::Error
     Client::connect([endpoint], Some(options)).await
 }
 
-/// Writes one key after the other. One that was not acknowledged is written again: it may be there.
+/// Writes keys in sequence. An unacknowledged write is retried, since its outcome is unknown.
 async fn write(
     writer: usize,
     endpoints: Vec<String>,
@@ -83,7 +83,7 @@ async fn write(
         while !is_over.load(Ordering::Relaxed) {
             let mut kv = client.kv_client();
             let put = kv.put(format!("writer{writer}/{written}"), "", None);
-            // Whoever has left the cluster or is frozen answers late or never.
+            // A removed or frozen member answers late or never.
             if !matches!(timeout(Duration::from_secs(1), put).await, Ok(Ok(_))) {
                 break;
             }
@@ -93,7 +93,7 @@ async fn write(
                 let mut gap = gap.lock().unwrap();
                 *gap = (now, gap.1.max(now - gap.0));
             }
-            // The servers need the processor, too.
+            // Leave some CPU time for the servers.
             sleep(Duration::from_millis(5)).await;
         }
     }

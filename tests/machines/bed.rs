@@ -10,7 +10,7 @@ use support::{Program, Tls};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines/hosts");
 
-/// What a provisioner has written: where etcd listens, and its certificates.
+/// The settings from a provisioning tool: listen addresses and certificates.
 const SETTINGS: &str = "# managed by provisioning
 ETCD_LISTEN_PEER_URLS=https://ADDRESS:2380
 ETCD_LISTEN_CLIENT_URLS=https://ADDRESS:2379,https://127.0.0.1:2379
@@ -24,19 +24,19 @@ ETCD_PEER_KEY_FILE=/etc/etcd/server.key
 ETCD_PEER_CLIENT_CERT_AUTH=true
 ";
 
-/// What the first members have as well.
+/// Extra settings for the initial members.
 const FIRST: &str = "ETCD_QUOTA_BACKEND_BYTES=4294967296
 ETCD_ADVERTISE_CLIENT_URLS=https://ADDRESS:2379
 ETCD_INITIAL_ADVERTISE_PEER_URLS=https://ADDRESS:2380
 ETCD_INITIAL_CLUSTER=ALL
 ";
 
-/// Hosts, counted from 1. They end with this value.
+/// The test hosts, numbered from 1. They are shut down on drop, unless `KEEP` is set.
 #[derive(Debug)]
 pub(crate) struct Bed;
 
 impl Bed {
-    /// Boots so many hosts. The first ones run a cluster, whose members are called as their hosts.
+    /// Boots `count` hosts. The first `members` of them form a cluster, each member named after its host.
     pub(crate) fn boot(count: usize, members: usize) -> Self {
         hosts(["down"]);
         hosts(["prepare"]);
@@ -95,7 +95,7 @@ pub(crate) fn cut(i: usize) {
     hosts(["off", &i.to_string()]);
 }
 
-/// Lets a host reboot, and waits until it can be logged in to.
+/// Reboots a host and waits until it accepts ssh logins.
 pub(crate) fn reboot(i: usize) {
     hosts(["reboot", &i.to_string()]);
 }
@@ -113,13 +113,13 @@ pub(crate) fn address(i: usize) -> String {
     format!("10.77.0.1{i}")
 }
 
-/// Everything that belongs to the hosts: `ssh/config`, `ca.crt`, `client.crt`, `client.key`.
+/// The folder with the hosts' files, including `ssh/config`, `ca.crt`, `client.crt` and `client.key`.
 pub(crate) fn folder() -> PathBuf {
     let folder = std::env::var_os("HOSTS").map(PathBuf::from);
     folder.unwrap_or_else(|| Path::new(env!("CARGO_TARGET_TMPDIR")).join("hosts"))
 }
 
-/// Runs a program where every host can be reached.
+/// A command that runs a program on the hosts' network.
 pub(crate) fn lan(
     program: &Path,
     arguments: impl IntoIterator<Item = impl AsRef<OsStr>>,

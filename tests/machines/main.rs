@@ -1,7 +1,8 @@
-//! Machines that etcdplan works on by ssh, as a user with sudo: `cargo test --test machines`, as root.
+//! Tests on machines that etcdplan manages over ssh, as a user with sudo. Run as root:
+//! `cargo test --test machines`.
 //!
-//! It boots five of them, and runs itself again where they can be reached. The first time takes some
-//! minutes. `KEEP=1` leaves them running.
+//! The test boots five machines, then runs itself again on their network. The first run takes a few minutes.
+//! `KEEP=1` leaves the machines running.
 
 #![expect(
     clippy::unwrap_used,
@@ -22,7 +23,7 @@ use libtest_mimic::{Arguments, Trial};
 
 use bed::Bed;
 
-/// How many stories have ended well. They go on from each other.
+/// The number of stories that have passed. Each one builds on the previous one.
 static DONE: AtomicUsize = AtomicUsize::new(0);
 
 fn main() {

@@ -1,4 +1,4 @@
-//! What people do to their machines, in this order.
+//! Operator tasks on the machines, run in order.
 
 use std::fs;
 use std::path::PathBuf;
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::bed::{address, cut, folder, reboot, run};
 
-/// By their names.
+/// Every story, with its name.
 pub(crate) const ALL: &[(&str, fn())] = &[
     ("a cluster is adopted", a_cluster_is_adopted),
     ("a host that is not ready is refused before anything changes", a_host_is_not_ready),
@@ -28,7 +28,7 @@ fn a_cluster_is_adopted() {
     assert!(apply(0).contains("No changes."));
 }
 
-/// A package may have started an etcd of its own when it was installed.
+/// Installing the package may have started a standalone etcd.
 fn a_host_is_not_ready() {
     let begun = "until [ -s /var/lib/etcd/default/member/snap/db ]; do sleep 0.1; done";
     let alone = "setsid runuser -u etcd -- etcd --data-dir /var/lib/etcd/default >/dev/null 2>&1 &";
@@ -43,7 +43,7 @@ fn a_host_is_not_ready() {
     run(4, "pkill -x etcd; sleep 1; cd /var/lib/etcd/default; mv member member.old");
 }
 
-/// By Ansible or Puppet, or as flags in the unit.
+/// The settings are managed by Ansible or Puppet, or given as flags in the unit.
 fn settings_are_checked() {
     let file = fs::read_to_string(topology()).unwrap();
     let lacks = "etcd.service lacks settings of h4";
@@ -91,7 +91,7 @@ fn a_dead_member_is_replaced() {
 
 fn a_reboot_changes_nothing() {
     reboot(5);
-    // It says so itself when all members serve again.
+    // The unit becomes active when etcd reports that it is ready.
     run(5, "timeout 60 sh -c 'until systemctl is-active etcd; do sleep 0.1; done'");
     assert!(apply(0).contains("No changes."));
 }
@@ -108,7 +108,7 @@ fn a_member_is_removed() {
 }
 
 fn a_timer_saves_a_backup() {
-    // The program takes its C library along: the one on the hosts may be older.
+    // Copy the binary's shared libraries too: the hosts may have an older C library.
     let copy = r#"scp -OF "$1" "$2" $(ldd "$2" | grep -o '/[^ ]*') examples/backup/etcd-backup.* "$3:/tmp""#;
     let mut shell = Command::new("sh");
     shell.current_dir(env!("CARGO_MANIFEST_DIR")).args(["-c", copy, "sh"]);
@@ -128,12 +128,12 @@ fn a_timer_saves_a_backup() {
     assert!(saved.starts_with("prod-eu-"), "{saved}");
 }
 
-/// The only thing that a user writes.
+/// The topology file, which is the only file that a user writes.
 fn topology() -> PathBuf {
     folder().join("bed.yaml")
 }
 
-/// Writes the entry of a host anew for another one, beside it or in its place.
+/// Copies the entry of host `old` for host `new`. The old entry is removed unless `keeps` is true.
 fn edit(old: &str, new: &str, keeps: bool) {
     let file = fs::read_to_string(topology()).unwrap();
     let (begin, members) = file.split_once("members:\n").unwrap();
@@ -149,7 +149,7 @@ fn edit(old: &str, new: &str, keeps: bool) {
         .unwrap();
 }
 
-/// Applies the file, and returns all that is told.
+/// Applies the file and returns all output.
 fn apply(status: i32) -> String {
     let file = topology().display().to_string();
     let (said, told) = etcdplan(&["apply", "-f", &file, "--yes", "--step-timeout", "60s"], status);
@@ -162,7 +162,7 @@ fn members() -> String {
     run(1, etcdctl)
 }
 
-/// Runs the program, and returns what it writes to both streams.
+/// Runs etcdplan, asserts its exit code, and returns its standard output and standard error.
 fn etcdplan(arguments: &[&str], status: i32) -> (String, String) {
     let mut program = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
     for (flag, file) in [("CACERT", "ca.crt"), ("CERT", "client.crt"), ("KEY", "client.key")] {

@@ -1,8 +1,8 @@
-//! Advice is followed, and gets people further.
+//! Checks that following a finding's help resolves the finding.
 
-/// Does what the help of findings says. A story is a situation, and below it what is advised there with
-/// the situation after that: `  HELP => SITUATION`. There, the finding must be gone. What follows `...` in the
-/// help differs each time. `look` returns what people are told in a situation.
+/// Follows the help of findings. A story is a situation, followed by lines of the form
+/// `  HELP => SITUATION`: a help text, and the situation after following it, in which the finding must be
+/// gone. Help text after `...` varies and is ignored. `look` returns the output for a situation.
 pub fn follow(stories: &str, mut look: impl FnMut(&str) -> String) {
     let (mut situation, mut told, mut wrong) = ("", String::new(), Vec::new());
     for line in stories.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
@@ -25,7 +25,7 @@ pub fn follow(stories: &str, mut look: impl FnMut(&str) -> String) {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// The findings in what was printed: the first line of each, and its whole text without line breaks.
+/// The findings in the output: the first line of each, and its whole text without line breaks.
 fn findings(printed: &str) -> Vec<(String, String)> {
     let mut findings: Vec<(String, String)> = Vec::new();
     for line in printed.lines().map(|line| line.trim_start_matches("2> ").trim()) {

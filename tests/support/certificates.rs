@@ -1,20 +1,20 @@
-//! A certificate authority, and what it has signed for servers and clients.
+//! A certificate authority, and the server and client certificates that it signs.
 
 use std::fs;
 use std::path::Path;
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 
-/// What is served behind TLS, and to whom.
+/// The TLS configuration of a test cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct Tls {
     /// Whether clients need a certificate, too.
     pub asks_clients: bool,
-    /// The name in the client's certificate. etcd takes it for a user.
+    /// The common name in the client certificate. etcd treats it as a user name.
     pub client: &'static str,
-    /// The name in the servers' certificate; none: their addresses.
+    /// The name in the server certificate, or `None` for the servers' addresses.
     pub server: Option<&'static str>,
-    /// The year in which the servers' certificate ends.
+    /// The year in which the server certificate expires.
     pub until: i32,
 }
 
@@ -22,7 +22,7 @@ impl Tls {
     /// Only servers have a certificate.
     pub const SERVER: Self =
         Self { asks_clients: false, client: "client", server: None, until: 2100 };
-    /// Both sides have one.
+    /// Both servers and clients have a certificate.
     pub const MUTUAL: Self = Self { asks_clients: true, ..Self::SERVER };
 
     /// Writes `ca.crt`, and `server` and `client` as `.crt` and `.key`.

@@ -14,8 +14,8 @@ pub struct Program {
 }
 
 impl Program {
-    /// The etcd in each folder that `ETCDPLAN_TEST_ETCD` lists as `PATH` does; by default the newest one
-    /// that `tests/servers/get` finds or can get.
+    /// The etcd in each folder of `ETCDPLAN_TEST_ETCD`, a list in `PATH` format. Defaults to the newest etcd
+    /// that `tests/servers/get` finds or fetches.
     pub fn all() -> Vec<Self> {
         let listed = env::var_os("ETCDPLAN_TEST_ETCD").unwrap_or_default();
         let listed = env::split_paths(&listed).filter(|folder| !folder.as_os_str().is_empty());
@@ -41,7 +41,7 @@ impl Program {
         Self { version: version.unwrap().to_owned(), folder }
     }
 
-    /// One of etcd's programs: `etcd`, `etcdctl`, or from 3.5 on `etcdutl`.
+    /// The path of `etcd`, `etcdctl` or, since 3.5, `etcdutl`.
     pub fn path(&self, name: &str) -> PathBuf {
         self.folder.join(name)
     }

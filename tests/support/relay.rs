@@ -1,4 +1,4 @@
-//! A way to a server on which answers get lost.
+//! A TCP proxy that delays or cuts off a server's answers.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -14,15 +14,15 @@ pub enum Fault {
     Cut,
 }
 
-/// Passes connections on to a server. What clients send always arrives.
+/// Forwards connections to a server. Faults affect only the answers, not the requests.
 #[derive(Debug)]
 pub struct Relay(Arc<(Mutex<Gate>, Condvar)>);
 
-/// What happens, and how many bytes pass before.
+/// The pending fault, and how many more bytes may pass before it triggers.
 type Gate = Option<(Fault, usize)>;
 
 impl Relay {
-    /// Listens at an address in front of a server, both as `host:port`.
+    /// Listens on `address` and forwards to `server`. Both are `host:port`.
     pub fn open(address: &str, server: &str) -> Self {
         let listener = TcpListener::bind(address).unwrap();
         let gate: Arc<(Mutex<Gate>, Condvar)> = Arc::default();
@@ -46,18 +46,18 @@ impl Relay {
         Self(gate)
     }
 
-    /// Lets so many more bytes of answers pass, then does this.
+    /// Triggers `fault` after the server has sent `bytes` more bytes.
     pub fn fail_after(&self, bytes: usize, fault: Fault) {
         *self.0.0.lock().unwrap() = Some((fault, bytes));
     }
 
-    /// Lets everything pass, also what was held.
+    /// Clears the fault and releases any held answers.
     pub fn heal(&self) {
         *self.0.0.lock().unwrap() = None;
         self.0.1.notify_all();
     }
 
-    /// Whether the fault has happened to somebody.
+    /// Whether the fault has triggered.
     pub fn has_failed(&self) -> bool {
         matches!(*self.0.0.lock().unwrap(), Some((_, 0)))
     }

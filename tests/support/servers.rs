@@ -16,16 +16,16 @@ use crate::{Program, Tls};
 /// The password of every user.
 pub const PASSWORD: &str = "pLaNtEd-sEcReT";
 
-/// How long anything that a test prepares may take.
+/// The timeout for each setup step.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A cluster of real processes, which end with this value. Members are counted from 1: m1, m2, ...
+/// A cluster of real processes, which are killed on drop. Members are numbered from 1: m1, m2, ...
 #[derive(Debug)]
 pub struct Servers {
-    /// What they run.
+    /// The etcd version that the members run.
     pub program: Program,
     network: String,
-    /// Keeps the network for this cluster.
+    /// Reserves the subnet for this cluster.
     _claim: TcpListener,
     folder: TempDir,
     tls: Option<Tls>,
@@ -35,7 +35,7 @@ pub struct Servers {
 }
 
 impl Servers {
-    /// Starts so many voters with these flags of etcd, and waits until all of them serve.
+    /// Starts `count` voters with these etcd flags, and waits until all of them are ready.
     pub fn start(program: &Program, count: usize, tls: Option<Tls>, flags: &[&str]) -> Self {
         let (network, claim) = free_network();
         let folder = tempfile::tempdir().unwrap();
@@ -63,7 +63,7 @@ impl Servers {
         self.processes.push(None);
         let i = self.processes.len();
         let began = Instant::now();
-        // It gives up where the first peer that it asks does not know of it yet.
+        // etcd exits if the first peer it asks does not know the new member yet, so retry.
         while !self.data_dir(i).join("member/wal").exists() {
             assert!(began.elapsed() < PATIENCE, "{}", self.log(i));
             if self.exit_code(i).is_some() {
@@ -74,13 +74,13 @@ impl Servers {
         i
     }
 
-    /// Starts a member again on its data.
+    /// Restarts a member with its existing data.
     pub fn restart(&mut self, i: usize) {
         self.kill(i);
         self.run(i, "existing");
     }
 
-    /// Ends a member as a crash would.
+    /// Kills a member, simulating a crash.
     pub fn kill(&mut self, i: usize) {
         if let Some(mut process) = self.processes[i - 1].take() {
             process.kill().unwrap();
@@ -88,7 +88,7 @@ impl Servers {
         }
     }
 
-    /// Stops a member's process without ending it, and waits until none of its threads runs.
+    /// Suspends a member's process, and waits until all its threads have stopped.
     pub fn freeze(&self, i: usize) {
         self.signal(i, "-STOP");
         let tasks = format!("/proc/{}/task", self.processes[i - 1].as_ref().unwrap().id());
@@ -101,7 +101,7 @@ impl Servers {
         }
     }
 
-    /// Lets a frozen process go on.
+    /// Resumes a frozen process.
     pub fn thaw(&self, i: usize) {
         self.signal(i, "-CONT");
     }
@@ -111,20 +111,20 @@ impl Servers {
         assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
     }
 
-    /// The exit code of a member whose process has ended; -1 if a signal ended it or none was started.
+    /// A member's exit code, or `None` while it runs. -1 if a signal killed it or it never started.
     pub fn exit_code(&mut self, i: usize) -> Option<i32> {
         let Some(process) = &mut self.processes[i - 1] else { return Some(-1) };
         process.try_wait().unwrap().map(|status| status.code().unwrap_or(-1))
     }
 
-    /// Turns users on: `root`; `plain` without any right; `locker`, who may read and write etcdplan's
-    /// keys. With [`Tls::client`], etcd takes that name for the user of whoever does not log in.
+    /// Enables authentication with three users: `root`; `plain`, with no permissions; and `locker`, who may
+    /// read and write etcdplan's keys. With mutual TLS, a client that does not log in is [`Tls::client`].
     pub fn enable_users(&mut self) {
         for user in ["root", "plain", "locker"] {
             self.etcdctl(&["user", "add", &format!("{user}:{PASSWORD}")]);
         }
         self.etcdctl(&["role", "add", "lock"]);
-        // As the help of E0442 has it.
+        // The command from the help of E0442.
         let grant = "role grant-permission lock readwrite etcdplan/ --prefix";
         self.etcdctl(&grant.split(' ').collect::<Vec<_>>());
         self.etcdctl(&["user", "grant-role", "locker", "lock"]);
@@ -133,13 +133,13 @@ impl Servers {
         self.has_users = true;
     }
 
-    /// Runs etcdctl at m1 as the one who may do everything, and returns what it prints.
+    /// Runs etcdctl against m1, as `root` if authentication is enabled, and returns its output.
     pub fn etcdctl(&self, arguments: &[&str]) -> String {
         self.try_etcdctl(arguments)
             .unwrap_or_else(|errors| panic!("etcdctl {arguments:?}: {errors}"))
     }
 
-    /// The same where it may fail: the error is what it says then.
+    /// Like [`Servers::etcdctl`], but returns standard error on failure instead of panicking.
     pub fn try_etcdctl(&self, arguments: &[&str]) -> Result<String, String> {
         let mut etcdctl = Command::new(self.program.path("etcdctl"));
         etcdctl.env("ETCDCTL_API", "3").args(["--endpoints", &self.client_url(1)]);
@@ -174,7 +174,7 @@ impl Servers {
         format!("http://{}:2380", self.address(i))
     }
 
-    /// A file of the cluster's folder, which ends with this value: `ca.crt`, `client.crt`, `client.key`.
+    /// A path in the cluster's temporary folder, such as `ca.crt`, `client.crt` or `client.key`.
     pub fn file(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
@@ -228,8 +228,8 @@ impl Drop for Servers {
     }
 }
 
-/// A part of 127.0.0.0/8 that no other test uses, also in another process: whoever listens on port 2381 of
-/// its last address has it.
+/// A subnet of 127.0.0.0/8 that no other test uses, even in another process. A test reserves it by listening
+/// on port 2381 of its last address.
 fn free_network() -> (String, TcpListener) {
     static NEXT: AtomicU8 = AtomicU8::new(0);
     loop {

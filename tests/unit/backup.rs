@@ -1,4 +1,4 @@
-//! Which content ends with its digest.
+//! Checks the digest at the end of a backup.
 
 use std::io::{Seek as _, Write as _};
 

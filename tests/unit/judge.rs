@@ -1,4 +1,4 @@
-//! Stories about three members: what they answer, and what that says of the cluster.
+//! Stories about three members: their answers, and the observation built from them.
 
 use etcd_client::proto::{PbDowngradeInfo, PbStatusResponse};
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::model::ClusterModel;
 use crate::observation::Disturbance;
 
-/// What has happened, how it changes the answers, and what it says of the cluster.
+/// A description, a change to the answers, and the expected cluster.
 type Story = (&'static str, fn(&mut Answers), &'static str);
 
 fn url(id: u64) -> Url {
@@ -17,7 +17,7 @@ fn peer_url(id: u64) -> Url {
     Url::observed(&format!("http://10.0.0.{id}:2380"))
 }
 
-/// The page of a member that is connected to these.
+/// The metrics of a member that is connected to these peers.
 fn connected_to(ids: &[u64]) -> Option<Metrics> {
     let peers = ids.iter().map(|id| format!("etcd_network_active_peers{{Remote=\"{id}\"}} 1\n"));
     Metrics::read(&format!("process_start_time_seconds 1\n{}", peers.collect::<String>()))
@@ -61,7 +61,7 @@ fn one(answers: &mut Answers, id: u64) -> &mut Answer {
     answers.clients.get_mut(&url(id)).unwrap().as_mut().unwrap()
 }
 
-/// The member does not answer, and the others say that they are connected to these.
+/// Makes a member stop answering. The others report `connected` as their active peers.
 fn gone(answers: &mut Answers, id: u64, presence: Presence, connected: &[u64]) {
     let finding = Finding::not_yet("E0410", "no answer");
     answers.clients.insert(url(id), Err(Obstacle { presence, finding }));
@@ -79,8 +79,8 @@ fn is_learner(answers: &mut Answers, id: u64) {
     });
 }
 
-/// The cluster in its notation, with `%+` where others are connected to a member, or the codes of the
-/// findings.
+/// The cluster's notation, or the finding codes on failure. `%+` marks an unreachable member with signs of
+/// life, such as a connected peer.
 fn judged(answers: &Answers) -> String {
     match judge(answers) {
         Ok(seen) => {
@@ -313,7 +313,7 @@ fn what_disturbs() {
             Election,
             "2 of 3 voters answer, without a common leader",
         ),
-        // The last reads of the others had gone through when it died.
+        // The leader died just after the others served their reads.
         (
             |all| gone(all, 1, Presence::Refused, &[]),
             Election,
@@ -333,7 +333,7 @@ fn what_disturbs() {
     }
 }
 
-/// m1 was started with `--force-new-cluster`. The others go on without it, or are about to.
+/// m1 was started with `--force-new-cluster`. The others continue without it, or are about to.
 #[test]
 fn two_clusters_with_one_id() {
     let others: [fn(&mut Answer); 2] = [|answer| answer.status.leader = 2, leaderless];
@@ -346,7 +346,7 @@ fn two_clusters_with_one_id() {
         let evidence = &judge(&answers).unwrap().disturbances[&Disturbance::SecondCluster];
         assert!(evidence.as_str().starts_with("`http://10.0.0.1:2379` lists m1, "), "{evidence:?}");
     }
-    // One runs on a copy of the other's disk.
+    // A second process runs on a copy of m1's disk.
     let mut answers = healthy();
     let copy = Answer {
         metrics: Metrics::read("process_start_time_seconds 2\n"),
@@ -363,7 +363,7 @@ fn who_answers_where_another_member_is_expected() {
     answers.cluster = Some(ClusterId(7));
     let out = Obstacle { presence: Presence::Answers, finding: Finding::error("E0407", "") };
     answers.clients.insert(url(4), Err(out));
-    // Its id follows from its address, so that it is the same in a cluster that begins anew there.
+    // A member id derives from the address, so a new cluster at that address has the same member id.
     one(&mut answers, 1).from.cluster_id = 8;
     (one(&mut answers, 2).from.member_id, one(&mut answers, 3).from.member_id) = (3, 2);
     let strangers = [(1, 8), (2, 7), (3, 7), (4, 0)].map(|(id, it)| (url(id), ClusterId(it)));
@@ -383,7 +383,7 @@ fn a_process_that_was_removed_has_no_say() {
     assert_eq!(judge(&answers).unwrap().strangers, [(url(3), ClusterId(7))].into());
 }
 
-/// A Service in front of all members, which the first one answers at the moment.
+/// A service in front of all members currently routes to m1.
 #[test]
 fn a_member_is_reached_at_the_url_that_is_its_own() {
     for shared in ["http://10.0.0.0:2379", "http://10.0.0.9:2379"] {
@@ -425,7 +425,7 @@ fn the_cluster_runs_as_its_least_minor_version() {
     }
     let version = |answers: &Answers| judge(answers).unwrap().version.unwrap().to_string();
     assert_eq!(version(&answers), "3.5.0");
-    // What a silent member runs, the others know.
+    // The other members report the cluster version, which accounts for the silent member.
     gone(&mut answers, 2, Presence::Unknown, &[]);
     let page = "etcd_cluster_version{cluster_version=\"3.5\"} 1\n";
     one(&mut answers, 1).metrics = Metrics::read(page);
@@ -440,7 +440,7 @@ fn looks_that_show_no_cluster() {
     one(&mut answers, 3).from.cluster_id = 9;
     assert_eq!(judged(&answers), "E0403");
 
-    // A learner lists nobody, and knows whom it is connected to.
+    // A learner does not serve the member list, but reports its peer connections.
     for (connected, code) in [(&[][..], "E0402"), (&[1], "E0480")] {
         let mut answers = healthy();
         gone(&mut answers, 1, Presence::Unknown, connected);
@@ -449,7 +449,7 @@ fn looks_that_show_no_cluster() {
         assert_eq!(judged(&answers), code);
     }
 
-    // Where one is silent, waiting may help. Where everybody is there and keeps us out, it does not.
+    // Waiting may help if a member is silent, but not if all members answer and deny access.
     let mut answers = healthy();
     for id in [1, 2, 3] {
         gone(&mut answers, id, Presence::Unknown, &[]);
@@ -460,7 +460,7 @@ fn looks_that_show_no_cluster() {
     }
     assert_eq!(judged(&answers), "E0410");
 
-    // The others would want the same user.
+    // The other members would require the same login.
     gone(&mut answers, 1, Presence::Refused, &[]);
     let login = Obstacle { presence: Presence::Answers, finding: Finding::error("E0407", "") };
     answers.clients.insert(url(2), Err(login));

@@ -1,4 +1,4 @@
-//! `exec`: a program of the operator's for each action.
+//! The `exec` driver, which runs an operator-supplied program for each action.
 
 use std::path::Path;
 use std::process::Command;
@@ -23,12 +23,12 @@ fn start(folder: &Folder) -> Job {
     job(&folder.topology, HostTask::Start { at: at("10.0.0.3") })
 }
 
-/// What a program gets beside its own environment.
+/// The variables that the driver adds to a program's environment.
 fn variables(folder: &Folder, job: &Job) -> String {
     folder.program("start", "env | grep -E '^ETCD' | sort >told");
     assert_eq!(folder.perform(job), (Ok(()), vec![]));
     let told = fs::read_to_string(folder.path("told")).unwrap();
-    // Whoever runs the tests may have such variables, too.
+    // Ignore variables inherited from the test's own environment.
     let is_ours = |line: &&str| env::var_os(line.split('=').next().unwrap()).is_none();
     told.lines().filter(is_ours).collect::<Vec<_>>().join("\n")
 }
@@ -74,7 +74,7 @@ fn a_restore_learns_what_was_and_what_will_be() {
     "#);
 }
 
-/// Whether data must be there is said to each program that starts etcd.
+/// `ETCDPLAN_DATA` tells a program that starts etcd whether data must exist.
 #[test]
 fn a_start_learns_what_must_be_there() {
     let folder = folder("");
@@ -84,7 +84,7 @@ fn a_start_learns_what_must_be_there() {
     assert!(variables(&folder, &start).contains("ETCDPLAN_DATA=empty"));
 }
 
-/// Arguments arrive as written, in the folder of the file, and standard input is closed.
+/// The program gets its arguments verbatim, runs in the topology file's folder, and has no standard input.
 #[test]
 fn no_shell_is_between() {
     let folder = folder("pwd >told; printf '%s\\n' \"$@\" >>told; cat >>told");
@@ -94,7 +94,7 @@ fn no_shell_is_between() {
     assert_eq!(told, format!("{}\na b\n$HOME\n", dir.display()));
 }
 
-/// A program may write what it likes, and leave something running that keeps its output open.
+/// A program may print arbitrary bytes, and leave a background process that keeps its output open.
 #[test]
 fn what_a_program_says_is_passed_on() {
     let words = "printf 'bad \\377\\033[2J\\n'; echo more >&2; sleep 20 & echo $! >pid";
@@ -116,7 +116,7 @@ fn a_failure_is_told() {
     assert!(told(&folder).starts_with("E0511: cannot run `./start`: No such file"));
 }
 
-/// At the timeout a program ends with all that it started.
+/// The timeout kills the program and all its children.
 #[test]
 fn the_timeout_ends_the_whole_group() {
     let folder = Folder::new("{ kind: exec, exec: { start: [./start], timeout: 2s } }");
@@ -156,8 +156,8 @@ fn the_program_check_looks_at_disks() {
     assert_eq!((disks.len(), findings.len()), (0, 1));
 }
 
-/// Nobody starts again without data, with that of another member, with what etcd cannot read, or where a
-/// recovery has put the data aside.
+/// A member is not started again if its data is missing, belongs to another member, is unreadable, or was put
+/// aside by a recovery.
 #[test]
 fn the_program_check_looks_before_each_start() {
     let mut folder = folder("touch started");
@@ -183,21 +183,21 @@ fn the_program_check_looks_before_each_start() {
         );
         assert_eq!(folder.path("started").exists(), !is_refused);
     }
-    // A program has restored it with a token of its own: the ids are not those of the plan.
+    // The restore program used its own token, so the ids do not match the plan.
     folder.program("check", &format!("echo '{}'", disk(MEMBER, "")));
     let mut restored = start(&folder);
     (restored.cluster, restored.recovery) = (Some(ClusterId(7)), Some((CLUSTER, ClusterId(7))));
     let refusal = folder.perform(&restored).0.unwrap_err().to_string();
     assert!(refusal.contains(&format!("of cluster {CLUSTER}")), "{refusal}");
     assert!(refusal.contains("ETCD_INITIAL_CLUSTER_TOKEN"), "{refusal}");
-    // A new member begins with nothing.
+    // A new member starts without data.
     folder.program("check", "echo null");
     let mut first = start(&folder);
     first.live.as_mut().unwrap().name = None;
     assert_eq!(folder.perform(&first).0, Ok(()));
 }
 
-/// The disk of a dead member may be gone with its machine. That is seen before anything changes.
+/// A dead member's disk may be gone with its machine. Preflight detects this before anything changes.
 #[test]
 fn the_disk_of_a_dead_member_is_looked_at_first() {
     let mut folder = folder("touch started");
@@ -215,7 +215,7 @@ fn the_disk_of_a_dead_member_is_looked_at_first() {
     }
 }
 
-/// m1 and m2 have lost their disks and began anew, with the same ids. Only m3 has the old data.
+/// m1 and m2 lost their disks and started empty, with the same ids. Only m3 has the old data.
 #[test]
 fn the_last_disk_of_a_cluster_is_not_wiped() {
     let mut folder = folder("");

@@ -1,4 +1,4 @@
-//! What is found before a member is added, told on what a look at two hosts printed.
+//! Preflight checks before adding a member, using sample output of the check script on two hosts.
 
 use etcdplan::machines::facts::Facts;
 use etcdplan::machines::preflight::{Peers, judge};
@@ -57,12 +57,12 @@ fn plan() -> Plan {
     plan::build(&topology, &live, &PlanOptions::default())
 }
 
-/// What is told of the newcomer's host.
+/// The findings for the new member's host.
 fn told(newcomer: &str, certificate: &CertificateParams) -> Vec<String> {
     told_of(None, newcomer, certificate)
 }
 
-/// What is told of the host of a member that was elsewhere before, if it is not new.
+/// The findings for a member's host. `live` is its current entry in the member list, or `None` if it is new.
 fn told_of(
     live: Option<LiveMember>,
     newcomer: &str,
@@ -149,7 +149,7 @@ fn a_renumbered_member_needs_another_certificate() {
     assert_eq!(told_of(at("10.0.0.2"), NEWCOMER, &old).len(), 1);
 }
 
-/// The other ways are open that are named then.
+/// The alternatives that the refusal suggests can be planned.
 #[test]
 fn data_is_not_moved_over_ssh() {
     let file = |driver: &str, data: &str| {
@@ -181,7 +181,7 @@ fn a_look_that_was_cut_short_tells_nothing() {
     assert_eq!(Facts::parse("host", NEWCOMER.trim_end().trim_end_matches("end")), None);
 }
 
-/// Nobody works where the member was.
+/// No step runs at the member's old address.
 #[test]
 fn a_renumbered_host_need_not_answer_at_its_old_address() {
     let member = |i, host: &str| {
@@ -208,7 +208,7 @@ fn a_renumbered_host_need_not_answer_at_its_old_address() {
     assert_eq!((&*about("old.invalid").code, &*about("h3.invalid").code), ("W0510", "E0510"));
 }
 
-/// Whatever its configuration says, and also where it cannot begin.
+/// This holds even with `LogLevel QUIET`, or when ssh cannot start.
 #[test]
 fn ssh_always_says_why_it_fails() {
     let dir = tempfile::tempdir().unwrap();
@@ -234,7 +234,7 @@ members:
     }
 }
 
-/// The new member's host is reached by a name that nobody knows.
+/// The new member's host name does not resolve.
 #[test]
 fn a_host_that_cannot_be_reached_is_refused_with_evidence_and_help() {
     let mut plan = plan();

@@ -1,4 +1,4 @@
-//! The scripts, as the driver `process` runs them.
+//! The scripts, as the `process` driver runs them.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use etcdplan::member::{ClusterId, MemberId};
 
 use crate::machines::{CLUSTER, Folder, MEMBER, at, fill, job, log};
 
-/// With a program in place of etcd that writes a log, notes each start in the database, and stays.
+/// A folder with a fake etcd that writes a WAL, records each start in the database, and keeps running.
 fn folder() -> Folder {
     let folder = Folder::new("{ kind: process, process: { etcd: ./etcd, root: members } }");
     fs::write(folder.path("log"), log(MEMBER, true)).unwrap();
@@ -23,7 +23,7 @@ exec 3>>"$member/snap/db" 4<"$(ls "$member"/wal/*.wal)" sleep 60"#;
     folder
 }
 
-/// Where the member's data is that runs on this host.
+/// The member's data directory on this host.
 fn data(folder: &Folder, host: &str) -> PathBuf {
     folder.path("members/m3").join(host).join("data")
 }
@@ -63,7 +63,7 @@ fn refused(folder: &Folder, job: &Job, why: &str) -> String {
     refusal
 }
 
-/// What a person sees who runs the script, and whether it succeeds. It finds the folder's programs.
+/// Runs the script as an operator would, with the folder on `PATH`. Returns its success and standard error.
 fn run_by_hand(folder: &Folder, task: HostTask) -> (bool, String) {
     let script = folder.machines().by_hand(&job(&folder.topology, task)).unwrap().to_string();
     let path = format!("{}:{}", folder.path("").display(), std::env::var("PATH").unwrap());
@@ -110,8 +110,8 @@ fn what_ends_at_once_is_told_in_its_own_words() {
     refused(&folder, &first_start(&folder), "No such file");
 }
 
-/// It has forgotten what it voted for. What counts is a log with entries: an etcd that was started on
-/// an empty directory leaves a log of its own, or a database.
+/// The member has forgotten its votes. Only a WAL with entries counts as data, because etcd also leaves a WAL
+/// or a database when it is started on an empty directory.
 #[test]
 fn a_member_that_lost_its_data_never_starts_again() {
     let folder = folder();
@@ -133,13 +133,13 @@ fn a_member_that_lost_its_data_never_starts_again() {
     fs::write(&snapshot, "").unwrap();
     refuse();
     assert_eq!(starts(&folder, "10.0.0.3"), 0);
-    // From a log that has everything, etcd makes its database anew.
+    // etcd rebuilds its database from a complete WAL.
     fs::remove_file(snapshot).unwrap();
     done(&folder, &start);
     done(&folder, &on(&folder, "stop"));
 }
 
-/// Its first attempt may have failed, and left a log or a database.
+/// A failed first attempt may have left a WAL or a database.
 #[test]
 fn a_new_member_starts_where_nothing_is_but_its_own() {
     for with_log in [false, true] {
@@ -170,7 +170,7 @@ fn the_data_of_another_member_is_left_alone() {
     assert!(place.join("member/snap/db").exists());
 }
 
-/// Nobody has put the old data aside. Where a person moved it away, no recovery would find it.
+/// The old data was not put aside. If the operator moved it by hand, a later recovery would not find it.
 #[test]
 fn a_restored_member_starts_only_on_restored_data() {
     let folder = folder();
@@ -180,7 +180,7 @@ fn a_restored_member_starts_only_on_restored_data() {
     refused(&folder, &start, "run etcdplan apply again, and each script that it shows");
 }
 
-/// As in `/var/lib/etcd/events`, where nothing says of a member more than `/var/lib/etcd`.
+/// For example, another etcd uses `/var/lib/etcd/events`, and the member's directory is `/var/lib/etcd`.
 #[test]
 fn a_process_whose_data_lies_below_is_not_the_members() {
     let (folder, by_hand) = (folder(), Folder::new("{ kind: manual }"));
@@ -192,7 +192,7 @@ fn a_process_whose_data_lies_below_is_not_the_members() {
     done(&folder, &on(&folder, "stop"));
 }
 
-/// Two members of one name on one host.
+/// Two members with the same name on the same host.
 #[test]
 fn the_process_of_another_member_is_left_alone() {
     let folder = folder();
@@ -217,14 +217,14 @@ fn data_is_cleared_when_nobody_works_on_it() {
         done(&folder, &wipe);
         assert!(!data(&folder, "10.0.0.3").join("member").exists());
     }
-    // Nobody can tell whose it was: it is not deleted.
+    // Data with an unknown owner is not deleted.
     fill(&data(&folder, "10.0.0.3"), &log(MEMBER, true));
     fs::remove_dir_all(data(&folder, "10.0.0.3").join("member/wal")).unwrap();
     done(&folder, &wipe);
     assert_eq!(fs::read_dir(data(&folder, "10.0.0.3")).unwrap().count(), 1);
 }
 
-/// What lies where the data comes to is the copy of an earlier time, or another member's.
+/// The destination may already hold an earlier copy, or another member's data.
 #[test]
 fn moved_data_is_whole_and_the_old_is_put_aside() {
     let folder = folder();
@@ -261,7 +261,7 @@ fn data_that_cannot_be_copied_stays_where_it_was() {
     refused(&folder, &moves, "still works on the data");
     start.task = HostTask::Stop { at: at("10.0.0.2") };
     done(&folder, &start);
-    // A file where a folder must be.
+    // A file blocks the destination directory.
     let to = data(&folder, "10.0.0.3");
     fs::create_dir_all(to.parent().unwrap()).unwrap();
     fs::write(to, "").unwrap();
@@ -283,7 +283,7 @@ fn a_host_that_lets_nobody_in_is_not_without_data() {
     assert!(refusal.starts_with("cannot log in to 10.0.0.2"), "{refusal}");
 }
 
-/// A host that was renumbered, or a member with another name: what is there goes on.
+/// A member keeps its data when it is renamed or its host is renumbered.
 #[test]
 fn a_member_takes_its_data_along() {
     let folder = folder();
@@ -300,7 +300,7 @@ fn a_member_takes_its_data_along() {
     assert!(!data(&folder, "10.0.0.3").exists());
 }
 
-/// Somebody has copied its disk to where another member belongs.
+/// The member's disk was copied to another member's location.
 #[test]
 fn a_copy_elsewhere_is_not_the_member() {
     let folder = folder();
@@ -311,7 +311,7 @@ fn a_copy_elsewhere_is_not_the_member() {
     let place = data(&folder, "10.0.0.3");
     fill(&place, &log(MemberId(7), true));
     refused(&folder, &on(&folder, "start"), "has the data of another member, and not that of m3");
-    // Of what the lost cluster has left, only what is at its own place.
+    // The lost cluster's data is put aside only at the member's own location.
     fill(&data(&folder, "10.0.0.2"), &log(MemberId(8), true));
     for _ in 0..2 {
         done(&folder, &on(&folder, "putAside"));
@@ -329,7 +329,7 @@ fn the_data_of_a_lost_cluster_is_put_aside_once() {
         done(&folder, &aside);
         assert!(place.join(format!("member.{CLUSTER}/snap/db")).exists());
     }
-    // What is there afterwards is the new cluster's.
+    // Data that appears there afterwards belongs to the new cluster.
     fill(&place, &log(MemberId(7), true));
     let new = HostTask::PutAside { at: at("10.0.0.3"), cluster: ClusterId(u64::MAX) };
     done(&folder, &job(&folder.topology, new));
@@ -346,8 +346,8 @@ fn a_start_by_hand_knows_where_the_log_is() {
     assert!(script.contains("\nWAL_DIR='/log'\n"), "{script}");
 }
 
-/// With `--wal-dir`, log and database go to their places one after the other. A restored cluster begins with
-/// a snapshot, and etcd would start an empty one from its log alone.
+/// With `--wal-dir`, the WAL and the database are moved one after the other. A restored cluster starts from a
+/// snapshot, so with only the WAL, etcd would start an empty cluster.
 #[test]
 fn an_interrupted_recovery_leaves_no_half_of_the_data() {
     let folder = Folder::new("{ kind: manual }");

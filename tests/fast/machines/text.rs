@@ -1,4 +1,4 @@
-//! The scripts as people read them.
+//! The text of the scripts that operators read.
 
 use std::fs;
 use std::io::Write as _;
@@ -9,7 +9,7 @@ use etcdplan::machines::Script;
 
 use crate::machines::{CLUSTER, Folder, MEMBER, at, fill, job, log};
 
-/// One script for each action. Of every second place the file says nothing.
+/// Two scripts for each action: one with the directories set in the file, and one without.
 fn scripts() -> Vec<Script> {
     let folder = Folder::new("{ kind: manual }");
     let data_dir = Some("/var/lib/etcd's".to_owned());
@@ -40,7 +40,7 @@ fn scripts() -> Vec<Script> {
     tasks.map(|task| machines.by_hand(&job(&folder.topology, task)).unwrap()).collect()
 }
 
-/// What a program prints that gets this text as its input, and whether it ends well.
+/// Runs a program with `text` as its input. Returns its output and whether it succeeded.
 fn run(program: &str, arguments: &[&str], text: &str) -> (String, bool) {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -65,7 +65,7 @@ fn scripts_pass_shellcheck() {
     }
 }
 
-/// The connection may be cut while it is sent.
+/// The connection may drop while a script is being sent.
 #[test]
 fn half_a_script_does_nothing() {
     for script in scripts() {
@@ -78,7 +78,7 @@ fn half_a_script_does_nothing() {
     }
 }
 
-/// Runs a function of the script that looks at a host, after some other lines.
+/// Defines one function of `check.sh` under the name `look`, then runs `begin`.
 fn look(function: &str, begin: &str) -> String {
     let script = include_str!("../../../src/machines/scripts/check.sh");
     let (_, rest) = script.split_once(&format!("\n{function}() {{\n")).unwrap();
@@ -86,7 +86,7 @@ fn look(function: &str, begin: &str) -> String {
     run("sh", &["-s"], &format!("set -eu\nlook() {{\n{body}\n}}\n{begin}")).0
 }
 
-/// Nobody listens on this port.
+/// Nothing listens on this port.
 #[test]
 fn a_peer_that_is_not_reached_is_told() {
     assert_eq!(look("reach", "look 127.0.0.1:1"), "reach 127.0.0.1:1 refused\n");
@@ -113,7 +113,7 @@ fn every_listen_port_is_checked() {
     assert_eq!(look("ports_are_free", host), "nginx listens on port 4001\n");
 }
 
-/// An etcd that ran as root has left them.
+/// An etcd that ran as root leaves such files.
 #[test]
 fn files_that_etcd_cannot_write_are_told() {
     let dir = tempfile::tempdir().unwrap();
@@ -125,7 +125,8 @@ fn files_that_etcd_cannot_write_are_told() {
     assert_eq!(told("root"), "");
 }
 
-/// In files, in flags, in flags that are in a file, or in etcd's own file, beside which nothing else counts.
+/// Settings come from environment files, flags, or flags in an environment file. If etcd has its own config
+/// file, it ignores all of those.
 #[test]
 fn the_settings_of_a_unit_are_read_wherever_they_are() {
     let dir = tempfile::tempdir().unwrap();
@@ -167,7 +168,7 @@ echo \"$settings\" | grep ^ETCD_"
     ");
 }
 
-/// With all disks there, nobody should be told to restore a backup.
+/// The operator must not be advised to restore a backup while all disks are intact.
 #[test]
 fn a_member_is_not_without_data_where_nobody_knows_its_directory() {
     let scripts = [
@@ -185,7 +186,7 @@ fn a_member_is_not_without_data_where_nobody_knows_its_directory() {
     assert_eq!(look(), format!("inspect {}\n", dir.path().display()));
 }
 
-/// As root on the new host, who reaches the old one by ssh.
+/// The script runs as root on the new host, and reaches the old host over ssh.
 #[test]
 fn data_comes_from_another_host() {
     let folder = Folder::new("{ kind: manual }");
