@@ -52,11 +52,14 @@ impl Cluster {
         fs::create_dir_all(folder)?;
         // The temporary file is readable only by its owner, and is deleted if the backup fails.
         let partial = tempfile::Builder::new().prefix(".etcdplan-").tempfile_in(folder)?;
-        self.receive(endpoint, File::from_std(partial.reopen()?)).await?;
+        let mut received = File::from_std(partial.reopen()?);
+        self.receive(endpoint, &mut received).await?;
         let written = partial.reopen()?;
         let size = written.metadata()?.len();
-        // Hash on another thread, so that lock renewal keeps running.
-        if !spawn_blocking(move || ends_with_digest(&written)).await?? {
+        // Hash on another thread while the file is synced, so that lock renewal keeps running.
+        let is_whole = spawn_blocking(move || ends_with_digest(&written));
+        received.sync_all().await?;
+        if !is_whole.await?? {
             return Err(format!("the SHA-256 digest does not match, after {size} bytes").into());
         }
         partial.persist_noclobber(file)?;
@@ -65,7 +68,7 @@ impl Cluster {
         Ok(size)
     }
 
-    async fn receive(&self, endpoint: &Url, file: File) -> Result<()> {
+    async fn receive(&self, endpoint: &Url, file: &mut File) -> Result<()> {
         let snapshot = async |mut client: Client| client.snapshot().await;
         let stream = self.ask(endpoint, SILENCE, snapshot).await;
         let mut stream = stream.map_err(|error| words(&error))?;
@@ -75,8 +78,7 @@ impl Cluster {
         {
             file.write_all(message.blob()).await?;
         }
-        file.flush().await?;
-        Ok(file.get_ref().sync_all().await?)
+        Ok(file.flush().await?)
     }
 }
 

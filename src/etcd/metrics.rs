@@ -1,7 +1,7 @@
 //! Reads cluster state from a member's `/metrics` page.
 //!
-//! No gRPC call reports peer connections or the process start time. With `--listen-client-http-urls` the page is
-//! served elsewhere, and these values stay unknown.
+//! No gRPC call reports peer connections or the process start time. With `--listen-client-http-urls` the
+//! page is served elsewhere, and these values stay unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
