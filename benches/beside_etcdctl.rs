@@ -147,10 +147,10 @@ cd sandbox
 } >wanted.yaml
 leader=$(id 0)
 for n in $(seq 0 $((MEMBERS - 1))); do
-  # Only the leader does it.
+  # Only the leader accepts this call.
   "$ETCD/etcdctl" --endpoints "$(url "$n" 2379)" move-leader "$leader" || true
 done
-# etcd takes no new member before its voters have been connected for 5 s. Nobody measures that.
+# etcd refuses new members until its voters have been connected for 5 s. That wait is not measured.
 sleep 6
 "#;
 

@@ -87,10 +87,10 @@ fn links_lead_somewhere() {
     for (page, text) in pages() {
         for link in html(&text).split("href=\"").skip(1).map(|it| it.split('"').next().unwrap()) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
-            if file.is_empty() || file.starts_with("https://") {
+            if file.starts_with("https://") {
                 continue;
             }
-            let file = page.parent().unwrap().join(file);
+            let file = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
             assert!(file.exists(), "{}: {link}", page.display());
             let is_there = || html(&fs::read_to_string(&file).unwrap());
             assert!(

@@ -162,6 +162,7 @@ async fn survives(before: &str, wanted: &str, arguments: &str) {
         let kills = stage.apply_with_kills();
         // m3 stays in every cluster.
         let (count, gap) = writers.verify(&stage.servers.client_url(3)).await;
+        assert!(kills > 0 && count > 0, "{kills} kills, {count} writes");
         let plan = stage.run("plan -f test.yaml --detailed-exitcode", 0);
         assert!(plan.contains("No changes."), "{plan}");
         let version = &program.version;

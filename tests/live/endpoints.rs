@@ -126,6 +126,7 @@ async fn a_service_in_front_of_the_members() {
     for program in Program::all() {
         let servers = Servers::start(&program, 3, None, &[]);
         let direct = until(&connect(&servers), "voters=(m1 m2 m3)").await;
+        assert!(direct.members.iter().any(|member| member.started_at.is_some()), "{direct:?}");
         let service = service([1, 2, 3].map(|i| format!("{}:2379", servers.address(i))));
         for _ in 0..3 {
             let through = at(format!("http://{service}"), &Settings::default());

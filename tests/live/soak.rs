@@ -45,7 +45,7 @@ echo $! >etcd.pid"#;
 
 const SHELL: &str = r#"
 etcdctl() { ETCDCTL_API=3 "$ETCD/etcdctl" --endpoints "$ENDPOINTS" "$@"; }
-# Of fewer voters, one that does not start takes the quorum.
+# With fewer than three voters, one that fails to start costs the quorum.
 has_three() { [ "$(etcdctl member list | grep -c 'false$')" -ge 3 ]; }
 id() { etcdctl member list | grep " $(basename "$(dirname "$PWD")")," | cut -d , -f 1; }
 clear() { kill -KILL $PID; mv data removed-$PID; }

@@ -165,6 +165,7 @@ fn the_data_of_another_member_is_left_alone() {
     {
         refused(&folder, &job, "has the data of another member, and not that of m3");
     }
+    fill(&place, &log(MEMBER, true));
     let another_cluster = Job { cluster: Some(ClusterId(u64::MAX)), ..on(&folder, "wipe") };
     refused(&folder, &another_cluster, "has the data of another member");
     assert!(place.join("member/snap/db").exists());

@@ -72,8 +72,9 @@ fn half_a_script_does_nothing() {
         let text = script.to_string();
         for part in [2, 3, 4] {
             let end = text.len() - text.len() / part;
-            let (said, is_done) = run("sh", &["-s"], text.get(..end).unwrap());
+            let (said, is_done) = run("sh", &["-xs"], text.get(..end).unwrap());
             assert!(!is_done && said.contains("yntax error"), "{said}");
+            assert!(!said.lines().any(|line| line.starts_with('+')), "a command ran: {said}");
         }
     }
 }
