@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio, id};
-use std::{env, fs};
+use std::{env, fs, thread};
 
 use support::{PASSWORD, Program, Servers, Tls, advice};
 use tempfile::TempDir;
@@ -33,7 +33,17 @@ impl Drop for Desk {
 
 #[test]
 fn advice_leads_on() {
-    // Use one etcd version: help does not depend on it, and this test takes a minute.
+    thread::scope(|scope| {
+        for (part, stories) in include_str!("advice.txt").split("\n## ").enumerate() {
+            let (_heading, stories) = stories.split_once('\n').unwrap();
+            scope.spawn(move || follow(stories, &format!("127.5{part}.{}", id() % 200)));
+        }
+    });
+}
+
+/// Follows the stories on new servers. `network` is the first three bytes of the sandbox's addresses.
+fn follow(stories: &str, network: &str) {
+    // Use one etcd version: help does not depend on it.
     let program = Program::all().pop().unwrap();
     let mut users = Servers::start(&program, 1, None, &[]);
     users.enable_users();
@@ -42,7 +52,6 @@ fn advice_leads_on() {
     let etcdplan = Path::new(env!("CARGO_BIN_EXE_etcdplan"));
     let path = [etcdplan, &program.path("etcd")].map(|it| it.parent().unwrap().to_owned());
     let path = env::join_paths(path.into_iter().chain(["/usr/bin", "/bin"].map(PathBuf::from)));
-    let network = id() % 200;
     let variables = vec![
         ("PATH", path.unwrap().into_string().unwrap()),
         ("PROGRAMS", format!("{}:/usr/bin:/bin", etcdplan.parent().unwrap().display())),
@@ -51,8 +60,8 @@ fn advice_leads_on() {
         ("PASSWORD", PASSWORD.to_owned()),
         ("ETCDPLAN_PASSWORD", PASSWORD.to_owned()),
         ("ETCDCTL_API", "3".to_owned()),
-        ("ADDRESS", format!("127.52.{network}.11")),
-        ("OTHER", format!("127.52.{network}.21")),
+        ("ADDRESS", format!("{network}.11")),
+        ("OTHER", format!("{network}.21")),
         ("USERS", users.client_url(1)),
         ("TLS", tls.client_url(1)),
         ("PKI", tls.file("").display().to_string()),
@@ -60,5 +69,5 @@ fn advice_leads_on() {
     let desk = Desk { folder, variables };
     desk.run("etcdplan sandbox up --first-address $ADDRESS");
     assert!(fs::exists(desk.folder.path().join("sandbox/topology.yaml")).unwrap());
-    advice::follow(include_str!("advice.txt"), |line| desk.run(line.strip_prefix("$ ").unwrap()));
+    advice::follow(stories, |line| desk.run(line.strip_prefix("$ ").unwrap()));
 }
