@@ -14,6 +14,7 @@ mod live;
 mod plan;
 mod progress;
 mod recover;
+mod status;
 mod validate;
 
 use std::process::ExitCode;
@@ -21,6 +22,7 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, Parser as _};
 use schemars::schema_for;
 use tokio::runtime::Builder;
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::finding::{Finding, Severity};
 use crate::json;
@@ -81,12 +83,14 @@ impl Exit {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
-    let console = Console::new();
+    let mut console = Console::new();
     let ended = match Cli::try_parse() {
-        Ok(cli) if cli.quiet => {
-            run(&cli.command, Console { is_quiet: true, can_redraw: false, ..console })
+        Ok(cli) => {
+            console.is_quiet = cli.quiet;
+            console.can_redraw &= !cli.quiet;
+            console.reports_json = cli.command.fails_in_json();
+            run(&cli.command, console)
         }
-        Ok(cli) => run(&cli.command, console),
         Err(error) => help(&error, console),
     };
     let exit = ended.unwrap_or_else(|findings| {
@@ -113,7 +117,7 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
         Command::Apply(args) => apply::run(args, console),
         Command::Show(args) => plan::show(args, console),
         Command::Validate(args) => validate::run(args, console),
-        Command::Status(args) => live::status(args, console),
+        Command::Status(args) => status::run(args, console),
         Command::Observe(args) => live::observe(args, console),
         Command::Adopt(args) => live::adopt(args, console),
         Command::Backup(args) => live::backup(args, console),
@@ -164,4 +168,19 @@ fn block_on<T>(work: impl Future<Output = Result<T, Vec<Finding>>>) -> Result<T,
     // Do not wait for blocking tasks: one may still be reading the answer to a prompt.
     runtime.shutdown_background();
     ended
+}
+
+/// Drops the work at Ctrl-C or SIGTERM, so that its temporary files are deleted.
+async fn until_interrupted<T>(
+    work: impl Future<Output = Result<T, Vec<Finding>>>,
+) -> Result<T, Vec<Finding>> {
+    let listen = |kind| signal(kind).map_err(|error| Finding::error("E0002", error));
+    let mut interrupt = listen(SignalKind::interrupt())?;
+    let mut terminate = listen(SignalKind::terminate())?;
+    tokio::select! {
+        ended = Box::pin(work) => return ended,
+        _ = interrupt.recv() => {}
+        _ = terminate.recv() => {}
+    }
+    Err(Finding::error("E0430", "interrupted").into())
 }

@@ -5,6 +5,7 @@
 //! look, not from the response. A [`Lock`] prevents concurrent runs, and [`Cluster::backup`] saves the
 //! database.
 
+mod alarms;
 mod backup;
 mod call;
 mod connect;
@@ -35,6 +36,7 @@ use crate::finding::Finding;
 use crate::member::MemberId;
 use crate::url::Url;
 
+pub(crate) use alarms::Alarm;
 pub use connect::{Password, Settings};
 pub use lock::{Lock, lock_holder, lock_machine};
 

@@ -13,6 +13,7 @@
 mod aligned;
 mod chart;
 mod clients;
+mod diagnostics;
 mod html;
 mod integrations;
 mod markdown;
@@ -29,10 +30,12 @@ use crate::quorum::Standing;
 use crate::text::Text;
 
 pub(crate) use aligned::bare;
+pub(crate) use diagnostics::{OUTPUT_VERSION, diagnostics};
 pub use html::html;
 pub use integrations::{dot, github, gitlab};
 pub use markdown::markdown;
 pub use plan::{failure, report};
+pub(crate) use status::Status;
 pub use status::status;
 pub use steps::title;
 pub use text::text;

@@ -1,5 +1,7 @@
 //! Every command and flag, with the help that it prints.
 
+mod status;
+
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
@@ -11,6 +13,8 @@ use color_print::cstr;
 
 use crate::amount::TimeSpan;
 use crate::cli::connection::Connection;
+
+pub(super) use status::{Status, StatusFormat};
 
 /// What `etcdplan --help` prints. It fits a terminal of 80 by 24.
 const OVERVIEW: &str = cstr!(
@@ -71,8 +75,7 @@ pub(super) enum Command {
     /// Check topology files, offline
     Validate(Validate),
     /// Show members, health, and how many more may fail
-    #[command(after_help = "Exit codes: 0 healthy, 3 not healthy, 1 no answer")]
-    Status(Cluster),
+    Status(Status),
     /// Record the live cluster, for `plan --live`
     Observe(Cluster),
     /// Write a topology file from a live cluster
@@ -105,6 +108,16 @@ pub(super) enum Command {
     /// Write the manual pages, for packages
     #[command(hide = true)]
     Man { dir: PathBuf },
+}
+
+impl Command {
+    /// Whether its errors are printed as JSON. Those of `plan` and `show` are text in every format.
+    pub(super) fn fails_in_json(&self) -> bool {
+        match self {
+            Self::Status(args) => args.format == StatusFormat::Json,
+            _ => false,
+        }
+    }
 }
 
 #[derive(Debug, Args)]

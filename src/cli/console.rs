@@ -6,16 +6,22 @@
 
 use std::env;
 use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anstyle::AnsiColor;
+use serde_json::json;
 use terminal_size::{Width, terminal_size_of};
 
 use crate::cli::{Exit, diagnostic};
 use crate::finding::Finding;
+use crate::report::diagnostics;
 use crate::text::{Style, Text, acts};
 
 /// Wider lines are hard to read.
 const WIDTH: usize = 100;
+
+/// Whether a write has found standard output closed.
+static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Console {
@@ -25,6 +31,8 @@ pub(super) struct Console {
     pub(super) can_redraw: bool,
     /// Whether to print only the result and errors.
     pub(super) is_quiet: bool,
+    /// Whether findings are printed as JSON.
+    pub(super) reports_json: bool,
 }
 
 impl Console {
@@ -36,6 +44,7 @@ impl Console {
             can_ask: is_watched && io::stdin().is_terminal(),
             can_redraw: is_watched && !is_dumb,
             is_quiet: false,
+            reports_json: false,
         }
     }
 
@@ -45,7 +54,10 @@ impl Console {
         let mut stdout = anstream::stdout().lock();
         match stdout.write_all(document.as_bytes()).and_then(|()| stdout.flush()) {
             // The reader closed the pipe: `etcdplan plan -f prod.yaml | head`.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(Exit::Done),
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => {
+                IS_CLOSED.store(true, Ordering::Relaxed);
+                Ok(Exit::Done)
+            }
             Err(error) => {
                 Err(Finding::error("E0002", "cannot write the result").detail(error).into())
             }
@@ -96,9 +108,27 @@ impl Console {
     /// Prints errors, refusals and warnings.
     pub(super) fn report(self, findings: &[Finding]) {
         self.redraw("");
-        for finding in findings {
-            write_stderr(&diagnostic::draw(finding, columns().min(WIDTH)));
+        if self.reports_json && !findings.is_empty() {
+            write_stderr(&format!("{:#}\n", json!({ "diagnostics": diagnostics(findings) })));
+        } else {
+            write_stderr(&Self::drawn(findings));
         }
+    }
+
+    /// Findings as text, for the width of the terminal.
+    pub(super) fn drawn(findings: &[Finding]) -> String {
+        findings.iter().map(|finding| diagnostic::draw(finding, columns().min(WIDTH))).collect()
+    }
+
+    /// Whether all results so far had a reader.
+    pub(super) fn has_reader() -> bool {
+        !IS_CLOSED.load(Ordering::Relaxed)
+    }
+
+    /// Makes the next result replace what the terminal shows.
+    pub(super) fn clear_screen() {
+        // If this fails, printing that result fails too.
+        let _ = io::stdout().write_all(b"\x1b[H\x1b[J");
     }
 
     /// Asks a question. An answer that cannot be read is empty.

@@ -1,4 +1,4 @@
-//! The commands that only look at a live cluster: `status`, `observe`, `adopt`, `backup`.
+//! The commands that only look at a live cluster: `observe`, `adopt`, `backup`.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
@@ -22,7 +22,6 @@ use crate::finding::{Finding, Severity};
 use crate::json;
 use crate::member::Health;
 use crate::observation::{Disturbance, LiveMember, Observation};
-use crate::report::{self, Depth, text};
 use crate::url::Url;
 
 /// How long an election may take. A voter waits up to two election timeouts, each 1 s by default and 5 s in
@@ -83,20 +82,6 @@ pub(super) async fn look_for(
         Some((name, found))
     }));
     Ok(Observation { addresses: answers.await.into_iter().flatten().collect(), ..live })
-}
-
-/// `etcdplan status`: exits with 3 if something needs attention.
-pub(super) fn status(args: &args::Cluster, console: Console) -> Result<Exit, Vec<Finding>> {
-    let wanted = args.file.as_deref().map(file::topology).transpose()?;
-    let cluster = args.connection.cluster(wanted.as_ref())?;
-    let live = block_on(look(&cluster))?;
-    let name = match &wanted {
-        Some(wanted) => wanted.topology.cluster.name.clone(),
-        None => live.cluster_id.to_string(),
-    };
-    let status = report::status(&live, &name);
-    console.print(&text(&status, Depth::Normal))?;
-    Ok(if status.findings.is_empty() { Exit::Done } else { Exit::Refused })
 }
 
 /// `etcdplan observe`: the live cluster as a file for `plan --live`.

@@ -1,5 +1,8 @@
 //! The state of a cluster.
 
+mod document;
+mod metrics;
+
 use crate::finding::{Finding, Severity};
 use crate::member::Health;
 use crate::observation::{LiveMember, Observation};
@@ -11,23 +14,44 @@ use crate::text::Text;
 /// The status report of a live cluster. `cluster` is its name, or else its id. The cluster is healthy if the
 /// report has no findings.
 pub fn status(live: &Observation, cluster: &str) -> Report {
-    let facts = [
-        ("cluster", cluster.into()),
-        ("id", live.cluster_id.into()),
-        ("seen", (&live.observed_at).into()),
-    ];
-    let findings = problems(live);
-    let unfinished = unfinished_apply(live).map(|apply| apply.message).into_iter();
-    let strangers = live.strangers.keys();
-    let strangers =
-        strangers.map(|url| format!("{} leads to {}.", code(url), live.stranger(url)).into());
-    Report {
-        subject: subject(cluster, &findings),
-        facts: facts.into(),
-        headline: format!("{}.", live.standing()).into(),
-        notes: unfinished.chain(strangers).collect(),
-        findings,
-        sections: vec![members(live)],
+    Status::new(live.clone(), Some(cluster)).report()
+}
+
+/// A live cluster and what is wrong with it. Every format and the exit code follow from this.
+#[derive(Debug)]
+pub(crate) struct Status {
+    pub live: Observation,
+    /// The cluster's name in the topology file.
+    name: Option<String>,
+    /// The worst first. Empty: the cluster is healthy.
+    pub findings: Vec<Finding>,
+}
+
+impl Status {
+    pub(crate) fn new(live: Observation, name: Option<&str>) -> Self {
+        Self { findings: problems(&live), live, name: name.map(str::to_owned) }
+    }
+
+    pub(crate) fn report(&self) -> Report {
+        let (live, findings) = (&self.live, self.findings.clone());
+        let cluster = &self.name.clone().unwrap_or_else(|| live.cluster_id.to_string());
+        let facts = [
+            ("cluster", cluster.into()),
+            ("id", live.cluster_id.into()),
+            ("seen", (&live.observed_at).into()),
+        ];
+        let unfinished = unfinished_apply(live).map(|apply| apply.message).into_iter();
+        let strangers = live.strangers.keys();
+        let strangers =
+            strangers.map(|url| format!("{} leads to {}.", code(url), live.stranger(url)).into());
+        Report {
+            subject: subject(cluster, &findings),
+            facts: facts.into(),
+            headline: format!("{}.", live.standing()).into(),
+            notes: unfinished.chain(strangers).collect(),
+            findings,
+            sections: vec![members(live)],
+        }
     }
 }
 

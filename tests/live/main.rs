@@ -29,6 +29,7 @@ mod recovery;
 mod refusals;
 mod runs;
 mod soak;
+mod status;
 mod writers;
 
 use std::time::Duration;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Answer, Evidence, answered, by_id, names};
+use crate::etcd::alarms::named_member;
 use crate::member::{Health, MemberId};
 use crate::observation::{Disturbance, Observation};
 use crate::quorum::Standing;
@@ -40,11 +41,7 @@ impl Evidence<'_> {
     /// call would append to the raft log, and a look must not write.
     pub(super) fn raised_for(&self, alarm: &str) -> BTreeSet<Option<MemberId>> {
         let errors = self.by_member.values().flat_map(|answer| &answer.status.errors);
-        let member = |error: &String| {
-            let mut words = error.split_whitespace();
-            words.find_map(|word| word.strip_prefix("memberID:")?.parse().ok()).map(MemberId)
-        };
-        errors.filter(|error| error.contains(alarm)).map(member).collect()
+        errors.filter(|error| error.contains(alarm)).map(|error| named_member(error)).collect()
     }
 
     /// Members report an enabled downgrade since 3.6. Downgrades do not work in earlier versions.

@@ -1,0 +1,39 @@
+//! The arguments of `status`.
+
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+
+use crate::amount::TimeSpan;
+use crate::cli::args::Cluster;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Exit codes: 0 healthy, 3 not healthy, 1 no answer
+With `--format prometheus`: 0 whenever there are metrics")]
+pub(in crate::cli) struct Status {
+    /// Output format
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    pub format: StatusFormat,
+    /// Repeat at this interval, until Ctrl-C
+    #[arg(long, hide = true, value_name = "INTERVAL", value_parser = interval)]
+    #[arg(num_args = 0..=1, default_missing_value = "2s")]
+    pub watch: Option<TimeSpan>,
+    #[command(flatten)]
+    pub cluster: Cluster,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(in crate::cli) enum StatusFormat {
+    Text,
+    Json,
+    Prometheus,
+}
+
+fn interval(text: &str) -> Result<TimeSpan, String> {
+    let span: TimeSpan = text.parse()?;
+    if span.0 < Duration::from_millis(100) {
+        return Err("the interval must be at least 100ms".to_owned());
+    }
+    Ok(span)
+}

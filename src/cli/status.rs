@@ -1,0 +1,95 @@
+//! `etcdplan status`: members, health, and how many more may fail.
+
+use std::io::{self, IsTerminal as _};
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::time::sleep;
+
+use crate::amount::now;
+use crate::cli::args::{self, StatusFormat};
+use crate::cli::console::Console;
+use crate::cli::live::look;
+use crate::cli::{Exit, block_on, file, until_interrupted};
+use crate::etcd::Cluster;
+use crate::finding::Finding;
+use crate::json;
+use crate::report::{Depth, OUTPUT_VERSION, Status, diagnostics, text};
+
+pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Finding>> {
+    if args.watch.is_some() && args.format == StatusFormat::Prometheus {
+        let message = "`--watch` prints text or JSON: write metrics with a timer instead";
+        return Err(Finding::error("E0001", message).into());
+    }
+    let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
+    let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
+    let name = wanted.as_ref().map(|wanted| wanted.topology.cluster.name.as_str());
+    block_on(async {
+        if let Some(interval) = args.watch {
+            let watching = watch(&cluster, name, interval.0, args.format, console);
+            return until_interrupted(watching).await.or_else(|findings| {
+                let is_ended = Exit::after(&findings) == Exit::Interrupted;
+                if is_ended { Ok(Exit::Done) } else { Err(findings) }
+            });
+        }
+        let status = examine(&cluster, name).await?;
+        match args.format {
+            StatusFormat::Text => console.print(&text(&status.report(), Depth::Normal))?,
+            StatusFormat::Json => console.print_json(&json::write(&status.document()))?,
+            // `status > new && mv new old` must publish the metrics of an unhealthy cluster, too.
+            StatusFormat::Prometheus => {
+                return console.print(&status.metrics(&cluster.alarms(&status.live).await));
+            }
+        };
+        Ok(if status.findings.is_empty() { Exit::Done } else { Exit::Refused })
+    })
+}
+
+/// Finds all that is wrong with the cluster.
+async fn examine(cluster: &Cluster, name: Option<&str>) -> Result<Status, Vec<Finding>> {
+    Ok(Status::new(look(cluster).await?, name))
+}
+
+/// Prints a line of JSON for each look, or the text whenever it changes. A failed look is printed too.
+async fn watch(
+    cluster: &Cluster,
+    name: Option<&str>,
+    interval: Duration,
+    format: StatusFormat,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
+    let is_screen = console.can_redraw && io::stdout().is_terminal();
+    let mut last = String::new();
+    while Console::has_reader() {
+        let status = examine(cluster, name).await;
+        if format == StatusFormat::Json {
+            console.print_json(&json_line(&status))?;
+        } else {
+            let page = match status {
+                Ok(status) => text(&status.report(), Depth::Normal),
+                Err(findings) => Console::drawn(&findings),
+            };
+            if is_screen {
+                Console::clear_screen();
+            }
+            if is_screen || page != last {
+                console.print(&format!("{}\n{page}\n", now()))?;
+            }
+            last = page;
+        }
+        sleep(interval).await;
+    }
+    Ok(Exit::Done)
+}
+
+fn json_line(status: &Result<Status, Vec<Finding>>) -> String {
+    let document = match status {
+        Ok(status) => json!(status.document()),
+        Err(findings) => json!({
+            "formatVersion": OUTPUT_VERSION,
+            "observedAt": now(),
+            "diagnostics": diagnostics(findings),
+        }),
+    };
+    format!("{document}\n")
+}

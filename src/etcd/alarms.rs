@@ -1,0 +1,44 @@
+//! The member that each alarm names. An observation has that only in words.
+
+use etcd_client::Client;
+
+use super::Cluster;
+use super::look::LIMIT;
+use crate::member::MemberId;
+use crate::observation::{Disturbance, Observation};
+
+/// An active alarm.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Alarm {
+    /// `NoSpace` or `Corrupt`.
+    pub kind: Disturbance,
+    /// `None`: it names no listed member, or etcd did not say which.
+    pub member: Option<MemberId>,
+}
+
+impl Cluster {
+    /// The alarms that a look has found.
+    pub(crate) async fn alarms(&self, live: &Observation) -> Vec<Alarm> {
+        let mut alarms = Vec::new();
+        for disturbance in live.disturbances.keys() {
+            let kind = match disturbance {
+                Disturbance::NoSpace => Disturbance::NoSpace,
+                Disturbance::Corrupt | Disturbance::Inconsistent => Disturbance::Corrupt,
+                _ => continue,
+            };
+            let status = self.ask_any(LIMIT, async |mut it: Client| it.status().await).await;
+            let errors = status.iter().flat_map(|status| &status.0.errors);
+            let raised = errors.filter(|error| error.contains(&kind.to_string()));
+            let named: Vec<_> = raised.filter_map(|it| live.member(named_member(it)?)).collect();
+            alarms.extend(named.iter().map(|member| Alarm { kind, member: Some(member.id) }));
+            alarms.extend(named.is_empty().then_some(Alarm { kind, member: None }));
+        }
+        alarms
+    }
+}
+
+/// Reads `memberID:10276657743932975437 alarm:NOSPACE`.
+pub(super) fn named_member(error: &str) -> Option<MemberId> {
+    let mut words = error.split_whitespace();
+    words.find_map(|word| word.strip_prefix("memberID:")?.parse().ok()).map(MemberId)
+}

@@ -1,0 +1,112 @@
+//! A cluster's status as JSON.
+
+use serde::Serialize;
+use strum::{Display, EnumIter};
+
+use crate::finding::Finding;
+use crate::member::{ClusterId, Health, MemberId, Name, Role};
+use crate::observation::LiveMember;
+use crate::quorum::Standing;
+use crate::report::{OUTPUT_VERSION, Status};
+use crate::text::Text;
+use crate::url::{Url, Urls};
+use crate::version::Version;
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct StatusDocument<'s> {
+    format_version: &'static str,
+    #[serde(rename = "clusterID")]
+    cluster_id: ClusterId,
+    cluster_version: Option<Version>,
+    observed_at: &'s str,
+    standing: Standing,
+    #[serde(rename = "leaderID")]
+    leader_id: Option<MemberId>,
+    members: Vec<MemberStatus<'s>>,
+    disturbances: Vec<&'s Finding>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    findings: &'s [Finding],
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct MemberStatus<'s> {
+    id: MemberId,
+    name: Option<&'s Name>,
+    role: Role,
+    leader: bool,
+    health: CoarseHealth,
+    reasons: &'s [Text],
+    version: Option<Version>,
+    db_size_bytes: Option<u64>,
+    lag: Option<u64>,
+    endpoint: Option<&'s Url>,
+    #[serde(rename = "clientURLs")]
+    client_urls: &'s Urls,
+    #[serde(rename = "peerURLs")]
+    peer_urls: &'s Urls,
+}
+
+/// The four values that scripts and alerts match on.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Display, EnumIter)]
+#[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
+pub(super) enum CoarseHealth {
+    Healthy,
+    Dead,
+    /// It may run, but cannot be counted on.
+    Unknown,
+    Unstarted,
+}
+
+impl From<&LiveMember> for CoarseHealth {
+    fn from(member: &LiveMember) -> Self {
+        match member.health {
+            Health::Healthy => Self::Healthy,
+            // A learner that only has to catch up.
+            Health::Behind if member.reason.is_none() => Self::Healthy,
+            Health::Unstarted => Self::Unstarted,
+            health if health.may_run() => Self::Unknown,
+            _ => Self::Dead,
+        }
+    }
+}
+
+impl Status {
+    /// What `status --format json` prints.
+    pub(crate) fn document(&self) -> impl Serialize {
+        let live = &self.live;
+        let members = live.members.iter().map(|member| MemberStatus {
+            id: member.id,
+            name: member.name.as_ref(),
+            role: member.role,
+            leader: live.leads(member),
+            health: member.into(),
+            reasons: member.reason.as_slice(),
+            version: member.version,
+            db_size_bytes: member.db_size.map(|size| size.0),
+            lag: member.lag,
+            endpoint: member.endpoint.as_ref(),
+            client_urls: &member.client_urls,
+            peer_urls: &member.peer_urls,
+        });
+        StatusDocument {
+            format_version: OUTPUT_VERSION,
+            cluster_id: live.cluster_id,
+            cluster_version: live.version,
+            observed_at: &live.observed_at,
+            standing: live.standing(),
+            leader_id: live.leader,
+            members: members.collect(),
+            disturbances: self.disturbances().collect(),
+            findings: &self.findings,
+        }
+    }
+
+    /// The findings that neither the standing nor a member's health expresses.
+    pub(super) fn disturbances(&self) -> impl Iterator<Item = &Finding> {
+        const ABOUT_HEALTH: [&str; 4] = ["E0301", "E0303", "E0481", "W0305"];
+        self.findings.iter().filter(|finding| !ABOUT_HEALTH.contains(&&*finding.code))
+    }
+}

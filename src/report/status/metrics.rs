@@ -1,0 +1,130 @@
+//! A cluster's status in the text format of Prometheus.
+
+use std::fmt::Display;
+use std::time::UNIX_EPOCH;
+
+use strum::IntoEnumIterator as _;
+
+use crate::etcd::Alarm;
+use crate::member::Role;
+use crate::observation::{Disturbance, LiveMember, Observation};
+use crate::report::Status;
+use crate::report::status::document::CoarseHealth;
+use crate::text::Text;
+use crate::version::Version;
+
+impl Status {
+    /// What `status --format prometheus` prints.
+    pub(crate) fn metrics(&self, alarms: &[Alarm]) -> String {
+        let mut common = vec![label("cluster_id", self.live.cluster_id)];
+        common.extend(self.name.iter().map(|name| label("cluster", name)));
+        let mut page = Gauges { common, ..Gauges::default() };
+        page.cluster(self);
+        page.members(&self.live);
+        page.alarms(&self.live, alarms);
+        page.lines.join("\n") + "\n"
+    }
+}
+
+#[derive(Default)]
+struct Gauges {
+    /// The labels of every sample.
+    common: Vec<String>,
+    /// The gauge that samples are added to.
+    current: &'static str,
+    lines: Vec<String>,
+}
+
+impl Gauges {
+    fn cluster(&mut self, status: &Status) {
+        let (live, standing) = (&status.live, status.live.standing());
+        self.gauge("cluster_info", "The cluster version.").sample(&[version(live.version)], 1);
+        if let Ok(time) = humantime::parse_rfc3339(&live.observed_at)
+            && let Ok(since) = time.duration_since(UNIX_EPOCH)
+        {
+            self.gauge("observed_timestamp_seconds", "When the cluster was observed.");
+            self.sample(&[], since.as_secs());
+        }
+        self.gauge("voters", "Members that vote.").sample(&[], standing.voters);
+        self.gauge("healthy_voters", "Voters that serve reads.").sample(&[], standing.healthy);
+        self.gauge("quorum", "Voters that must agree.").sample(&[], standing.quorum());
+        self.gauge("can_lose", "How many more voters may fail; negative without a quorum.");
+        self.sample(&[], standing.can_lose());
+        self.gauge("has_leader", "Whether the members agree on a leader.");
+        self.sample(&[], u8::from(live.leader.is_some()));
+        self.gauge("findings", "Problems that status reports.").sample(&[], status.findings.len());
+        self.gauge("disturbances", "Alarms, elections and disagreements between members.");
+        self.sample(&[], status.disturbances().count());
+        self.gauge("disturbance_info", "A disturbance and its code.");
+        for found in status.disturbances() {
+            self.sample(&[label("code", &found.code), label("message", found.message.as_str())], 1);
+        }
+    }
+
+    fn members(&mut self, live: &Observation) {
+        self.gauge("member_info", "A member's role and etcd version.");
+        for member in &live.members {
+            self.member(member, &[label("role", member.role), version(member.version)], 1);
+        }
+        self.gauge("member_health", "1 for the member's current health.");
+        for member in &live.members {
+            for health in CoarseHealth::iter() {
+                self.member(member, &[label("health", health)], (health == member.into()).into());
+            }
+        }
+        self.gauge("member_is_leader", "Whether a member leads.");
+        self.each_member(live, |member| Some(live.leads(member).into()));
+        self.gauge("member_is_learner", "Whether a member is a learner.");
+        self.each_member(live, |member| Some((member.role == Role::Learner).into()));
+        self.gauge("member_database_bytes", "The size of a member's database file.");
+        self.each_member(live, |member| Some(member.db_size?.0));
+        self.gauge("member_lag_entries", "Log entries that a member is behind the leader.");
+        self.each_member(live, |member| member.lag);
+    }
+
+    fn alarms(&mut self, live: &Observation, alarms: &[Alarm]) {
+        self.gauge("member_alarm", "Whether an alarm names this member, or names no member.");
+        for member in &live.members {
+            for kind in [Disturbance::NoSpace, Disturbance::Corrupt] {
+                let mut raised = alarms.iter().filter(|alarm| alarm.kind == kind);
+                let is_raised = raised.any(|alarm| alarm.member.is_none_or(|id| id == member.id));
+                self.member(member, &[label("alarm", kind)], is_raised.into());
+            }
+        }
+    }
+
+    fn gauge(&mut self, name: &'static str, meaning: &str) -> &mut Self {
+        self.current = name;
+        self.lines.push(format!("# HELP etcdplan_{name} {meaning}\n# TYPE etcdplan_{name} gauge"));
+        self
+    }
+
+    fn each_member(&mut self, live: &Observation, value: impl Fn(&LiveMember) -> Option<u64>) {
+        for member in &live.members {
+            if let Some(value) = value(member) {
+                self.member(member, &[], value);
+            }
+        }
+    }
+
+    fn member(&mut self, member: &LiveMember, labels: &[String], value: u64) {
+        let name = member.name.as_deref().unwrap_or_default();
+        let own = [label("member_id", member.id), label("name", name)];
+        self.sample(&[&own, labels].concat(), value);
+    }
+
+    fn sample(&mut self, labels: &[String], value: impl Display) {
+        let labels = [&self.common, labels].concat().join(",");
+        self.lines.push(format!("etcdplan_{}{{{labels}}} {value}", self.current));
+    }
+}
+
+fn version(version: Option<Version>) -> String {
+    label("version", version.map(|version| version.to_string()).unwrap_or_default())
+}
+
+fn label(name: &str, value: impl Display) -> String {
+    // A `Text` has no line breaks.
+    let value = Text::from(value).as_str().replace('\\', r"\\").replace('"', "\\\"");
+    format!("{name}=\"{value}\"")
+}

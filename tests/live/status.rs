@@ -1,0 +1,72 @@
+//! `status` for programs.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
+use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client};
+use serde_json::{Value, json};
+use support::{Program, Servers};
+use tempfile::TempDir;
+
+use crate::changes::Stage;
+use crate::{connect, find, number, until};
+
+#[tokio::test]
+async fn programs_read_the_status() {
+    let servers = Servers::start(&Program::all()[0], 3, None, &[]);
+    let live = until(&connect(&servers), "voters=(m1 m2 m3)").await;
+    let mut stage = Stage { servers, folder: TempDir::new().unwrap() };
+    stage.write("m1 m2 m3");
+    let line = "status -f test.yaml --format json";
+    let status = |stage: &Stage, code| stage.run(line, code).parse::<Value>().unwrap();
+
+    let healthy = status(&stage, 0);
+    let members = live.members.iter().enumerate().map(|(at, member)| {
+        let (told, url) = (&healthy["members"][at], stage.servers.client_url(number(member)));
+        assert!(told["dbSizeBytes"].as_u64() > Some(0) && told["lag"].is_u64(), "{told}");
+        json!({
+            "id": member.id, "name": member.name, "role": "voter", "leader": live.leads(member),
+            "health": "healthy", "reasons": [], "version": stage.servers.program.version,
+            "dbSizeBytes": told["dbSizeBytes"], "lag": told["lag"],
+            "endpoint": url, "clientURLs": [url], "peerURLs": member.peer_urls,
+        })
+    });
+    let expected = json!({
+        "formatVersion": "1.0", "clusterID": live.cluster_id, "clusterVersion": live.version,
+        "observedAt": healthy["observedAt"], "leaderID": live.leader,
+        "standing": { "voters": 3, "healthy": 3, "quorum": 2, "canLose": 1 },
+        "members": members.collect::<Value>(), "disturbances": [],
+    });
+    assert_eq!(healthy, expected);
+
+    let (leader, follower) = (find(&live, true), find(&live, false));
+    let mut client = Client::connect([stage.servers.client_url(1)], None).await.unwrap();
+    let mut alarm = AlarmOptions::new();
+    alarm.with_member(leader.id.0);
+    client.alarm(AlarmAction::Activate, AlarmType::Nospace, Some(alarm)).await.unwrap();
+    stage.servers.kill(number(follower));
+    let troubled = status(&stage, 3);
+    assert_eq!(troubled["disturbances"][0]["code"], "E0330");
+    assert_eq!(troubled["findings"][1]["code"], "W0305");
+    let metrics = stage.run("status -f test.yaml --format prometheus", 0);
+    for sample in [
+        format!("etcdplan_can_lose{{cluster_id=\"{}\",cluster=\"test\"}} 0\n", live.cluster_id),
+        format!("name=\"{leader}\",alarm=\"NOSPACE\"}} 1\n"),
+        format!("name=\"{follower}\",alarm=\"NOSPACE\"}} 0\n"),
+        format!("name=\"{follower}\",health=\"healthy\"}} 0\n"),
+    ] {
+        assert!(metrics.contains(&sample), "{sample}{metrics}");
+    }
+
+    // Watching outlasts the cluster, and ends with its reader.
+    let mut watch = stage.command(&format!("{line} --watch 100ms"));
+    let mut watch = watch.stdout(Stdio::piped()).spawn().unwrap();
+    let lines = BufReader::new(watch.stdout.take().unwrap()).lines();
+    let mut looks = lines.map(|line| line.unwrap().parse::<Value>().unwrap());
+    assert!(looks.any(|look| look["standing"]["voters"] == 3));
+    (1..=3).for_each(|i| stage.servers.kill(i));
+    assert!(looks.any(|look| look["diagnostics"][0]["code"] == "E0402"));
+    drop(looks);
+    assert!(watch.wait().unwrap().success());
+    assert_eq!(status(&stage, 1)["diagnostics"][0]["code"], "E0402");
+}
