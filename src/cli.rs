@@ -5,6 +5,7 @@
 
 mod apply;
 mod args;
+mod backup;
 mod connection;
 mod console;
 mod diagnostic;
@@ -120,7 +121,7 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
         Command::Status(args) => status::run(args, console),
         Command::Observe(args) => live::observe(args, console),
         Command::Adopt(args) => live::adopt(args, console),
-        Command::Backup(args) => live::backup(args, console),
+        Command::Backup(args) => backup::run(args, console),
         Command::Recover(args) => recover::run(args, console),
         Command::Inspect(args) => recover::inspect_disk(args, console),
         Command::Salvage(args) => recover::salvage_disk(args, console),

@@ -37,6 +37,7 @@ use crate::member::MemberId;
 use crate::url::Url;
 
 pub(crate) use alarms::Alarm;
+pub(crate) use backup::backup_source;
 pub use connect::{Password, Settings};
 pub use lock::{Lock, lock_holder, lock_machine};
 

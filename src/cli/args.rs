@@ -1,5 +1,6 @@
 //! Every command and flag, with the help that it prints.
 
+mod backup;
 mod status;
 
 use std::net::Ipv4Addr;
@@ -14,6 +15,7 @@ use color_print::cstr;
 use crate::amount::TimeSpan;
 use crate::cli::connection::Connection;
 
+pub(super) use backup::{Backup, BackupCommand};
 pub(super) use status::{Status, StatusFormat};
 
 /// What `etcdplan --help` prints. It fits a terminal of 80 by 24.
@@ -115,6 +117,7 @@ impl Command {
     pub(super) fn fails_in_json(&self) -> bool {
         match self {
             Self::Status(args) => args.format == StatusFormat::Json,
+            Self::Backup(args) => args.format == TextOrJson::Json,
             _ => false,
         }
     }
@@ -309,12 +312,10 @@ pub(super) struct Adopt {
     pub(super) connection: Connection,
 }
 
-#[derive(Debug, Args)]
-pub(super) struct Backup {
-    /// Folder that the backup is written to
-    pub(super) dir: PathBuf,
-    #[command(flatten)]
-    pub(super) cluster: Cluster,
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum TextOrJson {
+    Text,
+    Json,
 }
 
 #[derive(Debug, Args)]

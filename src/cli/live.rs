@@ -1,4 +1,4 @@
-//! The commands that only look at a live cluster: `observe`, `adopt`, `backup`.
+//! Looking at a live cluster, and the commands that write it down: `observe` and `adopt`.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
@@ -12,7 +12,6 @@ use tokio::net::lookup_host;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::adopt;
-use crate::amount::Size;
 use crate::cli::args;
 use crate::cli::console::Console;
 use crate::cli::file::Wanted;
@@ -115,20 +114,4 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
     });
     written.map_err(|error| file::unwritable(path, &error))?;
     Ok(Exit::Done)
-}
-
-/// `etcdplan backup`: saves one member's database to a file, atomically.
-pub(super) fn backup(args: &args::Backup, console: Console) -> Result<Exit, Vec<Finding>> {
-    let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
-    let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
-    let (size, path) = block_on(async {
-        let live = look(&cluster).await?;
-        let id = live.cluster_id.to_string();
-        let name = wanted.as_ref().map_or(&id, |wanted| &wanted.topology.cluster.name);
-        let file = format!("{name}-{}.db", live.observed_at.replace(':', ""));
-        let path = args.dir.join(file.replace('/', "_"));
-        Ok((cluster.backup(&live, &path).await?, path))
-    })?;
-    console.note(format!("{} saved", Size(size)));
-    console.print(&format!("{}\n", path.display()))
 }

@@ -28,20 +28,18 @@ impl Cluster {
     /// Saves the database to a file, and returns its size in bytes. An existing file is never overwritten,
     /// and the new one appears only once it is complete and synced to disk.
     pub async fn backup(&self, live: &Observation, file: &Path) -> Result<u64, Finding> {
-        let Some((member, endpoint)) = source(live) else {
-            return Err(Finding::not_yet(
-                "E0470",
-                "no healthy voter answers, so there is nothing to back up",
-            ));
-        };
+        let (member, endpoint) = backup_source(live)?;
         self.save(endpoint, file).await.map_err(|error| {
-            let problem = format!("cannot back up {member} to `{}`: {error}", file.display());
-            let finding = Finding::error("E0473", problem);
-            if is_about_users(&error.to_string()) {
-                return finding.help("log in as a user with the role `root`");
-            }
-            finding
+            failed(&format!("cannot back up {member} to `{}`", file.display()), &error.to_string())
         })
+    }
+
+    /// A member's revision. A backup that it sends afterwards has at least this one.
+    pub(crate) async fn revision(&self, endpoint: &Url) -> Result<i64, Finding> {
+        match self.ask(endpoint, SILENCE, async |mut client: Client| client.status().await).await {
+            Ok(status) => Ok(status.0.header.unwrap_or_default().revision),
+            Err(error) => Err(failed(&format!("cannot back up `{endpoint}`"), &words(&error))),
+        }
     }
 
     async fn save(&self, endpoint: &Url, file: &Path) -> Result<u64> {
@@ -82,11 +80,22 @@ impl Cluster {
     }
 }
 
+fn failed(what: &str, reason: &str) -> Finding {
+    let finding = Finding::error("E0473", format!("{what}: {reason}"));
+    if is_about_users(reason) {
+        return finding.help("log in as a user with the role `root`");
+    }
+    finding
+}
+
 /// The voter to back up: a healthy one, preferably a follower. Without a quorum, the one that lags least.
-fn source(live: &Observation) -> Option<(&LiveMember, &Url)> {
+pub(crate) fn backup_source(live: &Observation) -> Result<(&LiveMember, &Url), Finding> {
     let voters = live.voters();
     let answering = voters.filter_map(|voter| Some((voter, voter.endpoint.as_ref()?)));
-    answering.min_by_key(|(voter, _)| {
+    let best = answering.min_by_key(|(voter, _)| {
         (voter.health != Health::Healthy, live.leads(voter), voter.lag.unwrap_or(u64::MAX))
+    });
+    best.ok_or_else(|| {
+        Finding::not_yet("E0470", "no healthy voter answers, so there is nothing to back up")
     })
 }

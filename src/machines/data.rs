@@ -26,8 +26,8 @@ use database::Database;
 use members::Members;
 use wal::Wal;
 
-pub(crate) use backup::ends_with_digest;
 pub use backup::read_backup;
+pub(crate) use backup::{ends_with_digest, verify_snapshot};
 pub use salvage::salvage;
 
 /// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery has put aside. `None`: it has no

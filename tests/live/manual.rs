@@ -84,7 +84,7 @@ fn every_way_back_from_a_lost_quorum_is_planned() {
         PROD_EU,
         "mkdir -p lib backups && ln -s $PWD/members/infra0/*/data lib/etcd",
         &blocks("examples/backup", "etcdplan").concat(),
-        "mv backups/*.db backups/prod-eu-2026-11-24T115547Z.db",
+        "mv backups/*-rev*.db backups/prod-eu-2026-11-24T115547Z.db",
         LOSE_TWO,
         &format!("{} || [ $? = 3 ]", recovery("etcdplan status").trim()),
         "pid=$(cat members/infra0/*/etcd.pid) && kill -KILL $pid",

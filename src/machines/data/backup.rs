@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::database::Database;
 use super::unreadable;
-use crate::finding::Finding;
+use crate::finding::{Finding, Severity};
 use crate::survey::Backup;
 
 /// Reads a backup, and refuses one that is truncated or damaged.
@@ -32,6 +32,25 @@ pub fn read_backup(path: &Path) -> Result<Backup, Finding> {
         sha256: sha256.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat(),
         index: database.index(),
         members: database.members(),
+    })
+}
+
+/// Like [`read_backup`], for a snapshot as etcd sends it: the digest must be there.
+pub(crate) fn verify_snapshot(path: &Path) -> Result<Backup, Finding> {
+    let bad = |code, what| Finding::error(code, format!("`{}` {what}", path.display()));
+    let about = path.metadata().map_err(unreadable(path))?;
+    if about.is_file() && about.len() == 0 {
+        return Err(bad("E0476", "is empty"));
+    }
+    if !about.is_file() || !Database::has_magic(path).map_err(unreadable(path))? {
+        return Err(bad("E0479", "is not a backup of etcd"));
+    }
+    if about.len() % 512 != 32 {
+        return Err(bad("E0475", "has no digest at its end: it is cut off, or a bare database"));
+    }
+    read_backup(path).map_err(|finding| match finding.severity {
+        Severity::Refusal => Finding { severity: Severity::Error, code: "E0474".into(), ..finding },
+        _ => finding,
     })
 }
 

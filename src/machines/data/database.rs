@@ -5,7 +5,7 @@
 //! inline in its entry (`page.go`, `bucket.go`, `db.go`).
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Read as _};
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -35,7 +35,17 @@ struct BoltPage {
 /// The size of a page header, and of the bucket header before an inline page.
 const HEAD: usize = 16;
 
+/// The first field of a meta page.
+const MAGIC: u32 = 0xed0c_daed;
+
 impl Database {
+    /// Whether a file begins like a database.
+    pub(super) fn has_magic(path: &Path) -> io::Result<bool> {
+        let mut start = Vec::new();
+        File::open(path)?.take(64).read_to_end(&mut start)?;
+        Ok(start.get(HEAD..).is_some_and(|meta| meta.starts_with(&MAGIC.to_le_bytes())))
+    }
+
     /// Opens a database. Fails if it is truncated or both meta pages are damaged.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         // The offset of the second meta page is the page size, which depends on the machine.
@@ -62,7 +72,7 @@ impl Database {
         let sum = page.bytes.iter().skip(HEAD).take(56).fold(0xcbf2_9ce4_8422_2325, |sum, byte| {
             (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
         });
-        let is_whole = number(0, 4) == 0xed0c_daed
+        let is_whole = number(0, 4) == u64::from(MAGIC)
             && number(56, 8) == sum
             && pages.checked_mul(page_size).is_some_and(|end| end <= length);
         Ok(is_whole.then_some(Self { file, page_size, pages, root, change }))

@@ -1,0 +1,45 @@
+//! The arguments of `backup`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, value_parser};
+use color_print::cstr;
+
+use crate::cli::args::{Cluster, TextOrJson};
+
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, after_help = cstr!("\
+<bold,green>Examples:</>
+  etcdplan backup -f prod.yaml --out /var/backups --keep 14
+  etcdplan backup verify /var/backups/*.db"))]
+pub(in crate::cli) struct Backup {
+    #[command(subcommand)]
+    pub command: Option<BackupCommand>,
+    /// Folder for the backup; only the new file's name is printed
+    #[arg(conflicts_with = "out")]
+    pub dir: Option<PathBuf>,
+    /// Folder for the backup [default: `policy.backupDir`, or .]
+    #[arg(short, long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    /// Keep only the newest N backups of this cluster there
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
+    pub keep: Option<u16>,
+    /// The program that reads the backup back
+    #[arg(long, global = true, hide = true, value_name = "PROGRAM")]
+    pub etcdutl: Option<PathBuf>,
+    /// Output format
+    #[arg(long, global = true, hide = true, value_name = "FORMAT", default_value = "text")]
+    pub format: TextOrJson,
+    #[command(flatten)]
+    pub cluster: Cluster,
+}
+
+#[derive(Debug, Subcommand)]
+pub(in crate::cli) enum BackupCommand {
+    /// Check that backups are complete and unchanged
+    Verify {
+        /// Backup files
+        #[arg(required = true, value_name = "FILE")]
+        files: Vec<PathBuf>,
+    },
+}

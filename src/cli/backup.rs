@@ -1,0 +1,131 @@
+//! `etcdplan backup`: saves one member's database to a file, atomically.
+
+mod names;
+pub(super) mod verify;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::Serialize;
+use tokio::time::sleep;
+
+use crate::amount::{Size, now};
+use crate::cli::args::{Backup, BackupCommand, TextOrJson};
+use crate::cli::console::Console;
+use crate::cli::file::{self, Wanted};
+use crate::cli::live::look;
+use crate::cli::{Exit, block_on, until_interrupted};
+use crate::etcd::backup_source;
+use crate::finding::Finding;
+use crate::json;
+use crate::member::{ClusterId, Health};
+use crate::report::OUTPUT_VERSION;
+
+use names::Names;
+use verify::{Verified, row};
+
+/// What `--format json` prints.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Saved {
+    format_version: &'static str,
+    #[serde(rename = "clusterID")]
+    cluster_id: ClusterId,
+    observed_at: String,
+    from: String,
+    #[serde(flatten)]
+    file: Verified,
+    /// The member's revision just before the backup.
+    asked_at_revision: i64,
+    deleted: Vec<String>,
+}
+
+pub(super) fn run(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
+    match &args.command {
+        Some(BackupCommand::Verify { files }) => block_on(verify::run(files, args, console)),
+        None => block_on(until_interrupted(save(args, console))),
+    }
+}
+
+async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
+    let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
+    let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
+    let live = look(&cluster).await?;
+    let (source, endpoint) = backup_source(&live)?;
+    if source.health != Health::Healthy {
+        let message = format!("the backup may lack the last writes: {source} is {}", source.health);
+        console.report(&[Finding::warning("W0470", message)]);
+    }
+    let revision = cluster.revision(endpoint).await?;
+    let name = wanted.as_ref().map(|wanted| wanted.topology.cluster.name.as_str());
+    let names = Names::new(name, live.cluster_id);
+    let path = unused_path(&folder(args, wanted.as_ref()), |time| match args.dir {
+        Some(_) => names.short(time),
+        None => names.long(revision, time),
+    })
+    .await;
+    let size = cluster.backup(&live, &path).await?;
+
+    let is_brief = args.dir.is_some() && args.format == TextOrJson::Text;
+    if is_brief && args.keep.is_none() && args.etcdutl.is_none() {
+        return print_brief(&path, size, console);
+    }
+    // Older backups are deleted only in favour of one that was read back.
+    let file = verify::verify(&path, args.etcdutl.as_deref()).await;
+    let file = file.map_err(|problem| match fs::remove_file(&path) {
+        Ok(()) => problem.detail("the file was deleted"),
+        Err(error) => problem.detail(format!("the file could not be deleted: {error}")),
+    })?;
+    let mut saved = Saved {
+        format_version: OUTPUT_VERSION,
+        cluster_id: live.cluster_id,
+        observed_at: live.observed_at.clone(),
+        from: source.to_string(),
+        file,
+        asked_at_revision: revision,
+        deleted: Vec::new(),
+    };
+    let pruned = args.keep.map(|keep| names.prune(&path, keep.into(), &mut saved.deleted));
+    if is_brief {
+        for old in &saved.deleted {
+            console.note(format!("`{old}` deleted"));
+        }
+        print_brief(&path, size, console)?;
+    } else {
+        print(&saved, args.format, console)?;
+    }
+    pruned.transpose()?;
+    Ok(Exit::Done)
+}
+
+/// Empty: the working directory.
+fn folder(args: &Backup, wanted: Option<&Wanted>) -> PathBuf {
+    let of_file = || Some(wanted?.folder().join(wanted?.topology.policy.backup_dir.as_ref()?));
+    args.dir.clone().or(args.out.clone()).or_else(of_file).unwrap_or_default()
+}
+
+/// Names have whole seconds, so a backup right after another waits for the next one.
+async fn unused_path(folder: &Path, name_at: impl Fn(&str) -> String) -> PathBuf {
+    loop {
+        let path = folder.join(name_at(&now()));
+        if !path.exists() {
+            return path;
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// For `file=$(etcdplan backup DIR)`.
+fn print_brief(path: &Path, size: u64, console: Console) -> Result<Exit, Vec<Finding>> {
+    console.note(format!("{} saved", Size(size)));
+    console.print(&format!("{}\n", path.display()))
+}
+
+fn print(saved: &Saved, format: TextOrJson, console: Console) -> Result<Exit, Vec<Finding>> {
+    if format == TextOrJson::Json {
+        return console.print_json(&json::write(saved));
+    }
+    let deleted: String = saved.deleted.iter().map(|path| row("deleted", path)).collect();
+    console.print(&[saved.file.text(), row("from", &saved.from), deleted].concat())
+}

@@ -1,0 +1,81 @@
+//! The names of a cluster's backups, and which of them `--keep` deletes.
+
+use std::fs;
+use std::path::Path;
+
+use crate::cli::file::unreadable;
+use crate::finding::Finding;
+use crate::machines::data::entries;
+use crate::member::ClusterId;
+
+/// How the names of one cluster's backups begin. Scripts rely on both forms.
+pub(super) struct Names {
+    short: String,
+    long: String,
+}
+
+impl Names {
+    pub(super) fn new(name: Option<&str>, id: ClusterId) -> Self {
+        let short = name.map_or_else(|| id.to_string(), |name| name.replace('/', "_"));
+        let portable =
+            |c: char| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' };
+        let long: String = name.unwrap_or_default().chars().map(portable).take(100).collect();
+        let long = Some(long.trim_start_matches(['.', '-'])).filter(|name| !name.is_empty());
+        Self { short: short + "-", long: format!("{}-{id}-rev", long.unwrap_or("etcd")) }
+    }
+
+    /// `prod-2026-11-28T041500Z.db`, for `backup DIR`.
+    pub(super) fn short(&self, time: &str) -> String {
+        format!("{}{}.db", self.short, time.replace(':', ""))
+    }
+
+    /// `prod-cdf818194e3a8c32-rev123456-20261128T041500Z.db`
+    pub(super) fn long(&self, revision: i64, time: &str) -> String {
+        format!("{}{revision}-{}.db", self.long, time.replace(['-', ':'], ""))
+    }
+
+    /// Deletes the oldest backups beside `new` until `keep` are left. `new` stays, whatever the clock says.
+    pub(super) fn prune(
+        &self,
+        new: &Path,
+        keep: usize,
+        deleted: &mut Vec<String>,
+    ) -> Result<(), Finding> {
+        let folder = new.with_file_name(".");
+        let files = entries(&folder).map_err(|error| unreadable(&folder, &error))?;
+        let files = files.iter().filter(|path| path.is_file() && !path.is_symlink());
+        let names = files.filter_map(|path| path.file_name()?.to_str());
+        let mut others: Vec<_> =
+            names.filter(|name| !new.ends_with(name) && self.taken(name).is_some()).collect();
+        others.sort_by_cached_key(|name| self.taken(name));
+        others.truncate((others.len() + 1).saturating_sub(keep));
+        for path in others.into_iter().map(|name| new.with_file_name(name)) {
+            fs::remove_file(&path).map_err(|error| {
+                Finding::error("E0003", format!("cannot delete `{}`: {error}", path.display()))
+            })?;
+            deleted.push(path.display().to_string());
+        }
+        Ok(())
+    }
+
+    /// `None` unless the whole name is that of a backup of this cluster.
+    fn taken(&self, name: &str) -> Option<Taken> {
+        let stem = name.strip_suffix(".db")?;
+        let (revision, time, shape) = match stem.strip_prefix(&self.long) {
+            Some(rest) => {
+                let (revision, time) = rest.split_once('-')?;
+                (Some(revision.parse().ok()?), time, "00000000T000000Z")
+            }
+            None => (None, stem.strip_prefix(&self.short)?, "0000-00-00T000000Z"),
+        };
+        let is_time = time.replace(|c: char| c.is_ascii_digit(), "0") == shape;
+        is_time.then(|| Taken { time: time.replace('-', ""), revision })
+    }
+}
+
+/// When a backup was taken. The revision decides within a second.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Taken {
+    time: String,
+    revision: Option<u64>,
+}
