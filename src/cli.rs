@@ -156,7 +156,7 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
 fn schema(name: Schema) -> String {
     json::write(&match name {
         Schema::Topology => schema_for!(Topology),
-        Schema::Plan => schema_for!(plans::Plan),
+        Schema::Plan => schema_for!(plans::document::Document),
         Schema::Observation => schema_for!(Observation),
     })
 }

@@ -2,6 +2,7 @@
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// The `formatVersion` of plans and observations.
 pub const FORMAT_VERSION: &str = "2";
@@ -36,6 +37,23 @@ pub fn read_versioned<T: DeserializeOwned>(text: &str) -> Result<T, String> {
 /// Whether a text has exactly the values of a document, in any layout.
 pub fn is_same(text: &str, document: &impl Serialize) -> bool {
     read(text).ok() == serde_json::to_value(document).ok()
+}
+
+/// Whether a text and a document have the same values in the fields that both have.
+pub(crate) fn agrees(text: &str, document: &impl Serialize) -> bool {
+    fn agree(one: &Value, other: &Value) -> bool {
+        match (one, other) {
+            (Value::Object(one), Value::Object(other)) => {
+                one.iter().all(|(name, one)| other.get(name).is_none_or(|other| agree(one, other)))
+            }
+            (Value::Array(one), Value::Array(other)) => {
+                one.len() == other.len()
+                    && one.iter().zip(other).all(|(one, other)| agree(one, other))
+            }
+            _ => one == other,
+        }
+    }
+    matches!((read(text), serde_json::to_value(document)), (Ok(one), Ok(other)) if agree(&one, &other))
 }
 
 /// Whether a field has its default value, and is therefore left out.

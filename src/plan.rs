@@ -2,6 +2,8 @@
 //!
 //! One document is the truth: people review it, `apply` performs it, every output is made from it.
 
+#[doc(hidden)]
+pub mod document;
 pub mod graph;
 pub mod order;
 pub mod recipe;
@@ -215,19 +217,26 @@ impl Plan {
 
     /// Appends a step, unless the rule book refuses it or a run could not be resumed after it.
     pub fn push(&mut self, step: Step) -> Result<(), Vec<Finding>> {
-        let (id, cluster) = (self.steps.len() + 1, self.goal().clone());
-        let warnings = permit(assess(&cluster, &step.action, &self.limits))?;
+        let warnings = permit(assess(self.goal(), &step.action, &self.limits))?;
         self.warn(warnings);
+        self.append(step)?;
+        let id = self.steps.len();
+        if self.position(self.goal()) != Some(id) {
+            let message = format!("after step {id} the cluster matches an earlier stage");
+            let help = "split the change into two files, and apply one after the other";
+            return Err(Finding::refusal("E0302", message).help(help).into());
+        }
+        Ok(())
+    }
+
+    /// Appends a step with its number, its standings and the stage after it.
+    fn append(&mut self, step: Step) -> Result<(), Finding> {
+        let (id, cluster) = (self.steps.len() + 1, self.goal());
         let next = cluster.after(&step.action)?;
         let (before, after) = (cluster.standing(), next.standing());
         let lowest = cluster.lowest(&step.action, &next);
         self.steps.push(Step { id, before, lowest, after, ..step });
         self.stages.push(next);
-        if self.position(self.goal()) != Some(self.steps.len()) {
-            let message = format!("after step {id} the cluster matches an earlier stage");
-            let help = "split the change into two files, and apply one after the other";
-            return Err(Finding::refusal("E0302", message).help(help).into());
-        }
         Ok(())
     }
 
@@ -241,13 +250,20 @@ impl Plan {
         }
     }
 
-    /// Fills in the derived fields, including the plan id.
+    /// Fills in the warnings, the derived fields and the plan id.
     fn sealed(mut self) -> Self {
         json::FORMAT_VERSION.clone_into(&mut self.format_version);
+        self.warn(warnings::warnings(&self));
+        self.derive_fields();
+        self.plan_id = saved::digest(&self);
+        self
+    }
+
+    /// Saved plans are compared with these fields, so what they mean never changes.
+    fn derive_fields(&mut self) {
         self.created_at.clone_from(&self.base.observed_at);
         let id = Some(self.base.cluster_id).filter(|id| !json::is_default(id));
         self.cluster = Cluster { id, version: self.base.version, ..self.topology.cluster.clone() };
-        self.warn(warnings::warnings(&self));
         let ids = self.changes.iter().filter_map(|it| Some((it.member.clone(), it.member_id?)));
         let mut ids: BTreeMap<_, _> = ids.collect();
         for step in &mut self.steps {
@@ -264,8 +280,6 @@ impl Plan {
         }
         self.applyable = self.findings.iter().all(|found| found.severity == Severity::Warning);
         self.summary = self.summarized();
-        self.plan_id = saved::digest(&self);
-        self
     }
 
     fn summarized(&self) -> Summary {

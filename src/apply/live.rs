@@ -18,6 +18,7 @@ use crate::machines::{Job, Machines};
 use crate::model::{ClusterModel, evidence};
 use crate::observation::LiveMember;
 use crate::plan::Plan;
+use crate::plan::document::Document;
 use crate::text::Text;
 
 /// The resources that a run uses, and its interrupt signal.
@@ -48,9 +49,20 @@ pub trait Operator {
 pub async fn perform(
     plan: &Plan,
     options: RunOptions,
+    access: Access,
+    operator: &mut (impl Operator + Send),
+) -> Result<(), Vec<Finding>> {
+    perform_document(&plan.clone().into(), options, access, operator).await
+}
+
+/// [`perform`], for a plan with its requirements.
+pub(crate) async fn perform_document(
+    document: &Document,
+    options: RunOptions,
     mut access: Access,
     operator: &mut (impl Operator + Send),
 ) -> Result<(), Vec<Finding>> {
+    let plan: &Plan = document;
     let holder = lock_holder();
     access.journal.write(Fact::Begin(holder.clone(), Box::new(plan.clone())))?;
     let known = Known { plan, seen: plan.base.clone(), done: Vec::new() };

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use crate::action::{Kind, MemberCall};
 use crate::apply::RunOptions;
-use crate::apply::live::{Access, perform};
+use crate::apply::live::{Access, perform_document};
 use crate::cli::args::{Apply, Format, Lock, command_line};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
@@ -35,7 +35,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
     }
     let saved = args.plan.as_deref().map(file::plan).transpose()?;
     let wanted = match (&saved, &args.file) {
-        (Some(plan), _) => Wanted::from(plan),
+        (Some(plan), _) => Wanted::from(&**plan),
         (None, file) => file::topology(file.as_deref().unwrap_or("-".as_ref()))?,
     };
     let mut settings = args.connection.settings(Some(&wanted))?;
@@ -64,6 +64,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             }
             return Ok(if is_healthy { Exit::Done } else { Exit::Refused });
         }
+        console.report(&plan.check_safe_now()?);
         let options = options(args, &plan)?;
         console.report(&machines.check(&plan).await?);
         confirm(&plan, args, console)?;
@@ -84,7 +85,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             journal: Journal::open(&journal::folder()?, &plan)?,
             interrupts,
         };
-        let ended = perform(&plan, options, access, &mut progress).await;
+        let ended = perform_document(&plan, options, access, &mut progress).await;
         conclude(&plan, ended, &progress, console)
     })
 }

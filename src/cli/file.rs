@@ -11,6 +11,7 @@ use tempfile::NamedTempFile;
 use crate::finding::Finding;
 use crate::json;
 use crate::observation::Observation;
+use crate::plan::document::Document;
 use crate::plan::{Plan, Source};
 use crate::topology::{self, Loaded, Topology};
 
@@ -73,8 +74,8 @@ pub(super) fn observation(path: &Path) -> Result<Observation, Finding> {
 }
 
 /// Reads a saved plan.
-pub(super) fn plan(path: &Path) -> Result<Plan, Vec<Finding>> {
-    let plan = Plan::from_json(&text(path)?);
+pub(super) fn plan(path: &Path) -> Result<Document, Vec<Finding>> {
+    let plan = Document::from_json(&text(path)?);
     let about = |finding: Finding| finding.detail(path.display());
     plan.map_err(|findings| findings.into_iter().map(about).collect())
 }
@@ -108,7 +109,7 @@ fn is_topology(file: &Path) -> bool {
 /// Saves a plan atomically, readable only by its owner.
 ///
 /// It overwrites only an earlier plan or an empty file.
-pub(super) fn save(plan: &Plan, path: &Path) -> Result<(), Finding> {
+pub(super) fn save(plan: &Document, path: &Path) -> Result<(), Finding> {
     let folder = path.parent().filter(|folder| *folder != Path::new(""));
     let exists = path.exists();
     if exists && !is_replaceable(path) {

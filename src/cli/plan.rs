@@ -18,6 +18,7 @@ use crate::journal::JournalEntry;
 use crate::json;
 use crate::machines::Machines;
 use crate::observation::Observation;
+use crate::plan::document::Document;
 use crate::plan::{self, Plan, PlanOptions};
 use crate::report::{Depth, dot, failure, github, gitlab, html, markdown, report, text};
 use crate::text::Text;
@@ -94,7 +95,7 @@ struct Task<'a> {
 }
 
 impl Task<'_> {
-    async fn plan(self) -> Result<Plan, Vec<Finding>> {
+    async fn plan(self) -> Result<Document, Vec<Finding>> {
         let args = self.args;
         let mut wanted = file::topology(self.file)?;
         let live = match &args.live {
@@ -111,7 +112,7 @@ impl Task<'_> {
     }
 
     /// Prints and saves the plan, and suggests the next command.
-    fn finish(self, plan: &Plan, console: Console) -> Result<Exit, Vec<Finding>> {
+    fn finish(self, plan: &Document, console: Console) -> Result<Exit, Vec<Finding>> {
         let args = self.args;
         if args.format == Format::Json && !self.is_one {
             console.print_json(&(serde_json::to_string(plan).unwrap_or_default() + "\n"))?;
@@ -186,7 +187,7 @@ fn fail(
 }
 
 /// Plans the steps from the live cluster to the topology file.
-pub(super) fn build(wanted: &Wanted, live: &Observation, requests: &Requests) -> Plan {
+pub(super) fn build(wanted: &Wanted, live: &Observation, requests: &Requests) -> Document {
     let Wanted { source, topology, warnings } = wanted;
     let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
     let restart = if requests.restart == ["all"] {
@@ -200,12 +201,12 @@ pub(super) fn build(wanted: &Wanted, live: &Observation, requests: &Requests) ->
         requests: diff::Requests { restart, replace: named(&requests.replace) },
         allow_outage: requests.allow_outage,
     };
-    plan::build(topology, live, &options)
+    plan::build(topology, live, &options).into()
 }
 
 /// Prints a plan in a format.
 pub(super) fn print(
-    plan: &Plan,
+    plan: &Document,
     format: Format,
     is_verbose: bool,
     console: Console,

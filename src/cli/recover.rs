@@ -14,6 +14,7 @@ use crate::json;
 use crate::machines::Machines;
 use crate::machines::data::{inspect, read_backup, salvage};
 use crate::member::Name;
+use crate::plan::document::Document;
 use crate::recovery;
 use crate::survey::{Disk, Survey};
 
@@ -59,7 +60,7 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         };
         Ok(())
     })?;
-    let plan = plan(&survey);
+    let plan = Document::from(plan(&survey));
     print(&plan, Format::Text, false, console)?;
     let Some(out) = &args.out else { return Ok(Exit::after(&plan.findings)) };
     file::save(&plan, out)?;

@@ -1,45 +1,120 @@
-//! A plan as a file: reviewed in one job, applied in another.
+//! A plan as a file: reviewed in one job, applied in another, perhaps by a later release.
+//!
+//! | check | question | blocks |
+//! |---|---|---|
+//! | intact | Is its id the digest of what was saved? | reading |
+//! | consistent | Do its ids, standings, performers and summary follow from its steps? | reading |
+//! | safe now | Does today's rule book allow its steps? | `apply` |
+//!
+//! Reading uses neither the rule book nor any wording, so both may change between releases.
 
+use std::fmt::Display;
+
+use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use crate::diff::Change;
 use crate::diff::pair::fits;
 use crate::finding::Finding;
 use crate::json;
-use crate::plan::Plan;
+use crate::plan::document::{Document, FORMAT_WITH_REQUIREMENTS, Requirements};
+use crate::plan::{Plan, warnings};
 use crate::safety::Limits;
+
+const HELP: &str = "make the plan again: `etcdplan plan -o PLAN`";
 
 /// A digest of the whole plan except its id.
 pub fn digest(plan: &Plan) -> String {
-    let unnamed = Plan { plan_id: String::new(), ..plan.clone() };
-    let digest = Sha256::digest(json::write(&unnamed));
+    digest_unnamed(&Plan { plan_id: String::new(), ..plan.clone() })
+}
+
+/// The digest of a document whose id is empty.
+pub(super) fn digest_unnamed(unnamed: &impl Serialize) -> String {
+    let digest = Sha256::digest(json::write(unnamed));
     let start = digest.first_chunk().copied().unwrap_or_default();
     format!("{:016x}", u64::from_be_bytes(start))
 }
 
-impl Plan {
-    /// Reads and verifies a saved plan: its steps are judged again, and everything derived from them must
-    /// match the file.
+/// What is read first: in another format, all other fields may differ.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Header {
+    format_version: String,
+    requires: Option<serde_json::Value>,
+}
+
+impl Document {
+    /// Reads a saved plan that is intact and consistent.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
-        const HELP: &str = "make the plan again: `etcdplan plan -o PLAN`";
-        let saved: Self = json::read_versioned(text).map_err(|reason| {
-            Finding::error("E0411", "cannot read this as a saved plan")
-                .detail(reason)
-                .help("if it is a topology file: `etcdplan apply -f FILE`")
-                .help(HELP)
-        })?;
-        let mut again = saved.clone();
+        let requires = json::read::<Header>(text).map_err(unreadable)?.requirements()?;
+        let saved = Self { plan: serde_json::from_str(text).map_err(unreadable)?, requires };
+        if !saved.is_intact(text) {
+            return Err(edited().into());
+        }
+        let plan = saved.plan.consistent(text).ok_or_else(edited)?;
+        Ok(Self { plan, ..saved })
+    }
+
+    /// The digest depends on the order of fields. The text has fields that this release may not know, and
+    /// our types have the order that `jq --sort-keys` may have changed.
+    fn is_intact(&self, text: &str) -> bool {
+        // Unlike `serde_json::Map`, this keeps the order of the text.
+        let Ok(mut fields) = json::read::<serde_yaml::Mapping>(text) else { return false };
+        fields.insert("planID".into(), "".into());
+        digest_unnamed(&fields) == self.plan_id
+            || json::is_same(text, &Self::new(self.plan.clone(), self.requires.clone()))
+    }
+}
+
+impl Header {
+    fn requirements(self) -> Result<Requirements, Finding> {
+        let format = self.format_version;
+        if format != json::FORMAT_VERSION && format != FORMAT_WITH_REQUIREMENTS {
+            return Err(unsupported(format!("it has format {format}")));
+        }
+        let requires = self.requires.map(serde_json::from_value::<Requirements>).transpose();
+        let requires = requires.map_err(|it| unsupported(format!("in `requires`: {it}")))?;
+        let requires = requires.unwrap_or_default();
+        if requires.format_version() != format {
+            return Err(unreadable(format!("its `requires` does not fit format {format}")));
+        }
+        Ok(requires)
+    }
+}
+
+impl Plan {
+    /// Reads a saved plan of format 2 that is intact and consistent. A run judges each step again.
+    pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
+        let Document { plan, requires } = Document::from_json(text)?;
+        if !json::is_default(&requires) {
+            return Err(unsupported("it has a section `requires`").into());
+        }
+        Ok(plan)
+    }
+
+    /// Judges a saved plan by today's rules. `Ok` has the kinds of warning that the plan lacks.
+    pub(crate) fn check_safe_now(&self) -> Result<Vec<Finding>, Vec<Finding>> {
+        let mut today = Self { findings: Vec::new(), ..self.clone() };
+        today.follow(self.steps.clone())?;
+        today.warn(warnings::warnings(&today));
+        today.findings.retain(|new| self.findings.iter().all(|saved| saved.code != new.code));
+        Ok(today.findings)
+    }
+
+    /// This plan with its stages, if the text has all that is derived from its steps.
+    fn consistent(&self, text: &str) -> Option<Self> {
+        let mut again =
+            Self { steps: Vec::new(), stages: vec![self.first_stage()], ..self.clone() };
         // `policy.minCanLose` does not apply to a recovery, which has no alternative.
-        if saved.base.standing().has_quorum() {
-            again.limits.min_can_lose = Limits::from(&saved.topology.policy).min_can_lose;
+        if self.base.standing().has_quorum() {
+            again.limits.min_can_lose = Limits::from(&self.topology.policy).min_can_lose;
         }
-        again.follow(saved.steps.clone())?;
-        let again = again.sealed();
-        if !json::is_same(text, &again) || !again.names_every_member() {
-            let message = "the plan was changed after it was made";
-            return Err(Finding::error("E0413", message).help(HELP).into());
+        for step in &self.steps {
+            again.append(step.clone()).ok()?;
         }
-        Ok(again)
+        again.derive_fields();
+        let is_same = json::write(&again) == json::write(self) && json::agrees(text, &again);
+        (is_same && again.names_every_member()).then_some(again)
     }
 
     /// Whether each live member has a unique, recognizable name: its own, its id, or that of its entry.
@@ -57,4 +132,19 @@ impl Plan {
         self.first_stage().members.len() == self.base.members.len()
             && self.changes.iter().all(is_known)
     }
+}
+
+fn unreadable(reason: impl Display) -> Finding {
+    Finding::error("E0411", "cannot read this as a saved plan")
+        .detail(reason)
+        .help("if it is a topology file: `etcdplan apply -f FILE`")
+        .help(HELP)
+}
+
+fn unsupported(reason: impl Display) -> Finding {
+    Finding::error("E0411", "this plan needs a newer etcdplan").detail(reason).help(HELP)
+}
+
+fn edited() -> Finding {
+    Finding::error("E0413", "the plan was changed after it was made").help(HELP)
 }

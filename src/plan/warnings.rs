@@ -1,6 +1,6 @@
 //! Warnings that reviewers should see before they approve a plan.
 //!
-//! They are all derived from the plan itself, so a saved plan cannot hide them.
+//! They are all derived from the plan itself, so `apply` shows those that a saved plan lacks.
 
 use crate::amount::Size;
 use crate::diff::{Change, ChangeKind};

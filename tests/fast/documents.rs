@@ -91,9 +91,8 @@ fn a_plan_that_says_what_it_does_not_do_is_refused() {
     for change in changes {
         assert_eq!(tampered(change).code, "E0413");
     }
-    // Loading a plan checks it against the rule book again.
     let remove_first = |plan: &mut Value| plan["steps"].as_array_mut().unwrap().swap(0, 4);
-    assert_eq!(tampered(remove_first).code, "E0321");
+    assert_eq!(tampered(remove_first).code, "E0413");
     let text = json::write(&example("replace", "healthy"));
     for (from, to, code) in [
         ("10.0.4.14", "10.0.4.41", "E0413"),

@@ -29,6 +29,7 @@ mod recovery;
 mod report;
 mod rules;
 mod runs;
+mod saved;
 mod servers;
 mod sessions;
 mod settings;

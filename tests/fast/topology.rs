@@ -139,7 +139,7 @@ fn what_a_file_cannot_say_is_made_up_and_told() {
 fn schemas() {
     let schemas = [
         ("topology.v1", schemars::schema_for!(etcdplan::topology::Topology)),
-        ("plan.v2", schemars::schema_for!(etcdplan::plan::Plan)),
+        ("plan.v2", schemars::schema_for!(etcdplan::plan::document::Document)),
         ("observation.v2", schemars::schema_for!(Observation)),
     ];
     for (name, schema) in schemas {

@@ -1,0 +1,66 @@
+//! The plan document: a [`Plan`], and what it requires of the program that performs it.
+
+use std::ops::Deref;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::json;
+use crate::plan::{Plan, saved};
+
+/// The `formatVersion` of a plan with requirements. A program that reads only format 2 refuses it.
+pub(super) const FORMAT_WITH_REQUIREMENTS: &str = "3";
+
+/// What will be done to a cluster, and everything that people need to judge it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, JsonSchema)]
+#[schemars(rename = "Plan")]
+pub struct Document {
+    #[serde(flatten)]
+    pub(super) plan: Plan,
+    /// What `apply` must do besides the steps. A plan that has this section has `formatVersion` 3.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(super) requires: Requirements,
+}
+
+/// What a program must not skip. It refuses a plan with a requirement that it does not know.
+// Each field is left out at its default, so that a new one changes no other plan.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct Requirements {}
+
+impl Document {
+    /// Joins a plan and its requirements under one id.
+    pub fn new(plan: Plan, requires: Requirements) -> Self {
+        let format_version = requires.format_version().to_owned();
+        let plan = Plan { format_version, plan_id: String::new(), ..plan };
+        let mut document = Self { plan, requires };
+        document.plan.plan_id = saved::digest_unnamed(&document);
+        document
+    }
+
+    /// What `apply` must do besides the steps.
+    pub fn requires(&self) -> &Requirements {
+        &self.requires
+    }
+}
+
+impl Requirements {
+    pub(super) fn format_version(&self) -> &'static str {
+        if json::is_default(self) { json::FORMAT_VERSION } else { FORMAT_WITH_REQUIREMENTS }
+    }
+}
+
+impl From<Plan> for Document {
+    fn from(plan: Plan) -> Self {
+        Self { plan, requires: Requirements::default() }
+    }
+}
+
+impl Deref for Document {
+    type Target = Plan;
+
+    fn deref(&self) -> &Plan {
+        &self.plan
+    }
+}
