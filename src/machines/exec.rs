@@ -31,7 +31,13 @@ impl Machines {
         let action: &'static str = (&job.task).into();
         let member = job.name();
         let on_line: &mut OnLine<'_> = &mut |_, line| say(format!("{member}: {line}").into());
-        self.execute(program, action, job, limit.0, on_line).await
+        self.execute(program, action, job, limit.0, on_line).await?;
+        let aside =
+            job.differing_suffix().and_then(|_| environment(job).remove("ETCDPLAN_ASIDE_DIR"));
+        if let Some(dir) = aside.filter(|dir| !dir.is_empty()) {
+            say(format!("the data of {} is kept in {dir}", job.member).into());
+        }
+        Ok(())
     }
 
     /// What the program `check` prints, if there is one.
@@ -106,6 +112,13 @@ fn environment(job: &Job) -> BTreeMap<String, String> {
         for (name, dir) in [("DIR", &place.data_dir), ("WAL_DIR", &place.wal_dir)] {
             let aside = dir.as_ref().map(|dir| data::aside(dir, lost));
             set(&format!("ETCDPLAN_ASIDE_{name}"), aside.unwrap_or_default());
+        }
+    }
+    if let Some(suffix) = job.differing_suffix() {
+        set("ETCDPLAN_CLUSTER_ID", text(job.cluster));
+        for (name, dir) in [("DIR", &place.data_dir), ("WAL_DIR", &place.wal_dir)] {
+            let aside = dir.as_ref().map(|dir| format!("{}.{suffix}", dir.trim_end_matches('/')));
+            set(&format!("ETCDPLAN_ASIDE_{name}"), text(aside));
         }
     }
     if let HostTask::Restore { from, raise_revisions, token, .. } = &job.task {

@@ -151,12 +151,22 @@ impl Job {
         matches!(self.task, HostTask::Start { .. } | HostTask::Restart { .. })
     }
 
+    /// If the job puts aside a removed member's data, which differs from the others': what the new name ends
+    /// in. It is no cluster id, so a recovery never restores from that data.
+    pub(super) fn differing_suffix(&self) -> Option<String> {
+        let HostTask::PutAside { cluster, .. } = self.task else { return None };
+        let differs = self.recovery.is_none() && self.cluster == Some(cluster);
+        self.live.as_ref().filter(|_| differs).map(|live| format!("differs-{}", live.id))
+    }
+
     /// The member and cluster ids as encoded in the WAL: fields 1 and 2 of `Metadata` in etcd's
     /// `etcdserver.proto`. Empty if they are not known yet.
     pub(super) fn ids(&self) -> Vec<u8> {
         let mut member = self.live.as_ref().map(|live| live.id.0);
         let mut cluster = self.cluster.filter(|_| member.is_some());
-        if let HostTask::PutAside { cluster: lost, .. } = &self.task {
+        if let HostTask::PutAside { cluster: lost, .. } = &self.task
+            && self.differing_suffix().is_none()
+        {
             // Match the data of any member of the lost cluster.
             (member, cluster) = (None, Some(*lost));
         }

@@ -69,6 +69,9 @@ impl Script {
             HostTask::Stop { .. } => ("stop", file!("stop")),
             HostTask::Wipe { .. } => ("clear the data of", file!("wipe")),
             HostTask::MoveData { .. } => ("move the data of", file!("move_data")),
+            HostTask::PutAside { .. } if job.differing_suffix().is_some() => {
+                ("put aside the data of", file!("put_aside_removed"))
+            }
             HostTask::PutAside { .. } => ("put aside the data of", file!("put_aside")),
             HostTask::Restore { .. } => ("restore the data of", file!("restore")),
         };
@@ -143,6 +146,7 @@ fn values(job: &Job, host: &Host) -> Vec<(&'static str, String)> {
     ];
     if let HostTask::PutAside { cluster, .. } = &job.task {
         values.push(("CLUSTER", cluster.to_string()));
+        values.extend(job.differing_suffix().map(|suffix| ("SUFFIX", suffix)));
     }
     if let HostTask::Restore { token, peer_urls, from, raise_revisions, .. } = &job.task {
         let (backup, sha256) = match from {

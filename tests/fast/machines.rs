@@ -1,5 +1,6 @@
 //! Work on machines. The scripts run locally, with a fake etcd that writes the same files as the real one.
 
+mod differing;
 mod exec;
 mod preflight;
 mod scripts;
@@ -78,6 +79,10 @@ fn job(topology: &Topology, task: HostTask) -> Job {
     let name = Some("m3".into());
     let live =
         LiveMember { id: MEMBER, name, peer_urls: peer_urls.clone(), ..LiveMember::default() };
+    let recovery = match task {
+        HostTask::PutAside { cluster, .. } => Some((cluster, ClusterId(1))),
+        _ => None,
+    };
     Job {
         plan: "9f2c41d000000000".to_owned(),
         step: 3,
@@ -87,7 +92,7 @@ fn job(topology: &Topology, task: HostTask) -> Job {
         entry: topology.member("m3").cloned(),
         members: vec![("m3".into(), peer_urls)],
         cluster: Some(CLUSTER),
-        recovery: None,
+        recovery,
     }
 }
 
