@@ -28,6 +28,11 @@ pub trait World {
     /// Looks at the cluster and its machines, and checks that this run still holds the lock.
     fn look(&mut self) -> impl Future<Output = Look>;
 
+    /// Lets the operator hold the run before an action. `Ok(true)`: it was held, so the look is out of date.
+    fn pause(&mut self, _before: &Action) -> impl Future<Output = Result<bool, Finding>> {
+        async { Ok(false) }
+    }
+
     /// Performs an action, which is safe to repeat. Only the next look shows the outcome: after *not yet* the
     /// action may still take effect; after any other error it will not, even if retried.
     fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Finding>>;
@@ -112,10 +117,20 @@ pub async fn apply(
     loop {
         let look = world.look().await;
         let now = world.now();
-        let next = run.next(&look, now.saturating_sub(before));
+        let mut next = run.next(&look, now.saturating_sub(before));
         before = now;
         let standing = look.cluster.as_ref().ok().map(ClusterModel::standing);
         world.note(Event::Look(run.done(), standing))?;
+        if let Next::Act(action) = &next {
+            match world.pause(action).await {
+                Ok(false) => {}
+                Ok(true) => {
+                    before = world.now();
+                    continue;
+                }
+                Err(stop) => next = Next::End(Err(stop.into())),
+            }
+        }
         match next {
             Next::Act(action) => {
                 world.note(Event::Act(&action))?;

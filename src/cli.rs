@@ -15,9 +15,12 @@ mod live;
 mod plan;
 mod progress;
 mod recover;
+mod relay;
+mod sandbox;
 mod status;
 mod validate;
 
+use std::fs;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser as _};
@@ -28,10 +31,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::finding::{Finding, Severity};
 use crate::json;
 use crate::observation::Observation;
+use crate::plan as plans;
 use crate::topology::Topology;
-use crate::{plan as plans, sandbox};
 
-use args::{Cli, Command, Sandbox, Schema};
+use args::{Cli, Command, Schema};
 use console::Console;
 
 /// How a command ended. The codes never change.
@@ -84,9 +87,12 @@ impl Exit {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
+    // Installed completion scripts of the first release ask the program on every TAB.
+    clap_complete::CompleteEnv::with_factory(Cli::command).var("ETCDPLAN_COMPLETE").complete();
     let mut console = Console::new();
     let ended = match Cli::try_parse() {
         Ok(cli) => {
+            console::use_colour(cli.color);
             console.is_quiet = cli.quiet;
             console.can_redraw &= !cli.quiet;
             console.reports_json = cli.command.fails_in_json();
@@ -125,27 +131,23 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
         Command::Recover(args) => recover::run(args, console),
         Command::Inspect(args) => recover::inspect_disk(args, console),
         Command::Salvage(args) => recover::salvage_disk(args, console),
-        Command::Sandbox(Sandbox::Up { etcd, members, first_address, dir }) => {
-            let (folder, etcd) = (dir.clone(), etcd.clone());
-            let (members, first_address) = (*members, *first_address);
-            let wanted = sandbox::Sandbox { folder, etcd, members, first_address };
-            let file = block_on(sandbox::up(&wanted))?;
-            console.note(format!("Change the file, then: `etcdplan plan -f {}`", file.display()));
-            console.print(&format!("{}\n", file.display()))
-        }
-        Command::Sandbox(Sandbox::Down { dir }) => {
-            let ended = block_on(async { Ok(sandbox::down(dir).await?) })?;
-            console.note(format!("{ended} processes ended, `{}` deleted", dir.display()));
-            Ok(Exit::Done)
-        }
-        Command::Explain { code } => explain::run(code.as_deref(), console),
+        Command::Relay { old, new } => relay::run(old, new, console),
+        Command::Sandbox(args) => sandbox::run(args, console),
+        Command::Explain { codes, format } => explain::run(codes, *format, console),
         Command::Schema { name } => console.print(&schema(*name)),
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(*shell, &mut Cli::command(), "etcdplan", &mut script);
             console.print(&String::from_utf8_lossy(&script))
         }
-        Command::Man { dir } => {
+        Command::Man { dir: None } => {
+            let mut page = Vec::new();
+            let rendered = clap_mangen::Man::new(Cli::command()).render(&mut page);
+            rendered.map_err(|error| Finding::error("E0002", error))?;
+            console.print(&String::from_utf8_lossy(&page))
+        }
+        Command::Man { dir: Some(dir) } => {
+            fs::create_dir_all(dir).map_err(|error| file::unwritable(dir, &error))?;
             let pages = clap_mangen::generate_to(Cli::command(), dir);
             pages.map_err(|error| file::unwritable(dir, &error))?;
             Ok(Exit::Done)

@@ -119,8 +119,12 @@ impl fmt::Display for Fact {
 }
 
 /// Where journals are: `$XDG_STATE_HOME/etcdplan`, by default `~/.local/state/etcdplan`.
+/// `ETCDPLAN_STATE_DIR` overrides it.
 pub fn folder() -> Result<PathBuf, Finding> {
     let path = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    if let Some(folder) = path("ETCDPLAN_STATE_DIR") {
+        return Ok(folder);
+    }
     let state = path("XDG_STATE_HOME").or_else(|| Some(path("HOME")?.join(".local/state")));
     let nowhere = || io::Error::other("neither XDG_STATE_HOME nor HOME is set");
     let state = state.ok_or_else(|| unwritten(Path::new("journal"), &nowhere()))?;

@@ -40,9 +40,14 @@ pub struct Sandbox {
 /// Starts a new cluster that keeps all its files in the sandbox folder, and returns the path of its topology
 /// file. If the cluster fails to start, the folder is deleted.
 pub async fn up(sandbox: &Sandbox) -> Result<PathBuf, Vec<Finding>> {
+    up_named(sandbox, "sandbox").await
+}
+
+/// [`up`], for a cluster with this name.
+pub(crate) async fn up_named(sandbox: &Sandbox, name: &str) -> Result<PathBuf, Vec<Finding>> {
     let folder = &sandbox.folder;
     let file = folder.join("topology.yaml");
-    let text = sandbox.topology()?;
+    let text = sandbox.topology(name)?;
     let topology = load(&file.display().to_string(), text.as_bytes())?.topology;
     fs::create_dir(folder).and_then(|()| fs::write(&file, &text)).map_err(|error| {
         Finding::error("E0506", format!("cannot make `{}`: {error}", folder.display()))
@@ -80,14 +85,24 @@ async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
 /// Stops every process of a sandbox, including members that a plan added, and deletes its folder. Returns the
 /// number of processes.
 pub async fn down(folder: &Path) -> Result<usize, Finding> {
+    let count = stop(folder).await?;
+    fs::remove_dir_all(folder).map_err(|error| {
+        Finding::error("E0506", format!("cannot delete `{}`: {error}", folder.display()))
+    })?;
+    Ok(count)
+}
+
+/// [`down`], but the folder stays.
+pub(crate) async fn stop(folder: &Path) -> Result<usize, Finding> {
     let file = fs::read_to_string(folder.join("topology.yaml")).unwrap_or_default();
     if !file.starts_with(MARK) {
         let message = format!("`{}` is not a sandbox", folder.display());
         return Err(Finding::refusal("E0508", message).help("name its folder: `--dir DIR`"));
     }
-    let count = processes(folder).len();
+    let running = || -> Vec<_> { processes(folder).iter().filter_map(|it| it.pid).collect() };
+    let count = running().len();
     for round in 0..PATIENCE {
-        let left = processes(folder);
+        let left = running();
         if left.is_empty() {
             break;
         }
@@ -98,27 +113,35 @@ pub async fn down(folder: &Path) -> Result<usize, Finding> {
         }
         sleep(Duration::from_millis(100)).await;
     }
-    fs::remove_dir_all(folder).map_err(|error| {
-        Finding::error("E0506", format!("cannot delete `{}`: {error}", folder.display()))
-    })?;
     Ok(count)
 }
 
-/// The processes that the driver has started below a folder and that still run.
-fn processes(folder: &Path) -> Vec<Pid> {
+/// A process that the driver has started.
+pub(crate) struct Process {
+    pub member: String,
+    pub host: String,
+    /// `None`: it has ended.
+    pub pid: Option<Pid>,
+}
+
+pub(crate) fn processes(folder: &Path) -> Vec<Process> {
     let below = |folder: PathBuf| entries(&folder).unwrap_or_default();
-    let running = |place: PathBuf| {
+    let running = |place: &Path| {
         let pid = fs::read_to_string(place.join("etcd.pid")).ok()?;
         let pid = Pid::from_raw(pid.trim().parse().ok()?)?;
         // The pid may have been reused, so check the working directory.
         let works_in = fs::read_link(format!("/proc/{}/cwd", pid.as_raw_nonzero())).ok()?;
         (works_in == place.canonicalize().ok()?).then_some(pid)
     };
-    below(folder.join("members")).into_iter().flat_map(below).filter_map(running).collect()
+    let name = |path: &Path| Some(path.file_name()?.to_string_lossy().into_owned());
+    let process = |place: PathBuf| {
+        Some(Process { member: name(place.parent()?)?, host: name(&place)?, pid: running(&place) })
+    };
+    below(folder.join("members")).into_iter().flat_map(below).filter_map(process).collect()
 }
 
 impl Sandbox {
-    fn topology(&self) -> Result<String, Finding> {
+    fn topology(&self, name: &str) -> Result<String, Finding> {
         let first = self.first_address.unwrap_or_else(free_address);
         if !first.is_loopback() {
             let message = format!("{first} is not a loopback address");
@@ -135,6 +158,8 @@ impl Sandbox {
             Finding::error("E0506", format!("cannot use `{}`: {error}", self.etcd))
         })?;
         let etcd = serde_json::Value::from(etcd.display().to_string());
+        let name =
+            if name == "sandbox" { name } else { &serde_json::Value::from(name).to_string() };
         let member = |number: u8| {
             let address = Ipv4Addr::from_bits(first.to_bits() + u32::from(number));
             let urls =
@@ -144,7 +169,7 @@ impl Sandbox {
         let members: String = (0..self.members).map(member).collect();
         let is_even = self.members.is_multiple_of(2);
         Ok(format!(
-            "{MARK}apiVersion: etcdplan/v1\ncluster: {{ name: sandbox }}\n\
+            "{MARK}apiVersion: etcdplan/v1\ncluster: {{ name: {name} }}\n\
              driver: {{ kind: process, process: {{ etcd: {etcd}, root: members }} }}\n\
              policy: {{ stepTimeout: 1m, allowEvenVoters: {is_even} }}\nmembers:\n{members}"
         ))

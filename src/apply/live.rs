@@ -43,6 +43,11 @@ pub trait Operator {
 
     /// Asks whether the last script shown has been run. Also false if there is no operator to ask.
     fn confirm(&mut self) -> impl Future<Output = bool>;
+
+    /// See [`World::pause`].
+    fn pause(&mut self, _before: &Action) -> impl Future<Output = Result<bool, Finding>> {
+        async { Ok(false) }
+    }
 }
 
 /// Performs a plan on real servers. `Err` says why it stopped; running it again continues.
@@ -125,6 +130,10 @@ impl<O: Operator + Send> World for Live<'_, O> {
         }
         self.known.done.push(action.clone());
         Ok(())
+    }
+
+    async fn pause(&mut self, before: &Action) -> Result<bool, Finding> {
+        self.operator.pause(before).await
     }
 
     fn note(&mut self, event: Event<'_>) -> Result<(), Finding> {

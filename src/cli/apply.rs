@@ -27,6 +27,10 @@ use crate::report::status;
 
 pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> {
     let console = Console { can_ask: console.can_ask && !args.no_input, ..console };
+    if args.pause && !console.can_ask {
+        let message = "`--pause` needs a terminal: to stop after a step, pass `--until`";
+        return Err(Finding::error("E0005", message).into());
+    }
     // Checked even if nothing would change, so that a pipeline fails now and not on its first real change.
     if !args.yes && !console.can_ask {
         let finding = Finding::error("E0005", "cannot ask for confirmation: pass `--yes`")
@@ -78,6 +82,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         // Until now, Ctrl-C ended the program at once.
         let interrupts = count_interrupts(console)?;
         let mut progress = ProgressView::new(&plan, interrupts.clone(), console);
+        progress.pauses = args.pause;
         let access = Access {
             cluster: cluster.into(),
             machines,
@@ -148,7 +153,7 @@ fn confirm(plan: &Plan, args: &Apply, console: Console) -> Result<(), Finding> {
 
 fn ask(question: &str, answer: &str, console: Console) -> Result<(), Finding> {
     console.note("");
-    if console.ask(format!("{question} type `{answer}`")) == answer {
+    if console.ask(format!("{question} type `{answer}`")).as_deref() == Some(answer) {
         return Ok(());
     }
     Err(Finding::error("E0007", "cancelled: the answer did not match; nothing was changed"))

@@ -1,21 +1,26 @@
 //! Every command and flag, with the help that it prints.
 
 mod backup;
+mod recovery;
+mod sandbox;
 mod status;
 
-use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use clap::builder::Styles;
 use clap::builder::styling::AnsiColor;
 use clap::parser::ValueSource;
-use clap::{ArgGroup, Args, CommandFactory as _, Parser, Subcommand, ValueEnum, value_parser};
+use clap::{
+    ArgAction, ArgGroup, Args, ColorChoice, CommandFactory as _, Parser, Subcommand, ValueEnum,
+};
 use color_print::cstr;
 
 use crate::amount::TimeSpan;
 use crate::cli::connection::Connection;
 
 pub(super) use backup::{Backup, BackupCommand};
+pub(super) use recovery::{DataDir, Recover, Salvage};
+pub(super) use sandbox::Sandbox;
 pub(super) use status::{Status, StatusFormat};
 
 /// What `etcdplan --help` prints. It fits a terminal of 80 by 24.
@@ -58,10 +63,24 @@ const STYLES: Styles = Styles::styled()
 #[derive(Debug, Parser)]
 #[command(name = "etcdplan", version, override_help = OVERVIEW, styles = STYLES)]
 #[command(max_term_width = 100, disable_help_subcommand = true)]
+#[command(propagate_version = true, disable_version_flag = true)]
 pub(super) struct Cli {
     /// Print only the result, and errors
     #[arg(short, long, global = true)]
     pub(super) quiet: bool,
+    /// When to use colours
+    #[arg(long, global = true, value_name = "WHEN", default_value = "auto")]
+    pub(super) color: ColorChoice,
+    // Every command accepts the next two. Those that explain or ask define them again, and show them.
+    /// Explain every step
+    #[arg(short, long, global = true, hide = true)]
+    verbose: bool,
+    /// Never ask
+    #[arg(long, global = true, hide = true)]
+    no_input: bool,
+    /// Print the version
+    #[arg(short = 'V', long, global = true, hide = true, action = ArgAction::Version)]
+    version: Option<bool>,
     #[command(subcommand)]
     pub(super) command: Command,
 }
@@ -95,8 +114,12 @@ pub(super) enum Command {
     Sandbox(Sandbox),
     /// Explain a code such as E0310
     Explain {
-        /// The code; without one, all codes are listed
-        code: Option<String>,
+        /// The codes; without any, all codes are listed
+        #[arg(value_name = "CODE")]
+        codes: Vec<String>,
+        /// Output format
+        #[arg(long, hide = true, default_value = "text")]
+        format: TextOrJson,
     },
     /// Print a JSON Schema, for editors and other programs
     #[command(hide = true)]
@@ -109,7 +132,27 @@ pub(super) enum Command {
     Completions { shell: clap_complete::Shell },
     /// Write the manual pages, for packages
     #[command(hide = true)]
-    Man { dir: PathBuf },
+    Man {
+        /// Folder for all pages; without one, the main page is printed
+        dir: Option<PathBuf>,
+    },
+    /// Forward connections from a member's old address to its new one, until Ctrl-C
+    #[command(hide = true)]
+    Relay {
+        /// HOST:PORT to listen at
+        #[arg(value_parser = host_and_port)]
+        old: String,
+        /// HOST:PORT to connect to
+        #[arg(value_parser = host_and_port)]
+        new: String,
+    },
+}
+
+fn host_and_port(text: &str) -> Result<String, &'static str> {
+    match text.rsplit_once(':') {
+        Some((host, port)) if !host.contains('/') && port.parse::<u16>().is_ok() => Ok(text.into()),
+        _ => Err("write it as `10.0.4.11:2380`"),
+    }
 }
 
 impl Command {
@@ -118,6 +161,7 @@ impl Command {
         match self {
             Self::Status(args) => args.format == StatusFormat::Json,
             Self::Backup(args) => args.format == TextOrJson::Json,
+            Self::Explain { format, .. } => *format == TextOrJson::Json,
             _ => false,
         }
     }
@@ -227,6 +271,9 @@ pub(super) struct Apply {
     /// Stop after this step, for example s3
     #[arg(long, value_name = "STEP", value_parser = step_number)]
     pub(super) until: Option<usize>,
+    /// Ask before each step; needs a terminal
+    #[arg(long, hide = true)]
+    pub(super) pause: bool,
     /// Time limit for each step, instead of the file's
     #[arg(long, value_name = "10m")]
     pub(super) step_timeout: Option<TimeSpan>,
@@ -308,6 +355,12 @@ pub(super) struct Adopt {
     /// Write a new file, instead of standard output
     #[arg(short, long, value_name = "FILE")]
     pub(super) out: Option<PathBuf>,
+    /// Overwrite that file if it exists
+    #[arg(long, hide = true, requires = "out")]
+    pub(super) force: bool,
+    /// Adopt a recorded cluster (see `observe`), offline
+    #[arg(long, hide = true, value_name = "FILE")]
+    pub(super) live: Option<PathBuf>,
     #[command(flatten)]
     pub(super) connection: Connection,
 }
@@ -318,86 +371,11 @@ pub(super) enum TextOrJson {
     Json,
 }
 
-#[derive(Debug, Args)]
-#[command(after_help = cstr!("\
-<bold,green>Examples:</>
-  etcdplan recover -f prod.yaml --lost infra1 --lost infra2 -o recovery.json
-  etcdplan apply recovery.json"))]
-pub(super) struct Recover {
-    /// Topology file
-    #[arg(short, long)]
-    pub(super) file: PathBuf,
-    /// Member that is gone for good and will never start again
-    #[arg(long, value_name = "NAME")]
-    pub(super) lost: Vec<String>,
-    /// What `inspect` printed on a member's machine
-    #[arg(long, value_name = "NAME=FILE", value_parser = named_file)]
-    pub(super) disk: Vec<(String, PathBuf)>,
-    /// Restore this backup instead of the newest surviving data
-    #[arg(long, value_name = "FILE")]
-    pub(super) backup: Option<PathBuf>,
-    /// Where to save the plan, for `apply`
-    #[arg(short, long, value_name = "PLAN")]
-    pub(super) out: Option<PathBuf>,
-    #[command(flatten)]
-    pub(super) connection: Connection,
-}
-
-/// Reads `infra0=infra0.json`.
-fn named_file(text: &str) -> Result<(String, PathBuf), &'static str> {
-    let (name, file) = text.split_once('=').ok_or("write it as `infra0=infra0.json`")?;
-    Ok((name.to_owned(), file.into()))
-}
-
-#[derive(Debug, Args)]
-pub(super) struct DataDir {
-    /// etcd's data directory
-    pub(super) dir: PathBuf,
-    /// Its WAL directory, if etcd runs with `--wal-dir`
-    #[arg(long, value_name = "DIR")]
-    pub(super) wal_dir: Option<PathBuf>,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct Salvage {
-    #[command(flatten)]
-    pub(super) data: DataDir,
-    /// Database file to write
-    #[arg(short, long, value_name = "FILE")]
-    pub(super) out: PathBuf,
-    /// The etcd binary that replays the WAL; use the version that wrote it
-    #[arg(long, value_name = "PROGRAM", default_value = "etcd")]
-    pub(super) etcd: PathBuf,
-}
-
-#[derive(Debug, Subcommand)]
-pub(super) enum Sandbox {
-    /// Start a new cluster on this machine
-    Up {
-        /// The etcd program: a path, or a name on PATH
-        #[arg(long, value_name = "PROGRAM", default_value = "etcd")]
-        etcd: String,
-        /// Number of members
-        #[arg(long, value_name = "N", default_value = "3", value_parser = value_parser!(u8).range(1..=9))]
-        members: u8,
-        /// The loopback address of the first member; the others follow
-        #[arg(long, value_name = "ADDRESS")]
-        first_address: Option<Ipv4Addr>,
-        /// New folder for the members' data and the topology file
-        #[arg(long, default_value = "sandbox")]
-        dir: PathBuf,
-    },
-    /// Stop all members, including any added later, and delete their data
-    Down {
-        /// The sandbox's folder
-        #[arg(long, default_value = "sandbox")]
-        dir: PathBuf,
-    },
-}
-
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(super) enum Schema {
     Topology,
+    // The JSON of several files is one plan a line.
+    #[value(alias = "fleet")]
     Plan,
     Observation,
 }

@@ -53,6 +53,10 @@ impl Connection {
         let gave_https = endpoints.any(|url| url.trim().starts_with("https:"));
         let given = sources.into_iter().reduce(Self::or).unwrap_or_default();
         let Connect { endpoints, ca_file, cert_file, key_file, user, .. } = given.references()?;
+        if endpoints.is_empty() {
+            let help = "pass `-f FILE` or `--endpoints URL`, or set ETCDPLAN_ENDPOINTS";
+            return Err(Finding::error("E0001", "no cluster given").help(help));
+        }
         let password = match given.user.as_ref().and_then(|user| user.split_once(':')) {
             Some((_, password)) => Some(password.to_owned()),
             None if user.is_some() => password(wanted)?,
@@ -81,10 +85,6 @@ impl Connection {
         if let Some((_, problem)) = endpoints.problems().next() {
             let finding = Finding::error("E0001", format!("invalid endpoint{problem}"));
             return Err(finding.help("write it as `https://10.0.4.11:2379`"));
-        }
-        if endpoints.is_empty() {
-            let help = "pass `-f FILE` or `--endpoints URL`, or set ETCDPLAN_ENDPOINTS";
-            return Err(Finding::error("E0001", "no cluster given").help(help));
         }
         let name = |user: &String| user.split(':').next().unwrap_or_default().to_owned();
         Ok(Connect {

@@ -131,13 +131,22 @@ impl Console {
         let _ = io::stdout().write_all(b"\x1b[H\x1b[J");
     }
 
-    /// Asks a question. An answer that cannot be read is empty.
-    pub(super) fn ask(self, question: impl Into<Text>) -> String {
+    /// Asks a question. `None`: the input has ended, or cannot be read.
+    pub(super) fn ask(self, question: impl Into<Text>) -> Option<String> {
         self.redraw("");
         write_stderr(&format!("{}: ", paint(&question.into())));
         let mut answer = String::new();
-        let _ = io::stdin().read_line(&mut answer);
-        answer.trim().to_owned()
+        let length = io::stdin().read_line(&mut answer).ok()?;
+        (length > 0).then(|| answer.trim().to_owned())
+    }
+}
+
+/// Applies `--color`, which overrides the environment.
+pub(super) fn use_colour(when: clap::ColorChoice) {
+    match when {
+        clap::ColorChoice::Auto => {}
+        clap::ColorChoice::Always => anstream::ColorChoice::Always.write_global(),
+        clap::ColorChoice::Never => anstream::ColorChoice::Never.write_global(),
     }
 }
 

@@ -1,6 +1,9 @@
 //! `etcdplan explain`: what a code means.
 
+use serde_json::{Value, json};
+
 use crate::cli::Exit;
+use crate::cli::args::TextOrJson;
 use crate::cli::console::{Console, paint};
 use crate::finding::Finding;
 use crate::spelling::nearest;
@@ -9,23 +12,49 @@ use crate::text::Text;
 /// One heading per code: `## E0310 Quorum would be lost`.
 const PAGES: &str = include_str!("../errors.md");
 
-pub(super) fn run(code: Option<&str>, console: Console) -> Result<Exit, Vec<Finding>> {
-    let Some(asked) = code else {
-        let titles = pages().map(|page| page.lines().next().unwrap_or_default());
-        return console.print(&(titles.collect::<Vec<_>>().join("\n") + "\n"));
+pub(super) fn run(
+    codes: &[String],
+    format: TextOrJson,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
+    let shown: Vec<_> = if codes.is_empty() {
+        pages().filter_map(|page| page.lines().next()).collect()
+    } else {
+        codes.iter().map(|code| find(code)).collect::<Result<_, _>>()?
     };
+    if format == TextOrJson::Json {
+        let codes: Value = shown.into_iter().map(as_json).collect();
+        return console.print_json(&format!("{:#}\n", json!({ "codes": codes })));
+    }
+    let text = shown.join("\n");
+    let lines = text.trim_end().lines().map(|line| paint(&Text::from(line)) + "\n");
+    console.print(&lines.collect::<String>())
+}
+
+/// The page of `E0310`, which may also be written `e310`, `310` or `[E0310]`.
+fn find(asked: &str) -> Result<&'static str, Finding> {
     let asked = asked.to_uppercase();
-    let Some(page) = pages().find(|page| page.starts_with(&asked) && !asked.is_empty()) else {
-        let finding = Finding::error("E0001", format!("unknown code `{asked}`"));
+    let bare = asked.trim_matches(|c: char| !c.is_alphanumeric());
+    let letter = if bare.starts_with('W') { 'W' } else { 'E' };
+    let code = format!("{letter}{:0>4}", bare.trim_start_matches(letter));
+    let page = |start: &str| pages().find(|page| page.starts_with(start) && !start.is_empty());
+    page(&asked).or_else(|| page(&code)).ok_or_else(|| {
         let codes = pages().filter_map(|page| page.split(' ').next());
         let help = match nearest(&asked, codes) {
             Some(code) => format!("did you mean `{code}`?"),
             None => "list all codes: `etcdplan explain`".to_owned(),
         };
-        return Err(finding.help(help).into());
-    };
-    let lines = page.trim_end().lines().map(|line| paint(&Text::from(line)) + "\n");
-    console.print(&lines.collect::<String>())
+        Finding::error("E0001", format!("unknown code `{asked}`")).help(help)
+    })
+}
+
+/// A page, or its heading alone.
+fn as_json(page: &str) -> Value {
+    let (heading, text) = page.split_once('\n').unwrap_or((page, ""));
+    let (code, title) = heading.split_once(' ').unwrap_or_default();
+    let severity = if code.starts_with('W') { "warning" } else { "error" };
+    let fields = [("code", code), ("severity", severity), ("title", title), ("text", text)];
+    fields.into_iter().filter(|(_, value)| !value.is_empty()).collect()
 }
 
 /// The page of each code, without the leading `## `.

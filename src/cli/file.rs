@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf, absolute};
 
 use sha2::{Digest as _, Sha256};
@@ -127,6 +128,23 @@ pub(super) fn save(plan: &Document, path: &Path) -> Result<(), Finding> {
         placed.map_err(|error| error.error)
     };
     write().map(drop).map_err(|error: io::Error| unwritable(path, &error))
+}
+
+/// Writes a file atomically, in place of any that is there. The umask applies to `mode`.
+pub(super) fn replace(path: &Path, text: &str, mode: u32) -> Result<(), Finding> {
+    let write = || {
+        // A rename would replace `/dev/stdout` itself.
+        if path.starts_with("/dev/fd") || path.parent() == Some("/dev".as_ref()) {
+            return File::options().append(true).open(path)?.write_all(text.as_bytes());
+        }
+        let mut options = tempfile::Builder::new();
+        options.permissions(fs::Permissions::from_mode(mode));
+        let mut file = options.tempfile_in(path.with_file_name("."))?;
+        file.write_all(text.as_bytes())?;
+        file.as_file().sync_all()?;
+        file.persist(path).map(drop).map_err(|error| error.error)
+    };
+    write().map_err(|error| unwritable(path, &error))
 }
 
 /// Whether a file is safe to overwrite: it is empty, or an earlier plan.

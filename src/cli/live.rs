@@ -93,7 +93,10 @@ pub(super) fn observe(args: &args::Cluster, console: Console) -> Result<Exit, Ve
 
 /// `etcdplan adopt`: the live cluster as a topology file.
 pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Finding>> {
-    let live = block_on(look(&args.connection.cluster(None)?))?;
+    let live = match &args.live {
+        Some(recording) => file::observation(recording)?,
+        None => block_on(look(&args.connection.cluster(None)?))?,
+    };
     let mut connect = args.connection.connect()?;
     // Paths in a topology file are relative to the file, but flags are relative to the working directory.
     if args.out.as_deref().and_then(Path::parent).is_some_and(|folder| folder != Path::new("")) {
@@ -106,6 +109,10 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
     let (text, warnings) = adopt::adopt(&live, args.name.as_deref(), &connect);
     console.report(&warnings);
     let Some(path) = &args.out else { return console.print(&text) };
+    if args.force {
+        file::replace(path, &text, 0o666)?;
+        return Ok(Exit::Done);
+    }
     let mut options = OpenOptions::new();
     let written = options.write(true).create_new(true).open(path);
     // A partial file would block the next attempt.

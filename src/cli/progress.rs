@@ -53,6 +53,10 @@ pub(super) struct ProgressView {
     pub(super) standing: Option<Standing>,
     /// Whether anything may have been changed.
     pub(super) has_acted: bool,
+    /// `--pause`
+    pub(super) pauses: bool,
+    /// The last action that the operator has allowed. Its retries need no question.
+    allowed: Option<Action>,
     /// When the current step began.
     began: Option<Instant>,
     /// When the reason for waiting was last logged.
@@ -72,6 +76,8 @@ impl ProgressView {
             leader_moves: moves.map(|step| step.id).collect(),
             standing: None,
             has_acted: false,
+            pauses: false,
+            allowed: None,
             began: None,
             logged: None,
         }
@@ -85,11 +91,8 @@ fn moves_leader(action: &Action) -> bool {
 impl Operator for ProgressView {
     /// Called at every look, which is also what moves the spinner.
     fn show(&mut self, event: Event<'_>) {
-        let is_under_way = matches!(event, Event::Act(action) if moves_leader(action))
-            && self.leader_moves.contains(&self.seen);
-        let is_told = !matches!(event, Event::Look(..) | Event::Answer(_));
-        while is_told && self.done + usize::from(is_under_way) < self.seen {
-            self.finish();
+        if !matches!(event, Event::Look(..) | Event::Answer(_)) {
+            self.catch_up(matches!(event, Event::Act(action) if moves_leader(action)));
         }
         match event {
             Event::Look(done, standing) => {
@@ -119,20 +122,43 @@ impl Operator for ProgressView {
 
     /// Asks the operator to confirm a script whose effect cannot be observed in the cluster.
     async fn confirm(&mut self) -> bool {
-        let console = self.console;
-        if !console.can_ask {
-            return false;
+        let question = "    When it has run, type `yes`";
+        self.console.can_ask && self.ask(question.to_owned()).await.is_some_and(|it| it == "yes")
+    }
+
+    async fn pause(&mut self, before: &Action) -> Result<bool, Finding> {
+        if !self.pauses || self.allowed.as_ref() == Some(before) {
+            return Ok(false);
         }
-        // Prompt on another thread, so that Ctrl-C is still handled.
-        let answer = spawn_blocking(move || console.ask("    When it has run, type `yes`"));
-        tokio::select! {
-            answer = answer => answer.is_ok_and(|answer| answer == "yes"),
-            _ = self.interrupts.changed() => false,
+        self.catch_up(moves_leader(before));
+        let question =
+            format!("    Next: `{before}`. Press Enter to continue, anything else to stop");
+        if self.ask(question).await.is_none_or(|answer| !answer.is_empty()) {
+            return Err(Finding::error("E0430", "interrupted"));
         }
+        self.allowed = Some(before.clone());
+        Ok(true)
     }
 }
 
 impl ProgressView {
+    /// Reports the steps that the last look has shown as done.
+    fn catch_up(&mut self, leader_moves_next: bool) {
+        let is_under_way = leader_moves_next && self.leader_moves.contains(&self.seen);
+        while self.done + usize::from(is_under_way) < self.seen {
+            self.finish();
+        }
+    }
+
+    /// Prompts on another thread, so that Ctrl-C is still handled and the lock is still renewed.
+    async fn ask(&mut self, question: String) -> Option<String> {
+        let console = self.console;
+        tokio::select! {
+            answer = spawn_blocking(move || console.ask(question)) => answer.ok()?,
+            _ = self.interrupts.changed() => None,
+        }
+    }
+
     /// Hands a script to the operator: saved to a file on a terminal, otherwise printed in the log.
     fn hand_over(&self, script: &Script) {
         let (Script { purpose, host, .. }, text) = (script, script.to_string());

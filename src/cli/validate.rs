@@ -6,7 +6,7 @@ use crate::cli::args::{Validate, ValidateFormat};
 use crate::cli::console::Console;
 use crate::cli::{Exit, file};
 use crate::finding::Finding;
-use crate::report::{Report, failure, github};
+use crate::report::{Report, diagnostics, failure, github};
 use crate::text::Text;
 
 pub(super) fn run(args: &Validate, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -31,7 +31,8 @@ pub(super) fn run(args: &Validate, console: Console) -> Result<Exit, Vec<Finding
         all.extend(findings);
     }
     if args.format == ValidateFormat::Json {
-        console.print_json(&format!("{:#}\n", json!({ "findings": all })))?;
+        let document = json!({ "findings": all, "diagnostics": diagnostics(&all) });
+        console.print_json(&format!("{document:#}\n"))?;
     }
     Ok(Exit::after(&all))
 }

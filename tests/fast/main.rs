@@ -19,6 +19,7 @@ mod codes;
 mod data;
 mod documents;
 mod exploration;
+mod flags;
 mod laws;
 mod machines;
 mod manual;

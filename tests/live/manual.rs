@@ -98,6 +98,26 @@ fn every_way_back_from_a_lost_quorum_is_planned() {
     assert!(output.contains("Apply complete!"), "{output}");
 }
 
+#[test]
+fn a_named_sandbox_grows_step_by_step_and_is_kept() {
+    let script = r#"
+        etcdplan sandbox up --members 1 --name 'a: b'
+        sed -i '$ { p; s/infra0/infra1, role: learner/; s/\.11:/.12:/g }' sandbox/topology.yaml
+        export ETCDPLAN_STATE_DIR=journals
+        apply='etcdplan apply -f sandbox/topology.yaml --yes --pause'
+        printf '\nno\n' | script -qec "$apply" /dev/null || echo "exit code $?"
+        [ "$(etcdplan sandbox status | grep -c pid)" = 1 ]
+        echo | script -qec "$apply" /dev/null
+        ls journals/*/*.jsonl
+        etcdplan sandbox down --keep-data
+        [ "$(etcdplan sandbox status | grep -c ended)" = 2 ]
+    "#;
+    let output = run(5, &Program::all()[0], &[script]);
+    for said in ["a: b", "Stopped after 1 of 2 steps", "exit code 5", "Apply complete!"] {
+        assert!(output.contains(said), "{said}: {output}");
+    }
+}
+
 /// The shell blocks in a folder's README that contain `word`.
 fn blocks(folder: &str, word: &str) -> Vec<String> {
     let page = fs::read_to_string(Path::new(folder).join("README.md")).unwrap();

@@ -1,0 +1,60 @@
+//! The arguments of `recover`, `inspect` and `salvage`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use color_print::cstr;
+
+use crate::cli::connection::Connection;
+
+#[derive(Debug, Args)]
+#[command(after_help = cstr!("\
+<bold,green>Examples:</>
+  etcdplan recover -f prod.yaml --lost infra1 --lost infra2 -o recovery.json
+  etcdplan apply recovery.json"))]
+pub(in crate::cli) struct Recover {
+    /// Topology file
+    #[arg(short, long)]
+    pub file: PathBuf,
+    /// Member that is gone for good and will never start again
+    #[arg(long, value_name = "NAME")]
+    pub lost: Vec<String>,
+    /// What `inspect` printed on a member's machine
+    #[arg(long, value_name = "NAME=FILE", value_parser = named_file)]
+    pub disk: Vec<(String, PathBuf)>,
+    /// Restore this backup instead of the newest surviving data
+    #[arg(long, value_name = "FILE")]
+    pub backup: Option<PathBuf>,
+    /// Where to save the plan, for `apply`
+    #[arg(short, long, value_name = "PLAN")]
+    pub out: Option<PathBuf>,
+    #[command(flatten)]
+    pub connection: Connection,
+}
+
+/// Reads `infra0=infra0.json`.
+fn named_file(text: &str) -> Result<(String, PathBuf), &'static str> {
+    let (name, file) = text.split_once('=').ok_or("write it as `infra0=infra0.json`")?;
+    Ok((name.to_owned(), file.into()))
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct DataDir {
+    /// etcd's data directory
+    pub dir: PathBuf,
+    /// Its WAL directory, if etcd runs with `--wal-dir`
+    #[arg(long, value_name = "DIR")]
+    pub wal_dir: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Salvage {
+    #[command(flatten)]
+    pub data: DataDir,
+    /// Database file to write
+    #[arg(short, long, value_name = "FILE")]
+    pub out: PathBuf,
+    /// The etcd binary that replays the WAL; use the version that wrote it
+    #[arg(long, value_name = "PROGRAM", default_value = "etcd")]
+    pub etcd: PathBuf,
+}

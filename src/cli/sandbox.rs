@@ -1,0 +1,44 @@
+//! `etcdplan sandbox`: a local cluster to practise on.
+
+use std::path::Path;
+
+use crate::cli::args::Sandbox;
+use crate::cli::console::Console;
+use crate::cli::{Exit, block_on};
+use crate::finding::Finding;
+use crate::sandbox::{self, Process};
+use crate::text::Text;
+
+pub(super) fn run(args: &Sandbox, console: Console) -> Result<Exit, Vec<Finding>> {
+    match args {
+        Sandbox::Up { etcd, members, first_address, dir, name } => {
+            let (folder, etcd) = (dir.clone(), etcd.clone());
+            let (members, first_address) = (*members, *first_address);
+            let wanted = sandbox::Sandbox { folder, etcd, members, first_address };
+            let file = block_on(sandbox::up_named(&wanted, name))?;
+            console.note(format!("Change the file, then: `etcdplan plan -f {}`", file.display()));
+            console.print(&format!("{}\n", file.display()))
+        }
+        Sandbox::Down { dir, keep_data } => block_on(async {
+            let ended =
+                if *keep_data { sandbox::stop(dir).await? } else { sandbox::down(dir).await? };
+            let data = if *keep_data { "kept" } else { "deleted" };
+            console.note(format!("{ended} processes ended, `{}` {data}", dir.display()));
+            Ok(Exit::Done)
+        }),
+        Sandbox::Status { dir } => console.print(&status(dir)),
+    }
+}
+
+fn status(folder: &Path) -> String {
+    let mut lines = Vec::new();
+    for Process { member, host, pid } in sandbox::processes(folder) {
+        let state = pid.map_or("ended".to_owned(), |pid| format!("pid {}", pid.as_raw_nonzero()));
+        lines.push(Text::from(format!("{member:<12} {host:<16} {state}")));
+    }
+    if lines.is_empty() {
+        lines.push(format!("There is no sandbox in {}.", folder.display()).into());
+    }
+    lines.sort();
+    lines.iter().map(|line| line.as_str().to_owned() + "\n").collect()
+}
