@@ -12,6 +12,7 @@ mod diagnostic;
 mod explain;
 mod file;
 mod live;
+mod output;
 mod plan;
 mod progress;
 mod recover;

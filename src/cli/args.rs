@@ -1,6 +1,7 @@
 //! Every command and flag, with the help that it prints.
 
 mod backup;
+mod output;
 mod recovery;
 mod sandbox;
 mod status;
@@ -19,6 +20,7 @@ use crate::amount::TimeSpan;
 use crate::cli::connection::Connection;
 
 pub(super) use backup::{Backup, BackupCommand};
+pub(super) use output::{Format, Output, OutputFile};
 pub(super) use recovery::{DataDir, Recover, Salvage};
 pub(super) use sandbox::Sandbox;
 pub(super) use status::{Status, StatusFormat};
@@ -162,6 +164,7 @@ impl Command {
             Self::Status(args) => args.format == StatusFormat::Json,
             Self::Backup(args) => args.format == TextOrJson::Json,
             Self::Explain { format, .. } => *format == TextOrJson::Json,
+            Self::Recover(args) => args.output.format == Format::Json,
             _ => false,
         }
     }
@@ -190,12 +193,8 @@ pub(super) struct Plan {
     /// Save the plan, to apply exactly this later
     #[arg(short, long, value_name = "PLAN")]
     pub(super) out: Option<PathBuf>,
-    /// Explain every step
-    #[arg(short, long)]
-    pub(super) verbose: bool,
-    /// Output format
-    #[arg(long, value_name = "FORMAT", default_value = "text")]
-    pub(super) format: Format,
+    #[command(flatten)]
+    pub(super) output: Output,
     /// Exit with 2 if there are changes
     #[arg(long)]
     pub(super) detailed_exitcode: bool,
@@ -225,17 +224,6 @@ pub(super) struct Requests {
     /// Allow steps that stop writes (one or two voters)
     #[arg(long)]
     pub(super) allow_outage: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Format {
-    Text,
-    Json,
-    Markdown,
-    Html,
-    Dot,
-    Github,
-    Gitlab,
 }
 
 #[derive(Debug, Args)]
@@ -309,12 +297,8 @@ fn step_number(text: &str) -> Result<usize, String> {
 pub(super) struct Show {
     /// Saved plan, or the journal of a run
     pub(super) plan: PathBuf,
-    /// Explain every step
-    #[arg(short, long)]
-    pub(super) verbose: bool,
-    /// Output format
-    #[arg(long, value_name = "FORMAT", default_value = "text")]
-    pub(super) format: Format,
+    #[command(flatten)]
+    pub(super) output: Output,
 }
 
 #[derive(Debug, Args)]

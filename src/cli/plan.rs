@@ -11,16 +11,16 @@ use crate::cli::args::{self, Format, Requests, Show, command_line};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::live::look_for;
+use crate::cli::output::Results;
 use crate::cli::{Exit, block_on};
 use crate::diff;
 use crate::finding::Finding;
 use crate::journal::JournalEntry;
-use crate::json;
 use crate::machines::Machines;
 use crate::observation::Observation;
 use crate::plan::document::Document;
 use crate::plan::{self, Plan, PlanOptions};
-use crate::report::{Depth, dot, failure, github, gitlab, html, markdown, report, text};
+use crate::report::{failure, github, html, markdown};
 use crate::text::Text;
 
 /// How many clusters are planned concurrently.
@@ -33,30 +33,49 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
         Ok(files) => files,
         Err(finding) => {
             let file = args.file.first().cloned().unwrap_or_default();
-            return fail(&file, &[finding], args.format, console);
+            return fail(&file, &[finding], args.output.format, console);
         }
     };
     let tasks = files.iter().map(|file| Task { file, args, is_one });
     block_on(async {
         let plans = iter(tasks).map(|task| async move { (task, task.plan().await) });
         let (mut plans, mut exits) = (pin!(plans.buffered(AT_ONCE)), Vec::new());
+        let mut results = Results::default();
         while let Some((task, made)) = plans.next().await {
-            if args.format == Format::Text && !exits.is_empty() {
+            if args.output.format == Format::Text && !exits.is_empty() {
                 console.print("\n")?;
             }
             let ended = match made {
-                Ok(plan) => task.finish(&plan, console),
+                Ok(plan) => {
+                    results.add_plan(&plan);
+                    task.finish(&plan, console)
+                }
                 Err(findings) => {
                     if !is_one {
                         console.note(format!("`{}`:", task.file.display()));
                     }
-                    fail(task.file, &findings, args.format, console)
+                    results.add_failure(&task.file.to_string_lossy(), &findings);
+                    let format = if is_joined(args.output.format, is_one) {
+                        Format::Text
+                    } else {
+                        args.output.format
+                    };
+                    fail(task.file, &findings, format, console)
                 }
             };
             exits.push(ended?);
         }
+        if is_joined(args.output.format, is_one) {
+            console.print(&results.render(args.output.format, args.output.verbose))?;
+        }
+        results.write(&args.output)?;
         Ok(Exit::worst(&exits))
     })
+}
+
+/// Whether plans are printed together at the end: one page or chart after another would not be valid.
+fn is_joined(format: Format, is_one: bool) -> bool {
+    !is_one && matches!(format, Format::Html | Format::Mermaid)
 }
 
 /// Shows a saved plan, even a stale or applied one, or the journal of a run.
@@ -65,13 +84,16 @@ pub(super) fn show(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> 
         return show_journal(args, console);
     }
     match file::plan(&args.plan) {
-        Ok(plan) => print(&plan, args.format, args.verbose, console),
-        Err(findings) => fail(&args.plan, &findings, args.format, console),
+        Ok(plan) => {
+            Results::from(&plan).write(&args.output)?;
+            print(&plan, args.output.format, args.output.verbose, console)
+        }
+        Err(findings) => fail(&args.plan, &findings, args.output.format, console),
     }
 }
 
 fn show_journal(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
-    if args.format != Format::Text {
+    if args.output.format != Format::Text {
         return Err(
             Finding::error("E0001", "`--format` is for plans, and this is a journal").into()
         );
@@ -114,10 +136,10 @@ impl Task<'_> {
     /// Prints and saves the plan, and suggests the next command.
     fn finish(self, plan: &Document, console: Console) -> Result<Exit, Vec<Finding>> {
         let args = self.args;
-        if args.format == Format::Json && !self.is_one {
+        if args.output.format == Format::Json && !self.is_one {
             console.print_json(&(serde_json::to_string(plan).unwrap_or_default() + "\n"))?;
-        } else {
-            print(plan, args.format, args.verbose, console)?;
+        } else if !is_joined(args.output.format, self.is_one) {
+            print(plan, args.output.format, args.output.verbose, console)?;
         }
         let saved = args.out.as_ref().map(|out| self.own(out, "plan.json"));
         if let Some(path) = &saved {
@@ -125,7 +147,7 @@ impl Task<'_> {
         }
         if !plan.applyable {
             // Other formats go to a program or a file, so repeat the reasons on standard error.
-            if args.format != Format::Text {
+            if args.output.format != Format::Text {
                 console.report(&plan.findings);
             }
             return Ok(Exit::after(&plan.findings));
@@ -133,7 +155,7 @@ impl Task<'_> {
         if plan.steps.is_empty() {
             return Ok(Exit::Done);
         }
-        if args.format == Format::Text {
+        if args.output.format == Format::Text {
             let command = match &saved {
                 Some(path) => {
                     let of_plan = ["file", "restart", "replace", "allow_outage"];
@@ -180,7 +202,9 @@ fn fail(
         Format::Markdown => markdown(&report),
         Format::Html => html(&report),
         Format::Github => github(&report),
-        Format::Text | Format::Json | Format::Dot | Format::Gitlab => String::new(),
+        Format::Text | Format::Json | Format::Dot | Format::Gitlab | Format::Mermaid => {
+            String::new()
+        }
     })?;
     console.report(findings);
     Ok(Exit::after(findings))
@@ -211,16 +235,8 @@ pub(super) fn print(
     is_verbose: bool,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    let depth = if is_verbose { Depth::Verbose } else { Depth::Normal };
-    console.print(&match format {
-        Format::Json => return console.print_json(&json::write(&plan)),
-        Format::Text => text(&report(plan), depth),
-        Format::Markdown => markdown(&report(plan)),
-        Format::Html => html(&report(plan)),
-        Format::Dot => dot(plan),
-        Format::Github => github(&report(plan)),
-        Format::Gitlab => gitlab(plan),
-    })
+    let text = Results::from(plan).render(format, is_verbose);
+    if format == Format::Json { console.print_json(&text) } else { console.print(&text) }
 }
 
 /// Lists the files of several clusters. Rejects single-cluster flags, and file names that would collide.
@@ -231,7 +247,6 @@ fn several_files(args: &args::Plan) -> Result<Vec<PathBuf>, Finding> {
         (!args.requests.replace.is_empty(), "--replace"),
         (!args.requests.restart.is_empty(), "--restart"),
         (args.requests.allow_outage, "--allow-outage"),
-        (args.format == Format::Html, "--format html"),
     ];
     if let Some((_, flag)) = for_one.iter().find(|(is_given, _)| *is_given) {
         let message = format!("`{flag}` is for one cluster, and there are several files");

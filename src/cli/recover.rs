@@ -6,6 +6,7 @@ use crate::amount::now;
 use crate::cli::args::{DataDir, Format, Recover, Salvage, command_line};
 use crate::cli::console::Console;
 use crate::cli::live::look_until_settled;
+use crate::cli::output::Results;
 use crate::cli::plan::print;
 use crate::cli::{Exit, block_on, file};
 use crate::etcd::Cluster;
@@ -61,10 +62,15 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         Ok(())
     })?;
     let plan = Document::from(plan(&survey));
-    print(&plan, Format::Text, false, console)?;
+    Results::from(&plan).write(&args.output)?;
+    print(&plan, args.output.format, args.output.verbose, console)?;
+    // Other formats go to a program or a file, so repeat the reasons on standard error.
+    if !plan.applyable && args.output.format != Format::Text {
+        console.report(&plan.findings);
+    }
     let Some(out) = &args.out else { return Ok(Exit::after(&plan.findings)) };
     file::save(&plan, out)?;
-    if plan.applyable {
+    if plan.applyable && args.output.format == Format::Text {
         let out = out.to_string_lossy();
         console.note(format!("To perform it: `{}`", command_line(&["apply", &out], &["file"])));
     }

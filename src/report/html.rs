@@ -16,8 +16,15 @@ const STYLE: &str = include_str!("style.css");
 
 /// Writes the report.
 pub fn html(report: &Report) -> String {
-    let subject = &report.subject;
-    let worst = report.findings.first().map(|finding| finding.severity);
+    html_page(std::slice::from_ref(report))
+}
+
+/// Writes reports on one page.
+pub(crate) fn html_page(reports: &[Report]) -> String {
+    let title = match reports {
+        [report] => format!("{} · {}", bare(&report.subject), report.headline.as_str()),
+        _ => format!("{} clusters", reports.len()),
+    };
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -26,28 +33,33 @@ pub fn html(report: &Report) -> String {
                 meta http-equiv="Content-Security-Policy" content=(policy());
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta name="color-scheme" content="light dark";
-                title { (bare(subject)) " · " (report.headline.as_str()) }
+                title { (title) }
                 style { (PreEscaped(STYLE)) }
             }
-            body {
-                header {
-                    p { "etcdplan · " (inline(subject)) }
-                    h1 class=[worst.map(class)] { (inline(&report.headline)) }
-                    @for note in &report.notes { p { (inline(note)) } }
-                }
-                main {
-                    @for finding in &report.findings { (self::finding(finding)) }
-                    @for section in &report.sections { (self::section(section)) }
-                }
-                footer {
-                    @for (name, fact) in &report.facts {
-                        span { (name) " " code { (fact.as_str()) } } " "
-                    }
-                }
-            }
+            body { @for report in reports { (body(report)) } }
         }
     };
     page.into_string()
+}
+
+fn body(report: &Report) -> Markup {
+    let worst = report.findings.first().map(|finding| finding.severity);
+    html! {
+        header {
+            p { "etcdplan · " (inline(&report.subject)) }
+            h1 class=[worst.map(class)] { (inline(&report.headline)) }
+            @for note in &report.notes { p { (inline(note)) } }
+        }
+        main {
+            @for finding in &report.findings { (self::finding(finding)) }
+            @for section in &report.sections { (self::section(section)) }
+        }
+        footer {
+            @for (name, fact) in &report.facts {
+                span { (name) " " code { (fact.as_str()) } } " "
+            }
+        }
+    }
 }
 
 /// The Content Security Policy, which allows only the page's own style sheet.

@@ -6,7 +6,7 @@ use petgraph::graph::{DiGraph, NodeIndex};
 use crate::finding::Severity;
 use crate::plan::{Plan, Summary};
 use crate::report::aligned::bare;
-use crate::report::{Report, explanation, title};
+use crate::report::{Report, explanation, report, title};
 use crate::text::Text;
 
 /// The steps as a graph, with the reasons for their order: `etcdplan plan … --format dot | dot -Tsvg`.
@@ -22,9 +22,41 @@ pub fn dot(plan: &Plan) -> String {
     Dot::new(&graph).to_string()
 }
 
+/// The same graph for Mermaid, which GitHub and GitLab draw.
+pub(crate) fn mermaid(plans: &[&Plan]) -> String {
+    let mut lines = vec!["flowchart TD".to_owned()];
+    for (number, plan) in (1..).zip(plans) {
+        lines.push(format!("  subgraph c{number} [{}]", quoted(&plan.topology.cluster.name)));
+        if plan.steps.is_empty() {
+            lines.push(format!("    c{number}s0[{}]", quoted(report(plan).headline)));
+        }
+        for step in &plan.steps {
+            lines.push(format!("    c{number}s{}[{}]", step.id, quoted(title(plan, step))));
+            for before in &step.depends_on {
+                let (from, reason, to) = (before.step, quoted(&before.reason), step.id);
+                lines.push(format!("    c{number}s{from} -->|{reason}| c{number}s{to}"));
+            }
+        }
+        lines.push("  end".to_owned());
+    }
+    lines.join("\n") + "\n"
+}
+
+/// A Mermaid label. Whatever could be syntax or markup becomes an entity.
+fn quoted(text: impl Into<Text>) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || " .,-()/".contains(c);
+    let escape = |c| if is_plain(c) { c.to_string() } else { format!("#{};", u32::from(c)) };
+    format!("\"{}\"", bare(&text.into()).chars().map(escape).collect::<String>())
+}
+
 /// The counts, as GitLab shows them in a merge request (`artifacts:reports:terraform`).
 pub fn gitlab(plan: &Plan) -> String {
-    let Summary { add, change, destroy, .. } = plan.summary;
+    gitlab_totals(&[plan])
+}
+
+pub(crate) fn gitlab_totals(plans: &[&Plan]) -> String {
+    let sum = |of: fn(Summary) -> usize| plans.iter().map(|plan| of(plan.summary)).sum::<usize>();
+    let (add, change, destroy) = (sum(|it| it.add), sum(|it| it.change), sum(|it| it.destroy));
     format!("{}\n", serde_json::json!({ "create": add, "update": change, "delete": destroy }))
 }
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use color_print::cstr;
 
+use crate::cli::args::Output;
 use crate::cli::connection::Connection;
 
 #[derive(Debug, Args)]
@@ -28,6 +29,8 @@ pub(in crate::cli) struct Recover {
     /// Where to save the plan, for `apply`
     #[arg(short, long, value_name = "PLAN")]
     pub out: Option<PathBuf>,
+    #[command(flatten)]
+    pub output: Output,
     #[command(flatten)]
     pub connection: Connection,
 }

@@ -1,0 +1,44 @@
+//! How `plan`, `show` and `recover` write a plan.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Output {
+    /// Explain every step
+    #[arg(short, long)]
+    pub verbose: bool,
+    /// Output format
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    pub format: Format,
+    /// Also write this format to a file
+    #[arg(long, hide = true, value_name = "FORMAT=PATH", value_parser = output_file)]
+    pub write: Vec<OutputFile>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(in crate::cli) enum Format {
+    Text,
+    Json,
+    Markdown,
+    Html,
+    Dot,
+    Github,
+    Gitlab,
+    #[value(hide = true)]
+    Mermaid,
+}
+
+#[derive(Clone, Debug)]
+pub(in crate::cli) struct OutputFile {
+    pub format: Format,
+    pub path: PathBuf,
+}
+
+fn output_file(text: &str) -> Result<OutputFile, String> {
+    let parts = text.split_once('=').filter(|(_, path)| !path.is_empty());
+    let (format, path) = parts.ok_or("write it as `markdown=plan.md`")?;
+    let unknown = |_| format!("`{format}` is not a value of `--format`");
+    Ok(OutputFile { format: Format::from_str(format, false).map_err(unknown)?, path: path.into() })
+}

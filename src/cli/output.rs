@@ -1,0 +1,72 @@
+//! Plans in each format, for standard output and for the files of `--write`.
+
+use anstream::adapter::strip_str;
+
+use crate::cli::args::{Format, Output, OutputFile};
+use crate::cli::file;
+use crate::finding::Finding;
+use crate::json;
+use crate::plan::Plan;
+use crate::plan::document::Document;
+use crate::report::{self, Depth, Report};
+
+/// What planning gave for one or more files.
+#[derive(Default)]
+pub(super) struct Results {
+    plans: Vec<Document>,
+    /// One for each file, including those without a plan.
+    reports: Vec<Report>,
+}
+
+impl From<&Document> for Results {
+    fn from(plan: &Document) -> Self {
+        let mut results = Self::default();
+        results.add_plan(plan);
+        results
+    }
+}
+
+impl Results {
+    pub(super) fn add_plan(&mut self, plan: &Document) {
+        self.reports.push(report::report(plan));
+        self.plans.push(plan.clone());
+    }
+
+    pub(super) fn add_failure(&mut self, file: &str, findings: &[Finding]) {
+        self.reports.push(report::failure(file, findings));
+    }
+
+    /// All of them as one document.
+    pub(super) fn render(&self, format: Format, is_verbose: bool) -> String {
+        let depth = if is_verbose { Depth::Verbose } else { Depth::Normal };
+        let reports = self.reports.iter();
+        let plans: Vec<&Plan> = self.plans.iter().map(|plan| &**plan).collect();
+        let line = |plan| serde_json::to_string(plan).unwrap_or_default() + "\n";
+        match format {
+            Format::Json if reports.len() == 1 => self.plans.iter().map(json::write).collect(),
+            Format::Json => self.plans.iter().map(line).collect(),
+            Format::Text => {
+                reports.map(|it| report::text(it, depth)).collect::<Vec<_>>().join("\n")
+            }
+            Format::Markdown => reports.map(report::markdown).collect::<Vec<_>>().join("\n"),
+            Format::Html => report::html_page(&self.reports),
+            Format::Github => reports.map(report::github).collect(),
+            Format::Gitlab => report::gitlab_totals(&plans),
+            Format::Dot => plans.into_iter().map(report::dot).collect(),
+            Format::Mermaid => report::mermaid(&plans),
+        }
+    }
+
+    /// Writes the files of `--write`.
+    pub(super) fn write(&self, output: &Output) -> Result<(), Finding> {
+        for OutputFile { format, path } in &output.write {
+            let text = self.render(*format, output.verbose);
+            match format {
+                // As private as any saved plan: it has the hosts' settings.
+                Format::Json => file::replace(path, &text, 0o600)?,
+                _ => file::replace(path, &strip_str(&text).to_string(), 0o666)?,
+            }
+        }
+        Ok(())
+    }
+}
