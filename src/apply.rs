@@ -14,6 +14,7 @@ use crate::finding::Finding;
 use crate::machines::Script;
 use crate::model::ClusterModel;
 use crate::plan::Plan;
+use crate::plan::document::Document;
 use crate::quorum::Standing;
 use crate::text::Text;
 
@@ -112,7 +113,17 @@ pub async fn apply(
     options: RunOptions,
     world: &mut impl World,
 ) -> Result<(), Vec<Finding>> {
-    let mut run = Run::new(plan, options);
+    apply_document(&plan.clone().into(), options, world).await
+}
+
+/// [`apply`], for a plan with its requirements.
+#[doc(hidden)]
+pub async fn apply_document(
+    plan: &Document,
+    options: RunOptions,
+    world: &mut impl World,
+) -> Result<(), Vec<Finding>> {
+    let mut run = Run::with_requirements(plan, options);
     let mut before = world.now();
     loop {
         let look = world.look().await;

@@ -18,6 +18,7 @@ mod progress;
 mod recover;
 mod relay;
 mod sandbox;
+mod show;
 mod status;
 mod validate;
 
@@ -123,7 +124,7 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
     match command {
         Command::Plan(args) => plan::run(args, console),
         Command::Apply(args) => apply::run(args, console),
-        Command::Show(args) => plan::show(args, console),
+        Command::Show(args) => show::run(args, console),
         Command::Validate(args) => validate::run(args, console),
         Command::Status(args) => status::run(args, console),
         Command::Observe(args) => live::observe(args, console),

@@ -17,7 +17,9 @@ use serde::{Deserialize, Serialize};
 use crate::action::Action;
 use crate::amount::now;
 use crate::finding::Finding;
+use crate::json;
 use crate::plan::Plan;
+use crate::plan::document::Document;
 
 /// A journal that is open for writing.
 #[derive(Debug)]
@@ -52,6 +54,22 @@ pub enum Fact {
     Answer(Option<Finding>),
     /// The run is over: why it stopped, or what is left for a person to do.
     End(Vec<Finding>),
+}
+
+/// [`Fact::Begin`] with the whole plan document, of which a [`Plan`] is only a part.
+#[derive(Serialize, Deserialize)]
+struct Beginning<P> {
+    at: String,
+    begin: (String, P),
+}
+
+/// A line of a journal, as `show` prints it.
+#[derive(Debug)]
+pub(crate) struct ShownLine {
+    pub(crate) at: String,
+    pub(crate) text: String,
+    /// The plan that the line holds, as JSON.
+    pub(crate) plan: Option<String>,
 }
 
 impl Journal {
@@ -89,8 +107,16 @@ impl Journal {
         } else {
             self.unclear.push(told);
         }
-        let entry = JournalEntry { at: now(), fact };
-        let line = serde_json::to_string(&entry).map_err(io::Error::from);
+        self.append(&JournalEntry { at: now(), fact })
+    }
+
+    /// Writes who starts or resumes a plan.
+    pub(crate) fn begin(&mut self, by: &str, plan: &Document) -> Result<(), Finding> {
+        self.append(&Beginning { at: now(), begin: (by.to_owned(), plan) })
+    }
+
+    fn append(&mut self, entry: &impl Serialize) -> Result<(), Finding> {
+        let line = serde_json::to_string(entry).map_err(io::Error::from);
         let written = line.and_then(|line| self.file.write_all(format!("{line}\n").as_bytes()));
         let synced = written.and_then(|()| self.file.sync_data());
         synced.map_err(|error| unwritten(&self.path, &error))
@@ -101,6 +127,17 @@ impl JournalEntry {
     /// Parses a journal, skipping truncated lines.
     pub fn read(text: &str) -> Vec<Self> {
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    }
+}
+
+impl ShownLine {
+    /// `None`: the line is damaged, or has another format.
+    pub(crate) fn read(line: &str) -> Option<Self> {
+        let JournalEntry { at, fact } = serde_json::from_str(line).ok()?;
+        // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.
+        let beginning = serde_json::from_str::<Beginning<serde_yaml::Mapping>>(line).ok();
+        let plan = beginning.map(|Beginning { begin: (_, plan), .. }| json::write(&plan));
+        Some(Self { at, text: fact.to_string(), plan })
     }
 }
 

@@ -37,6 +37,7 @@
 //! | modules | purpose |
 //! |---|---|
 //! | [`cli`] | arguments, console, exit codes |
+//! | `format1` | the files of the first release, converted when they are read |
 //! | [`report`] [`adopt`] | what people read: a plan in each format, a live cluster as a topology file |
 //! | [`apply`] [`sandbox`] | performing a plan, and a local cluster to try it on |
 //! | [`etcd`] [`machines`] [`journal`] | input and output: the live cluster, its hosts, the audit log |
@@ -67,6 +68,7 @@ pub mod cli;
 pub mod diff;
 pub mod etcd;
 pub mod finding;
+mod format1;
 pub mod journal;
 pub mod json;
 pub mod machines;

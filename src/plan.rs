@@ -4,6 +4,7 @@
 
 #[doc(hidden)]
 pub mod document;
+mod failed_joins;
 pub mod graph;
 pub mod order;
 pub mod recipe;

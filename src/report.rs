@@ -22,6 +22,7 @@ mod plan;
 mod status;
 mod steps;
 mod text;
+mod view;
 
 use std::fmt::Display;
 
@@ -34,13 +35,15 @@ pub(crate) use diagnostics::{OUTPUT_VERSION, diagnostics};
 pub use html::html;
 pub(crate) use html::html_page;
 pub use integrations::{dot, github, gitlab};
-pub(crate) use integrations::{gitlab_totals, mermaid};
+pub(crate) use integrations::{dot_graph, gitlab_totals, mermaid};
 pub use markdown::markdown;
 pub use plan::{failure, report};
+pub(crate) use plan::{headline, outlook};
 pub(crate) use status::Status;
 pub use status::status;
 pub use steps::title;
 pub use text::text;
+pub(crate) use view::{GraphStep, PlanView};
 
 /// The content of a report, independent of the output format.
 #[derive(Clone, Debug)]
@@ -206,7 +209,7 @@ fn can_lose(standing: Standing) -> Cell {
 }
 
 /// Marks a name, an address or a command as code for a [`Text`].
-fn code(name: impl Display) -> String {
+pub(crate) fn code(name: impl Display) -> String {
     format!("`{}`", name.to_string().replace('`', "\\u{60}"))
 }
 

@@ -7,6 +7,7 @@ mod check;
 mod deserialize;
 mod findings;
 mod load;
+mod older_keys;
 mod places;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,8 @@ use crate::version::Version;
 
 pub use check::identity;
 pub use load::{Loaded, load};
+pub(crate) use load::{TopologyFile, load_file, load_values};
+pub(crate) use older_keys::ExtraPolicy;
 
 /// Which members an etcd cluster should have.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -132,6 +135,7 @@ pub struct Ssh {
 /// configured is done by hand.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[schemars(transform = older_keys::exec_schema)]
 pub struct Exec {
     /// Starts a member's process.
     pub start: Option<Vec<String>>,
@@ -253,6 +257,7 @@ pub struct Host {
 /// What happens to a member's data when its address changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(transform = older_keys::data_schema)]
 pub enum DataPolicy {
     /// Like `replace`, with a warning if the database is larger than policy.copyDataAbove.
     #[default]
@@ -268,6 +273,7 @@ pub enum DataPolicy {
 /// Safety limits and options for plans.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[schemars(transform = older_keys::policy_schema)]
 pub struct Policy {
     /// How many voter failures the cluster must tolerate at every moment.
     pub min_can_lose: MinCanLose,

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::action::{Action, Kind, Upkeep};
 use crate::apply::known::Known;
-use crate::apply::{Event, Look, MAX_AGE, RunOptions, World, apply};
+use crate::apply::{Event, Look, MAX_AGE, RunOptions, World, apply_document};
 use crate::etcd::{Cluster, Lock, lock_holder, lock_machine};
 use crate::finding::{Finding, Severity};
 use crate::journal::{Fact, Journal};
@@ -69,11 +69,11 @@ pub(crate) async fn perform_document(
 ) -> Result<(), Vec<Finding>> {
     let plan: &Plan = document;
     let holder = lock_holder();
-    access.journal.write(Fact::Begin(holder.clone(), Box::new(plan.clone())))?;
+    access.journal.begin(&holder, document)?;
     let known = Known { plan, seen: plan.base.clone(), done: Vec::new() };
     let (began, lock, machine_lock) = (Instant::now(), None, None);
     let mut live = Live { access, operator, holder, lock, machine_lock, began, known };
-    let end = apply(plan, options, &mut live).await;
+    let end = apply_document(document, options, &mut live).await;
     if end.is_ok() {
         // If this write fails, the run counts as unfinished until the next apply.
         let (cluster, seen) = (&live.access.cluster, &live.known.seen);

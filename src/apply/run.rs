@@ -7,6 +7,7 @@
 //! Anything that blocks a step is a [`Finding`]. On *not yet*, the run waits until the step times out. A
 //! *refusal* ends the run once it has lasted longer than an election. An *error* ends it at once.
 
+mod failed_join;
 mod failures;
 
 use std::borrow::Cow;
@@ -20,10 +21,12 @@ use crate::apply::{Look, RunOptions};
 use crate::finding::{Finding, Severity, permit};
 use crate::member::{Health, Name};
 use crate::model::{ClusterModel, Member};
+use crate::plan::document::Document;
 use crate::plan::{Plan, Step};
 use crate::safety::assess;
 use crate::text::Text;
 
+use failed_join::FailedJoin;
 use failures::Failure;
 
 /// Longer than an election takes. During one, a healthy member may look dead, leadership may move back, and
@@ -60,6 +63,9 @@ pub struct Run<'p> {
     failed: BTreeMap<usize, Failure>,
     /// How long the whole run has taken, up to its time limit; 0 if it has none.
     taken: Duration,
+    removes_failed_joins: bool,
+    /// Once this is set, no further step is performed.
+    failed_join: Option<FailedJoin>,
 }
 
 /// The state of the current step.
@@ -79,7 +85,23 @@ impl<'p> Run<'p> {
     /// A run that has not looked yet.
     pub fn new(plan: &'p Plan, options: RunOptions) -> Self {
         let (turn, failed, taken) = Default::default();
-        Self { plan, options, step: None, turn, failed, taken }
+        Self {
+            plan,
+            options,
+            step: None,
+            turn,
+            failed,
+            taken,
+            removes_failed_joins: false,
+            failed_join: None,
+        }
+    }
+
+    pub(super) fn with_requirements(plan: &'p Document, options: RunOptions) -> Self {
+        Self {
+            removes_failed_joins: plan.requires().remove_failed_joins,
+            ..Self::new(plan, options)
+        }
     }
 
     /// How many steps are done.
@@ -89,6 +111,9 @@ impl<'p> Run<'p> {
 
     /// Decides what to do after a look. `elapsed` is the time since the last look or answer.
     pub fn next(&mut self, look: &Look, elapsed: Duration) -> Next {
+        if let Some(next) = self.remove_learner(look, elapsed) {
+            return next;
+        }
         self.turn.waited = (self.turn.waited + elapsed).min(self.options.step_timeout);
         self.pass(elapsed);
         let decision = self.decide(look);
@@ -103,12 +128,18 @@ impl<'p> Run<'p> {
             }
             (Ok(Some(action)), None) if self.is_confirmed(&action) => Next::Act(action),
             (Ok(Some(_)), None) => Next::Wait(TWO_LOOKS, Vec::new()),
-            (Err(findings), None) => self.wait(findings, &look.evidence),
+            (Err(findings), None) => {
+                let next = self.wait(findings, &look.evidence);
+                self.or_remove_learner(next, look)
+            }
         }
     }
 
     /// Records the answer to an action, and how long the action took.
     pub fn record_answer(&mut self, action: Action, answer: Result<(), Finding>, took: Duration) {
+        if let Some(failed_join) = &mut self.failed_join {
+            return failed_join.record_answer(answer, took);
+        }
         self.forget_failure(&action, &answer);
         (self.turn.sent, self.turn.answer) = (Some(action), Some(answer));
         self.pass(took);

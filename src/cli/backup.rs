@@ -101,7 +101,7 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
 
 /// Empty: the working directory.
 fn folder(args: &Backup, wanted: Option<&Wanted>) -> PathBuf {
-    let of_file = || Some(wanted?.folder().join(wanted?.topology.policy.backup_dir.as_ref()?));
+    let of_file = || Some(wanted?.folder().join(wanted?.extra_policy.backup_dir.as_ref()?));
     args.dir.clone().or(args.out.clone()).or_else(of_file).unwrap_or_default()
 }
 

@@ -57,7 +57,11 @@ impl Connection {
             let help = "pass `-f FILE` or `--endpoints URL`, or set ETCDPLAN_ENDPOINTS";
             return Err(Finding::error("E0001", "no cluster given").help(help));
         }
-        let password = match given.user.as_ref().and_then(|user| user.split_once(':')) {
+        // A file holds no password, so there `:` is part of the name.
+        let of_file = wanted.and_then(|wanted| wanted.topology.connect.user.clone());
+        let user = of_file.filter(|_| self.user.is_none()).or(user);
+        let login = given.user.as_ref().filter(|_| given.user != user);
+        let password = match login.and_then(|login| login.split_once(':')) {
             Some((_, password)) => Some(password.to_owned()),
             None if user.is_some() => password(wanted)?,
             None => None,

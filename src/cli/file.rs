@@ -10,11 +10,14 @@ use sha2::{Digest as _, Sha256};
 use tempfile::NamedTempFile;
 
 use crate::finding::Finding;
+use crate::format1;
+use crate::journal::ShownLine;
 use crate::json;
 use crate::observation::Observation;
 use crate::plan::document::Document;
 use crate::plan::{Plan, Source};
-use crate::topology::{self, Loaded, Topology};
+use crate::report::PlanView;
+use crate::topology::{self, ExtraPolicy, Topology, TopologyFile};
 
 /// The size limit for input files. It is generous: a member or a step takes a few kilobytes.
 const LARGEST: u64 = 64 << 20;
@@ -26,6 +29,7 @@ pub(super) struct Wanted {
     pub(super) source: Source,
     /// Its contents.
     pub(super) topology: Topology,
+    pub(super) extra_policy: ExtraPolicy,
     /// Warnings about the file.
     pub(super) warnings: Vec<Finding>,
 }
@@ -49,8 +53,18 @@ impl From<&Plan> for Wanted {
             let help = format!("apply what it says now: `etcdplan apply -f {}`", source.file);
             Finding::warning("W0422", message).help(help)
         });
-        Self { topology, warnings: Vec::from_iter(changed), source }
+        // A saved plan has this among its requirements.
+        let extra_policy = ExtraPolicy::default();
+        Self { topology, extra_policy, warnings: Vec::from_iter(changed), source }
     }
+}
+
+/// A journal of any release.
+#[derive(Default)]
+pub(super) struct Journal {
+    pub(super) lines: Vec<ShownLine>,
+    /// The numbers of the other lines, counted from 1.
+    pub(super) unreadable: Vec<usize>,
 }
 
 /// Reads a topology file.
@@ -62,23 +76,66 @@ pub(super) fn topology(path: &Path) -> Result<Wanted, Vec<Finding>> {
             .help("show it, or apply it: `etcdplan show PLAN`, `etcdplan apply PLAN`")
             .into());
     }
-    let Loaded { topology, warnings } = topology::load(&file, &bytes)?;
+    let TopologyFile { topology, extra_policy, warnings } = topology::load_file(&file, &bytes)?;
     let digest: Vec<_> = Sha256::digest(&bytes).iter().map(|byte| format!("{byte:02x}")).collect();
     let source = Source { file, sha256: digest.concat() };
-    Ok(Wanted { source, topology, warnings })
+    Ok(Wanted { source, topology, extra_policy, warnings })
 }
 
 /// Reads a recorded observation.
 pub(super) fn observation(path: &Path) -> Result<Observation, Finding> {
-    let observation = Observation::from_json(&text(path)?);
+    let text = text(path)?;
+    let observation = if format1::is_format_of(&text) {
+        format1::observation(&text)
+    } else {
+        Observation::from_json(&text)
+    };
     observation.map_err(|finding| finding.detail(path.display()))
 }
 
-/// Reads a saved plan.
+/// Reads a saved plan in order to apply it.
 pub(super) fn plan(path: &Path) -> Result<Document, Vec<Finding>> {
-    let plan = Document::from_json(&text(path)?);
+    read_plan(path, |text| {
+        if format1::is_format_of(text) {
+            return format1::SavedPlan::from_json(text)?.planned_again();
+        }
+        Document::from_json(text)
+    })
+}
+
+/// Reads a saved plan in order to show it.
+pub(super) fn plan_view(path: &Path) -> Result<PlanView, Vec<Finding>> {
+    read_plan(path, |text| {
+        if format1::is_format_of(text) {
+            return Ok(PlanView::from(&format1::SavedPlan::from_json(text)?));
+        }
+        Ok(PlanView::from(&Document::from_json(text)?))
+    })
+}
+
+fn read_plan<T>(
+    path: &Path,
+    parse: impl FnOnce(&str) -> Result<T, Vec<Finding>>,
+) -> Result<T, Vec<Finding>> {
     let about = |finding: Finding| finding.detail(path.display());
-    plan.map_err(|findings| findings.into_iter().map(about).collect())
+    parse(&text(path)?).map_err(|findings| findings.into_iter().map(about).collect())
+}
+
+/// Reads a journal. A crash may have cut a line anywhere, even inside a character.
+pub(super) fn journal(path: &Path) -> Result<Journal, Finding> {
+    let mut journal = Journal::default();
+    for (bytes, number) in read(path)?.split(|byte| *byte == b'\n').zip(1..) {
+        let line = str::from_utf8(bytes).ok();
+        match line.and_then(|line| ShownLine::read(line).or_else(|| format1::journal_line(line))) {
+            Some(line) => journal.lines.push(line),
+            None if bytes.trim_ascii().is_empty() => {}
+            None => journal.unreadable.push(number),
+        }
+    }
+    if journal.lines.is_empty() {
+        return Err(unreadable(path, &"it has no journal entry"));
+    }
+    Ok(journal)
 }
 
 /// Expands each folder in `paths` to the topology files in it.

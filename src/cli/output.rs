@@ -5,21 +5,18 @@ use anstream::adapter::strip_str;
 use crate::cli::args::{Format, Output, OutputFile};
 use crate::cli::file;
 use crate::finding::Finding;
-use crate::json;
-use crate::plan::Plan;
-use crate::plan::document::Document;
-use crate::report::{self, Depth, Report};
+use crate::report::{self, Depth, PlanView, Report};
 
 /// What planning gave for one or more files.
 #[derive(Default)]
 pub(super) struct Results {
-    plans: Vec<Document>,
+    plans: Vec<PlanView>,
     /// One for each file, including those without a plan.
     reports: Vec<Report>,
 }
 
-impl From<&Document> for Results {
-    fn from(plan: &Document) -> Self {
+impl<P: Into<PlanView>> From<P> for Results {
+    fn from(plan: P) -> Self {
         let mut results = Self::default();
         results.add_plan(plan);
         results
@@ -27,9 +24,10 @@ impl From<&Document> for Results {
 }
 
 impl Results {
-    pub(super) fn add_plan(&mut self, plan: &Document) {
-        self.reports.push(report::report(plan));
-        self.plans.push(plan.clone());
+    pub(super) fn add_plan(&mut self, plan: impl Into<PlanView>) {
+        let plan = plan.into();
+        self.reports.push(plan.report.clone());
+        self.plans.push(plan);
     }
 
     pub(super) fn add_failure(&mut self, file: &str, findings: &[Finding]) {
@@ -40,20 +38,21 @@ impl Results {
     pub(super) fn render(&self, format: Format, is_verbose: bool) -> String {
         let depth = if is_verbose { Depth::Verbose } else { Depth::Normal };
         let reports = self.reports.iter();
-        let plans: Vec<&Plan> = self.plans.iter().map(|plan| &**plan).collect();
-        let line = |plan| serde_json::to_string(plan).unwrap_or_default() + "\n";
+        let plans = self.plans.iter();
         match format {
-            Format::Json if reports.len() == 1 => self.plans.iter().map(json::write).collect(),
-            Format::Json => self.plans.iter().map(line).collect(),
+            Format::Json if reports.len() == 1 => plans.map(|plan| plan.json.as_str()).collect(),
+            Format::Json => plans.map(|plan| plan.json_line.clone() + "\n").collect(),
             Format::Text => {
                 reports.map(|it| report::text(it, depth)).collect::<Vec<_>>().join("\n")
             }
             Format::Markdown => reports.map(report::markdown).collect::<Vec<_>>().join("\n"),
             Format::Html => report::html_page(&self.reports),
             Format::Github => reports.map(report::github).collect(),
-            Format::Gitlab => report::gitlab_totals(&plans),
-            Format::Dot => plans.into_iter().map(report::dot).collect(),
-            Format::Mermaid => report::mermaid(&plans),
+            Format::Gitlab => {
+                report::gitlab_totals(&plans.map(|it| it.summary).collect::<Vec<_>>())
+            }
+            Format::Dot => plans.map(|plan| report::dot_graph(&plan.steps)).collect(),
+            Format::Mermaid => report::mermaid(&self.plans),
         }
     }
 

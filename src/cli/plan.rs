@@ -1,4 +1,4 @@
-//! `etcdplan plan` and `show`: what would change, and how. Nothing is changed.
+//! `etcdplan plan`: what would change, and how. Nothing is changed.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::pin::pin;
 use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 
-use crate::cli::args::{self, Format, Requests, Show, command_line};
+use crate::cli::args::{self, Format, Requests, command_line};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::live::look_for;
@@ -15,13 +15,11 @@ use crate::cli::output::Results;
 use crate::cli::{Exit, block_on};
 use crate::diff;
 use crate::finding::Finding;
-use crate::journal::JournalEntry;
 use crate::machines::Machines;
 use crate::observation::Observation;
 use crate::plan::document::Document;
 use crate::plan::{self, Plan, PlanOptions};
-use crate::report::{failure, github, html, markdown};
-use crate::text::Text;
+use crate::report::{PlanView, failure, github, html, markdown};
 
 /// How many clusters are planned concurrently.
 const AT_ONCE: usize = 16;
@@ -76,36 +74,6 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
 /// Whether plans are printed together at the end: one page or chart after another would not be valid.
 fn is_joined(format: Format, is_one: bool) -> bool {
     !is_one && matches!(format, Format::Html | Format::Mermaid)
-}
-
-/// Shows a saved plan, even a stale or applied one, or the journal of a run.
-pub(super) fn show(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
-    if args.plan.extension().is_some_and(|end| end == "jsonl") {
-        return show_journal(args, console);
-    }
-    match file::plan(&args.plan) {
-        Ok(plan) => {
-            Results::from(&plan).write(&args.output)?;
-            print(&plan, args.output.format, args.output.verbose, console)
-        }
-        Err(findings) => fail(&args.plan, &findings, args.output.format, console),
-    }
-}
-
-fn show_journal(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
-    if args.output.format != Format::Text {
-        return Err(
-            Finding::error("E0001", "`--format` is for plans, and this is a journal").into()
-        );
-    }
-    let entries = JournalEntry::read(&file::text(&args.plan)?);
-    if entries.is_empty() {
-        return Err(file::unreadable(&args.plan, &"it has no journal entry").into());
-    }
-    let entries = entries.iter().map(|entry| format!("{}  {}", entry.at, entry.fact));
-    let text = entries.collect::<Vec<_>>().join("\n");
-    let lines = text.lines().map(|line| Text::from(line).as_str().to_owned() + "\n");
-    console.print(&lines.collect::<String>())
 }
 
 /// The plan of one file.
@@ -191,7 +159,7 @@ async fn check_hosts(wanted: &Wanted, plan: &Plan) -> Result<Vec<Finding>, Findi
 }
 
 /// Reports why there is no plan: on standard error, and in the output format if that can show errors.
-fn fail(
+pub(super) fn fail(
     file: &Path,
     findings: &[Finding],
     format: Format,
@@ -212,7 +180,7 @@ fn fail(
 
 /// Plans the steps from the live cluster to the topology file.
 pub(super) fn build(wanted: &Wanted, live: &Observation, requests: &Requests) -> Document {
-    let Wanted { source, topology, warnings } = wanted;
+    let Wanted { source, topology, extra_policy, warnings } = wanted;
     let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
     let restart = if requests.restart == ["all"] {
         topology.members.iter().map(|member| member.name.clone()).collect()
@@ -225,12 +193,12 @@ pub(super) fn build(wanted: &Wanted, live: &Observation, requests: &Requests) ->
         requests: diff::Requests { restart, replace: named(&requests.replace) },
         allow_outage: requests.allow_outage,
     };
-    plan::build(topology, live, &options).into()
+    Document::from(plan::build(topology, live, &options)).with_policy(extra_policy)
 }
 
 /// Prints a plan in a format.
 pub(super) fn print(
-    plan: &Document,
+    plan: impl Into<PlanView>,
     format: Format,
     is_verbose: bool,
     console: Console,

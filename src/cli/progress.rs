@@ -116,7 +116,9 @@ impl Operator for ProgressView {
                     |it: &Finding| Finding { severity: Severity::Warning, ..it.clone() };
                 self.console.report(&findings.iter().map(as_warning).collect::<Vec<_>>());
             }
-            Event::Wait([]) | Event::Answer(_) | Event::End(_) => {}
+            // A run that removes a learner again has undone some steps.
+            Event::End(_) => self.done = self.done.min(self.seen),
+            Event::Wait([]) | Event::Answer(_) => {}
         }
     }
 

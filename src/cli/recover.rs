@@ -61,7 +61,7 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         };
         Ok(())
     })?;
-    let plan = Document::from(plan(&survey));
+    let plan = Document::from(plan(&survey)).with_policy(&wanted.extra_policy);
     Results::from(&plan).write(&args.output)?;
     print(&plan, args.output.format, args.output.verbose, console)?;
     // Other formats go to a program or a file, so repeat the reasons on standard error.

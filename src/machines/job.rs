@@ -65,11 +65,16 @@ impl Job {
         Some(restores.fold(job, |job, step| job.restored(&step.action.kind)))
     }
 
-    /// The job for an action: either a step of the plan, or the rollback of a member's move.
+    /// The job for an action: a step of the plan, or the rollback of a member's join or move.
     pub(crate) fn for_action(plan: &Plan, action: &Action, live: &Observation) -> Option<Self> {
         let is_move = |it: &&Step| it.action.member == action.member && it.action.kind.moves_data();
         if let Some(step) = plan.steps.iter().find(|step| step.action == *action) {
             return Self::new(plan, step, live);
+        }
+        if let Kind::Host(HostTask::Stop { .. }) = action.kind {
+            let is_join = |it: &&Step| it.action.member == action.member && plan.is_join(it);
+            let join = plan.steps.iter().find(is_join)?;
+            return Self::new(plan, &Step { action: action.clone(), ..join.clone() }, live);
         }
         let (step, Kind::Host(task)) = (plan.steps.iter().find(is_move)?, &action.kind) else {
             return None;

@@ -27,7 +27,11 @@ pub struct Document {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[non_exhaustive]
-pub struct Requirements {}
+pub struct Requirements {
+    /// Stop and remove a learner that does not start or catch up in time: `policy.onFailedJoin: remove`.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub remove_failed_joins: bool,
+}
 
 impl Document {
     /// Joins a plan and its requirements under one id.

@@ -1,37 +1,46 @@
 //! Output formats for other programs.
 
+use std::collections::BTreeMap;
+
 use petgraph::dot::Dot;
-use petgraph::graph::{DiGraph, NodeIndex};
+use petgraph::graph::DiGraph;
 
 use crate::finding::Severity;
 use crate::plan::{Plan, Summary};
 use crate::report::aligned::bare;
-use crate::report::{Report, explanation, report, title};
+use crate::report::view::graph;
+use crate::report::{GraphStep, PlanView, Report, explanation};
 use crate::text::Text;
 
 /// The steps as a graph, with the reasons for their order: `etcdplan plan … --format dot | dot -Tsvg`.
 pub fn dot(plan: &Plan) -> String {
-    let mut graph = DiGraph::new();
-    for step in &plan.steps {
-        let node = graph.add_node(bare(&title(plan, step)));
+    dot_graph(&graph(plan))
+}
+
+pub(crate) fn dot_graph(steps: &[GraphStep]) -> String {
+    let (mut graph, mut nodes) = (DiGraph::new(), BTreeMap::new());
+    for step in steps {
+        let node = graph.add_node(bare(&step.title));
         for before in &step.depends_on {
-            let reason = bare(&(&before.reason).into());
-            graph.add_edge(NodeIndex::new(before.step - 1), node, reason);
+            if let Some(earlier) = nodes.get(&before.step) {
+                graph.add_edge(*earlier, node, bare(&(&before.reason).into()));
+            }
         }
+        nodes.insert(step.id, node);
     }
     Dot::new(&graph).to_string()
 }
 
 /// The same graph for Mermaid, which GitHub and GitLab draw.
-pub(crate) fn mermaid(plans: &[&Plan]) -> String {
+pub(crate) fn mermaid(plans: &[PlanView]) -> String {
     let mut lines = vec!["flowchart TD".to_owned()];
     for (number, plan) in (1..).zip(plans) {
-        lines.push(format!("  subgraph c{number} [{}]", quoted(&plan.topology.cluster.name)));
+        lines.push(format!("  subgraph c{number} [{}]", quoted(&plan.cluster)));
         if plan.steps.is_empty() {
-            lines.push(format!("    c{number}s0[{}]", quoted(report(plan).headline)));
+            lines.push(format!("    c{number}s0[{}]", quoted(plan.report.headline.clone())));
         }
         for step in &plan.steps {
-            lines.push(format!("    c{number}s{}[{}]", step.id, quoted(title(plan, step))));
+            lines.push(format!("    c{number}s{}[{}]", step.id, quoted(step.title.clone())));
             for before in &step.depends_on {
                 let (from, reason, to) = (before.step, quoted(&before.reason), step.id);
                 lines.push(format!("    c{number}s{from} -->|{reason}| c{number}s{to}"));
@@ -51,11 +60,11 @@ fn quoted(text: impl Into<Text>) -> String {
 
 /// The counts, as GitLab shows them in a merge request (`artifacts:reports:terraform`).
 pub fn gitlab(plan: &Plan) -> String {
-    gitlab_totals(&[plan])
+    gitlab_totals(&[plan.summary])
 }
 
-pub(crate) fn gitlab_totals(plans: &[&Plan]) -> String {
-    let sum = |of: fn(Summary) -> usize| plans.iter().map(|plan| of(plan.summary)).sum::<usize>();
+pub(crate) fn gitlab_totals(plans: &[Summary]) -> String {
+    let sum = |of: fn(Summary) -> usize| plans.iter().copied().map(of).sum::<usize>();
     let (add, change, destroy) = (sum(|it| it.add), sum(|it| it.change), sum(|it| it.destroy));
     format!("{}\n", serde_json::json!({ "create": add, "update": change, "delete": destroy }))
 }

@@ -28,7 +28,7 @@ pub fn report(plan: &Plan) -> Report {
     Report {
         subject: subject(&plan.topology.cluster.name, &problems),
         facts: facts.into(),
-        headline: headline(plan),
+        headline: headline(plan.summary, plan.applyable),
         notes: notes(plan, problems.is_empty()),
         findings,
         sections: sections.into_iter().flatten().collect(),
@@ -51,12 +51,12 @@ pub fn failure(file: &str, findings: &[Finding]) -> Report {
 const NO_PLAN: &str = "No plan: nothing was changed.";
 
 /// Other tools match on `No changes.` and `Plan: …`.
-fn headline(plan: &Plan) -> Text {
-    let Summary { add, change, destroy, .. } = plan.summary;
-    if !plan.applyable {
+pub(crate) fn headline(summary: Summary, applyable: bool) -> Text {
+    let Summary { add, change, destroy, steps, .. } = summary;
+    if !applyable {
         return NO_PLAN.into();
     }
-    if plan.steps.is_empty() {
+    if steps == 0 {
         return "No changes.".into();
     }
     format!("Plan: {add} to add, {change} to change, {destroy} to destroy.").into()
@@ -67,24 +67,24 @@ fn notes(plan: &Plan, is_well: bool) -> Vec<Text> {
         return Vec::new();
     }
     if plan.steps.is_empty() {
-        let state = if is_well { format!(", and {}", state(plan)) } else { String::new() };
+        let state = if is_well { format!(", and {}", state(plan.summary)) } else { String::new() };
         return vec![format!("The cluster is as {} says{state}.", code(&plan.source.file)).into()];
     }
-    let notes = [Some(outlook(plan)), departure(plan), given_up(plan)];
+    let notes = [Some(outlook(plan.summary)), departure(plan), given_up(plan)];
     notes.into_iter().flatten().map(Text::from).collect()
 }
 
 /// The number of steps, and how many voters may fail while they run.
-fn outlook(plan: &Plan) -> String {
-    let Summary { steps, manual_steps, .. } = plan.summary;
+pub(crate) fn outlook(summary: Summary) -> String {
+    let Summary { steps, manual_steps, .. } = summary;
     let by_hand =
         if manual_steps > 0 { format!(", {manual_steps} by hand") } else { String::new() };
-    format!("{}{by_hand}. At worst the cluster {}.", counted(steps, "step"), state(plan))
+    format!("{}{by_hand}. At worst the cluster {}.", counted(steps, "step"), state(summary))
 }
 
 /// The cluster's fault tolerance at the worst moment.
-fn state(plan: &Plan) -> String {
-    match plan.summary.min_can_lose {
+fn state(summary: Summary) -> String {
+    match summary.min_can_lose {
         ..0 => "has no quorum".to_owned(),
         voters => format!("can lose {}", counted(voters, "voter")),
     }

@@ -52,10 +52,17 @@ pub(super) fn parts(file: &Topology, out: &mut Findings) {
     }
     driver(file, out);
     urls("/connect/endpoints", &file.connect.endpoints, out);
-    if file.connect.user.as_ref().is_some_and(|user| user.contains(':')) {
+    // etcd allows `:` in a name. Without a `passwordFile` it is more likely etcdctl's `name:password`.
+    let user = file.connect.user.as_ref().filter(|_| file.connect.password_file.is_none());
+    if user.is_some_and(|user| user.contains(':')) {
         let help =
             "write the name alone, and the password into ETCDPLAN_PASSWORD or `passwordFile`";
-        out.tell("E0115", ["/connect/user"], "a user's name cannot have `:`", help);
+        out.tell(
+            "E0115",
+            ["/connect/user"],
+            "a user's name cannot have `:` without a `passwordFile`",
+            help,
+        );
     }
     environment("/host", &file.host.env, file, out);
     for (at, member) in members(file) {

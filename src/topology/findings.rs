@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::finding::{Finding, Location};
+use crate::finding::{Finding, Location, Severity};
 use crate::text::Text;
 use crate::topology::places::Node;
 
@@ -63,6 +63,11 @@ impl Findings {
             let ranges = ranges.map(Option::unwrap_or_default);
             self.list.push(self.source.finding(code, ranges, message, help.as_ref()));
         }
+    }
+
+    /// Whether nothing so far makes the file invalid.
+    pub(super) fn are_warnings(&self) -> bool {
+        self.list.iter().all(|finding| finding.severity == Severity::Warning)
     }
 
     /// Suppresses further findings about this value and its children.

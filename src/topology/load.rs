@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::finding::{Finding, Severity};
 use crate::topology::findings::{Findings, Source};
 use crate::topology::places::Node;
-use crate::topology::{Topology, check, deserialize};
+use crate::topology::{ExtraPolicy, Topology, check, deserialize, older_keys};
 
 /// The maximum size of a topology file.
 const SIZE_LIMIT: usize = 1 << 20;
@@ -22,12 +22,31 @@ pub struct Loaded {
     pub warnings: Vec<Finding>,
 }
 
+/// A valid file, with the keys that [`Topology`] has no field for.
+#[derive(Debug)]
+pub(crate) struct TopologyFile {
+    pub(crate) topology: Topology,
+    pub(crate) extra_policy: ExtraPolicy,
+    pub(crate) warnings: Vec<Finding>,
+}
+
 /// Reads a topology file.
 ///
 /// # Errors
 ///
 /// Everything that is wrong with it, in the order of the text.
 pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
+    let TopologyFile { topology, extra_policy, mut warnings } = load_file(file, bytes)?;
+    if extra_policy.removes_failed_joins {
+        let message =
+            "`policy.onFailedJoin` takes effect only in plans that the command line makes";
+        warnings.push(Finding::warning("W0205", message));
+    }
+    Ok(Loaded { topology, warnings })
+}
+
+/// [`load`], with all keys.
+pub(crate) fn load_file(file: &str, bytes: &[u8]) -> Result<TopologyFile, Vec<Finding>> {
     // An untrusted symlink may point to a secret, so never quote a file that is not a topology file.
     if !bytes.windows(10).any(|part| part == b"etcdplan/v") {
         let help = "write `apiVersion: etcdplan/v1`, and what follows it";
@@ -38,22 +57,58 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     }
     let text = text(file, bytes)?;
     let source = Source::new(file, text);
-    let (places, traps) = Node::read(text, &source)?;
+    let (places, traps) = match Node::read(text, &source) {
+        Ok(read) => read,
+        Err(error) => return lenient(file, text).ok_or_else(|| error.into()),
+    };
     let mut findings = Findings::new(source.clone(), places, traps);
-    let topology =
-        values(text, &source, &mut findings).and_then(|values| read(values, &mut findings));
-    let mut list = findings.list;
-    list.sort_by_key(|finding| finding.at.first().map(|at| at.bytes.start));
-    match topology {
-        Some(topology) if list.iter().all(|finding| finding.severity == Severity::Warning) => {
-            let warnings = list;
-            Ok(Loaded { topology, warnings })
-        }
-        _ => {
-            list.truncate(MOST);
-            Err(list)
-        }
+    match values(text, &source, &mut findings) {
+        Some(values) => validated(values, findings),
+        None => Err(in_order(findings.list)),
     }
+}
+
+/// Validates values that have no text. Its findings point nowhere.
+pub(crate) fn load_values(file: &str, values: &Value) -> Result<TopologyFile, Vec<Finding>> {
+    let findings = Findings::new(Source::new(file, ""), Node::default(), Vec::new());
+    let mut read = validated(values.clone(), findings);
+    let (Ok(TopologyFile { warnings: list, .. }) | Err(list)) = &mut read;
+    for finding in list {
+        finding.at.clear();
+    }
+    read
+}
+
+/// Reads a file that is valid except for syntax that libyaml tolerates, such as `[sh, -]` or `[a]# note`.
+/// The first release had no other parser.
+fn lenient(file: &str, text: &str) -> Option<TopologyFile> {
+    // libyaml's time per token grows with the number of open brackets.
+    if text.len() > 64 << 10 || text.matches(['[', '{']).count() > 1000 {
+        return None;
+    }
+    // Unlike `serde_json::Value`, this type rejects duplicate keys.
+    let values: serde_yaml::Value =
+        serde_yaml::from_str(text.trim_start_matches('\u{feff}')).ok()?;
+    load_values(file, &serde_yaml::from_value(values).ok()?).ok()
+}
+
+fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, Vec<Finding>> {
+    let extra_policy = older_keys::take(&mut values, &mut findings);
+    let topology = read(values, &mut findings).filter(|_| findings.are_warnings());
+    let list = in_order(findings.list);
+    match topology {
+        Some(topology) => Ok(TopologyFile { topology, extra_policy, warnings: list }),
+        None => Err(list),
+    }
+}
+
+/// The findings in the order of the text. If there are too many, warnings are left out first.
+fn in_order(mut list: Vec<Finding>) -> Vec<Finding> {
+    let start = |finding: &Finding| finding.at.first().map(|at| at.bytes.start);
+    list.sort_by_key(|finding| (finding.severity == Severity::Warning, start(finding)));
+    list.truncate(MOST);
+    list.sort_by_key(start);
+    list
 }
 
 fn text<'t>(file: &str, bytes: &'t [u8]) -> Result<&'t str, Finding> {
@@ -99,7 +154,7 @@ fn values(text: &str, source: &Source, findings: &mut Findings) -> Option<Value>
 /// Validates the values. Returns the topology only if serde accepted them without repairs.
 fn read(values: Value, findings: &mut Findings) -> Option<Topology> {
     let (mut topology, is_whole) = deserialize::read(values, findings)?;
-    let is_good = findings.list.is_empty();
+    let is_good = findings.are_warnings();
     check::parts(&topology, findings);
     if is_good {
         check::voters(&topology, findings);

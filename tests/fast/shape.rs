@@ -39,7 +39,8 @@ fn a_plan_names_its_cluster() {
 /// The table in `src/lib.rs` defines the order.
 #[test]
 fn layers_import_downwards() {
-    let rows = include_str!("../../src/lib.rs").lines().filter(|line| line.starts_with("//! | [`"));
+    let is_row = |line: &&str| line.starts_with("//! | [`") || line.starts_with("//! | `");
+    let rows = include_str!("../../src/lib.rs").lines().filter(is_row);
     let layers: Vec<&str> = rows.flat_map(|row| row.split('`').skip(1).step_by(2)).collect();
     for (path, text) in sources(Path::new("src")) {
         let module = path.iter().nth(1).unwrap().to_str().unwrap().trim_end_matches(".rs");

@@ -12,13 +12,13 @@ use tempfile::TempDir;
 use crate::{connect, find, number, until};
 
 /// A folder for running commands against a sandbox.
-struct Desk {
-    folder: TempDir,
-    etcd: PathBuf,
+pub(crate) struct Desk {
+    pub(crate) folder: TempDir,
+    pub(crate) etcd: PathBuf,
 }
 
 impl Desk {
-    fn command(&self, line: &str) -> Command {
+    pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
         command.args(line.split_whitespace()).current_dir(self.folder.path()).env_clear();
         command.env("PATH", "/usr/bin:/bin:/usr/sbin:/sbin").env("HOME", self.folder.path());
@@ -27,7 +27,7 @@ impl Desk {
     }
 
     /// Runs a command, asserts its exit code, and returns its output.
-    fn run(&self, line: &str, code: i32) -> String {
+    pub(crate) fn run(&self, line: &str, code: i32) -> String {
         let output = self.command(line).output().unwrap();
         let told = [output.stdout, output.stderr].concat();
         let told = String::from_utf8(told).unwrap();
@@ -36,7 +36,7 @@ impl Desk {
     }
 
     /// Writes a topology file that replaces `infra2` with another member.
-    fn replace(&self, file: &str, name: &str) {
+    pub(crate) fn replace(&self, file: &str, name: &str) {
         let text = fs::read_to_string(self.folder.path().join("sandbox/topology.yaml")).unwrap();
         let host = format!(".1{}:", name.trim_start_matches("infra").parse::<u8>().unwrap() + 1);
         let text = text.replace("infra2", name).replace(".13:", &host);

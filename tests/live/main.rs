@@ -27,6 +27,7 @@ mod machines;
 mod manual;
 mod recovery;
 mod refusals;
+mod released;
 mod runs;
 mod soak;
 mod status;

@@ -1,0 +1,152 @@
+//! `policy.onFailedJoin: remove`: a learner that does not start or catch up in time is stopped and removed.
+//! The run then ends with the original failure.
+//!
+//! The process is stopped first. While the learner is listed, its id tells the script which data is its
+//! own, so another etcd that kept it from starting is left alone.
+
+use std::time::Duration;
+
+use crate::action::{Action, HostTask, Kind, MemberCall};
+use crate::apply::Look;
+use crate::apply::run::{Next, PAUSES, Run};
+use crate::finding::{Finding, permit};
+use crate::member::{Health, Name, Role};
+use crate::model::ClusterModel;
+use crate::plan::Plan;
+use crate::safety::assess;
+
+/// How long the removal may wait: for several elections, however short the step's own timeout is.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// The removal of a learner that did not join.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct FailedJoin {
+    learner: Name,
+    /// Why it did not join.
+    why: Vec<Finding>,
+    stop: HostTask,
+    /// The answer to `stop`. A host that cannot be reached does not hold up the removal.
+    stopped: Option<Result<(), Finding>>,
+    /// The last answer to the removal, until it is handled.
+    removed: Option<Result<(), Finding>>,
+    waited: Duration,
+}
+
+impl Run<'_> {
+    /// Begins to remove the step's learner, if the run would end because of it and the plan requires that.
+    pub(super) fn or_remove_learner(&mut self, next: Next, look: &Look) -> Next {
+        let (Next::End(Err(why)), Ok(cluster)) = (&next, &look.cluster) else { return next };
+        self.failed_join = self.failed_join(cluster, why);
+        if self.failed_join.is_some() { Next::Wait(Duration::ZERO, Vec::new()) } else { next }
+    }
+
+    /// Goes on with the removal, if one has begun.
+    pub(super) fn remove_learner(&mut self, look: &Look, elapsed: Duration) -> Option<Next> {
+        let next = self.failed_join.as_mut()?.next(self.plan, look, elapsed);
+        // The steps that added the learner are no longer done.
+        if let (Next::End(_), Ok(cluster)) = (&next, &look.cluster) {
+            self.step = self.plan.position(cluster).min(self.step);
+        }
+        Some(next)
+    }
+
+    fn failed_join(&self, cluster: &ClusterModel, why: &[Finding]) -> Option<FailedJoin> {
+        let step =
+            self.current().filter(|it| self.removes_failed_joins && self.plan.is_join(it))?;
+        let learner = step.action.member.clone();
+        let is_to_blame =
+            cluster.members.get(&learner)?.health != Health::Healthy || self.turn.sent.is_some();
+        let is_late = self.turn.waited >= self.options.step_timeout && is_to_blame;
+        let did_not_start = step.action.kind.starts() && matches!(self.turn.answer, Some(Err(_)));
+        // No learner catches up without a quorum, and a cluster that someone else changes is left alone.
+        let is_as_planned = cluster.lost_quorum().is_none()
+            && self.plan.stages.get(self.done())?.same_members(cluster);
+        let stop = HostTask::Stop { at: self.plan.topology.member(&learner)?.place() };
+        ((is_late || did_not_start) && is_as_planned).then(|| FailedJoin {
+            learner,
+            why: why.to_vec(),
+            stop,
+            stopped: None,
+            removed: None,
+            waited: Duration::ZERO,
+        })
+    }
+}
+
+impl FailedJoin {
+    /// Decides what to do after a look.
+    fn next(&mut self, plan: &Plan, look: &Look, elapsed: Duration) -> Next {
+        self.waited = (self.waited + elapsed).min(PATIENCE);
+        let gives_up = self.waited >= PATIENCE || look.interrupts >= 2;
+        let cluster = look.cluster.as_ref().map_err(Clone::clone);
+        match cluster.and_then(|cluster| self.next_action(plan, cluster)) {
+            Ok(None) => self.end(self.was_removed(plan)),
+            Ok(Some(action)) if look.interrupts < 2 => Next::Act(action),
+            Err(obstacles) if !gives_up => Next::Wait(PAUSES.1, obstacles),
+            Ok(Some(_)) => self.end(self.stays(plan, Vec::new())),
+            Err(obstacles) => self.end(self.stays(plan, obstacles)),
+        }
+    }
+
+    pub(super) fn record_answer(&mut self, answer: Result<(), Finding>, took: Duration) {
+        if self.stopped.is_none() {
+            self.stopped = Some(answer);
+        } else {
+            self.removed = Some(answer);
+            self.waited += took;
+        }
+    }
+
+    /// `None`: the learner has left.
+    fn next_action(
+        &mut self,
+        plan: &Plan,
+        cluster: &ClusterModel,
+    ) -> Result<Option<Action>, Vec<Finding>> {
+        let Some(listed) = cluster.members.get(&self.learner) else { return Ok(None) };
+        // A promotion that got no answer may take effect late.
+        if listed.role == Role::Voter {
+            self.waited = PATIENCE;
+            return Err(Finding::refusal("E0434", "it votes now").into());
+        }
+        let action = |kind| Action { member: self.learner.clone(), kind };
+        let remove = action(Kind::Member(MemberCall::Remove));
+        permit(assess(cluster, &remove, &plan.limits))?;
+        if self.stopped.is_none() {
+            return Ok(Some(action(Kind::Host(self.stop.clone()))));
+        }
+        let Some(answer) = self.removed.take() else { return Ok(Some(remove)) };
+        answer?;
+        Err(Finding::not_yet("E0428", format!("{remove} has no effect yet")).into())
+    }
+
+    fn was_removed(&self, plan: &Plan) -> Finding {
+        Finding::error("E0434", format!("{} did not join, and was removed again", self.learner))
+            .details(self.process(plan))
+            .help("fix the cause, clear what it wrote to its data directory, and apply again")
+    }
+
+    fn stays(&self, plan: &Plan, obstacles: Vec<Finding>) -> Finding {
+        Finding::error(
+            "E0434",
+            format!("{} did not join in time, and was not removed", self.learner),
+        )
+        .details(obstacles.into_iter().map(|obstacle| obstacle.message))
+        .details(self.process(plan))
+    }
+
+    /// What was done about the learner's process.
+    fn process(&self, plan: &Plan) -> Option<String> {
+        Some(match self.stopped.as_ref()? {
+            Ok(()) if plan.topology.driver.is_by_hand(&self.stop) => {
+                "to stop its process, run the script above".to_owned()
+            }
+            Ok(()) => "its process was stopped".to_owned(),
+            Err(error) => format!("its process may still run: {}", error.message.as_str()),
+        })
+    }
+
+    fn end(&self, outcome: Finding) -> Next {
+        Next::End(Err([self.why.as_slice(), &[outcome]].concat()))
+    }
+}

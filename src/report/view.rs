@@ -1,0 +1,50 @@
+//! What the output formats need of a plan.
+
+use crate::json;
+use crate::plan::document::Document;
+use crate::plan::{Dependency, Plan, Summary};
+use crate::report::{Report, report, title};
+use crate::text::Text;
+
+/// A plan, ready for every format.
+#[derive(Clone, Debug)]
+pub(crate) struct PlanView {
+    /// The cluster's name.
+    pub(crate) cluster: String,
+    pub(crate) json: String,
+    /// The same on one line.
+    pub(crate) json_line: String,
+    pub(crate) report: Report,
+    pub(crate) steps: Vec<GraphStep>,
+    pub(crate) summary: Summary,
+}
+
+/// A step, as a graph shows it.
+#[derive(Clone, Debug)]
+pub(crate) struct GraphStep {
+    pub(crate) id: usize,
+    pub(crate) title: Text,
+    pub(crate) depends_on: Vec<Dependency>,
+}
+
+impl From<&Document> for PlanView {
+    fn from(plan: &Document) -> Self {
+        Self {
+            cluster: plan.topology.cluster.name.clone(),
+            json: json::write(plan),
+            json_line: serde_json::to_string(plan).unwrap_or_default(),
+            report: report(plan),
+            steps: graph(plan),
+            summary: plan.summary,
+        }
+    }
+}
+
+pub(super) fn graph(plan: &Plan) -> Vec<GraphStep> {
+    let steps = plan.steps.iter().map(|step| GraphStep {
+        id: step.id,
+        title: title(plan, step),
+        depends_on: step.depends_on.clone(),
+    });
+    steps.collect()
+}

@@ -1,0 +1,146 @@
+//! What the first release accepted in a topology file, and [`Topology`](super::Topology) has no field for.
+//!
+//! These keys are taken out of the file's values, or rewritten, before serde reads the rest.
+
+use schemars::Schema;
+use serde_json::{Value, json};
+
+use crate::topology::check::identity;
+use crate::topology::findings::Findings;
+use crate::topology::places::escaped;
+
+const BACKUP: [&str; 2] = ["none", "before-apply"];
+const ON_FAILED_JOIN: [&str; 2] = ["keep", "remove"];
+
+/// Programs of `driver.exec` that no step calls.
+const UNUSED_PROGRAMS: [&str; 3] = ["relay", "endRelay", "forceNew"];
+
+/// The variables that `host.env` could never set. The first release accepted all others.
+const ALWAYS_RESERVED: [&str; 11] = [
+    "ETCD_NAME",
+    "ETCD_DATA_DIR",
+    "ETCD_WAL_DIR",
+    "ETCD_INITIAL_CLUSTER",
+    "ETCD_INITIAL_CLUSTER_STATE",
+    "ETCD_INITIAL_ADVERTISE_PEER_URLS",
+    "ETCD_ADVERTISE_CLIENT_URLS",
+    "ETCD_LISTEN_PEER_URLS",
+    "ETCD_LISTEN_CLIENT_URLS",
+    "ETCD_FORCE_NEW_CLUSTER",
+    "ETCD_CONFIG_FILE",
+];
+
+/// The part of a file's policy that [`Policy`](super::Policy) cannot hold.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ExtraPolicy {
+    /// `onFailedJoin: remove`.
+    pub(crate) removes_failed_joins: bool,
+    /// `backupDir`, also where `backup: none` keeps plans from using it.
+    pub(crate) backup_dir: Option<String>,
+}
+
+/// Takes the older keys out of a file's values, and returns what they ask for.
+pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
+    unused_programs(file, out);
+    ignored_variables(file, "/host/env", out);
+    let members = file.get("members").and_then(Value::as_array).map_or(0, Vec::len);
+    for index in 0..members {
+        ignored_variables(file, &format!("/members/{index}/host/env"), out);
+        if let Some(data) = file.pointer_mut(&format!("/members/{index}/data"))
+            && data == "discard"
+        {
+            *data = "replace".into();
+        }
+    }
+    let on_failed_join = policy_word(file, "onFailedJoin", ON_FAILED_JOIN, out);
+    ExtraPolicy {
+        removes_failed_joins: on_failed_join == Some("remove"),
+        backup_dir: backup_dir(file, out),
+    }
+}
+
+fn unused_programs(file: &mut Value, out: &mut Findings) {
+    for name in UNUSED_PROGRAMS {
+        if remove(file, "/driver/exec", name).is_some() {
+            let message = format!("the program `{name}` is no longer called");
+            out.tell("W0204", [&format!("/driver/exec/{name}#")], message, "delete it");
+        }
+    }
+}
+
+fn ignored_variables(file: &mut Value, at: &str, out: &mut Findings) {
+    let Some(env) = file.pointer_mut(at).and_then(Value::as_object_mut) else { return };
+    env.retain(|name, _| {
+        let reason = identity(name).filter(|_| !ALWAYS_RESERVED.contains(&name.as_str()));
+        let Some(reason) = reason else { return true };
+        let message = format!("the variable `{name}` is not passed to etcd");
+        let key = format!("{at}/{}#", escaped(name));
+        out.tell("W0205", [&key], message, format!("delete it: {reason}"));
+        false
+    });
+}
+
+/// Returns `policy.backupDir`, and leaves it in the file only if plans begin with a backup.
+fn backup_dir(file: &mut Value, out: &mut Findings) -> Option<String> {
+    let dir = file.pointer("/policy/backupDir").and_then(Value::as_str).map(str::to_owned);
+    match policy_word(file, "backup", BACKUP, out) {
+        Some("none") if dir.is_some() => drop(remove(file, "/policy", "backupDir")),
+        Some("before-apply") if dir.as_ref().is_none_or(String::is_empty) => {
+            let help = "add `backupDir: backups`: a folder, relative to this file";
+            out.tell("E0105", ["/policy/backup"], "missing field `backupDir`", help);
+        }
+        _ => {}
+    }
+    dir
+}
+
+/// Takes out a key of the policy that has one of two values.
+fn policy_word(
+    file: &mut Value,
+    key: &str,
+    words @ [one, other]: [&'static str; 2],
+    out: &mut Findings,
+) -> Option<&'static str> {
+    let value = remove(file, "/policy", key)?;
+    let word = words.into_iter().find(|word| value == *word);
+    if word.is_none() {
+        let help = format!("expected `{one}` or `{other}`");
+        out.tell("E0104", [&format!("/policy/{key}")], format!("invalid value of `{key}`"), help);
+    }
+    word
+}
+
+fn remove(file: &mut Value, section: &str, key: &str) -> Option<Value> {
+    file.pointer_mut(section)?.as_object_mut()?.remove(key)
+}
+
+/// Adds the older keys to the schema of `policy`.
+pub(super) fn policy_schema(schema: &mut Schema) {
+    let about =
+        "Whether a plan begins with a backup; default: if `backupDir` is set. Not in plans.";
+    add_property(schema, "backup", json!({ "description": about, "enum": BACKUP }));
+    let about =
+        "What happens to a learner that does not join in time. A plan has it in `requires`.";
+    add_property(schema, "onFailedJoin", json!({ "description": about, "enum": ON_FAILED_JOIN }));
+}
+
+/// Adds the older keys to the schema of `driver.exec`.
+pub(super) fn exec_schema(schema: &mut Schema) {
+    for name in UNUSED_PROGRAMS {
+        add_property(schema, name, json!({ "description": "Not called.", "deprecated": true }));
+    }
+}
+
+/// Adds the older value to the schema of a member's `data`.
+pub(super) fn data_schema(schema: &mut Schema) {
+    if let Some(values) = schema.get_mut("oneOf").and_then(Value::as_array_mut) {
+        let about = "The same as `replace`.";
+        values.push(json!({ "description": about, "const": "discard", "deprecated": true }));
+    }
+}
+
+fn add_property(schema: &mut Schema, name: &str, property: Value) {
+    if let Some(properties) = schema.get_mut("properties").and_then(Value::as_object_mut) {
+        properties.insert(name.to_owned(), property);
+    }
+}

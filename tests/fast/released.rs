@@ -1,0 +1,126 @@
+//! Every file that a release wrote still opens. The files are in `tests/released`, and never change.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use etcdplan::observation::LastApply;
+use etcdplan::survey::Disk;
+use serde_json::Value;
+
+use crate::sessions;
+
+/// The files in this folder of every release.
+pub(crate) fn samples(folder: &str) -> Vec<PathBuf> {
+    let entries = |folder: PathBuf| fs::read_dir(folder).unwrap().map(|it| it.unwrap().path());
+    let releases = entries("tests/released".into()).filter(|it| it.join("plans").is_dir());
+    let mut files: Vec<_> = releases.flat_map(|release| entries(release.join(folder))).collect();
+    files.sort();
+    assert!(files.len() > 1, "{folder}");
+    files
+}
+
+pub(crate) fn json(file: impl AsRef<Path>) -> Value {
+    serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
+}
+
+/// What a command on a file prints, if it ends with one of these exit codes.
+pub(crate) fn output(command: &str, file: &Path, exits: &[u8]) -> String {
+    let line = format!("ETCDPLAN_PASSWORD=unused etcdplan {command} {}", file.display());
+    let told = sessions::run(Path::new("."), &line);
+    let (output, exit) = told.rsplit_once("exit code ").unwrap();
+    assert!(exits.contains(&exit.trim().parse().unwrap()), "{line}\n{told}");
+    output.to_owned()
+}
+
+#[test]
+fn topologies_are_valid() {
+    for file in samples("topologies") {
+        assert!(output("validate", &file, &[0]).contains(": valid\n"));
+    }
+}
+
+#[test]
+fn recordings_plan() {
+    for file in samples("recordings") {
+        let told =
+            output("plan -f tests/released/f22ab59/topologies/same.yaml -v --live", &file, &[0, 3]);
+        for member in json(&file)["members"].as_array().unwrap() {
+            assert!(told.contains(member["peerURLs"][0].as_str().unwrap()), "{told}");
+        }
+    }
+}
+
+#[test]
+fn plans_are_shown_as_they_were_saved() {
+    for file in samples("plans") {
+        let saved = json(&file);
+        let shown = |format| output(&format!("show --format {format}"), &file, &[0]);
+        assert_eq!(serde_json::from_str::<Value>(&shown("json")).unwrap(), saved);
+
+        let letters = |text: &str| text.replace(|c: char| !c.is_alphanumeric(), "");
+        let text = letters(&shown("text -v"));
+        let steps = saved["steps"].as_array().unwrap();
+        let findings = ["findings", "refusals", "diagnostics"].map(|list| saved[list].as_array());
+        let messages = findings.into_iter().flatten().flatten().map(|it| &it["message"]);
+        for words in steps.iter().map(|step| &step["reason"]).chain(messages) {
+            assert!(text.contains(&letters(words.as_str().unwrap())), "{file:?} lacks {words}");
+        }
+        let graph = shown("dot");
+        let nodes = graph.lines().filter(|line| line.contains("label") && !line.contains("->"));
+        assert_eq!(nodes.count(), steps.len());
+        assert!(shown("html").contains(saved["planID"].as_str().unwrap()));
+    }
+}
+
+#[test]
+fn edited_plans_are_rejected() {
+    let edited = tempfile::NamedTempFile::new().unwrap();
+    for file in samples("plans") {
+        fs::write(&edited, fs::read_to_string(file).unwrap().replace(":2380", ":2381")).unwrap();
+        for command in ["show", "apply --yes"] {
+            assert!(output(command, edited.path(), &[1]).contains("[E0413]"));
+        }
+    }
+}
+
+#[test]
+fn journals_show_every_entry_and_their_plan() {
+    for file in samples("journals") {
+        let shown = output("show", &file, &[0]);
+        let entries = shown.lines().filter(|line| line.starts_with("20")).count();
+        assert_eq!(entries, fs::read_to_string(&file).unwrap().lines().count(), "{shown}");
+        let text = fs::read_to_string(&file).unwrap();
+        let first: Value = serde_json::from_str(text.lines().next().unwrap()).unwrap();
+        let plan = first.get("plan").unwrap_or(&first["begin"][1]);
+        let held = output("show --format json", &file, &[0]);
+        assert_eq!(serde_json::from_str::<Value>(&held).unwrap(), *plan);
+    }
+}
+
+#[test]
+fn unreadable_lines_of_a_journal_are_counted() {
+    let damaged = tempfile::NamedTempFile::with_suffix(".jsonl").unwrap();
+    for file in samples("journals") {
+        let whole = fs::read(&file).unwrap();
+        fs::write(&damaged, [b"\n{}\n", &*whole, b"{\"at\":\"\xc3"].concat()).unwrap();
+        let shown = output("show", damaged.path(), &[0]);
+        let warning = shown.strip_prefix(&output("show", &file, &[0])).unwrap();
+        assert!(warning.contains("cannot read 2 lines") && warning.contains("first: line 2"));
+    }
+}
+
+#[test]
+fn what_is_stored_on_hosts_and_in_the_cluster_is_read() {
+    let disk = include_str!("../released/f22ab59/inspect.json");
+    let disk = Disk::from_json(&"infra3".into(), disk).unwrap().unwrap();
+    assert_eq!((disk.cluster.to_string().as_str(), disk.lists[0].len()), ("2bc923b4f6bb45d3", 3));
+
+    // This output has no member lists. It must not be taken for an empty data directory.
+    let first = Disk::from_json(&"infra3".into(), include_str!("../released/7931256/inspect.json"));
+    assert_eq!(first.unwrap_err().code, "E0133");
+
+    let last = include_str!("../released/f22ab59/last-apply.json");
+    let last: LastApply = serde_json::from_str(last).unwrap();
+    assert_eq!(json("tests/released/f22ab59/plans/finish.json")["planID"], last.plan_id.as_str());
+    assert!(!last.finished);
+}
