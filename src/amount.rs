@@ -51,6 +51,10 @@ impl FromStr for Size {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        // `bytesize` goes through a float, which would round what a document has exactly.
+        if let Some(bytes) = text.strip_suffix('B').and_then(|bytes| bytes.parse().ok()) {
+            return Ok(Self(bytes));
+        }
         let error = |_| format!("`{text}` is not a size such as 50MiB");
         text.parse::<bytesize::ByteSize>().map(|size| Self(size.as_u64())).map_err(error)
     }

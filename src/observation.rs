@@ -8,7 +8,8 @@ use std::fmt;
 use std::net::IpAddr;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::amount::Size;
 use crate::finding::Finding;
@@ -49,10 +50,24 @@ pub struct Observation {
     pub addresses: BTreeMap<String, BTreeSet<String>>,
     /// URLs where a process other than the expected member answers, with its cluster id (0 if unknown).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "read_strangers")]
     pub strangers: BTreeMap<Url, ClusterId>,
     /// The most recent apply that changed the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_apply: Option<LastApply>,
+}
+
+/// Zero is not a valid cluster id anywhere else.
+fn read_strangers<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<BTreeMap<Url, ClusterId>, D::Error> {
+    let unknown = ClusterId::default();
+    let mut strangers = BTreeMap::new();
+    for (url, id) in BTreeMap::<Url, String>::deserialize(from)? {
+        let id = if id == unknown.to_string() { Ok(unknown) } else { id.parse() };
+        strangers.insert(url, id.map_err(D::Error::custom)?);
+    }
+    Ok(strangers)
 }
 
 /// The record that an apply writes to the cluster, before its first action and when it finishes.

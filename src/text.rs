@@ -27,24 +27,29 @@ pub enum Style {
 
 impl<T: Display> From<T> for Text {
     fn from(words: T) -> Self {
-        let mut words = words.to_string();
-        if words.contains('@') {
-            let parts = words.split_inclusive(|c: char| c.is_whitespace() || c == '`');
-            words = parts.map(without_userinfo).collect();
-        }
-        if !words.chars().any(acts) {
+        // Escape first. Escaping joins words, and a text that is read back must not be redacted further.
+        let words = escaped(words.to_string());
+        if !words.contains('@') {
             return Self(words);
         }
-        let mut shown = String::new();
-        for character in words.chars() {
-            match character {
-                '\t' => shown.push(' '),
-                _ if acts(character) => shown.extend(character.escape_unicode()),
-                _ => shown.push(character),
-            }
-        }
-        Self(shown)
+        let parts = words.split_inclusive(|c: char| c.is_whitespace() || c == '`');
+        Self(parts.map(without_userinfo).collect())
     }
+}
+
+fn escaped(words: String) -> String {
+    if !words.chars().any(acts) {
+        return words;
+    }
+    let mut shown = String::new();
+    for character in words.chars() {
+        match character {
+            '\t' => shown.push(' '),
+            _ if acts(character) => shown.extend(character.escape_unicode()),
+            _ => shown.push(character),
+        }
+    }
+    shown
 }
 
 impl Text {

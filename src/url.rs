@@ -85,6 +85,8 @@ impl Url {
 
     /// Takes a URL as a live member advertises it, well formed or not.
     pub fn observed(text: &str) -> Self {
+        // A second call must change nothing, or a document would not read back equal.
+        let text = text.strip_suffix('/').filter(|rest| !rest.ends_with('/')).unwrap_or(text);
         let written: Arc<str> = without_userinfo(text).into();
         let url = Self { place: Arc::clone(&written), written };
         let authority = (url.scheme(), url.canonical_host(), url.port());
@@ -235,7 +237,7 @@ impl Hash for Url {
 /// Strips a trailing slash from user input: `etcdctl` accepts one, but `etcd` does not.
 impl From<String> for Url {
     fn from(text: String) -> Self {
-        Self::observed(text.strip_suffix('/').unwrap_or(&text))
+        Self::observed(&text)
     }
 }
 

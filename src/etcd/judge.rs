@@ -28,14 +28,14 @@ pub(super) fn judge(answers: &Answers) -> Result<Observation, Vec<Finding>> {
     let cluster_id = cluster(answers)?;
     let evidence = Evidence::new(answers, cluster_id).ok_or_else(|| no_members(answers))?;
     let members: Vec<_> = evidence.listed.iter().map(|listed| evidence.member(listed)).collect();
-    // If the leader has only just died, the reads on its followers may still have succeeded.
-    let is_dead = |id| members.iter().any(|it| it.id == id && it.health == Health::Dead);
+    // If the leader has only just died or was removed, the reads on its followers may still have succeeded.
+    let may_lead = |id| members.iter().any(|it| it.id == id && it.health != Health::Dead);
     let notes = evidence.by_member.values().filter_map(|answer| answer.last_apply.clone());
     let seen = Observation {
         format_version: FORMAT_VERSION.to_owned(),
         cluster_id,
         version: evidence.cluster_version(),
-        leader: evidence.leader.filter(|leader| !is_dead(*leader)),
+        leader: evidence.leader.filter(|leader| may_lead(*leader)),
         raft_index: evidence.raft_index(),
         last_apply: notes.max_by_key(|last| last.raft_index),
         strangers: evidence.strangers(),

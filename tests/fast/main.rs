@@ -28,6 +28,7 @@ mod manual;
 mod oracle;
 mod plans;
 mod raft;
+mod read_back;
 mod recovery;
 mod released;
 mod report;

@@ -211,3 +211,18 @@ fn url(file: &str) -> String {
     let (_, urls) = file.split_once("clientURLs: [").unwrap();
     urls.split(']').next().unwrap().to_owned()
 }
+
+/// etcd's own metrics listener is a plain web server.
+#[test]
+fn files_that_name_a_web_server_are_read_back() {
+    let program = Program::all().pop().unwrap();
+    let web = "http://127.0.9.200:2381";
+    let servers = Servers::start(&program, 1, None, &["--listen-metrics-urls", web]);
+    let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: program.path("etcd") };
+    desk.run(&format!("adopt --endpoints {},{web} -o t.yaml", servers.client_url(1)), 0);
+    let recording = desk.run("observe -f t.yaml", 0);
+    assert!(recording.contains(&format!("\"{web}\": \"0000000000000000\"")), "{recording}");
+    fs::write(desk.folder.path().join("live.json"), recording).unwrap();
+    desk.run("plan -f t.yaml --live live.json -o plan.json", 0);
+    desk.run("show plan.json", 0);
+}

@@ -6,6 +6,20 @@ use super::*;
 use crate::model::ClusterModel;
 use crate::observation::Disturbance;
 
+/// Every observation in these tests must also read back equal.
+fn judge(answers: &Answers) -> Result<Observation, Vec<Finding>> {
+    let seen = super::judge(answers)?;
+    assert_eq!(Observation::from_json(&crate::json::write(&seen)).as_ref(), Ok(&seen));
+    Ok(seen)
+}
+
+#[test]
+fn a_leader_that_was_removed_does_not_lead() {
+    let mut answers = healthy();
+    each(&mut answers, |answer| answer.status.leader = 9);
+    assert_eq!(judge(&answers).unwrap().leader, None);
+}
+
 /// A description, a change to the answers, and the expected cluster.
 type Story = (&'static str, fn(&mut Answers), &'static str);
 
