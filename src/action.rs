@@ -189,6 +189,11 @@ impl Kind {
         matches!(self, Self::Host(HostTask::Start { .. } | HostTask::Restart { .. }))
     }
 
+    /// Whether it replaces a process by one with the settings of the file.
+    pub(crate) const fn restarts(&self) -> bool {
+        matches!(self, Self::Host(HostTask::Restart { .. }))
+    }
+
     /// Whether it brings data to another machine.
     pub const fn moves_data(&self) -> bool {
         matches!(self, Self::Host(HostTask::MoveData { .. }))

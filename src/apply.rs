@@ -5,6 +5,8 @@
 
 pub mod known;
 pub mod live;
+#[doc(hidden)]
+pub mod restarts;
 mod run;
 
 use std::time::Duration;

@@ -6,8 +6,9 @@
 use std::mem;
 
 use crate::action::{Action, HostTask, Kind};
+use crate::diff::ChangeKind::{Readdress, Rename, Upgrade};
 use crate::finding::Finding;
-use crate::member::Health;
+use crate::member::{Health, Name};
 use crate::model::ClusterModel;
 use crate::observation::{LiveMember, Observation};
 use crate::plan::Plan;
@@ -39,6 +40,7 @@ impl Known<'_> {
         }
         let done = mem::take(&mut self.done).into_iter();
         self.done = done.filter(|act| !act.kind.moves_data() || self.still_holds(act)).collect();
+        self.check_starts()?;
         let cluster = self.cluster();
         let running = cluster.voters().filter(|(_, voter)| voter.health.may_run()).count();
         let could_answer = Standing { healthy: running, ..cluster.standing() }.has_quorum();
@@ -50,12 +52,15 @@ impl Known<'_> {
     }
 
     /// Refuses a plan that predates the last apply and would undo it, unless all its steps are done. Steps
-    /// that etcd does not show are assumed to have been done by that apply.
+    /// that etcd does not show are assumed to have been done by that apply, but restarts only if it had this plan.
     pub fn check_age(&mut self, cluster: ClusterModel) -> Result<ClusterModel, Finding> {
         let plan = self.plan;
         let last = self.seen.apply_since(&plan.base, &plan.plan_id);
         let Some(stale) = last else { return Ok(cluster) };
-        let hidden = plan.steps.iter().map(|step| &step.action).filter(|act| !self.shows(act));
+        let was_applied = self.seen.last_apply.iter().any(|it| it.plan_id.as_str() == plan.plan_id);
+        let is_assumed =
+            |act: &&Action| if act.kind.restarts() { was_applied } else { !self.shows(act) };
+        let hidden = plan.steps.iter().map(|step| &step.action).filter(is_assumed);
         self.done = hidden.cloned().collect();
         let cluster = self.cluster();
         let is_done = plan.position(&cluster) == Some(plan.steps.len());
@@ -74,6 +79,33 @@ impl Known<'_> {
             Kind::Host(HostTask::Restart { .. }) => is_dated,
             Kind::Host(_) | Kind::Upkeep(_) => false,
         }
+    }
+
+    /// A dead member that is to start with new settings may come back with its old ones. Starting it would
+    /// then do nothing.
+    fn check_starts(&self) -> Result<(), Finding> {
+        for change in &self.plan.changes {
+            let live = change.member_id.and_then(|id| self.seen.member(id));
+            let (Some(live), Some(entry)) = (live, self.plan.wanted(change)) else { continue };
+            let is_start = |act: &Action| act.kind.starts() && !act.kind.restarts();
+            let gets_settings = matches!(change.kind, Readdress | Rename | Upgrade)
+                && self.steps_of(&change.member).any(is_start);
+            let versions = live.version.zip(self.plan.topology.cluster.version);
+            let has_them = live.name.as_ref() == Some(&entry.name)
+                && live.client_urls == entry.client_urls
+                && versions.is_none_or(|(runs, wanted)| runs == wanted);
+            if gets_settings && live.health == Health::Healthy && !has_them {
+                let message = format!("{live} runs again, but not as the file says");
+                return Err(Finding::refusal("E0422", message)
+                    .detail("its name, its client URLs or its etcd version differ")
+                    .help("plan again"));
+            }
+        }
+        Ok(())
+    }
+
+    fn steps_of(&self, member: &Name) -> impl Iterator<Item = &Action> {
+        self.plan.steps.iter().map(|step| &step.action).filter(move |act| act.member == *member)
     }
 
     /// The cluster as etcd shows it, with what was done to its machines.
@@ -142,7 +174,7 @@ impl Known<'_> {
         has_stage(true) && !is_at_old && (is_at_new || !has_stage(false))
     }
 
-    fn member(&self, act: &Action) -> Option<&LiveMember> {
+    pub(super) fn member(&self, act: &Action) -> Option<&LiveMember> {
         self.seen.members.iter().find(|live| self.plan.name(live) == act.member)
     }
 }

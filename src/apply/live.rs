@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::action::{Action, Kind, Upkeep};
 use crate::apply::known::Known;
+use crate::apply::restarts::Restarts;
 use crate::apply::{Event, Look, MAX_AGE, RunOptions, World, apply_document};
 use crate::etcd::{Cluster, Lock, lock_holder, lock_machine};
 use crate::finding::{Finding, Severity};
@@ -72,7 +73,16 @@ pub(crate) async fn perform_document(
     access.journal.begin(&holder, document)?;
     let known = Known { plan, seen: plan.base.clone(), done: Vec::new() };
     let (began, lock, machine_lock) = (Instant::now(), None, None);
-    let mut live = Live { access, operator, holder, lock, machine_lock, began, known };
+    let mut live = Live {
+        access,
+        operator,
+        holder,
+        lock,
+        machine_lock,
+        began,
+        known,
+        restarts: Restarts::default(),
+    };
     let end = apply_document(document, options, &mut live).await;
     if end.is_ok() {
         // If this write fails, the run counts as unfinished until the next apply.
@@ -95,6 +105,7 @@ struct Live<'a, O> {
     machine_lock: Option<UnixListener>,
     began: Instant,
     known: Known<'a>,
+    restarts: Restarts,
 }
 
 impl<O: Operator + Send> World for Live<'_, O> {
@@ -117,6 +128,7 @@ impl<O: Operator + Send> World for Live<'_, O> {
         if self.lock.is_some() {
             noted?;
         }
+        self.restarts.before(action, &self.known);
         match &action.kind {
             Kind::Member(call) => {
                 let name = |member: &LiveMember| plan.name(member);
@@ -164,7 +176,8 @@ impl<O: Operator + Send> Live<'_, O> {
     async fn see(&mut self) -> Result<ClusterModel, Vec<Finding>> {
         self.hold_lock().await?;
         let look = self.access.cluster.look().await;
-        let cluster = self.known.take(look)?;
+        let mut cluster = self.known.take(look)?;
+        self.restarts.check(&mut cluster, &self.known);
         if self.access.lock.is_some() && self.lock.is_none() && cluster.standing().has_quorum() {
             return Err(Finding::not_yet("E0441", "the cluster has a quorum again").into());
         }

@@ -6,6 +6,7 @@
 //! 2. If nothing else fails, running the plan again reaches its goal.
 //! 3. If someone else has changed the membership, we do nothing.
 //! 4. A step counts as done once it has taken effect, so it is not repeated.
+//! 5. A run that succeeds has restarted its members, also one that came back by itself with its old settings.
 //!
 //! A run sees only what etcd shows. A restarted run does not remember what it did on machines.
 
@@ -78,6 +79,8 @@ struct State<'p> {
     servers: Servers,
     /// Members that died during the run and may come back.
     dead: BTreeSet<Name>,
+    /// Members that came back in a new process.
+    crashed: BTreeSet<Name>,
     faults_left: u8,
     quorum_taken: bool,
 }
@@ -152,7 +155,17 @@ impl<'p> State<'p> {
     fn new(plan: &'p Plan, faults_left: u8) -> Self {
         let (run, seen, done) = (Run::new(plan, TERMS), None, Vec::new());
         let (servers, dead) = (plan.stages[0].clone().into(), BTreeSet::new());
-        Self { plan, run, seen, done, servers, dead, faults_left, quorum_taken: false }
+        Self {
+            plan,
+            run,
+            seen,
+            done,
+            servers,
+            dead,
+            crashed: BTreeSet::new(),
+            faults_left,
+            quorum_taken: false,
+        }
     }
 
     /// A new run, which knows only the plan.
@@ -171,13 +184,27 @@ impl<'p> State<'p> {
             seen.leader = None;
             seen.members.values_mut().for_each(|member| member.health = Health::Unknown);
             self.seen = Some(seen).filter(|seen| seen.members.len() < 3);
-            Ok(observe(plan, &self.servers.cluster))
+            Ok(self.observe())
         } else {
             Err(vec![Finding::not_yet("E0402", "no member answers")])
         };
         let cluster = known.take(answer);
         self.done = known.done;
         self.run.next(&look(cluster), WHILE)
+    }
+
+    fn observe(&self) -> Observation {
+        let mut seen = observe(self.plan, &self.servers.cluster);
+        for live in seen.members.iter_mut().filter(|it| self.crashed.contains(&self.plan.name(it)))
+        {
+            live.started_at = live.started_at.map(|time| time + 30_000);
+        }
+        seen
+    }
+
+    fn restarts(&self) -> impl Iterator<Item = &Name> {
+        let actions = self.plan.steps.iter().map(|step| &step.action);
+        actions.filter(|it| <&str>::from(&it.kind) == "restart").map(|it| &it.member)
     }
 
     fn answers(&self) -> bool {
@@ -209,12 +236,16 @@ impl<'p> State<'p> {
 
     fn revive(&mut self, name: &Name) {
         self.dead.remove(name);
+        // For any other member, this would only multiply the states.
+        if self.restarts().any(|member| member == name) {
+            self.crashed.insert(name.clone());
+        }
         self.servers.revive(name);
     }
 
     /// The invariant that this state violates. Checks that depend only on the servers run once per server
     /// state.
-    fn violation(&self, finished: &mut HashSet<(Servers, BTreeSet<Name>)>) -> Option<String> {
+    fn violation(&self, finished: &mut HashSet<Self>) -> Option<String> {
         if self.quorum_taken {
             return Some("we took the quorum".into());
         }
@@ -224,7 +255,9 @@ impl<'p> State<'p> {
             let acts = [self.clone(), again].iter_mut().any(|it| matches!(it.look(), Next::Act(_)));
             return acts.then(|| "we act on a foreign change".into());
         }
-        if !finished.insert((self.servers.clone(), self.dead.clone())) {
+        let mut again = Self { faults_left: 0, ..self.clone() };
+        again.begin(TERMS);
+        if !finished.insert(again) {
             return None;
         }
         for step in &self.plan.steps {

@@ -268,3 +268,13 @@ fn a_member_that_was_down_has_started_whatever_it_advertises() {
     let now = "voters=(m1* m2 m3)".parse().unwrap();
     assert_eq!(plan.position(&plan.observed(&now)), Some(1));
 }
+
+#[test]
+fn a_dead_member_that_comes_back_under_its_old_name_is_not_renamed() {
+    let plan = crate::plans::planned("voters=(m1* m2 m3!)", "m1 m2 r3");
+    assert_eq!(plan.steps[0].action.to_string(), "start r3");
+    let mut known = Known { plan: &plan, seen: plan.base.clone(), done: Vec::new() };
+    assert_eq!(known.take(Ok("voters=(m1* m2 m3)".parse().unwrap())).unwrap_err()[0].code, "E0422");
+    let renamed = known.take(Ok("voters=(m1* m2 r3)".parse().unwrap())).unwrap();
+    assert_eq!(plan.position(&renamed), Some(1));
+}
