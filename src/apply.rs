@@ -3,6 +3,7 @@
 //! One loop performs every step: membership changes, host tasks, backups and quorum recovery. [`Run`] decides
 //! without doing any I/O; [`World`] does the rest, on real servers ([`live`]) or simulated ones.
 
+mod data_check;
 pub mod known;
 pub mod live;
 #[doc(hidden)]
@@ -18,6 +19,7 @@ use crate::model::ClusterModel;
 use crate::plan::Plan;
 use crate::plan::document::Document;
 use crate::quorum::Standing;
+use crate::safety::Trust;
 use crate::text::Text;
 
 pub use run::{Next, Run};
@@ -48,6 +50,12 @@ pub trait World {
 
     /// Time since some fixed moment.
     fn now(&self) -> Duration;
+
+    /// Whose data counts, as of the last look.
+    #[doc(hidden)]
+    fn trust(&self) -> Trust {
+        Trust::default()
+    }
 }
 
 /// What is known at one moment.
@@ -130,6 +138,7 @@ pub async fn apply_document(
     loop {
         let look = world.look().await;
         let now = world.now();
+        run.set_trust(world.trust());
         let mut next = run.next(&look, now.saturating_sub(before));
         before = now;
         let standing = look.cluster.as_ref().ok().map(ClusterModel::standing);

@@ -32,8 +32,8 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::finding::{Finding, Severity};
 use crate::json;
-use crate::observation::Observation;
 use crate::plan as plans;
+use crate::recording::Recording;
 use crate::topology::Topology;
 
 use args::{Cli, Command, Schema};
@@ -161,7 +161,7 @@ fn schema(name: Schema) -> String {
     json::write(&match name {
         Schema::Topology => schema_for!(Topology),
         Schema::Plan => schema_for!(plans::document::Document),
-        Schema::Observation => schema_for!(Observation),
+        Schema::Observation => schema_for!(Recording),
     })
 }
 

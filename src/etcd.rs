@@ -8,6 +8,7 @@
 mod alarms;
 mod backup;
 mod call;
+mod compare;
 mod connect;
 mod judge;
 mod lock;

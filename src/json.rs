@@ -7,6 +7,9 @@ use serde_json::Value;
 /// The `formatVersion` of plans and observations.
 pub const FORMAT_VERSION: &str = "2";
 
+/// The `formatVersion` of those that hold something which a release that reads only format 2 must not skip.
+pub(crate) const EXTENDED_FORMAT_VERSION: &str = "3";
+
 /// Writes a document. Ours contain only text, numbers and lists, so this cannot fail.
 pub fn write(document: &impl Serialize) -> String {
     serde_json::to_string_pretty(document).unwrap_or_default() + "\n"

@@ -44,6 +44,7 @@
 //! | [`sim`] | a cluster in memory, for tests and the model check |
 //! | [`recovery`] [`plan`] [`diff`] | from differences to steps in a safe order |
 //! | [`safety`] [`model`] | the rule book, and the cluster as it judges it |
+//! | [`recording`] [`comparison`] | an observation with further evidence, such as whose data differs |
 //! | [`topology`] [`survey`] [`observation`] | what is wanted, what is on the disks, what is live |
 //! | [`action`] [`finding`] [`quorum`] [`member`] | the terms that all other modules share |
 //! | [`url`] [`version`] [`amount`] [`json`] [`spelling`] [`text`] | values, and how they are read and written |
@@ -65,6 +66,8 @@ pub mod amount;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod apply;
 pub mod cli;
+#[doc(hidden)]
+pub mod comparison;
 pub mod diff;
 pub mod etcd;
 pub mod finding;
@@ -78,6 +81,8 @@ pub mod model;
 pub mod observation;
 pub mod plan;
 pub mod quorum;
+#[doc(hidden)]
+pub mod recording;
 pub mod recovery;
 pub mod report;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]

@@ -154,7 +154,10 @@ impl ClusterModel {
                 }
             }
             HostTask::PutAside { cluster, .. } if self.id == *cluster => {
-                self.listed(name)?.health = Health::Wiped;
+                self.uncleared.remove(name);
+                if let Some(member) = self.members.get_mut(name) {
+                    member.health = Health::Wiped;
+                }
             }
             HostTask::Restore { cluster, peer_urls, .. } if self.id != *cluster => {
                 let member = self.members.get(name).filter(|it| it.health != Health::Wiped);

@@ -295,27 +295,28 @@ impl Observation {
 
     /// Reads a recorded observation, with its members in any order.
     pub fn from_json(text: &str) -> Result<Self, Finding> {
-        const HELP: &str = "record the cluster again: `etcdplan observe > live.json`";
-        let invalid = |reason: &dyn fmt::Display| {
-            Finding::error("E0131", "cannot read this as a recorded observation")
-                .detail(reason)
-                .help(HELP)
-        };
-        let mut observation: Self = json::read_versioned(text).map_err(|error| invalid(&error))?;
+        let mut observation: Self =
+            json::read_versioned(text).map_err(|error| invalid_recording(&error))?;
         observation.members.sort_by_key(|member| member.id);
         let ids: BTreeSet<_> = observation.members.iter().map(|member| member.id).collect();
         if ids.len() < observation.members.len() {
-            return Err(invalid(&"an id appears twice"));
+            return Err(invalid_recording(&"an id appears twice"));
         }
         if ids.len() > MEMBER_LIMIT {
             let message = format!("no cluster has more than {MEMBER_LIMIT} members");
             return Err(Finding::refusal("E0211", message).help(HELP));
         }
         if let Some(leader) = observation.leader.filter(|id| observation.member(*id).is_none()) {
-            return Err(invalid(&format!("the leader {leader} is not a member")));
+            return Err(invalid_recording(&format!("the leader {leader} is not a member")));
         }
         Ok(observation)
     }
+}
+
+const HELP: &str = "record the cluster again: `etcdplan observe > live.json`";
+
+pub(crate) fn invalid_recording(reason: &dyn fmt::Display) -> Finding {
+    Finding::error("E0131", "cannot read this as a recorded observation").detail(reason).help(HELP)
 }
 
 impl Disturbance {

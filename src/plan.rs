@@ -2,6 +2,7 @@
 //!
 //! One document is the truth: people review it, `apply` performs it, every output is made from it.
 
+mod divergence;
 #[doc(hidden)]
 pub mod document;
 mod failed_joins;
@@ -20,6 +21,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::action::{Action, HostTask, Kind, MemberCall};
+use crate::comparison::Divergence;
 use crate::diff::{self, Change, Requests};
 use crate::finding::{Finding, Severity, permit};
 use crate::json;
@@ -170,18 +172,22 @@ pub struct PlanOptions {
 
 /// Plans the steps from the live cluster to the wanted one. If no safe plan exists, its findings say why.
 pub fn build(topology: &Topology, live: &Observation, options: &PlanOptions) -> Plan {
-    let plan = Plan {
-        source: options.source.clone(),
-        topology: topology.clone(),
-        base: live.clone(),
-        limits: Limits { allow_outage: options.allow_outage, ..Limits::from(&topology.policy) },
-        findings: options.warnings.clone(),
-        ..Plan::default()
-    };
-    plan.completed(|plan| plan.find_steps(&options.requests))
+    Plan::without_steps(topology, live, options)
+        .completed(|plan| plan.find_steps(&options.requests, None))
 }
 
 impl Plan {
+    fn without_steps(topology: &Topology, live: &Observation, options: &PlanOptions) -> Self {
+        Self {
+            source: options.source.clone(),
+            topology: topology.clone(),
+            base: live.clone(),
+            limits: Limits { allow_outage: options.allow_outage, ..Limits::from(&topology.policy) },
+            findings: options.warnings.clone(),
+            ..Self::default()
+        }
+    }
+
     /// Completes the plan with the steps from `find_steps`, or with its refusals.
     pub(crate) fn completed(
         mut self,
@@ -208,12 +214,24 @@ impl Plan {
         permit(findings).map(|warnings| self.warn(warnings))
     }
 
-    fn find_steps(&mut self, requests: &Requests) -> Result<(), Vec<Finding>> {
+    fn find_steps(
+        &mut self,
+        requests: &Requests,
+        divergence: Option<&Divergence>,
+    ) -> Result<(), Vec<Finding>> {
         self.changes = diff::between(&self.topology, &self.base, requests)?;
-        let graph = graph::required(self)?;
-        let order = order::safest(&graph, self)?;
-        let steps = graph::explain(graph, order, self);
-        self.follow(steps)
+        if let Some(divergence) = divergence {
+            self.check_consent(divergence, requests)?;
+        }
+        let trust = self.trust(divergence);
+        let mut graph = graph::required(self)?;
+        divergence::adapt(&mut graph, self, &trust);
+        let order = order::safest_with(&trust, &graph, self)?;
+        let mut steps = graph::explain(graph, order, self);
+        divergence::back_up_trusted(&mut steps, &trust);
+        self.follow(steps)?;
+        self.findings.extend(divergence.map(|it| self.divergence_warning(it)));
+        Ok(())
     }
 
     /// Appends a step, unless the rule book refuses it or a run could not be resumed after it.

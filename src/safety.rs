@@ -7,6 +7,7 @@
 mod addresses;
 mod data;
 mod disturbances;
+mod divergence;
 mod joining;
 mod leader;
 mod quorum;
@@ -23,6 +24,8 @@ use crate::quorum::Standing;
 use crate::topology::{MinCanLose, Policy};
 
 pub use disturbances::{troubles, unfinished_apply};
+#[doc(hidden)]
+pub use divergence::Trust;
 pub use quorum::missed_floor;
 pub use versions::unreachable_version;
 

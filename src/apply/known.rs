@@ -151,7 +151,8 @@ impl Known<'_> {
     /// its data is stale. Once the cluster has a leader, its id shows whether recovery steps are done.
     fn still_holds(&self, act: &Action) -> bool {
         if let Kind::Host(HostTask::PutAside { .. } | HostTask::Restore { .. }) = act.kind {
-            return self.seen.leader.is_none();
+            let is_clean_up = self.plan.base.standing().has_quorum();
+            return is_clean_up || self.seen.leader.is_none();
         }
         let answering = self.member(act).filter(|live| live.endpoint.is_some());
         let is_stop = matches!(act.kind, Kind::Host(HostTask::Stop { .. }));

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::action::{Action, Kind, Upkeep};
+use crate::apply::data_check::DataCheck;
 use crate::apply::known::Known;
 use crate::apply::restarts::Restarts;
 use crate::apply::{Event, Look, MAX_AGE, RunOptions, World, apply_document};
@@ -20,6 +21,7 @@ use crate::model::{ClusterModel, evidence};
 use crate::observation::LiveMember;
 use crate::plan::Plan;
 use crate::plan::document::Document;
+use crate::safety::Trust;
 use crate::text::Text;
 
 /// The resources that a run uses, and its interrupt signal.
@@ -81,6 +83,8 @@ pub(crate) async fn perform_document(
         machine_lock,
         began,
         known,
+        document,
+        data: DataCheck::default(),
         restarts: Restarts::default(),
     };
     let end = apply_document(document, options, &mut live).await;
@@ -105,6 +109,8 @@ struct Live<'a, O> {
     machine_lock: Option<UnixListener>,
     began: Instant,
     known: Known<'a>,
+    document: &'a Document,
+    data: DataCheck,
     restarts: Restarts,
 }
 
@@ -169,6 +175,10 @@ impl<O: Operator + Send> World for Live<'_, O> {
     fn now(&self) -> Duration {
         self.began.elapsed()
     }
+
+    fn trust(&self) -> Trust {
+        self.document.trust_now(&self.data.result, &self.known.seen)
+    }
 }
 
 impl<O: Operator + Send> Live<'_, O> {
@@ -181,7 +191,19 @@ impl<O: Operator + Send> Live<'_, O> {
         if self.access.lock.is_some() && self.lock.is_none() && cluster.standing().has_quorum() {
             return Err(Finding::not_yet("E0441", "the cluster has a quorum again").into());
         }
-        Ok(self.known.check_age(cluster)?)
+        let cluster = self.known.check_age(cluster)?;
+        self.compare_data().await;
+        Ok(cluster)
+    }
+
+    /// Keeps the comparison of the members' data current, and says once what it could not check.
+    async fn compare_data(&mut self) {
+        let said = self.data.result.unchecked.clone();
+        self.data.refresh(&self.access.cluster, &self.known.seen).await;
+        for why in self.data.result.unchecked.iter().filter(|why| !said.contains(why)) {
+            let line = format!("the members' data was not compared in full: {}", why.as_str());
+            self.operator.show(Event::Output(&line.into()));
+        }
     }
 
     /// Takes the lock as soon as there is a quorum, or checks that this run still holds it.
@@ -231,8 +253,12 @@ impl<O: Operator + Send> Live<'_, O> {
         if file.exists() {
             return Ok(());
         }
+        let seen = &self.known.seen;
+        let divergence =
+            self.document.requires().divergence.clone().or(self.data.result.by_majority());
+        let sources = divergence.map_or_else(|| seen.clone(), |it| it.backup_sources(seen));
         tokio::select! {
-            saved = self.access.cluster.backup(&self.known.seen, &file) => saved.map(drop),
+            saved = self.access.cluster.backup(&sources, &file) => saved.map(drop),
             // A second Ctrl-C cancels the backup, which leaves no partial file.
             Ok(_) = self.access.interrupts.wait_for(|interrupts| *interrupts > 1) => {
                 Err(Finding::not_yet("E0427", "the backup was interrupted"))

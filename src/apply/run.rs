@@ -23,7 +23,7 @@ use crate::member::{Health, Name};
 use crate::model::{ClusterModel, Member};
 use crate::plan::document::Document;
 use crate::plan::{Plan, Step};
-use crate::safety::assess;
+use crate::safety::{Trust, assess};
 use crate::text::Text;
 
 use failed_join::FailedJoin;
@@ -66,6 +66,7 @@ pub struct Run<'p> {
     removes_failed_joins: bool,
     /// Once this is set, no further step is performed.
     failed_join: Option<FailedJoin>,
+    trust: Trust,
 }
 
 /// The state of the current step.
@@ -94,6 +95,7 @@ impl<'p> Run<'p> {
             taken,
             removes_failed_joins: false,
             failed_join: None,
+            trust: Trust::default(),
         }
     }
 
@@ -102,6 +104,12 @@ impl<'p> Run<'p> {
             removes_failed_joins: plan.requires().remove_failed_joins,
             ..Self::new(plan, options)
         }
+    }
+
+    /// Sets whose data counts from the next look on.
+    #[doc(hidden)]
+    pub fn set_trust(&mut self, trust: Trust) {
+        self.trust = trust;
     }
 
     /// How many steps are done.
@@ -158,7 +166,7 @@ impl<'p> Run<'p> {
         let Some(step) = self.find_step(cluster)? else { return Ok(None) };
         let wanted = self.action_for(step, cluster)?;
         let later = self.plan.steps.iter().skip(step.id).map(|later| &later.action);
-        let first = cluster.move_leader_first(&wanted, later);
+        let first = self.trust.move_leader_first(cluster, &wanted, later);
         let action = first.as_ref().unwrap_or(&wanted);
         self.check_answer(action, cluster)?;
         // Leadership is not moved for a step that would then be refused.
@@ -231,6 +239,7 @@ impl<'p> Run<'p> {
         step: &Step,
     ) -> Result<(), Vec<Finding>> {
         self.check_lost(cluster)?;
+        permit(Vec::from_iter(self.trust.assess(cluster, action)))?;
         permit(assess(cluster, action, &self.plan.limits))?;
         let lowest = cluster.lowest(action, &cluster.after(action)?);
         // If the operator approved an outage, there is no quorum to protect.

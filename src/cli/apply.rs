@@ -62,7 +62,8 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         }
         if plan.steps.is_empty() {
             // An empty plan counts as success only if the cluster is healthy.
-            let is_healthy = status(&plan.base, "").findings.is_empty();
+            let is_healthy =
+                status(&plan.base, "").findings.is_empty() && plan.requires().divergence.is_none();
             if is_healthy && args.plan.is_none() {
                 settle(&plan.base, &cluster.into()).await;
             }

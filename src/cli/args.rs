@@ -221,6 +221,9 @@ pub(super) struct Requests {
     /// Replace this member by a new, empty one
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub(super) replace: Vec<String>,
+    /// If members hold different data: keep this member's
+    #[arg(long, value_name = "NAME")]
+    pub(super) trust: Option<String>,
     /// Allow steps that stop writes (one or two voters)
     #[arg(long)]
     pub(super) allow_outage: bool,
@@ -238,7 +241,7 @@ Ctrl-C stops after the current step. Run the same command again to continue.
 Exit codes: 0 done, 1 error, 3 refused, 4 the plan is stale, 5 stopped part-way"))]
 pub(super) struct Apply {
     /// Saved plan (see `plan -o`)
-    #[arg(group = "what", conflicts_with_all = ["restart", "replace", "allow_outage"])]
+    #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
     pub(super) plan: Option<PathBuf>,
     /// Topology file: plan now, and apply that
     #[arg(short, long, group = "what")]

@@ -51,7 +51,17 @@ pub(super) fn run(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>>
 async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
-    let live = look(&cluster).await?;
+    let mut live = look(&cluster).await?;
+    let data = cluster.compare(&live).await;
+    console.report(data.warning().as_slice());
+    if let Some(divergence) = data.divergence(&live, args.trust.as_deref())? {
+        let evidence = divergence.evidence(&live);
+        live = divergence.backup_sources(&live);
+        let (source, _) = backup_source(&live)?;
+        let message = format!("members hold different data: the backup has that of {source}");
+        let help = "to save the data of another member: `--trust NAME`";
+        console.report(&[Finding::warning("W0338", message).details(evidence).help(help)]);
+    }
     let (source, endpoint) = backup_source(&live)?;
     if source.health != Health::Healthy {
         let message = format!("the backup may lack the last writes: {source} is {}", source.health);

@@ -13,9 +13,9 @@ use crate::finding::Finding;
 use crate::format1;
 use crate::journal::ShownLine;
 use crate::json;
-use crate::observation::Observation;
 use crate::plan::document::Document;
 use crate::plan::{Plan, Source};
+use crate::recording::Recording;
 use crate::report::PlanView;
 use crate::topology::{self, ExtraPolicy, Topology, TopologyFile};
 
@@ -83,12 +83,12 @@ pub(super) fn topology(path: &Path) -> Result<Wanted, Vec<Finding>> {
 }
 
 /// Reads a recorded observation.
-pub(super) fn observation(path: &Path) -> Result<Observation, Finding> {
+pub(super) fn observation(path: &Path) -> Result<Recording, Finding> {
     let text = text(path)?;
     let observation = if format1::is_format_of(&text) {
-        format1::observation(&text)
+        format1::observation(&text).map(Recording::from)
     } else {
-        Observation::from_json(&text)
+        Recording::from_json(&text)
     };
     observation.map_err(|finding| finding.detail(path.display()))
 }

@@ -18,9 +18,9 @@ use crate::cli::file::Wanted;
 use crate::cli::{Exit, block_on, file};
 use crate::etcd::Cluster;
 use crate::finding::{Finding, Severity};
-use crate::json;
 use crate::member::Health;
 use crate::observation::{Disturbance, LiveMember, Observation};
+use crate::recording::{Evidence, Recording};
 use crate::url::Url;
 
 /// How long an election may take. A voter waits up to two election timeouts, each 1 s by default and 5 s in
@@ -68,8 +68,9 @@ pub(super) async fn look_until_settled(cluster: &Cluster) -> Result<Observation,
 pub(super) async fn look_for(
     wanted: Option<&Wanted>,
     cluster: &Cluster,
-) -> Result<Observation, Vec<Finding>> {
+) -> Result<Recording, Vec<Finding>> {
     let live = look(cluster).await?;
+    let evidence = Evidence { data: cluster.compare(&live).await };
     let wanted = wanted.iter().flat_map(|wanted| &wanted.topology.members);
     let wanted = wanted.flat_map(|member| [&member.peer_urls, &member.client_urls]);
     let urls = live.members.iter().flat_map(|member| [&member.peer_urls, &member.client_urls]);
@@ -80,7 +81,8 @@ pub(super) async fn look_for(
         let found = found.map(|found| found.ip().to_canonical().to_string()).collect();
         Some((name, found))
     }));
-    Ok(Observation { addresses: answers.await.into_iter().flatten().collect(), ..live })
+    let addresses = answers.await.into_iter().flatten().collect();
+    Ok(Recording { live: Observation { addresses, ..live }, evidence })
 }
 
 /// `etcdplan observe`: the live cluster as a file for `plan --live`.
@@ -88,13 +90,13 @@ pub(super) fn observe(args: &args::Cluster, console: Console) -> Result<Exit, Ve
     let wanted = args.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.connection.cluster(wanted.as_ref())?;
     let live = block_on(look_for(wanted.as_ref(), &cluster))?;
-    console.print_json(&json::write(&live))
+    console.print_json(&live.to_json())
 }
 
 /// `etcdplan adopt`: the live cluster as a topology file.
 pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Finding>> {
     let live = match &args.live {
-        Some(recording) => file::observation(recording)?,
+        Some(recording) => file::observation(recording)?.live,
         None => block_on(look(&args.connection.cluster(None)?))?,
     };
     let mut connect = args.connection.connect()?;

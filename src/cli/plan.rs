@@ -16,9 +16,9 @@ use crate::cli::{Exit, block_on};
 use crate::diff;
 use crate::finding::Finding;
 use crate::machines::Machines;
-use crate::observation::Observation;
 use crate::plan::document::Document;
-use crate::plan::{self, Plan, PlanOptions};
+use crate::plan::{Plan, PlanOptions};
+use crate::recording::Recording;
 use crate::report::{PlanView, failure, github, html, markdown};
 
 /// How many clusters are planned concurrently.
@@ -126,7 +126,7 @@ impl Task<'_> {
         if args.output.format == Format::Text {
             let command = match &saved {
                 Some(path) => {
-                    let of_plan = ["file", "restart", "replace", "allow_outage"];
+                    let of_plan = ["file", "restart", "replace", "trust", "allow_outage"];
                     command_line(&["apply", &path.to_string_lossy()], &of_plan)
                 }
                 None => command_line(&["apply", "-f", &self.file.to_string_lossy()], &["file"]),
@@ -179,7 +179,7 @@ pub(super) fn fail(
 }
 
 /// Plans the steps from the live cluster to the topology file.
-pub(super) fn build(wanted: &Wanted, live: &Observation, requests: &Requests) -> Document {
+pub(super) fn build(wanted: &Wanted, live: &Recording, requests: &Requests) -> Document {
     let Wanted { source, topology, extra_policy, warnings } = wanted;
     let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
     let restart = if requests.restart == ["all"] {
@@ -193,7 +193,7 @@ pub(super) fn build(wanted: &Wanted, live: &Observation, requests: &Requests) ->
         requests: diff::Requests { restart, replace: named(&requests.replace) },
         allow_outage: requests.allow_outage,
     };
-    Document::from(plan::build(topology, live, &options)).with_policy(extra_policy)
+    Document::build(topology, live, &options, requests.trust.as_deref()).with_policy(extra_policy)
 }
 
 /// Prints a plan in a format.
@@ -214,6 +214,7 @@ fn several_files(args: &args::Plan) -> Result<Vec<PathBuf>, Finding> {
         (!args.connection.endpoints.is_empty(), "--endpoints"),
         (!args.requests.replace.is_empty(), "--replace"),
         (!args.requests.restart.is_empty(), "--restart"),
+        (args.requests.trust.is_some(), "--trust"),
         (args.requests.allow_outage, "--allow-outage"),
     ];
     if let Some((_, flag)) = for_one.iter().find(|(is_given, _)| *is_given) {

@@ -33,6 +33,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             });
         }
         let status = examine(&cluster, name).await?;
+        console.report(status.unchecked.as_slice());
         match args.format {
             StatusFormat::Text => console.print(&text(&status.report(), Depth::Normal))?,
             StatusFormat::Json => console.print_json(&json::write(&status.document()))?,
@@ -47,7 +48,9 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
 
 /// Finds all that is wrong with the cluster.
 async fn examine(cluster: &Cluster, name: Option<&str>) -> Result<Status, Vec<Finding>> {
-    Ok(Status::new(look(cluster).await?, name))
+    let live = look(cluster).await?;
+    let data = cluster.compare(&live).await;
+    Ok(Status::new(live, name).compared(&data))
 }
 
 /// Prints a line of JSON for each look, or the text whenever it changes. A failed look is printed too.

@@ -186,7 +186,7 @@ impl Cluster {
         }
     }
 
-    async fn status(&self, endpoint: &Url) -> Result<PbStatusResponse, Error> {
+    pub(super) async fn status(&self, endpoint: &Url) -> Result<PbStatusResponse, Error> {
         let status = async |mut client: Client| client.status().await;
         Ok(self.ask(endpoint, LIMIT, status).await?.0)
     }
@@ -224,7 +224,7 @@ impl Cluster {
     }
 
     /// Whether a member serves linearizable reads, and its record of the last apply.
-    async fn read(&self, endpoint: &Url, has_leader: bool) -> (bool, Option<LastApply>) {
+    pub(super) async fn read(&self, endpoint: &Url, has_leader: bool) -> (bool, Option<LastApply>) {
         let own = (!has_leader).then(|| GetOptions::new().with_serializable());
         let read = async |mut client: Client| client.get(lock::LAST_APPLY, own.clone()).await;
         match self.ask(endpoint, LIMIT, read).await {

@@ -18,8 +18,9 @@ use crate::url::Url;
 use crate::version::Version;
 
 /// The prefixes of the series that are kept. The page has about 2,000 other lines.
-const WANTED: [&str; 5] = [
+const WANTED: [&str; 6] = [
     "etcd_cluster_version",
+    "etcd_debugging_mvcc_current_revision",
     "etcd_mvcc_db_total_size_in_bytes",
     "etcd_network_active_peers",
     "etcd_server_",
@@ -106,6 +107,8 @@ impl Metrics {
         let id = self.labels("server_id").next()?.parse::<MemberId>().ok()?;
         let errors =
             if is_set("etcd_server_has_leader")? { vec![] } else { vec![NO_LEADER.into()] };
+        let revision =
+            self.number("etcd_debugging_mvcc_current_revision").unwrap_or_default().cast_signed();
         Some(PbStatusResponse {
             errors,
             version: self.labels("server_version").next()?.to_owned(),
@@ -114,7 +117,11 @@ impl Metrics {
             raft_index: self.number("etcd_server_proposals_committed_total")?,
             raft_applied_index: self.number("etcd_server_proposals_applied_total")?,
             db_size: self.number("etcd_mvcc_db_total_size_in_bytes")?.cast_signed(),
-            header: Some(PbResponseHeader { member_id: id.0, ..PbResponseHeader::default() }),
+            header: Some(PbResponseHeader {
+                member_id: id.0,
+                revision,
+                ..PbResponseHeader::default()
+            }),
             ..PbStatusResponse::default()
         })
     }

@@ -5,11 +5,11 @@ use std::ops::Deref;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::comparison::Divergence;
 use crate::json;
-use crate::plan::{Plan, saved};
-
-/// The `formatVersion` of a plan with requirements. A program that reads only format 2 refuses it.
-pub(super) const FORMAT_WITH_REQUIREMENTS: &str = "3";
+use crate::plan::{Plan, PlanOptions, saved};
+use crate::recording::Recording;
+use crate::topology::Topology;
 
 /// What will be done to a cluster, and everything that people need to judge it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, JsonSchema)]
@@ -31,9 +31,29 @@ pub struct Requirements {
     /// Stop and remove a learner that does not start or catch up in time: `policy.onFailedJoin: remove`.
     #[serde(skip_serializing_if = "json::is_default")]
     pub remove_failed_joins: bool,
+    /// Whose data differs, and whose is trusted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) divergence: Option<Divergence>,
 }
 
 impl Document {
+    /// Plans the steps from a recorded cluster to the wanted one. `trust` is the value of `--trust`.
+    pub fn build(
+        topology: &Topology,
+        recording: &Recording,
+        options: &PlanOptions,
+        trust: Option<&str>,
+    ) -> Self {
+        let (live, data) = (&recording.live, &recording.evidence.data);
+        let mut requires = Requirements::default();
+        let plan = Plan::without_steps(topology, live, options).completed(|plan| {
+            plan.findings.extend(data.warning());
+            requires.divergence = data.divergence(live, trust)?;
+            plan.find_steps(&options.requests, requires.divergence.as_ref())
+        });
+        Self::new(plan, requires)
+    }
+
     /// Joins a plan and its requirements under one id.
     pub fn new(plan: Plan, requires: Requirements) -> Self {
         let format_version = requires.format_version().to_owned();
@@ -51,7 +71,7 @@ impl Document {
 
 impl Requirements {
     pub(super) fn format_version(&self) -> &'static str {
-        if json::is_default(self) { json::FORMAT_VERSION } else { FORMAT_WITH_REQUIREMENTS }
+        if json::is_default(self) { json::FORMAT_VERSION } else { json::EXTENDED_FORMAT_VERSION }
     }
 }
 

@@ -18,25 +18,35 @@ use crate::plan::graph::Graph;
 use crate::plan::recipe::Sequence;
 use crate::plan::{Plan, Step};
 use crate::quorum::Standing;
-use crate::safety::{Limits, assess};
+use crate::safety::{Limits, Trust, assess};
 
 /// Nodes in their order, each with its steps.
 pub type Order = Vec<(NodeIndex, Vec<Step>)>;
 
 /// Finds the safest order, or reports why no order is safe.
 pub fn safest(graph: &Graph<'_>, plan: &Plan) -> Result<Order, Vec<Finding>> {
+    safest_with(&Trust::default(), graph, plan)
+}
+
+/// [`safest`], for members whose data may differ.
+pub(super) fn safest_with(
+    trust: &Trust,
+    graph: &Graph<'_>,
+    plan: &Plan,
+) -> Result<Order, Vec<Finding>> {
     let (base, limits, voters) = (plan.first_stage(), plan.limits, plan.topology.voters().count());
     // No order does better than the cluster that it ends with.
     let highest = Standing { voters, healthy: voters }.can_lose();
     let floors = (0..=highest).map(Some).filter(|floor| *floor > limits.min_can_lose);
-    let likeness = |node| likeness(node, graph, plan);
+    let likeness = |node| likeness(node, graph, plan, trust);
     let waiting = |node| graph.neighbors(node).map(likeness).collect();
     let alike: Vec<_> = graph.node_indices().map(|node| (likeness(node), waiting(node))).collect();
     let mut safest = None;
     for min_can_lose in [limits.min_can_lose].into_iter().chain(floors) {
         let limits = Limits { min_can_lose, ..limits };
         let (dead_ends, farthest, obstacles) = Default::default();
-        let mut search = Search { graph, alike: &alike, limits, dead_ends, farthest, obstacles };
+        let mut search =
+            Search { graph, alike: &alike, limits, trust, dead_ends, farthest, obstacles };
         let Some(order) = search.finish(&base, &BTreeSet::new()) else {
             return safest.ok_or(search.obstacles);
         };
@@ -49,9 +59,10 @@ pub fn safest(graph: &Graph<'_>, plan: &Plan) -> Result<Order, Vec<Finding>> {
 const MOST_DEAD_ENDS: usize = 200;
 
 /// A key of the properties that decide when a member's steps can run. Its name and address do not matter.
-fn likeness(node: NodeIndex, graph: &Graph<'_>, plan: &Plan) -> String {
-    let Sequence { live, steps, .. } = &graph[node];
-    let live = live.map(|it| (it.role, it.health, it.version, plan.base.leads(it)));
+fn likeness(node: NodeIndex, graph: &Graph<'_>, plan: &Plan, trust: &Trust) -> String {
+    let Sequence { change, live, steps, .. } = &graph[node];
+    let differs = trust.differing.contains(&change.member);
+    let live = live.map(|it| (it.role, it.health, it.version, plan.base.leads(it), differs));
     let steps: Vec<&str> = steps.iter().map(|step| (&step.action.kind).into()).collect();
     let waits_for = graph.neighbors_directed(node, Incoming).count();
     format!("{live:?} {steps:?} {waits_for}")
@@ -62,6 +73,7 @@ struct Search<'g> {
     /// The `likeness` of each node, and of the nodes that wait for it.
     alike: &'g [(String, BTreeSet<String>)],
     limits: Limits,
+    trust: &'g Trust,
     /// Sets of completed nodes from which no order exists. The leader is not part of the key: as long as
     /// there is a quorum, leadership can be moved.
     dead_ends: BTreeSet<BTreeSet<NodeIndex>>,
@@ -119,9 +131,15 @@ impl Search<'_> {
         let (mut steps, mut cluster) = (Vec::new(), cluster.clone());
         for step in &self.graph[node].steps {
             let later = later.iter().map(|later| &later.action);
-            let first = cluster.move_leader_first(&step.action, later);
-            let first = first.map(|action| Step::new(action, "the leader is about to go down"));
+            let first = self.trust.move_leader_first(&cluster, &step.action, later);
+            let reason = if cluster.leads(&step.action.member) {
+                "the leader is about to go down"
+            } else {
+                "the leader's data differs"
+            };
+            let first = first.map(|action| Step::new(action, reason));
             for step in first.into_iter().chain([step.clone()]) {
+                permit(Vec::from_iter(self.trust.assess(&cluster, &step.action)))?;
                 permit(assess(&cluster, &step.action, &self.limits))?;
                 cluster = cluster.after(&step.action)?;
                 steps.push(step);

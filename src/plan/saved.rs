@@ -17,7 +17,7 @@ use crate::diff::Change;
 use crate::diff::pair::fits;
 use crate::finding::Finding;
 use crate::json;
-use crate::plan::document::{Document, FORMAT_WITH_REQUIREMENTS, Requirements};
+use crate::plan::document::{Document, Requirements};
 use crate::plan::{Plan, warnings};
 use crate::safety::Limits;
 
@@ -69,7 +69,7 @@ impl Document {
 impl Header {
     fn requirements(self) -> Result<Requirements, Finding> {
         let format = self.format_version;
-        if format != json::FORMAT_VERSION && format != FORMAT_WITH_REQUIREMENTS {
+        if format != json::FORMAT_VERSION && format != json::EXTENDED_FORMAT_VERSION {
             return Err(unsupported(format!("it has format {format}")));
         }
         let requires = self.requires.map(serde_json::from_value::<Requirements>).transpose();

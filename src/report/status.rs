@@ -3,6 +3,7 @@
 mod document;
 mod metrics;
 
+use crate::comparison::Comparison;
 use crate::finding::{Finding, Severity};
 use crate::member::Health;
 use crate::observation::{LiveMember, Observation};
@@ -25,11 +26,22 @@ pub(crate) struct Status {
     name: Option<String>,
     /// The worst first. Empty: the cluster is healthy.
     pub findings: Vec<Finding>,
+    /// A check that could not run. It says nothing about health.
+    pub unchecked: Option<Finding>,
 }
 
 impl Status {
     pub(crate) fn new(live: Observation, name: Option<&str>) -> Self {
-        Self { findings: problems(&live), live, name: name.map(str::to_owned) }
+        Self { findings: problems(&live), live, name: name.map(str::to_owned), unchecked: None }
+    }
+
+    /// Adds what a comparison of the members' data found.
+    pub(crate) fn compared(mut self, data: &Comparison) -> Self {
+        if let Some(divergence) = data.by_majority() {
+            let finding = divergence.finding(&self.live);
+            self.findings.insert(0, Finding { severity: Severity::Error, ..finding });
+        }
+        Self { unchecked: data.warning(), ..self }
     }
 
     pub(crate) fn report(&self) -> Report {

@@ -32,7 +32,9 @@ pub(super) fn data_is_used_once(case: &Case<'_>) -> Option<Finding> {
 
 /// The data of a listed member holds its votes.
 pub(super) fn only_data_of_nobody_is_cleared(case: &Case<'_>) -> Option<Finding> {
-    when(matches!(case.action.kind, Kind::Host(HostTask::Wipe { .. })))?;
+    when(
+        matches!(case.action.kind, Kind::Host(HostTask::Wipe { .. })) || puts_removed_aside(case),
+    )?;
     when(case.cluster.leftover.contains(case.member) || case.target().is_some())?;
     Finding::refusal("E0340", format!("the data of {} is still in use", case.member))
         .help("remove the member and stop its process first")
@@ -43,8 +45,15 @@ pub(super) fn only_data_of_nobody_is_cleared(case: &Case<'_>) -> Option<Finding>
 pub(super) fn only_a_lost_cluster_is_restored(case: &Case<'_>) -> Option<Finding> {
     let Kind::Host(task) = &case.action.kind else { return None };
     when(matches!(task, HostTask::PutAside { .. } | HostTask::Restore { .. }))?;
+    when(!puts_removed_aside(case))?;
     let (name, voter) = case.other_voters().find(|(_, voter)| voter.health.may_run())?;
     Finding::refusal("E0482", format!("the cluster may be alive: {name} is {}", voter.health))
         .help(format!("start {name}, or confirm that it is lost: `--lost {name}`"))
         .into()
+}
+
+/// A recovery puts aside the data of listed members. For a removed member, this takes the place of a wipe.
+fn puts_removed_aside(case: &Case<'_>) -> bool {
+    matches!(case.action.kind, Kind::Host(HostTask::PutAside { .. }))
+        && case.cluster.uncleared.contains(case.member)
 }

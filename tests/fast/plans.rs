@@ -8,9 +8,12 @@ use etcdplan::diff::ChangeKind;
 use etcdplan::finding::Finding;
 use etcdplan::member::{ClusterId, MemberId, Name};
 use etcdplan::observation::Observation;
+use etcdplan::plan::document::Document;
 use etcdplan::plan::{Plan, PlanOptions, Step, build};
+use etcdplan::recording::{Evidence, Recording};
 use etcdplan::topology::{MinCanLose, Topology};
 use etcdplan::url::Url;
+use serde_json::json;
 
 use crate::runs::{NOTHING, carry_out};
 use crate::world::SimulatedWorld;
@@ -32,6 +35,25 @@ pub(crate) const LONG_AGO: u64 = 1_700_000_000_000;
 
 /// Builds a plan. `wanted` may include flags: `m1 m2 m4 --restart m1`.
 pub(crate) fn planned(live: &str, wanted: &str) -> Plan {
+    Plan::clone(&inputs(live, wanted).document())
+}
+
+/// What a plan is made from.
+pub(crate) struct Inputs<'a> {
+    pub topology: Topology,
+    pub recording: Recording,
+    pub options: PlanOptions,
+    pub trust: Option<&'a str>,
+}
+
+impl Inputs<'_> {
+    pub(crate) fn document(&self) -> Document {
+        Document::build(&self.topology, &self.recording, &self.options, self.trust)
+    }
+}
+
+pub(crate) fn inputs<'a>(live: &str, wanted: &'a str) -> Inputs<'a> {
+    let (mut evidence, mut trust) = (Evidence::default(), None);
     let mut words = wanted.split(" --");
     let mut topology: Topology = words.next().unwrap().parse().unwrap();
     let mut live: Observation = live.parse().unwrap();
@@ -44,6 +66,7 @@ pub(crate) fn planned(live: &str, wanted: &str) -> Plan {
             "allow-outage" => options.allow_outage = true,
             "restart" => options.requests.restart = names(),
             "replace" => options.requests.replace = names(),
+            "trust" => trust = Some(value),
             // The remaining flags stand for topology settings or observed values.
             "version" => topology.cluster.version = Some(value.parse().unwrap()),
             "backup" => topology.policy.backup_dir = Some("backups".into()),
@@ -58,11 +81,19 @@ pub(crate) fn planned(live: &str, wanted: &str) -> Plan {
                 let mut entries = topology.members.iter_mut();
                 entries.find(|it| *it.name == *name).unwrap().id = Some(id.parse().unwrap());
             }),
+            // `1 2,3`: member 1 has other data than members 2 and 3.
+            "data" => {
+                for group in value.split(' ') {
+                    let group =
+                        json!({ "members": Vec::from_iter(group.split(',')), "evidence": "" });
+                    evidence.data.groups.push(serde_json::from_value(group).unwrap());
+                }
+            }
             "database" => live.members[0].db_size = Some(value.parse().unwrap()),
             _ => panic!("unknown flag: {flag}"),
         }
     }
-    build(&topology, &live, &options)
+    Inputs { topology, recording: Recording { live, evidence }, options, trust }
 }
 
 /// Renders each member's change, the steps and the findings.

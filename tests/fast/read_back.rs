@@ -4,19 +4,25 @@ use etcdplan::amount::Size;
 use etcdplan::json;
 use etcdplan::member::ClusterId;
 use etcdplan::observation::Observation;
+use etcdplan::plan::document::Document;
 use etcdplan::plan::{Plan, PlanOptions, build};
+use etcdplan::recording::Recording;
 use etcdplan::url::Url;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use crate::plans::{cases, planned};
+use crate::plans::{cases, inputs};
 
 #[test]
 fn the_plan_of_every_story() {
     let stories = include_str!("plans.txt").lines().filter(|line| line.starts_with("voters"));
     for (live, wanted) in stories.filter_map(|line| line.split_once(" -> ")) {
-        let plan = planned(live, wanted);
-        assert_eq!(Plan::from_json(&json::write(&plan)), Ok(plan), "{live} -> {wanted}");
+        let mut inputs = inputs(live, wanted);
+        inputs.recording.live.format_version = json::FORMAT_VERSION.to_owned();
+        inputs.recording.live.members.sort_by_key(|member| member.id);
+        let plan = inputs.document();
+        assert_eq!(Recording::from_json(&inputs.recording.to_json()), Ok(inputs.recording));
+        assert_eq!(Document::from_json(&json::write(&plan)), Ok(plan), "{live} -> {wanted}");
     }
 }
 

@@ -140,7 +140,7 @@ fn schemas() {
     let schemas = [
         ("topology.v1", schemars::schema_for!(etcdplan::topology::Topology)),
         ("plan.v2", schemars::schema_for!(etcdplan::plan::document::Document)),
-        ("observation.v2", schemars::schema_for!(Observation)),
+        ("observation.v2", schemars::schema_for!(etcdplan::recording::Recording)),
     ];
     for (name, schema) in schemas {
         let file = format!("../../schemas/{name}.json");

@@ -20,6 +20,7 @@ mod backups;
 mod calls;
 mod changes;
 mod commands;
+mod divergence;
 mod endpoints;
 mod locks;
 mod looks;

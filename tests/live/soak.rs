@@ -90,6 +90,7 @@ async fn nothing_is_lost_whatever_happens() {
             round.change();
             sleep(round.time(6));
             round.happen();
+            round.compare_data();
             // Writes must resume, whatever etcdplan is doing or has left half done.
             let began = Instant::now();
             while writers.last_write() < began {
@@ -104,6 +105,10 @@ async fn nothing_is_lost_whatever_happens() {
         *counts.entry("writes".to_owned()).or_default() += count;
         println!("so far: {counts:?}");
     }
+}
+
+fn assert_data_agrees(output: &str) {
+    assert!(!output.contains("0338]"), "a false divergence: {output}");
 }
 
 impl Round {
@@ -150,6 +155,9 @@ impl Round {
                 };
                 self.note(&status.to_string(), &format!("of {number}"));
                 assert!(matches!(status.code(), None | Some(0..=5)), "apply {number}: {status}");
+                let log =
+                    fs::read_to_string(self.stage.folder.path().join(format!("{number}.log")));
+                assert_data_agrees(&log.unwrap());
             }
             if self.applies.len() <= most {
                 return;
@@ -157,6 +165,14 @@ impl Round {
             assert!(began.elapsed() < 3 * PATIENCE, "an apply does not end");
             sleep(Duration::from_millis(20));
         }
+    }
+
+    /// Runs `status` in the middle of a change and a fault.
+    fn compare_data(&mut self) {
+        let line = format!("status --endpoints {}", self.stage.endpoints().join(","));
+        let status = self.stage.command(&line).output().unwrap();
+        assert_data_agrees(&String::from_utf8(status.stdout).unwrap());
+        self.note("status", "");
     }
 
     fn happen(&mut self) {

@@ -57,7 +57,10 @@ impl Run<'_> {
     /// Whether the step only cleans up after a removed member, on a machine where no member starts later.
     pub(super) fn is_cleaning_up(&self) -> bool {
         let Some(step) = self.current() else { return false };
-        let Kind::Host(HostTask::Stop { at } | HostTask::Wipe { at }) = &step.action.kind else {
+        let Kind::Host(
+            HostTask::Stop { at } | HostTask::Wipe { at } | HostTask::PutAside { at, .. },
+        ) = &step.action.kind
+        else {
             return false;
         };
         let needs_machine = |later: &Step| matches!(&later.action.kind, Kind::Host(HostTask::Start { at: it }) if it.host == at.host);

@@ -24,6 +24,9 @@ pub(in crate::cli) struct Backup {
     /// Keep only the newest N backups of this cluster there
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
     pub keep: Option<u16>,
+    /// If members hold different data: save this member's
+    #[arg(long, value_name = "NAME")]
+    pub trust: Option<String>,
     /// The program that reads the backup back
     #[arg(long, global = true, hide = true, value_name = "PROGRAM")]
     pub etcdutl: Option<PathBuf>,

@@ -1,0 +1,63 @@
+//! All that a plan knows of a live cluster: what `observe` writes, and `plan --live` reads.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::comparison::Comparison;
+use crate::finding::Finding;
+use crate::json;
+use crate::observation::{Observation, invalid_recording};
+
+/// One look at a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "Observation")]
+pub struct Recording {
+    /// The members and their health.
+    #[serde(flatten)]
+    pub live: Observation,
+    /// What was asked after the look.
+    #[serde(flatten)]
+    pub evidence: Evidence,
+}
+
+/// The sections of a recording beside the observation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Evidence {
+    /// How the members' data compares. If it differs, the recording has `formatVersion` 3.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub data: Comparison,
+}
+
+impl Recording {
+    /// Writes it. A release that would overlook differing data cannot read it.
+    pub fn to_json(&self) -> String {
+        let mut written = self.clone();
+        if self.evidence.data.by_majority().is_some() {
+            json::EXTENDED_FORMAT_VERSION.clone_into(&mut written.live.format_version);
+        }
+        json::write(&written)
+    }
+
+    /// Reads a recording of any format.
+    pub fn from_json(text: &str) -> Result<Self, Finding> {
+        let mut fields: Value = json::read(text).map_err(|error| invalid_recording(&error))?;
+        let live = match fields.get_mut("formatVersion") {
+            Some(format) if format == json::EXTENDED_FORMAT_VERSION => {
+                *format = json::FORMAT_VERSION.into();
+                Observation::from_json(&fields.to_string())?
+            }
+            _ => Observation::from_json(text)?,
+        };
+        let evidence = json::read(text).map_err(|error| invalid_recording(&error))?;
+        Ok(Self { live, evidence })
+    }
+}
+
+impl From<Observation> for Recording {
+    fn from(live: Observation) -> Self {
+        Self { live, evidence: Evidence::default() }
+    }
+}

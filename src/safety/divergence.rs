@@ -1,0 +1,79 @@
+//! While members hold different data, nobody copies it, and nobody leaves who may have the right one.
+//!
+//! A new member gets its data from whoever leads, and any voter may be elected. So every member that
+//! differs leaves before the first one joins.
+
+use std::collections::BTreeSet;
+
+use crate::action::{Action, HostTask, Kind, MemberCall};
+use crate::finding::Finding;
+use crate::member::{Health, Name};
+use crate::model::ClusterModel;
+use crate::safety::when;
+
+/// Whose data counts. The default: no difference is known.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Trust {
+    /// Empty if nobody has decided whose data is right.
+    pub(crate) trusted: BTreeSet<Name>,
+    pub(crate) differing: BTreeSet<Name>,
+    /// What the operator is told about the difference.
+    pub(crate) refusal: Option<Finding>,
+}
+
+impl Trust {
+    /// The rule. It holds beside [`assess`](super::assess), whose cluster has no data.
+    pub(crate) fn assess(&self, cluster: &ClusterModel, action: &Action) -> Option<Finding> {
+        when(self.differing.iter().any(|name| cluster.members.contains_key(name)))?;
+        let health = cluster.members.get(&action.member).map(|member| member.health);
+        let is_led_well =
+            cluster.healthy_voters().any(|it| self.trusted.contains(it) && cluster.leads(it));
+        let is_allowed = match &action.kind {
+            Kind::Member(MemberCall::AddLearner { .. } | MemberCall::Promote)
+            | Kind::Host(HostTask::Wipe { .. }) => false,
+            Kind::Member(MemberCall::Remove) => {
+                !health.is_some_and(Health::may_run)
+                    || (self.differing.contains(&action.member) && is_led_well)
+            }
+            Kind::Host(HostTask::Start { .. } | HostTask::Restart { .. }) => {
+                health != Some(Health::Unstarted)
+            }
+            Kind::Member(MemberCall::MoveLeader { .. } | MemberCall::UpdatePeerUrls { .. })
+            | Kind::Host(
+                HostTask::Stop { .. }
+                | HostTask::MoveData { .. }
+                | HostTask::PutAside { .. }
+                | HostTask::Restore { .. },
+            )
+            | Kind::Upkeep(_) => true,
+        };
+        if is_allowed { None } else { self.refusal.clone() }
+    }
+
+    /// [`ClusterModel::move_leader_first`], which also takes leadership from a member that differs, and
+    /// gives it to a trusted one: a follower that falls behind gets the leader's database.
+    pub(crate) fn move_leader_first<'a>(
+        &self,
+        cluster: &ClusterModel,
+        action: &Action,
+        later: impl IntoIterator<Item = &'a Action>,
+    ) -> Option<Action> {
+        let usual = cluster.move_leader_first(action, later);
+        let leader = cluster.leader.as_ref()?;
+        let next_leader = match usual.as_ref().map(|usual| &usual.kind) {
+            Some(Kind::Member(MemberCall::MoveLeader { to })) => to,
+            _ => leader,
+        };
+        let must_move = action.kind.takes_down() && self.differing.contains(next_leader);
+        match cluster
+            .healthy_voters()
+            .find(|it| self.trusted.contains(*it) && **it != action.member)
+        {
+            Some(to) if must_move => Some(Action {
+                member: leader.clone(),
+                kind: Kind::Member(MemberCall::MoveLeader { to: to.clone() }),
+            }),
+            _ => usual,
+        }
+    }
+}
