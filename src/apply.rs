@@ -8,6 +8,8 @@ pub mod known;
 pub mod live;
 #[doc(hidden)]
 pub mod restarts;
+#[doc(hidden)]
+pub mod resume;
 mod run;
 
 use std::time::Duration;

@@ -164,19 +164,18 @@ fn difference(
     let versions = live.version.zip(topology.cluster.version);
     let upgraded = versions.is_some_and(|(old, new)| old != new);
     let is_copied = machine == Machine::Other && wanted.data == DataPolicy::Copy;
-    // A disk is known to exist if etcd runs on it or it was inspected. A dead member's disk may be gone.
-    let runs = live.health.may_run() && !matches!(live.health, Health::Corrupt | Health::Unknown);
-    let disk_is_seen = runs || live.health == Health::Stopped;
-
+    // A member that is down and has its new peer URLs only needs to start there.
+    let is_down = matches!(live.health, Health::Dead | Health::Unknown);
+    let has_data_to_move = live.health != Health::Corrupt && (readdressed || !is_down);
     // A learner and an unstarted member have nothing to lose: a new one takes their place.
     let stays = votes && started;
     let differences = [
         (started && asked.replace.contains(&wanted.name), Replace, "asked for by --replace"),
         (live.health == Health::Wiped, Replace, "its data is lost"),
         (demoted, Demote, "a voter becomes a learner only as a new member"),
-        (stays && is_copied && disk_is_seen, Move, "its data goes to another host"),
+        (stays && is_copied && has_data_to_move, Move, "its data goes to another host"),
         (stays && readdressed && machine != Machine::Other, Readdress, "its peer URLs differ"),
-        (readdressed && is_copied, Replace, "no known disk to copy: the leader sends the data"),
+        (readdressed && is_copied, Replace, "it has no data worth copying: the leader sends it"),
         (readdressed, Replace, "its address differs, and the leader resends the data"),
         (!started, Finish, "added and never started"),
         (live.name.as_ref() != Some(&wanted.name), Rename, "its name differs"),
@@ -205,6 +204,16 @@ fn refuse(
             .help(format!("if {name} stays on its machine: add `data: inPlace`, or write `{old}`"))
             .help(format!("if it goes to another one: `--replace {name}`"))
             .into();
+    }
+    // An interrupted move looks the same, and must not become a removal.
+    if kind == ChangeKind::Move && matches!(live.health, Health::Dead | Health::Unknown) {
+        let message = format!("cannot move the data of {name}: it is {}", live.health);
+        return Finding::refusal("E0212", message)
+        .detail("its disk was not seen, and this command continues no recorded move")
+        .help("if a move was interrupted: run that command again, with its file or its saved plan")
+        .help(format!("start {name} where its data is"))
+        .help(format!("to give up its data, and let the leader send it: `--replace {name}`"))
+        .into();
     }
     if wanted.protect && kind.removes() {
         let message = format!("{name} is protected, and a new member would take its place");

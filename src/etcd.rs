@@ -11,6 +11,7 @@ mod call;
 mod compare;
 mod connect;
 mod judge;
+mod last_apply;
 mod lock;
 mod login;
 mod look;
@@ -40,6 +41,7 @@ use crate::url::Url;
 pub(crate) use alarms::Alarm;
 pub(crate) use backup::backup_source;
 pub use connect::{Password, Settings};
+pub(crate) use last_apply::ApplyState;
 pub use lock::{Lock, lock_holder, lock_machine};
 
 /// A client for all members of a cluster. It does not connect until the first request.

@@ -44,7 +44,7 @@
 //! | [`sim`] | a cluster in memory, for tests and the model check |
 //! | [`recovery`] [`plan`] [`diff`] | from differences to steps in a safe order |
 //! | [`safety`] [`model`] | the rule book, and the cluster as it judges it |
-//! | [`recording`] [`comparison`] | an observation with further evidence, such as whose data differs |
+//! | [`recording`] [`intent`] [`comparison`] | evidence beside an observation: what an apply began, whose data differs |
 //! | [`topology`] [`survey`] [`observation`] | what is wanted, what is on the disks, what is live |
 //! | [`action`] [`finding`] [`quorum`] [`member`] | the terms that all other modules share |
 //! | [`url`] [`version`] [`amount`] [`json`] [`spelling`] [`text`] | values, and how they are read and written |
@@ -72,6 +72,8 @@ pub mod diff;
 pub mod etcd;
 pub mod finding;
 mod format1;
+#[doc(hidden)]
+pub mod intent;
 pub mod journal;
 pub mod json;
 pub mod machines;

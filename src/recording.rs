@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::comparison::Comparison;
 use crate::finding::Finding;
+use crate::intent::Intent;
 use crate::json;
 use crate::observation::{Observation, invalid_recording};
 
@@ -29,6 +30,9 @@ pub struct Evidence {
     /// How the members' data compares. If it differs, the recording has `formatVersion` 3.
     #[serde(skip_serializing_if = "json::is_default")]
     pub data: Comparison,
+    /// What the last apply set out to do, unless it has finished.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub intent: Option<Intent>,
 }
 
 impl Recording {

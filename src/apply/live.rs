@@ -1,5 +1,7 @@
 //! A run on real servers and machines.
 
+mod record;
+
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::sync::Arc;
@@ -23,6 +25,8 @@ use crate::plan::Plan;
 use crate::plan::document::Document;
 use crate::safety::Trust;
 use crate::text::Text;
+
+use record::Record;
 
 /// The resources that a run uses, and its interrupt signal.
 #[derive(Debug)]
@@ -86,13 +90,10 @@ pub(crate) async fn perform_document(
         document,
         data: DataCheck::default(),
         restarts: Restarts::default(),
+        record: Record::Unread,
     };
     let end = apply_document(document, options, &mut live).await;
-    if end.is_ok() {
-        // If this write fails, the run counts as unfinished until the next apply.
-        let (cluster, seen) = (&live.access.cluster, &live.known.seen);
-        let _ = cluster.note(&live.holder, &plan.plan_id, seen, true).await;
-    }
+    live.record_end(end.is_ok()).await;
     if let Some(lock) = live.lock {
         lock.release().await;
     }
@@ -112,6 +113,7 @@ struct Live<'a, O> {
     document: &'a Document,
     data: DataCheck,
     restarts: Restarts,
+    record: Record,
 }
 
 impl<O: Operator + Send> World for Live<'_, O> {
@@ -128,12 +130,8 @@ impl<O: Operator + Send> World for Live<'_, O> {
     }
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
+        self.record_intent().await?;
         let (plan, seen) = (self.known.plan, &self.known.seen);
-        // A run that could write the lock must be able to write this record too.
-        let noted = self.access.cluster.note(&self.holder, &plan.plan_id, seen, false).await;
-        if self.lock.is_some() {
-            noted?;
-        }
         self.restarts.before(action, &self.known);
         match &action.kind {
             Kind::Member(call) => {
@@ -186,6 +184,9 @@ impl<O: Operator + Send> Live<'_, O> {
     async fn see(&mut self) -> Result<ClusterModel, Vec<Finding>> {
         self.hold_lock().await?;
         let look = self.access.cluster.look().await;
+        if let (Ok(seen), Record::Unread) = (&look, &self.record) {
+            self.read_intent(seen).await?;
+        }
         let mut cluster = self.known.take(look)?;
         self.restarts.check(&mut cluster, &self.known);
         if self.access.lock.is_some() && self.lock.is_none() && cluster.standing().has_quorum() {

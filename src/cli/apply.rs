@@ -16,11 +16,10 @@ use crate::cli::live::look_for;
 use crate::cli::plan::{build, print};
 use crate::cli::progress::{ProgressView, in_words};
 use crate::cli::{Exit, block_on};
-use crate::etcd::{self, Cluster};
+use crate::etcd::{self, ApplyState, Cluster};
 use crate::finding::Finding;
 use crate::journal::{self, Journal};
 use crate::machines::Machines;
-use crate::observation::Observation;
 use crate::plan::{Plan, Step, Summary};
 use crate::recovery::check_disks;
 use crate::report::status;
@@ -64,8 +63,14 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             // An empty plan counts as success only if the cluster is healthy.
             let is_healthy =
                 status(&plan.base, "").findings.is_empty() && plan.requires().divergence.is_none();
-            if is_healthy && args.plan.is_none() {
-                settle(&plan.base, &cluster.into()).await;
+            if is_healthy
+                && args.plan.is_none()
+                && let Err(why) = settle(&plan, &cluster.into()).await
+            {
+                console.note(format!(
+                    "The earlier apply still counts as unfinished: {}",
+                    why.message.as_str()
+                ));
             }
             return Ok(if is_healthy { Exit::Done } else { Exit::Refused });
         }
@@ -96,13 +101,17 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
     })
 }
 
-/// With nothing left to do, marks an unfinished earlier apply as finished, unless it still holds the lock.
-async fn settle(live: &Observation, cluster: &Arc<Cluster>) {
-    let Some(last) = live.last_apply.as_ref().filter(|last| !last.finished) else { return };
-    if let Ok(lock) = etcd::Lock::take(cluster, last.by.as_str(), Duration::ZERO).await {
-        let _ = cluster.note(last.by.as_str(), last.plan_id.as_str(), live, true).await;
-        lock.release().await;
+/// With nothing left to do, this plan takes the place of an unfinished earlier apply.
+async fn settle(plan: &Plan, cluster: &Arc<Cluster>) -> Result<(), Finding> {
+    if plan.base.last_apply.as_ref().is_none_or(|last| last.finished) {
+        return Ok(());
     }
+    let holder = etcd::lock_holder();
+    let lock = etcd::Lock::take(cluster, &holder, Duration::ZERO).await?;
+    let written =
+        cluster.record_apply(&holder, &plan.plan_id, &plan.base, ApplyState::Finished).await;
+    lock.release().await;
+    written
 }
 
 /// The run's timeouts, and the step to stop after.
@@ -220,7 +229,7 @@ fn conclude(
     for (number, step) in (1..).zip(&progress.steps).skip(done) {
         console.note(format!("   {number:>2}  {step}"));
     }
-    // Drop `--replace` once the old member is removed, or the next run would replace the new member too.
+    // Drop `--replace` once the old member is removed: if no intent was recorded, it would mean the new one.
     let is_removal = |step: &Step| step.action.kind == Kind::Member(MemberCall::Remove);
     let is_replaced = !plan.steps.iter().skip(done).any(is_removal);
     let left_out: &[_] = if is_replaced { &["until", "replace"] } else { &["until"] };

@@ -70,7 +70,8 @@ pub(super) async fn look_for(
     cluster: &Cluster,
 ) -> Result<Recording, Vec<Finding>> {
     let live = look(cluster).await?;
-    let evidence = Evidence { data: cluster.compare(&live).await };
+    let evidence =
+        Evidence { data: cluster.compare(&live).await, intent: cluster.intent(&live).await? };
     let wanted = wanted.iter().flat_map(|wanted| &wanted.topology.members);
     let wanted = wanted.flat_map(|member| [&member.peer_urls, &member.client_urls]);
     let urls = live.members.iter().flat_map(|member| [&member.peer_urls, &member.client_urls]);

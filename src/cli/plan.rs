@@ -7,6 +7,7 @@ use std::pin::pin;
 use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 
+use crate::apply::resume::continue_or_plan;
 use crate::cli::args::{self, Format, Requests, command_line};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
@@ -193,7 +194,10 @@ pub(super) fn build(wanted: &Wanted, live: &Recording, requests: &Requests) -> D
         requests: diff::Requests { restart, replace: named(&requests.replace) },
         allow_outage: requests.allow_outage,
     };
-    Document::build(topology, live, &options, requests.trust.as_deref()).with_policy(extra_policy)
+    continue_or_plan(live, &options, |live, options| {
+        Document::build(topology, live, options, requests.trust.as_deref())
+            .with_policy(extra_policy)
+    })
 }
 
 /// Prints a plan in a format.

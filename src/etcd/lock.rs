@@ -1,7 +1,6 @@
 //! The lock that prevents concurrent runs: a key in the cluster, attached to a lease.
 //!
-//! The key's value names the holder. If the holder dies, the lease expires and etcd deletes the key. A
-//! second, permanent key records the last apply.
+//! The key's value names the holder. If the holder dies, the lease expires and etcd deletes the key.
 
 use std::env;
 use std::os::linux::net::SocketAddrExt as _;
@@ -21,13 +20,9 @@ use super::{Cluster, words};
 use crate::amount::TimeSpan;
 use crate::finding::{Finding, Severity};
 use crate::member::ClusterId;
-use crate::observation::{LastApply, Observation};
 
 /// The lock's key. The etcd user that applies a plan needs read and write permission on it.
 const KEY: &str = "etcdplan/lock";
-
-/// The key that records the last apply. Every look reads it.
-pub(super) const LAST_APPLY: &str = "etcdplan/last-apply";
 
 /// How long a lock outlives its holder.
 const TTL: Duration = Duration::from_secs(15);
@@ -39,7 +34,7 @@ const RENEWAL: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_millis(500);
 
 /// How long one member may take to answer.
-const LIMIT: Duration = Duration::from_secs(2);
+pub(super) const LIMIT: Duration = Duration::from_secs(2);
 
 /// A lock that we hold. If it is dropped without being released, it expires after 15 s.
 #[derive(Debug)]
@@ -140,32 +135,6 @@ impl Lock {
     }
 }
 
-impl Cluster {
-    /// Records in the cluster that an apply of this plan has started, or has finished. Does nothing without a
-    /// leader, because the write would fail.
-    pub async fn note(
-        &self,
-        holder: &str,
-        plan_id: &str,
-        seen: &Observation,
-        finished: bool,
-    ) -> Result<(), Finding> {
-        let last = seen.last_apply.as_ref();
-        let is_begun = last.is_some_and(|it| !it.finished && it.plan_id.as_str() == plan_id);
-        let is_noted = if finished { !is_begun } else { is_begun };
-        if is_noted || seen.leader.is_none() {
-            return Ok(());
-        }
-        let (plan_id, by) = (plan_id.into(), holder.into());
-        let raft_index = seen.raft_index.unwrap_or_default();
-        let note = LastApply { plan_id, by, raft_index, finished };
-        // Serializing strings and numbers cannot fail.
-        let note = serde_json::to_string(&note).unwrap_or_default();
-        let put = async |mut client: Client| client.put(LAST_APPLY, note.clone(), None).await;
-        self.ask_any(LIMIT, put).await.map(drop).map_err(|error| unavailable(&error))
-    }
-}
-
 impl Drop for Lock {
     fn drop(&mut self) {
         self.keeper.abort();
@@ -219,7 +188,7 @@ fn held(holder: &str) -> Finding {
         .help(format!("if it has died, its lock expires within {}", TimeSpan(TTL)))
 }
 
-fn unavailable(error: &Error) -> Finding {
+pub(super) fn unavailable(error: &Error) -> Finding {
     let words = words(error);
     let finding = if is_about_users(&words) {
         Finding::error("E0442", "the user may not take the lock")

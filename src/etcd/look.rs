@@ -13,7 +13,7 @@ use super::connect::Encoding;
 use super::login::is_about_users;
 use super::metrics::Metrics;
 use super::obstacle::{Obstacle, answers, not_etcd};
-use super::{Cluster, Settings, judge, lock, words};
+use super::{Cluster, Settings, judge, last_apply, words};
 use crate::amount::now;
 use crate::finding::Finding;
 use crate::member::{ClusterId, Health, MemberId, Role};
@@ -226,7 +226,7 @@ impl Cluster {
     /// Whether a member serves linearizable reads, and its record of the last apply.
     pub(super) async fn read(&self, endpoint: &Url, has_leader: bool) -> (bool, Option<LastApply>) {
         let own = (!has_leader).then(|| GetOptions::new().with_serializable());
-        let read = async |mut client: Client| client.get(lock::LAST_APPLY, own.clone()).await;
+        let read = async |mut client: Client| client.get(last_apply::KEY, own.clone()).await;
         match self.ask(endpoint, LIMIT, read).await {
             Ok(found) => {
                 let note = found.kvs().first().map(|note| serde_json::from_slice(note.value()));

@@ -6,6 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::comparison::Divergence;
+use crate::finding::Finding;
+use crate::intent::{Intent, Restarted};
 use crate::json;
 use crate::plan::{Plan, PlanOptions, saved};
 use crate::recording::Recording;
@@ -66,6 +68,23 @@ impl Document {
     /// What `apply` must do besides the steps.
     pub fn requires(&self) -> &Requirements {
         &self.requires
+    }
+
+    /// What a run of this plan records in the cluster.
+    pub fn intent(&self, restarted: Restarted) -> Intent {
+        Intent {
+            base: self.base.clone(),
+            divergence: self.requires.divergence.clone(),
+            topology_digest: saved::digest_unnamed(&self.topology),
+            steps: self.steps.iter().map(|step| step.action.clone()).collect(),
+            restarted,
+        }
+    }
+
+    /// This plan with more warnings.
+    pub(crate) fn warned(mut self, warnings: impl IntoIterator<Item = Finding>) -> Self {
+        self.plan.findings.extend(warnings);
+        Self::new(self.plan, self.requires)
     }
 }
 

@@ -7,8 +7,10 @@
 //! 3. If someone else has changed the membership, we do nothing.
 //! 4. A step counts as done once it has taken effect, so it is not repeated.
 //! 5. A run that succeeds has restarted its members, also one that came back by itself with its old settings.
+//! 6. Planning the same file again leaves the same work to do. Without the intent, it removes no other member.
 //!
-//! A run sees only what etcd shows. A restarted run does not remember what it did on machines.
+//! A run sees only what etcd shows, including the recorded intent.
+//! A restarted run does not remember what it did on machines.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::fmt::{self, Display};
@@ -16,21 +18,27 @@ use std::hash::Hash;
 use std::mem;
 use std::time::Duration;
 
-use etcdplan::action::{Action, Kind};
+use etcdplan::action::{Action, Kind, MemberCall};
 use etcdplan::apply::known::Known;
+use etcdplan::apply::restarts::Restarts;
+use etcdplan::apply::resume::continue_or_plan;
 use etcdplan::apply::{Look, Next, Run, RunOptions};
+use etcdplan::comparison::Comparison;
 use etcdplan::diff::Change;
 use etcdplan::finding::Finding;
+use etcdplan::intent::{Intent, Restarted};
 use etcdplan::member::{Health, MemberId, Name};
 use etcdplan::model::{ClusterModel, Member};
 use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::plan::{Plan, Source};
+use etcdplan::plan::document::Document;
+use etcdplan::plan::{Plan, Source, Step};
+use etcdplan::recording::Recording;
 use etcdplan::recovery::recover;
 use etcdplan::sim::{Fault, Servers};
 use etcdplan::survey::Survey;
 
 use crate::action;
-use crate::plans::{LONG_AGO, planned};
+use crate::plans::{Inputs, LONG_AGO, inputs};
 
 /// The time between looks, long enough for any debounce to expire.
 pub const WHILE: Duration = Duration::from_secs(3);
@@ -71,11 +79,15 @@ pub fn look(cluster: Result<ClusterModel, Vec<Finding>>) -> Look {
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct State<'p> {
-    plan: &'p Plan,
+    plan: &'p Document,
     run: Run<'p>,
     /// The members that the run saw last, and what it has done on machines.
     seen: Option<ClusterModel>,
     done: Vec<Action>,
+    /// Absent until the run has read the intent.
+    restarts: Option<Restarts>,
+    /// The part of the recorded intent that varies.
+    recorded: Option<Restarted>,
     servers: Servers,
     /// Members that died during the run and may come back.
     dead: BTreeSet<Name>,
@@ -152,7 +164,7 @@ impl States for State<'_> {
 }
 
 impl<'p> State<'p> {
-    fn new(plan: &'p Plan, faults_left: u8) -> Self {
+    fn new(plan: &'p Document, faults_left: u8) -> Self {
         let (run, seen, done) = (Run::new(plan, TERMS), None, Vec::new());
         let (servers, dead) = (plan.stages[0].clone().into(), BTreeSet::new());
         Self {
@@ -163,6 +175,8 @@ impl<'p> State<'p> {
             servers,
             dead,
             crashed: BTreeSet::new(),
+            restarts: None,
+            recorded: None,
             faults_left,
             quorum_taken: false,
         }
@@ -171,6 +185,7 @@ impl<'p> State<'p> {
     /// A new run, which knows only the plan.
     fn begin(&mut self, options: RunOptions) {
         (self.run, self.seen, self.done) = (Run::new(self.plan, options), None, Vec::new());
+        self.restarts = None;
     }
 
     /// Looks at the cluster and decides what to do next.
@@ -188,9 +203,74 @@ impl<'p> State<'p> {
         } else {
             Err(vec![Finding::not_yet("E0402", "no member answers")])
         };
-        let cluster = known.take(answer);
+        let cluster = self.take(answer, &mut known);
+        self.run.set_trust(plan.trust_now(&Comparison::default(), &known.seen));
         self.done = known.done;
-        self.run.next(&look(cluster), WHILE)
+        let next = self.run.next(&look(cluster), WHILE);
+        if matches!(next, Next::Act(_)) && self.servers.cluster.leader.is_some() {
+            self.recorded = self.restarts.as_ref().map(Restarts::done);
+        }
+        next
+    }
+
+    fn take(
+        &mut self,
+        answer: Result<Observation, Vec<Finding>>,
+        known: &mut Known<'_>,
+    ) -> Result<ClusterModel, Vec<Finding>> {
+        let unread = self.restarts.is_none().then(|| self.intent()).flatten();
+        let restarts = self.restarts.get_or_insert_default();
+        if let (Some(intent), Ok(seen)) = (unread, &answer) {
+            restarts.resume(&intent, seen, known);
+        }
+        let mut cluster = known.take(answer)?;
+        restarts.check(&mut cluster, known);
+        Ok(cluster)
+    }
+
+    fn intent(&self) -> Option<Intent> {
+        self.recorded.clone().map(|restarted| self.plan.intent(restarted))
+    }
+
+    /// What a new run of a plan would still do to members.
+    fn work_left(&self, plan: &Plan) -> Option<Vec<Action>> {
+        let mut known = Known { plan, seen: plan.base.clone(), done: Vec::new() };
+        let recorded =
+            self.recorded.clone().filter(|_| plan.base.members == self.plan.base.members);
+        let mut again = Self { restarts: None, recorded, ..self.clone() };
+        let done = plan.position(&again.take(Ok(self.observe()), &mut known).ok()?)?;
+        let left = plan.steps[done..].iter().map(|step| step.action.clone());
+        Some(left.filter(|it| !["moveLeader", "backup"].contains(&(&it.kind).into())).collect())
+    }
+
+    /// Runs `apply -f` again, as far as its plan.
+    fn plan_again(mut self, inputs: &Inputs<'_>) -> Result<(), String> {
+        self.dead.clone().iter().for_each(|name| self.revive(name));
+        self.servers.settle();
+        if !self.answers() || self.recorded.is_none() {
+            return Ok(());
+        }
+        let build = |now: &Recording, options: &_| {
+            Document::build(&inputs.topology, now, options, inputs.trust)
+        };
+        let mut now = Recording::from(self.observe());
+        let is_listed =
+            |step: &&Step| step.member_id.is_some_and(|id| self.plan.base.member(id).is_some());
+        let removed = |plan: &Plan| -> BTreeSet<_> {
+            let removals =
+                plan.steps.iter().filter(|it| it.action.kind == Kind::Member(MemberCall::Remove));
+            removals.filter(is_listed).map(|step| step.member_id).collect()
+        };
+        if !removed(&build(&now, &inputs.options)).is_subset(&removed(self.plan)) {
+            return Err("without the intent, the file removes a member that was to stay".into());
+        }
+        now.evidence.intent = self.intent();
+        let again = continue_or_plan(&now, &inputs.options, build);
+        let (left, expected) = (self.work_left(&again), self.work_left(self.plan));
+        if again.applyable && left.is_some() && left == expected {
+            return Ok(());
+        }
+        Err(format!("the file now gives {left:?} instead of {expected:?}"))
     }
 
     fn observe(&self) -> Observation {
@@ -245,7 +325,11 @@ impl<'p> State<'p> {
 
     /// The invariant that this state violates. Checks that depend only on the servers run once per server
     /// state.
-    fn violation(&self, finished: &mut HashSet<Self>) -> Option<String> {
+    fn violation(
+        &self,
+        inputs: Option<&Inputs<'_>>,
+        finished: &mut HashSet<Self>,
+    ) -> Option<String> {
         if self.quorum_taken {
             return Some("we took the quorum".into());
         }
@@ -266,7 +350,7 @@ impl<'p> State<'p> {
                 return Some(format!("{} is not done when it is done", step.action));
             }
         }
-        self.clone().finish().err()
+        self.clone().finish().err().or_else(|| self.clone().plan_again(inputs?).err())
     }
 
     /// Runs the plan again without faults.
@@ -305,7 +389,10 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
             |change: &&Change| change.member == *name && cluster.id == plan.base.cluster_id;
         let id = plan.changes.iter().find(is_its).and_then(|change| change.member_id);
         // The URLs that a process publishes stay listed after it exits.
-        let has_moved = member.data_moved && !member.settled;
+        let moves =
+            plan.steps.iter().any(|it| it.action.member == *name && it.action.kind.moves_data());
+        let has_moved =
+            !member.settled && member.data_moved == moves && plan.topology.member(name).is_some();
         let before = id.and_then(|id| plan.base.member(id)).filter(|_| !has_moved);
         let entry = plan.topology.member(name).map(|entry| &entry.client_urls);
         let client_urls =
@@ -319,7 +406,8 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
         };
         LiveMember {
             id: id.unwrap_or(MemberId(new_id)),
-            name: (member.health != Health::Unstarted).then(|| name.clone()),
+            name: (member.health != Health::Unstarted)
+                .then(|| before.and_then(|it| it.name.clone()).unwrap_or(name.clone())),
             peer_urls: member.peer_urls.clone(),
             endpoint: client_urls.first().filter(|_| answers(member)).cloned(),
             client_urls,
@@ -331,7 +419,7 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
         }
     };
     let members: Vec<_> = cluster.members.iter().map(member).collect();
-    let is_leader = |live: &&LiveMember| live.name.as_ref() == cluster.leader.as_ref();
+    let is_leader = |live: &&LiveMember| Some(plan.name(live)) == cluster.leader;
     let leader = cluster.leader.is_some().then(|| members.iter().find(is_leader)).flatten();
     Observation {
         cluster_id: cluster.id,
@@ -342,15 +430,20 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
     }
 }
 
-fn explore_plan(plan: &Plan, faults_left: u8) -> Result<usize, String> {
+fn explore_plan(
+    plan: &Document,
+    inputs: Option<&Inputs<'_>>,
+    faults_left: u8,
+) -> Result<usize, String> {
     assert!(plan.applyable && !plan.steps.is_empty(), "{:#?}", plan.findings);
     let mut finished = HashSet::new();
-    explore(State::new(plan, faults_left), |state| state.violation(&mut finished))
+    explore(State::new(plan, faults_left), |state| state.violation(inputs, &mut finished))
 }
 
 #[track_caller]
 fn check(live: &str, wanted: &str) {
-    match explore_plan(&planned(live, wanted), 1) {
+    let inputs = inputs(live, wanted);
+    match explore_plan(&inputs.document(), Some(&inputs), 1) {
         Ok(states) => println!("{live} -> {wanted}: {states} states"),
         Err(story) => panic!("{story}"),
     }
@@ -397,6 +490,11 @@ fn a_member_is_replaced_where_it_is() {
 }
 
 #[test]
+fn a_leader_whose_data_differs_is_replaced() {
+    check("voters=(m1* m2 m3)", "m1 m2 m3 --data 1 2,3 --replace m1");
+}
+
+#[test]
 fn a_lost_cluster_is_recovered() {
     // Two disks are enough for quorum. A single disk seeds a new cluster.
     for (left, lost) in [
@@ -407,7 +505,7 @@ fn a_lost_cluster_is_recovered() {
         let mut survey: Survey = left.parse().unwrap();
         survey.lost = lost.split(' ').map(Into::into).collect();
         let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
-        let states = explore_plan(&plan, 1).unwrap_or_else(|story| panic!("{story}"));
+        let states = explore_plan(&plan.into(), None, 1).unwrap_or_else(|story| panic!("{story}"));
         println!("{left}: {states} states");
     }
 }
@@ -440,7 +538,7 @@ fn every_kind_of_plan() {
 /// etcd cannot make a call conditional on all members still being healthy, so this race is unavoidable.
 #[test]
 fn two_faults_at_once_can_take_the_quorum() {
-    let story = explore_plan(&planned("voters=(m1*)", "m1 m2"), 2);
+    let story = explore_plan(&inputs("voters=(m1*)", "m1 m2").document(), None, 2);
     let expected = "
 promote m2 (Delayed): voters=(m1*) learners=(m2)
 m2 dies: voters=(m1*) learners=(m2!)

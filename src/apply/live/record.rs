@@ -1,0 +1,96 @@
+//! When a run reads and writes the cluster's record of the last apply.
+
+use crate::apply::live::{Live, Operator};
+use crate::apply::{Event, MAX_AGE};
+use crate::etcd::ApplyState;
+use crate::finding::Finding;
+use crate::intent::Restarted;
+use crate::observation::Observation;
+
+/// What the cluster's record of the last apply says about this run's change.
+#[derive(PartialEq)]
+pub(super) enum Record {
+    Unread,
+    /// It is about another change, or a finished one.
+    Other,
+    /// An earlier run began this change.
+    Inherited,
+    /// This run wrote it, with these restarts.
+    Written(Restarted),
+    /// This run has no lock, and could not write it.
+    Unwritable,
+}
+
+impl<O: Operator + Send> Live<'_, O> {
+    /// Takes over what an earlier run of the same change has recorded.
+    pub(super) async fn read_intent(&mut self, seen: &Observation) -> Result<(), Finding> {
+        let (earlier, own) =
+            (self.access.cluster.intent(seen).await?, self.document.intent(Restarted::new()));
+        if let Some(earlier) = earlier.as_ref().filter(|it| it.is_same_change(&own)) {
+            self.restarts.resume(earlier, seen, &mut self.known);
+        }
+        let is_begun = earlier.is_some_and(|it| it.steps == own.steps)
+            || seen
+                .last_apply
+                .iter()
+                .any(|it| !it.finished && it.plan_id.as_str() == self.document.plan_id);
+        self.record = if is_begun { Record::Inherited } else { Record::Other };
+        Ok(())
+    }
+
+    /// Records this change before it is acted on. Without a leader, the write would fail.
+    pub(super) async fn record_intent(&mut self) -> Result<(), Finding> {
+        let written = Record::Written(self.restarts.done());
+        if self.record == written || self.known.seen.leader.is_none() {
+            return Ok(());
+        }
+        let intent = self.document.intent(self.restarts.done());
+        match self.write_record(ApplyState::Begun(Some(&intent))).await {
+            Ok(()) => self.record = written,
+            // A run that could write the lock must be able to write this record too.
+            Err(finding) if self.lock.is_some() => return Err(finding),
+            Err(_) if self.record == Record::Unwritable => {}
+            Err(finding) => {
+                self.record = Record::Unwritable;
+                self.say_unrecorded(
+                    "this apply, so a second run would repeat its restarts",
+                    &finding,
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Records that the change is finished or, for the next run, the last restart.
+    pub(super) async fn record_end(&mut self, is_finished: bool) {
+        // Without the lock, the record may be another apply's by now.
+        let has_lock = self.lock.as_ref().is_none_or(|lock| lock.check(MAX_AGE).is_ok());
+        let written = match self.record {
+            Record::Inherited | Record::Written(_) if is_finished => {
+                self.write_record(ApplyState::Finished).await
+            }
+            Record::Written(_) if has_lock => self.record_intent().await,
+            Record::Unread
+            | Record::Other
+            | Record::Inherited
+            | Record::Written(_)
+            | Record::Unwritable => Ok(()),
+        };
+        if let Err(finding) = written {
+            self.say_unrecorded("how far this apply has come", &finding);
+        }
+    }
+
+    async fn write_record(&mut self, state: ApplyState<'_>) -> Result<(), Finding> {
+        self.access
+            .cluster
+            .record_apply(&self.holder, &self.document.plan_id, &self.known.seen, state)
+            .await
+    }
+
+    fn say_unrecorded(&mut self, what: &str, why: &Finding) {
+        let why = why.details.first().unwrap_or(&why.message).as_str();
+        self.operator
+            .show(Event::Output(&format!("the cluster did not record {what}: {why}").into()));
+    }
+}

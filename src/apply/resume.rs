@@ -1,0 +1,165 @@
+//! Planning from a file while an apply has not finished: the same command continues the same change.
+//!
+//! Planning is a pure function. So the file and the cluster of the recorded [`Intent`] give the interrupted
+//! plan again, and a run finds its place in that as in a saved plan.
+
+use crate::action::{Action, Kind, MemberCall};
+use crate::apply::known::Known;
+use crate::apply::restarts::Restarts;
+use crate::diff::pair::fits;
+use crate::finding::Finding;
+use crate::intent::{Intent, Restarted};
+use crate::model::ClusterModel;
+use crate::observation::{LiveMember, Observation};
+use crate::plan::document::Document;
+use crate::plan::{PlanOptions, Step};
+use crate::recording::Recording;
+
+/// The interrupted plan if the operator asks for the same change, and otherwise a new one. `build` plans the
+/// operator's file for a cluster.
+pub fn continue_or_plan(
+    now: &Recording,
+    options: &PlanOptions,
+    build: impl Fn(&Recording, &PlanOptions) -> Document,
+) -> Document {
+    let fresh = build(now, options);
+    let Some(intent) = &now.evidence.intent else { return fresh };
+    let earlier =
+        build(&recording_then(intent, &now.live), &options_then(intent, &now.live, options));
+    let Some(interrupted) = Interrupted::find(earlier, intent, now, options) else {
+        return fresh.warned(clean_ups_left(intent, &now.live));
+    };
+    // A new plan shows the cluster as it is now. But it would take `--replace` to mean the new member.
+    if fresh.applyable && options.requests.replace.is_empty() {
+        if work(&fresh.steps).eq(work(interrupted.rest())) {
+            return fresh;
+        }
+        if interrupted.has_other_health() {
+            return fresh.warned(clean_ups_left(intent, &now.live));
+        }
+    }
+    let notice = interrupted.notice(&now.live);
+    interrupted.plan.warned([notice])
+}
+
+/// The cluster that the interrupted apply was planned for. With today's index, that apply does not make the
+/// plan stale, and any later one does.
+fn recording_then(intent: &Intent, now: &Observation) -> Recording {
+    let live = Observation { raft_index: now.raft_index, last_apply: None, ..intent.base.clone() };
+    let mut recording = Recording::from(live);
+    recording
+        .evidence
+        .data
+        .groups
+        .extend(intent.divergence.iter().flat_map(|it| it.groups.clone()));
+    recording
+}
+
+/// `--replace` may be left out once the old member is removed.
+fn options_then(intent: &Intent, now: &Observation, options: &PlanOptions) -> PlanOptions {
+    let is_add = |step: &&Action| matches!(step.kind, Kind::Member(MemberCall::AddLearner { .. }));
+    let joining = intent.steps.iter().filter(is_add).map(|step| &step.member);
+    let replaced =
+        joining.filter(|name| removed(intent, now).any(|old| old.name.as_ref() == Some(name)));
+    let mut options = options.clone();
+    options.requests.replace.extend(replaced.cloned());
+    options
+}
+
+fn removed<'a>(intent: &'a Intent, now: &Observation) -> impl Iterator<Item = &'a LiveMember> {
+    intent.base.members.iter().filter(|old| now.member(old.id).is_none())
+}
+
+/// The steps that change a member. Leadership moves whenever a step needs it.
+fn work(steps: &[Step]) -> impl Iterator<Item = &Action> {
+    let actions = steps.iter().map(|step| &step.action);
+    actions.filter(|it| {
+        !matches!(it.kind, Kind::Member(MemberCall::MoveLeader { .. }) | Kind::Upkeep(_))
+    })
+}
+
+/// A new plan knows nothing of members that are already removed.
+fn clean_ups_left(intent: &Intent, now: &Observation) -> Option<Finding> {
+    let has_clean_up = |old: &&LiveMember| {
+        let is_its = |step: &Action| {
+            old.name.as_ref() == Some(&step.member) || old.id.to_string() == *step.member
+        };
+        intent.steps.iter().any(|step| is_its(step) && step.kind.interrupts())
+    };
+    let hosts = removed(intent, now)
+        .filter(has_clean_up)
+        .map(|old| format!("{old} at `{}`", old.peer_urls));
+    let finding = Finding::warning(
+        "W0423",
+        "the unfinished apply removed members, and may not have stopped them",
+    )
+    .details(hosts)
+    .help("finish that apply first, with its own file and flags");
+    (!finding.details.is_empty()).then_some(finding)
+}
+
+/// The plan of an unfinished apply, and how far it has come.
+struct Interrupted {
+    plan: Document,
+    cluster: ClusterModel,
+    done: usize,
+}
+
+impl Interrupted {
+    /// `None`: the operator asks for something else, or the cluster no longer fits.
+    fn find(
+        plan: Document,
+        intent: &Intent,
+        now: &Recording,
+        options: &PlanOptions,
+    ) -> Option<Self> {
+        let again = plan.intent(Restarted::new());
+        // Otherwise `--replace` names a member that this apply has added.
+        let replaces_all = options.requests.replace.iter().all(|name| {
+            let entry = plan.topology.member(name);
+            entry.is_some_and(|entry| plan.base.members.iter().any(|old| fits(entry, old)))
+        });
+        if again.steps != intent.steps
+            || !replaces_all
+            || plan.unplanned_divergence(&now.evidence.data).is_some()
+        {
+            return None;
+        }
+        let mut known = Known { plan: &plan, seen: plan.base.clone(), done: Vec::new() };
+        if again.is_same_change(intent) {
+            Restarts::default().resume(intent, &now.live, &mut known);
+        }
+        let cluster = known.take(Ok(now.live.clone())).ok()?;
+        let done = plan.position(&cluster)?;
+        Some(Self { plan, cluster, done })
+    }
+
+    fn rest(&self) -> &[Step] {
+        self.plan.steps.get(self.done..).unwrap_or_default()
+    }
+
+    /// Whether a member has died or come back meanwhile, so that another order may be needed.
+    fn has_other_health(&self) -> bool {
+        let current = self.rest().first().map(|step| &step.action.member);
+        let planned = self.plan.stages.get(self.done).into_iter().flat_map(|stage| &stage.members);
+        planned.filter(|(name, _)| Some(*name) != current).any(|(name, planned)| {
+            self.cluster
+                .members
+                .get(name)
+                .is_some_and(|it| it.health.may_run() != planned.health.may_run())
+        })
+    }
+
+    fn notice(&self, now: &Observation) -> Finding {
+        let (done, all) = (self.done, self.plan.steps.len());
+        Finding::warning(
+            "W0421",
+            format!(
+                "this continues an apply that has not finished: {done} of {all} steps are done"
+            ),
+        )
+        .details(now.last_apply.iter().map(|last| format!("{} began it", last.by.as_str())))
+        .detail(format!("the tables begin with the cluster of {}", self.plan.created_at))
+        .detail(format!("now: {}", now.standing()))
+    }
+}

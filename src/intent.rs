@@ -1,0 +1,43 @@
+//! What an apply set out to do. It is written to the cluster before the first action.
+//!
+//! Half-way, the members alone mislead: one that was stopped for a move looks dead, a removed one is gone
+//! although its host is not cleaned up, and a new one has the name that `--replace` gave.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::action::Action;
+use crate::comparison::Divergence;
+use crate::member::MemberId;
+use crate::observation::Observation;
+
+/// The members that a plan has restarted, each with the start time of the new process if it reports one.
+pub type Restarted = BTreeMap<MemberId, Option<u64>>;
+
+/// What an unfinished apply was planned from. Its steps are planned again from the operator's own file, and
+/// only compared with these: whoever can write to the cluster cannot add one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Intent {
+    /// The cluster when the plan was made.
+    pub(crate) base: Observation,
+    /// Whose data differed then.
+    pub(crate) divergence: Option<Divergence>,
+    /// A digest of the topology, which may hold secrets.
+    pub(crate) topology_digest: String,
+    /// The plan's steps.
+    pub(crate) steps: Vec<Action>,
+    /// The restarts that are done.
+    pub(crate) restarted: Restarted,
+}
+
+impl Intent {
+    /// Whether both take the same members through the same steps, to the same settings.
+    pub(crate) fn is_same_change(&self, other: &Self) -> bool {
+        self.base.members == other.base.members
+            && self.steps == other.steps
+            && self.topology_digest == other.topology_digest
+    }
+}

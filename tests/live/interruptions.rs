@@ -1,0 +1,79 @@
+//! What happens between a plan and its apply, or between two parts of an apply.
+
+use etcdplan::member::Health;
+use etcdplan::observation::{LiveMember, Observation};
+use etcdplan::plan::Plan;
+use support::Program;
+use tokio::time::Instant;
+
+use crate::PATIENCE;
+use crate::changes::Stage;
+
+fn stage() -> Stage {
+    Stage::new(&Program::all().pop().unwrap(), "m2 m3 m4")
+}
+
+/// The member, once it is healthy.
+fn healthy(stage: &Stage, name: &str) -> LiveMember {
+    let began = Instant::now();
+    loop {
+        let seen = Observation::from_json(&stage.run("observe -f test.yaml", 0)).unwrap();
+        let member = seen.members.into_iter().find(|it| it.name.as_deref() == Some(name)).unwrap();
+        if member.health == Health::Healthy && member.started_at.is_some() {
+            return member;
+        }
+        assert!(began.elapsed() < PATIENCE, "{member:?}");
+    }
+}
+
+/// The number of the first step of this kind, in the plan that these flags give.
+fn step(stage: &Stage, flags: &str, kind: &str) -> usize {
+    let plan = stage.run(&format!("plan -f test.yaml --format json {flags}"), 0);
+    let plan = Plan::from_json(&plan).unwrap();
+    plan.steps.iter().find(|step| <&str>::from(&step.action.kind) == kind).unwrap().id
+}
+
+fn apply_until(stage: &Stage, flags: &str, kind: &str) {
+    let step = step(stage, flags, kind);
+    stage.run(&format!("apply -f test.yaml --yes {flags} --until {step}"), 0);
+}
+
+#[test]
+fn an_interrupted_move_stays_a_move() {
+    let stage = stage();
+    let before = healthy(&stage, "m2");
+    stage.write("m2@12/copy m3 m4");
+    for kind in ["stop", "moveData"] {
+        apply_until(&stage, "", kind);
+        assert!(stage.run("apply -f test.yaml --yes --restart m3", 3).contains("[E0212]"));
+    }
+    stage.run("apply -f test.yaml --yes", 0);
+    let after = healthy(&stage, "m2");
+    assert_eq!((after.id, after.peer_urls.to_string()), (before.id, stage.servers.peer_url(12)));
+}
+
+#[test]
+fn a_member_is_replaced_once_and_cleaned_up() {
+    let stage = stage();
+    apply_until(&stage, "--replace m2", "remove");
+    assert!(stage.run("plan -f test.yaml --restart m3", 0).contains("[W0423]"));
+    assert_eq!(step(&stage, "", "wipe"), step(&stage, "--replace m2", "wipe"));
+    apply_until(&stage, "--replace m2", "start");
+    let learner = healthy(&stage, "m2");
+    stage.run("apply -f test.yaml --yes --replace m2", 0);
+    assert_eq!(healthy(&stage, "m2").id, learner.id);
+    assert!(!stage.run("plan -f test.yaml --detailed-exitcode", 0).contains("[W042"));
+}
+
+#[test]
+fn a_restart_that_is_recorded_is_not_repeated() {
+    let stage = stage();
+    let processes = || ["m2", "m3"].map(|name| healthy(&stage, name).started_at);
+    let before = processes();
+    apply_until(&stage, "--restart m2,m3", "restart");
+    let half = processes();
+    stage.run("apply -f test.yaml --yes --restart m2,m3", 0);
+    for ((before, half), after) in before.into_iter().zip(half).zip(processes()) {
+        assert_ne!(before == half, half == after, "each restarts once");
+    }
+}
