@@ -126,6 +126,8 @@ impl Known<'_> {
                     member.health = lost.health;
                 }
                 member.data_moved = was(Kind::moves_data) || self.has_moved(live);
+                // A member that crashed has a new process too, with its old settings.
+                member.settled |= self.steps_of(&name).any(|act| act.kind.restarts());
                 // A restart is not visible if it happened within a second, or if there are no metrics.
                 let started_at = before.and_then(|before| before.started_at);
                 let is_same = live.started_at.is_some() && live.started_at == started_at;

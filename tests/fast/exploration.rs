@@ -369,7 +369,11 @@ impl<'p> State<'p> {
                     self.on_line(&action, answer);
                 }
                 Next::Wait(..) => {}
-                Next::End(Ok(_)) => return Ok(()),
+                Next::End(Ok(_)) => {
+                    let skipped =
+                        self.restarts().find(|it| self.servers.cluster.members[*it].settled);
+                    return skipped.map_or(Ok(()), |it| Err(format!("{it} has its old settings")));
+                }
                 Next::End(Err(findings)) => return Err(findings[0].to_string()),
             }
         }
@@ -472,6 +476,11 @@ fn a_cluster_shrinks_to_one() {
 #[test]
 fn a_cluster_is_upgraded() {
     check("voters=(m1*@3.5.30 m2@3.5.30 m3@3.5.30)", "m1 m2 m3 --version 3.6.14");
+}
+
+#[test]
+fn a_cluster_is_restarted() {
+    check("voters=(m1* m2 m3)", "m1 m2 m3 --restart m1 m2 m3");
 }
 
 #[test]

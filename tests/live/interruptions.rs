@@ -1,5 +1,9 @@
 //! What happens between a plan and its apply, or between two parts of an apply.
 
+use std::fs;
+use std::process::{Command, Stdio};
+
+use etcdplan::amount::Size;
 use etcdplan::member::Health;
 use etcdplan::observation::{LiveMember, Observation};
 use etcdplan::plan::Plan;
@@ -24,6 +28,31 @@ fn healthy(stage: &Stage, name: &str) -> LiveMember {
         }
         assert!(began.elapsed() < PATIENCE, "{member:?}");
     }
+}
+
+/// Kills m2 and starts it with the same settings, as a service manager would.
+fn crash(stage: &Stage) {
+    let script = r#"pid=$(cat etcd.pid); cat /proc/$pid/environ >environ; kill -KILL $pid
+        flock data/member/snap/db true
+        mapfile -d '' settings <environ; env "${settings[@]}" "$0" >>etcd.log 2>&1 & echo $! >etcd.pid"#;
+    let home = stage.folder.path().join("hosts/m2").join(stage.servers.address(2));
+    let mut shell = Command::new("bash");
+    shell.args(["-c", script]).arg(stage.servers.program.path("etcd")).current_dir(home);
+    assert!(shell.stdin(Stdio::null()).status().unwrap().success());
+}
+
+#[test]
+fn a_crash_is_not_the_planned_restart() {
+    let stage = stage();
+    let file = stage.folder.path().join("test.yaml");
+    let quota = "env: { ETCD_QUOTA_BACKEND_BYTES: \"4294967296\",";
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace("env: {", quota)).unwrap();
+    stage.run("plan -f test.yaml --restart m2 -o plan.json", 0);
+    crash(&stage);
+    assert_eq!(healthy(&stage, "m2").quota, Some(Size(2 << 30)));
+    stage.run("apply plan.json --yes", 0);
+    assert_eq!(healthy(&stage, "m2").quota, Some(Size(4 << 30)));
+    assert!(stage.run("apply plan.json --yes", 0).contains("Every step was already done"));
 }
 
 /// The number of the first step of this kind, in the plan that these flags give.
