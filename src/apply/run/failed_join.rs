@@ -61,11 +61,11 @@ impl Run<'_> {
         // No learner catches up without a quorum, and a cluster that someone else changes is left alone.
         let is_as_planned = cluster.lost_quorum().is_none()
             && self.plan.stages.get(self.done())?.same_members(cluster);
-        let stop = HostTask::Stop { at: self.plan.topology.member(&learner)?.place() };
+        let at = self.plan.topology.member(&learner)?.place();
         ((is_late || did_not_start) && is_as_planned).then(|| FailedJoin {
             learner,
             why: why.to_vec(),
-            stop,
+            stop: HostTask::Stop { at },
             stopped: None,
             removed: None,
             waited: Duration::ZERO,
