@@ -16,6 +16,7 @@ mod process;
 mod program;
 pub mod script;
 mod ssh;
+mod supervisor;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -35,6 +36,7 @@ use crate::topology::{Driver, DriverKind, HostDefaults, SettingsPolicy, Topology
 use program::{OnLine, Pipe};
 use script::Host;
 use ssh::Ssh;
+use supervisor::{Installation, Stopped};
 
 pub use job::Job;
 pub use script::Script;
@@ -51,6 +53,10 @@ pub struct Machines {
     ssh: Option<Ssh>,
     /// The settings that each new member inherits from a peer, as found by the preflight check.
     taken_over: BTreeMap<Name, BTreeMap<String, String>>,
+    /// What the preflight check found of the members that will be stopped. A removed member exits, and its
+    /// process may have been the only evidence.
+    installations: BTreeMap<Name, Installation>,
+    stopped: Stopped,
 }
 
 /// The overall timeout of a script. The waits inside it have their own limits.
@@ -77,6 +83,8 @@ impl Machines {
             folder: folder.to_owned(),
             ssh: ssh.transpose()?,
             taken_over: BTreeMap::new(),
+            installations: BTreeMap::new(),
+            stopped: Stopped::default(),
         })
     }
 
@@ -175,8 +183,13 @@ impl Machines {
             settings: settings.into_iter().chain(taken_over).collect(),
             writes: self.defaults.settings == SettingsPolicy::Write,
             programs: ["etcd".to_owned(), "etcdplan".to_owned()],
+            is_disabled: self.stopped.members().contains(&job.member),
             ..Host::default()
         };
+        if let Some(found) = self.installations.get(&job.member).filter(|_| job.keeps_down()) {
+            Installation { unit: host.unit, data_dir: host.data_dir, wal_dir: host.wal_dir } =
+                found.clone();
+        }
         if let HostTask::MoveData { from, to } = &job.task {
             let from_host = if from.host == to.host { "" } else { &from.host };
             let directories = [from.data_dir.as_ref(), from.wal_dir.as_ref()].map(given);

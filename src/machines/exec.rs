@@ -15,8 +15,25 @@ use crate::machines::{Job, Machines, data, program_path};
 use crate::text::Text;
 
 impl Machines {
-    /// Runs the program for a job.
+    /// Runs the program for a job. Data is taken away only after `stop` has succeeded: an earlier `stop` may
+    /// have failed, and a member that was down has had none.
     pub(super) async fn run_program(
+        &self,
+        job: &Job,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        let is_stopped = self.stopped.members().contains(&job.member);
+        if let Some(stop) = job.stop_before().filter(|_| !is_stopped) {
+            let stays = format!("the data of {} stays until `stop` succeeds", job.member);
+            self.run_action(&stop, say).await.map_err(|failed| failed.detail(stays))?;
+        }
+        if job.starts() {
+            self.stopped.members().remove(&job.member);
+        }
+        self.run_action(job, say).await
+    }
+
+    async fn run_action(
         &self,
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
@@ -32,6 +49,9 @@ impl Machines {
         let member = job.name();
         let on_line: &mut OnLine<'_> = &mut |_, line| say(format!("{member}: {line}").into());
         self.execute(program, action, job, limit.0, on_line).await?;
+        if matches!(job.task, HostTask::Stop { .. }) {
+            self.stopped.members().insert(job.member.clone());
+        }
         let aside =
             job.differing_suffix().and_then(|_| environment(job).remove("ETCDPLAN_ASIDE_DIR"));
         if let Some(dir) = aside.filter(|dir| !dir.is_empty()) {

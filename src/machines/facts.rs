@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::finding::Finding;
 use crate::machines::certificate::Certificate;
+use crate::machines::supervisor::Installation;
 use crate::version::Version;
 
 /// The results of a read-only check of one host.
@@ -27,6 +28,8 @@ pub struct Facts {
     pub(super) reach: BTreeMap<String, String>,
     /// The certificates in the files that etcd reads.
     pub(super) certificates: Vec<Certificate>,
+    /// The unit and the directories of a member that has data there.
+    pub(super) installation: Installation,
 }
 
 impl Facts {
@@ -49,6 +52,9 @@ impl Facts {
                 "setting" => facts.settings.extend(setting()),
                 "new" => facts.new_settings.extend(setting()),
                 "version" => facts.version = value.parse().ok(),
+                "unit" => facts.installation.unit = value.into(),
+                "directory" => facts.installation.data_dir = value.into(),
+                "wal" => facts.installation.wal_dir = value.into(),
                 "used" => facts.disk_used = value.parse().ok()?,
                 "free" => facts.disk_free = value.parse().ok()?,
                 "time" => facts.time = value.parse().ok()?,

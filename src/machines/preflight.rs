@@ -42,6 +42,12 @@ impl Machines {
             return permit(looks.into_iter().filter_map(Result::err).collect());
         }
         let (peers, mut findings) = self.look_at_members(plan, &jobs).await;
+        for finding in self.check_supervisors(&jobs).await {
+            // An unreachable host is reported once.
+            if !findings.iter().any(|known| known.message == finding.message) {
+                findings.push(finding);
+            }
+        }
         for job in jobs.iter().filter(|job| job.is_new()) {
             let settings = model(plan, job, &peers).map(shared_settings).unwrap_or_default();
             self.taken_over.insert(job.member.clone(), settings);
@@ -70,8 +76,12 @@ impl Machines {
         let others = urls.filter(|url| !job.entry.iter().any(|it| it.peer_urls.contains(url)));
         let peers: BTreeSet<_> = others.map(|url| url.authority().to_owned()).collect();
         let host = Host { peers: peers.into_iter().collect(), ..self.host(job) };
-        let script = Script::check(job, &host);
-        let output = self.output(&script).await?;
+        self.facts(&Script::check(job, &host)).await
+    }
+
+    /// Runs a check, and reads its output.
+    pub(super) async fn facts(&self, script: &Script) -> Result<Facts, Finding> {
+        let output = self.output(script).await?;
         Facts::parse(&script.host, &output).ok_or_else(|| {
             let message = format!("the check of `{}` was cut off", script.host);
             let last = output.lines().next_back().unwrap_or("it printed nothing");
@@ -93,14 +103,16 @@ impl Machines {
                 Err(finding) if live.health.may_run() && jobs.iter().any(is_needed) => {
                     findings.push(finding);
                 }
-                Err(finding) => {
-                    let (severity, code) = (Severity::Warning, "W0510".into());
-                    findings.push(Finding { severity, code, ..finding });
-                }
+                Err(finding) => findings.push(unchecked(finding)),
             }
         }
         (peers, findings)
     }
+}
+
+/// The warning for a check that could not run.
+pub(super) fn unchecked(why: Finding) -> Finding {
+    Finding { severity: Severity::Warning, code: "W0510".into(), ..why }
 }
 
 /// What was found on the hosts of the members.
@@ -128,7 +140,7 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
     // An earlier stop or wipe on this host may free the ports and the data directory.
     let makes_room = |step: &Step| {
         let kind = &step.action.kind;
-        matches!(kind, Kind::Host(HostTask::Stop { at } | HostTask::Wipe { at }) if at.host == *host)
+        matches!(kind, Kind::Host(HostTask::Stop { at } | HostTask::Wipe { at } | HostTask::PutAside { at, .. }) if at.host == *host)
     };
     let is_cleared = plan.steps.iter().take(job.step).any(makes_room);
     let is_obstacle = |check: &str| match check {

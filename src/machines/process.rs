@@ -20,6 +20,7 @@ impl Machines {
         let (home, found) = self.home(job);
         let text = |path: PathBuf| path.join("data").display().to_string();
         (host.unit, host.wal_dir) = ("none".to_owned(), String::new());
+        host.is_disabled = true;
         let from = found.clone().unwrap_or_default();
         (host.source, host.source_dirs) = (String::new(), [text(from), String::new()]);
         let is_move = matches!(job.task, HostTask::MoveData { .. });

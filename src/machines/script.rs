@@ -36,6 +36,8 @@ pub(super) struct Host {
     pub defaults: Vec<String>,
     /// Whether the settings may be written on the host.
     pub writes: bool,
+    /// Whether the driver knows that nothing starts the stopped member again.
+    pub is_disabled: bool,
     /// `host:port` of each member, which a check tries to reach.
     pub peers: Vec<String>,
     /// The programs `etcd` and `etcdplan` there.
@@ -49,15 +51,17 @@ macro_rules! file {
     };
 }
 
-/// The shared script fragments in execution order, each keyed by a function that it defines.
-const COMMON: [(&str, &str); 7] = [
-    ("fail", file!("member")),
-    ("property", file!("unit")),
-    ("lock_host", file!("lock_host")),
-    ("may_write", file!("settings")),
-    ("may_start", file!("may_start")),
-    ("stop_etcd", file!("stop_etcd")),
-    ("start_etcd", file!("start_etcd")),
+/// The shared script fragments in execution order, each keyed by the functions that others call.
+const COMMON: [(&[&str], &str); 9] = [
+    (&["fail"], file!("member")),
+    (&["property"], file!("unit")),
+    (&["manifests"], file!("manifests")),
+    (&["lock_host"], file!("lock_host")),
+    (&["may_write"], file!("settings")),
+    (&["may_start"], file!("may_start")),
+    (&["stop_etcd"], file!("stop_etcd")),
+    (&["start_etcd"], file!("start_etcd")),
+    (&["keep_down", "supervisor_is_known"], file!("supervisor")),
 ];
 
 impl Script {
@@ -83,6 +87,11 @@ impl Script {
         Self::assemble("look at", file!("check"), job, host)
     }
 
+    /// A read-only script that checks what may start the member again.
+    pub(super) fn check_supervisor(job: &Job, host: &Host) -> Self {
+        Self::assemble("look at", file!("check_supervisor"), job, host)
+    }
+
     /// A script that prints what the data directory holds.
     pub(super) fn inspect(job: &Job, host: &Host) -> Self {
         Self::assemble("inspect", file!("inspect"), job, host)
@@ -95,12 +104,9 @@ impl Script {
     /// by a lost connection does nothing. No command can consume the rest of the script as its input. And
     /// `exit` does not close the shell of an operator who pastes the script.
     fn assemble(verb: &str, main: &str, job: &Job, host: &Host) -> Self {
-        let finds = host.data_dir.is_empty() || (host.unit.is_empty() && main.contains("UNIT"));
-        let mut common = if finds { file!("find").to_owned() } else { String::new() };
-        for (function, file) in COMMON.iter().rev() {
-            if main.contains(function) || common.contains(function) {
-                common = format!("{file}\n{common}");
-            }
+        let mut common = with_functions(main, "");
+        if host.data_dir.is_empty() || (host.unit.is_empty() && common.contains("$UNIT")) {
+            common = with_functions(main, file!("find"));
         }
         let values = values(job, host).into_iter().filter(|(name, _)| {
             let uses = [format!("${name}"), format!("${{{name}")];
@@ -113,6 +119,26 @@ impl Script {
             format!("(\n{values}\n\nmain() {{\n  {main}\n}}\n\n{common}\nmain\n) </dev/null\n");
         Self { purpose: format!("{verb} {}", job.member), host: job.place().host.clone(), text }
     }
+}
+
+/// Puts the fragments that `main` and `setup` call in front of `setup`.
+fn with_functions(main: &str, setup: &str) -> String {
+    let mut text = setup.to_owned();
+    for (functions, file) in COMMON.iter().rev() {
+        if functions.iter().any(|function| main.contains(function) || text.contains(function)) {
+            text = format!("{file}\n{text}");
+        }
+    }
+    text
+}
+
+/// The script that a move runs on its source host, so that etcd does not start there again.
+fn at_source(job: &Job, host: &Host) -> String {
+    let is_needed = matches!(job.task, HostTask::MoveData { .. }) && !host.is_disabled;
+    let Some(stop) = job.stop_before().filter(|_| is_needed) else { return String::new() };
+    let [data_dir, wal_dir] = host.source_dirs.clone();
+    let source = Host { data_dir, wal_dir, ..host.clone() };
+    Script::assemble("stop", file!("leave_source"), &stop, &source).text
 }
 
 /// All variables that scripts can use.
@@ -143,6 +169,8 @@ fn values(job: &Job, host: &Host) -> Vec<(&'static str, String)> {
         ("FROM_WAL_DIR", if from_wal_dir.is_empty() { String::new() } else { quote(from_wal_dir) }),
         ("ETCD", etcd),
         ("ETCDPLAN", etcdplan),
+        ("IS_DISABLED", yes_or_no(host.is_disabled)),
+        ("AT_SOURCE", at_source(job, host)),
     ];
     if let HostTask::PutAside { cluster, .. } = &job.task {
         values.push(("CLUSTER", cluster.to_string()));

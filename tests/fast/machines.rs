@@ -4,6 +4,7 @@ mod differing;
 mod exec;
 mod preflight;
 mod scripts;
+mod supervisor;
 mod text;
 
 use std::fs;
@@ -127,4 +128,9 @@ fn fill(dir: &Path, log: &[u8]) {
     fs::create_dir_all(dir.join("member/snap")).unwrap();
     fs::write(dir.join("member/wal/0000000000000000-0000000000000000.wal"), log).unwrap();
     fs::write(dir.join("member/snap/db"), "database\n").unwrap();
+}
+
+/// Confirms, as an operator does, that nothing starts etcd on this data again.
+fn confirm(dir: &Path) {
+    fs::write(dir.join("member/supervisor-disabled"), "").unwrap();
 }

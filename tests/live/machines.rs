@@ -122,6 +122,7 @@ async fn a_cluster_is_restored_by_hand() {
         let new_member = MemberId(digest(format!("{peer}{token}").as_bytes()));
         let (lost, cluster) = (live.cluster_id, ClusterId(digest(&new_member.0.to_be_bytes())));
 
+        fs::write(dir.join("member/supervisor-disabled"), "").unwrap();
         let aside = HostTask::PutAside { at: at.clone(), cluster: lost };
         let (from, raise_revisions) = (Origin::Log, 1000);
         let at_home = at.clone();

@@ -135,8 +135,21 @@ fn on(i: usize) -> Command {
     command
 }
 
+/// Runs the script `static-pods`.
+pub(crate) fn static_pods(arguments: &[&str]) {
+    script("static-pods", arguments);
+}
+
 fn hosts<const N: usize>(arguments: [&str; N]) -> String {
-    let ran = Command::new(SCRIPT).env("HOSTS", folder()).args(arguments).output().unwrap();
+    script("hosts", &arguments)
+}
+
+fn script(name: &str, arguments: &[&str]) -> String {
+    let ran = Command::new(Path::new(SCRIPT).with_file_name(name))
+        .env("HOSTS", folder())
+        .args(arguments)
+        .output()
+        .unwrap();
     let told = |bytes| String::from_utf8_lossy(bytes).into_owned();
     assert!(ran.status.success(), "{arguments:?}: {}{}", told(&ran.stdout), told(&ran.stderr));
     told(&ran.stdout)

@@ -14,9 +14,10 @@
 
 mod bed;
 mod stories;
+mod supervisors;
 
 use std::env;
-use std::process::exit;
+use std::process::{Command, exit};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use libtest_mimic::{Arguments, Trial};
@@ -28,6 +29,8 @@ static DONE: AtomicUsize = AtomicUsize::new(0);
 
 fn main() {
     let is_inside = env::var_os("INSIDE").is_some();
+    let has_kubelet = cfg!(target_arch = "x86_64")
+        && Command::new("micromamba").arg("--version").output().is_ok();
     if is_inside {
         let mut arguments = Arguments::from_args();
         arguments.test_threads = Some(1);
@@ -40,10 +43,14 @@ fn main() {
                 DONE.store(number + 1, Ordering::Relaxed);
                 Ok(())
             })
+            .with_ignored_flag(*name == stories::WITH_KUBELET && !has_kubelet)
         });
         libtest_mimic::run(&arguments, trials.collect()).exit();
     }
     let bed = Bed::boot(5, 3);
+    if has_kubelet {
+        bed::static_pods(&["download"]);
+    }
     let program = env::current_exe().unwrap();
     let status = bed::lan(&program, env::args_os().skip(1)).env("INSIDE", "1").status().unwrap();
     drop(bed);

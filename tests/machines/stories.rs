@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::bed::{address, cut, folder, reboot, run};
+use crate::supervisors;
 
 /// Every story, with its name.
 pub(crate) const ALL: &[(&str, fn())] = &[
@@ -17,7 +18,14 @@ pub(crate) const ALL: &[(&str, fn())] = &[
     ("a reboot changes nothing", a_reboot_changes_nothing),
     ("a removed member stays stopped, and its data is cleared", a_member_is_removed),
     ("the timer of the manual saves a backup", a_timer_saves_a_backup),
+    ("a unit of another name is disabled", supervisors::a_unit_of_another_name_is_disabled),
+    ("a unit in a crash loop is disabled", supervisors::a_unit_in_a_crash_loop_is_disabled),
+    ("a wrapper needs a confirmation", supervisors::a_wrapper_needs_a_confirmation),
+    (WITH_KUBELET, supervisors::a_static_pod_keeps_its_data),
 ];
+
+/// The last story, which is ignored where Kubernetes cannot be installed.
+pub(crate) const WITH_KUBELET: &str = "a static pod keeps its data (needs micromamba and x86-64)";
 
 fn a_cluster_is_adopted() {
     let endpoint = format!("https://{}:2379", address(1));
@@ -129,12 +137,12 @@ fn a_timer_saves_a_backup() {
 }
 
 /// The topology file, which is the only file that a user writes.
-fn topology() -> PathBuf {
+pub(crate) fn topology() -> PathBuf {
     folder().join("bed.yaml")
 }
 
 /// Copies the entry of host `old` for host `new`. The old entry is removed unless `keeps` is true.
-fn edit(old: &str, new: &str, keeps: bool) {
+pub(crate) fn edit(old: &str, new: &str, keeps: bool) {
     let file = fs::read_to_string(topology()).unwrap();
     let (begin, members) = file.split_once("members:\n").unwrap();
     let entry =
@@ -150,20 +158,20 @@ fn edit(old: &str, new: &str, keeps: bool) {
 }
 
 /// Applies the file and returns all output.
-fn apply(status: i32) -> String {
+pub(crate) fn apply(status: i32) -> String {
     let file = topology().display().to_string();
     let (said, told) = etcdplan(&["apply", "-f", &file, "--yes", "--step-timeout", "60s"], status);
     said + &told
 }
 
-fn members() -> String {
+pub(crate) fn members() -> String {
     let etcdctl = "ETCDCTL_API=3 etcdctl --cacert /etc/etcd/ca.crt --cert /etc/etcd/server.crt \
                    --key /etc/etcd/server.key --endpoints https://127.0.0.1:2379 member list";
     run(1, etcdctl)
 }
 
 /// Runs etcdplan, asserts its exit code, and returns its standard output and standard error.
-fn etcdplan(arguments: &[&str], status: i32) -> (String, String) {
+pub(crate) fn etcdplan(arguments: &[&str], status: i32) -> (String, String) {
     let mut program = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
     for (flag, file) in [("CACERT", "ca.crt"), ("CERT", "client.crt"), ("KEY", "client.key")] {
         program.env(format!("ETCDPLAN_{flag}"), folder().join(file));

@@ -30,7 +30,22 @@ data() {
   esac
 }
 
-# The processes that have files open in member/. Other clusters may use other subdirectories.
-processes() {
-  find /proc/[0-9]*/fd -lname "$(readlink -m "$DATA_DIR/member")/*" 2>/dev/null | cut -d / -f 3 | sort -u
+is_data_dir() {
+  [ -n "$1" ] && [ "$(readlink -m "$1")" = "$(readlink -m "$DATA_DIR")" ]
 }
+
+# The processes that have files open in member/. Other clusters may use other subdirectories. A container has
+# its own paths, so the same name may be another file, and another name the same file.
+# shellcheck disable=SC3013 # dash, bash and busybox all have -ef
+processes() (
+  member=$(readlink -m "$DATA_DIR/member")
+  find /proc/[0-9]*/fd \( -lname "$member/*" -o -lname '*/snap/db' \) -printf '%p %l\n' 2>/dev/null |
+    while read -r open name; do
+      inside=${open%/fd/*}/root$member
+      case $name in
+      "$member"/*) [ ! -e "$inside" ] || [ "$inside" -ef "$member" ] || continue ;;
+      *) [ "$open" -ef "$member/snap/db" ] || continue ;;
+      esac
+      echo "$open"
+    done | cut -d / -f 3 | sort -u
+)

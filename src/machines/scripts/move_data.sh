@@ -20,6 +20,8 @@ if ! there "[ -e $FROM_DIR/member ]"; then
 fi
 pids=$(processes)$(there "find /proc/[0-9]*/fd -lname $FROM_DIR'/member/*' 2>/dev/null | cut -d / -f 3 | sort -u")
 [ -z "$pids" ] || fail "process $pids still works on the data" "stop it first"
+printf %s "$AT_SOURCE" | there sh ||
+  fail "the data stays on ${FROM_HOST:-this host}" "do that there, and run this script again"
 
 # etcd must never start on a partial copy, so the copy is renamed only when it is complete.
 partial=$DATA_DIR/partial

@@ -6,6 +6,7 @@ case $(data) in
 "no data" | "the data of another member") exit ;;
 esac
 [ ! -e "$DATA_DIR/member.$CLUSTER" ] || fail "$DATA_DIR/member.$CLUSTER already exists" "put it elsewhere"
+keep_down
 # The data put aside last is the one restored. Set the time now: a copied disk may have lost its timestamps.
 touch -c "${WAL_DIR:-$DATA_DIR/member/wal}"
 # Move the log first: if this is interrupted, what remains does not count as any member's data.

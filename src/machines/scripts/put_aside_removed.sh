@@ -10,8 +10,7 @@ elif [ "$found" = "no data" ]; then
 else
   [ "$found" != "the data of another member" ] ||
     fail "$DATA_DIR has $found, and not that of $MEMBER" "write where its data is: host.dataDir"
-  pids=$(processes)
-  [ -z "$pids" ] || fail "process $pids works on $DATA_DIR" "stop it first"
+  keep_down
   # Move the log first: if this is interrupted, what remains does not count as any member's data.
   [ ! -e "$WAL_DIR" ] || mv -T "$WAL_DIR" "${WAL_DIR%/}.$SUFFIX"
   mkdir -p "$DATA_DIR/member"

@@ -15,6 +15,8 @@ if [ "$UNIT" != none ]; then
 elif [ "$HOW" = restart ]; then
   stop_etcd
 fi
+# From now on, something may start it again (supervisor.sh).
+rm -f "$DATA_DIR/member/supervisor-disabled" "$DATA_DIR/member/supervisor-unknown"
 # A peer may not have heard yet that this member was added (etcd issue 16687).
 said=$(start_etcd) || { sleep 1 && said=$(start_etcd); } ||
   fail "etcd of $MEMBER exited: $said" "fix that, and run the same command again"

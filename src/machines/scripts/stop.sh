@@ -1,15 +1,16 @@
 lock_host
-[ -z "${is_guess:-}" ] || echo "cannot find what started $MEMBER: make sure that it does not start again at the next boot"
 if [ "$(data)" = "the data of another member" ]; then
   echo "$MEMBER is not here: $DATA_DIR has the data of another member"
   exit
 fi
-if [ "$UNIT" != none ]; then
-  in_unit=$(for pid in $(processes); do grep -l "/$UNIT" "/proc/$pid/cgroup" || true; done)
-  if [ -n "$in_unit" ] || ! systemctl is-active --quiet "$UNIT"; then
-    systemctl disable --quiet --now "$UNIT"
-  else
-    echo "$UNIT does not use the data of $MEMBER, and is left running"
-  fi
+if [ "$IS_DISABLED" = no ]; then
+  has_no_other_supervisor
+  # Ask first: a unit that is disabled no longer shows that it was in use.
+  doubt=$(doubts | sed -n 1p)
+  [ -z "$doubt" ] || (supervisor_is_known) 2>&1 || true
+  if is_its_unit; then disable_unit; fi
+  if [ -z "$doubt" ]; then note=$CONFIRMED; else note=$DOUBTED; fi
+  # A full or broken disk must not keep etcd running.
+  [ ! -e "$DATA_DIR/member" ] || printf %s "$doubt" >"$DATA_DIR/$note" || echo "cannot write $DATA_DIR/$note"
 fi
 stop_etcd

@@ -63,3 +63,28 @@ $1="}
   value=${value%%"
 "*}
 }
+
+# The units that run the program etcd, whatever their names: those that systemd has loaded, and disabled ones.
+etcd_units() {
+  [ -d /run/systemd/system ] || return 0
+  {
+    systemctl show --all --property Id,ExecStart '*.service' |
+      awk -v RS= '/(path=[^ ]*|bin)\/etcd /' | sed -n 's/^Id=//p'
+    grep -lsE '^ExecStart=([^ ]*|.*bin/)etcd\b' /etc/systemd/system/*[!@].service /lib/systemd/system/*[!@].service |
+      sed 's,.*/,,'
+  } | while read -r UNIT; do property Id; done | sort -u
+}
+
+# The data directory in the settings of a unit.
+directory_of() (
+  UNIT=$1
+  read_settings
+  setting ETCD_DATA_DIR
+  echo "$value"
+)
+
+# Whether a unit runs, waits for its restart, or starts at boot.
+is_in_use() {
+  systemctl show "$1" --property ActiveState,UnitFileState,WantedBy,RequiredBy |
+    grep -qE '^ActiveState=(activ|reloading|deactiv)|^UnitFileState=enabled|By=.*\.target'
+}

@@ -2,13 +2,20 @@ lock_host
 pids=$(processes)
 [ -z "$pids" ] || fail "process $pids works on $DATA_DIR" "stop it first"
 case $(data) in
-"no data") [ -z "${is_guess:-}" ] || echo "cannot find the data of $MEMBER: delete it by hand" ;;
+"no data")
+  [ "$UNIT" = none ] && [ -z "${is_guess:-}" ] ||
+    echo "$DATA_DIR has no data: if that of $MEMBER is elsewhere, delete it by hand"
+  ;;
 "the data of another member")
   fail "$DATA_DIR has the data of another member, and not that of $MEMBER" \
     "if nobody needs it: stop its etcd, and mv $DATA_DIR/member $DATA_DIR/member.old"
   ;;
-"data without a log") mv "$DATA_DIR/member" "$DATA_DIR/member.old-$(date +%s)" ;;
+"data without a log")
+  keep_down
+  mv "$DATA_DIR/member" "$DATA_DIR/member.old-$(date +%s)"
+  ;;
 *)
+  keep_down
   # The directory itself may be a mount point. Rename first, so that etcd cannot start on half-deleted data.
   [ ! -e "$DATA_DIR/member" ] || mv "$DATA_DIR/member" "$DATA_DIR/removed"
   [ -z "$WAL_DIR" ] || find "$WAL_DIR" -mindepth 1 -delete

@@ -7,7 +7,7 @@ use etcdplan::action::{DataLocation, HostTask};
 use etcdplan::machines::{Job, data};
 use etcdplan::member::MemberId;
 
-use crate::machines::{CLUSTER, Folder, MEMBER, at, fill, job, log};
+use crate::machines::{CLUSTER, Folder, MEMBER, at, confirm, fill, job, log};
 
 fn put_aside(folder: &Folder, at: DataLocation) -> Job {
     Job { recovery: None, ..job(&folder.topology, HostTask::PutAside { at, cluster: CLUSTER }) }
@@ -40,6 +40,7 @@ fn a_separate_log_is_kept_too() {
     let [data_dir, wal_dir] =
         ["data", "wal/"].map(|it| Some(folder.path(it).display().to_string()));
     fill(&folder.path("data"), &log(MEMBER, true));
+    confirm(&folder.path("data"));
     fs::rename(folder.path("data/member/wal"), folder.path("wal")).unwrap();
     let job = put_aside(&folder, DataLocation { data_dir, wal_dir, ..at("10.0.0.3") });
     let script = folder.machines().by_hand(&job).unwrap().to_string();

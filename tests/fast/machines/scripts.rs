@@ -8,7 +8,7 @@ use etcdplan::action::{DataLocation, HostTask, Origin};
 use etcdplan::machines::Job;
 use etcdplan::member::{ClusterId, MemberId};
 
-use crate::machines::{CLUSTER, Folder, MEMBER, at, fill, job, log};
+use crate::machines::{CLUSTER, Folder, MEMBER, at, confirm, fill, job, log};
 
 /// A folder with a fake etcd that writes a WAL, records each start in the database, and keeps running.
 fn folder() -> Folder {
@@ -357,6 +357,7 @@ fn an_interrupted_recovery_leaves_no_half_of_the_data() {
     let at = DataLocation { data_dir, wal_dir, ..at("10.0.0.3") };
     let run = |task| run_by_hand(&folder, task);
     fill(&data, &log(MEMBER, true));
+    confirm(&data);
     fs::rename(data.join("member/wal"), folder.path(&format!("wal.{CLUSTER}"))).unwrap();
     let aside = HostTask::PutAside { at: at.clone(), cluster: CLUSTER };
     assert_eq!(run(aside), (true, String::new()));

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use etcdplan::action::{DataLocation, HostTask, Origin};
 use etcdplan::machines::Script;
 
-use crate::machines::{CLUSTER, Folder, MEMBER, at, fill, job, log};
+use crate::machines::{CLUSTER, Folder, MEMBER, at, confirm, fill, job, log};
 
 /// Two scripts for each action: one with the directories set in the file, and one without.
 fn scripts() -> Vec<Script> {
@@ -53,7 +53,9 @@ fn run(program: &str, arguments: &[&str], text: &str) -> (String, bool) {
 
 #[test]
 fn a_person_can_read_it() {
-    insta::assert_snapshot!(scripts()[3]);
+    let script = scripts()[3].to_string();
+    let (before_its_functions, _) = script.split_once("\nset -eu").unwrap();
+    insta::assert_snapshot!(before_its_functions);
 }
 
 #[test]
@@ -175,6 +177,7 @@ fn a_member_is_not_without_data_where_nobody_knows_its_directory() {
     let scripts = [
         include_str!("../../../src/machines/scripts/member.sh"),
         include_str!("../../../src/machines/scripts/unit.sh"),
+        include_str!("../../../src/machines/scripts/manifests.sh"),
         include_str!("../../../src/machines/scripts/find.sh"),
         include_str!("../../../src/machines/scripts/inspect.sh"),
     ];
@@ -196,6 +199,7 @@ fn data_comes_from_another_host() {
     let [from, to] = ["it's old", "new $HOME"]
         .map(|name| DataLocation { data_dir: Some(place(name)), ..at(name) });
     fill(&folder.path("it's old"), &log(MEMBER, true));
+    confirm(&folder.path("it's old"));
     let moves = HostTask::MoveData { from: DataLocation { host: "h2".to_owned(), ..from }, to };
     let script = folder.machines().by_hand(&job(&folder.topology, moves)).unwrap().to_string();
     let script = format!("PATH='{}':$PATH\n{script}", folder.dir.path().display());

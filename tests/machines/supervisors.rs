@@ -1,0 +1,134 @@
+//! Host 5 joins, gets another supervisor, and is removed with its data.
+
+use std::fs;
+
+use etcdplan::machines::{Job, Machines};
+use etcdplan::observation::Observation;
+use etcdplan::plan::{self, PlanOptions};
+use etcdplan::topology::DriverKind;
+
+use crate::bed::{folder, run, static_pods};
+use crate::stories::{apply, edit, etcdplan, members, topology};
+
+const DATA: &str = "/var/lib/etcd/default";
+
+/// The printed scripts run while the unit waits for its restart, so no process leads to it.
+pub(crate) fn a_unit_of_another_name_is_disabled() {
+    join();
+    let unit = "/etc/systemd/system/store.service";
+    let edits = r"s/%p/etcd/; s/on-abnormal/always\nRestartSec=1h/";
+    run(5, &format!("sed '{edits}' /lib/systemd/system/etcd.service >{unit}"));
+    run(5, "systemctl enable --now store");
+    run(5, "systemctl kill store");
+    until("! pgrep -x etcd");
+    assert_eq!(by_hand(), "");
+    let state = format!("systemctl is-active store; systemctl is-enabled store; ls {DATA}");
+    assert_eq!(run(5, &state), "inactive\ndisabled\n");
+    run(5, &format!("rm {unit}; systemctl daemon-reload"));
+    apply(0);
+}
+
+/// Only the process shows which unit and directory are the member's, and it exits at the removal.
+pub(crate) fn a_unit_in_a_crash_loop_is_disabled() {
+    join();
+    run(5, &format!("echo 'exec etcd --name h5 --data-dir {DATA}' >/opt/kv"));
+    let settings = "-p User=etcd -p EnvironmentFile=/etc/default/etcd -p Type=notify";
+    run(
+        5,
+        &format!(
+            "systemd-run -u kv {settings} -p Restart=always -p StartLimitIntervalSec=0 sh /opt/kv"
+        ),
+    );
+    apply(0);
+    assert_eq!(
+        run(5, &format!("ls {DATA}; systemctl list-units -q --state active,activating kv.service")),
+        ""
+    );
+}
+
+/// The package's unit is disabled and names the same directory, which proves nothing.
+pub(crate) fn a_wrapper_needs_a_confirmation() {
+    join();
+    let wrapper = format!("while :; do etcd --name h5 --data-dir {DATA}; sleep 3600; done");
+    let settings = "-p User=etcd -p EnvironmentFile=/etc/default/etcd";
+    run(5, &format!("echo '{wrapper}' >/opt/loop; systemd-run -u loop {settings} sh /opt/loop"));
+    until("ss -ltn | grep -q :2379");
+    is_refused("runs outside of etcd.service");
+    run(5, "systemctl stop loop");
+    // As if it had died long after the unit last ran, and no script had seen its process.
+    run(5, &format!("cd {DATA}/member; rm supervisor-unknown; touch -d '1 hour' snap/db"));
+    confirm(&is_refused("something else may have run etcd"));
+    apply(0);
+    assert_eq!(run(5, &format!("ls {DATA}")), "");
+}
+
+/// The manifest has an unusual name and folder, and the container sees the data at another path.
+pub(crate) fn a_static_pod_keeps_its_data() {
+    join();
+    static_pods(&["install", "5"]);
+    run(
+        5,
+        &format!(
+            "mv {DATA} /srv/pod; sed -i 's, path: /var/lib/etcd, path: /srv/pod,' /root/etcd.yaml"
+        ),
+    );
+    run(5, "cp /root/etcd.yaml /etc/pods/store.old");
+    until("ss -ltn | grep -q :2379");
+    let kubelet = "the kubelet starts h5 again, from /etc/pods/store.old";
+    is_refused(kubelet);
+    // An etcd that exits at once leaves the kubelet in back-off, without a process.
+    run(5, "sed 's/--name=/--unknown=/' /root/etcd.yaml >/etc/pods/store.old");
+    until("! pgrep -x etcd");
+    is_refused(kubelet);
+    run(5, "rm /etc/pods/store.old");
+    // Now nothing on the host says where the data is.
+    let file = fs::read_to_string(topology()).unwrap();
+    fs::write(topology(), format!("{file}host: {{ dataDir: /srv/pod }}\n")).unwrap();
+    confirm(&is_refused("no systemd unit is known to run etcd on /srv/pod"));
+    apply(0);
+    assert_eq!(run(5, "ls /srv/pod"), "");
+}
+
+/// Adds h5 to the cluster but not to the file, and disables its unit.
+fn join() {
+    let without = fs::read_to_string(topology()).unwrap();
+    edit("h4", "h5", true);
+    apply(0);
+    fs::write(topology(), without).unwrap();
+    run(5, "systemctl disable --now etcd");
+}
+
+/// Both `apply` and the printed scripts refuse, and the member stays.
+fn is_refused(why: &str) -> String {
+    let refusal = apply(3);
+    let unwrapped = refusal.replace("\n  │", "");
+    assert!(unwrapped.contains("E0514") && unwrapped.contains(why), "{refusal}");
+    assert!(members().contains("10.77.0.15"));
+    let said = by_hand();
+    assert!(said.contains(why), "{said}");
+    assert_ne!(run(5, "find /srv /var/lib/etcd -name '*.wal'"), "");
+    refusal
+}
+
+fn confirm(refusal: &str) {
+    run(5, refusal.split('`').find_map(|quoted| quoted.strip_prefix("sudo ")).unwrap());
+}
+
+/// Runs the printed scripts of the removal, and returns their output.
+fn by_hand() -> String {
+    let file = topology().display().to_string();
+    let (live, _) = etcdplan(&["observe", "-f", &file], 0);
+    let live = Observation::from_json(&live).unwrap();
+    let mut wanted = etcdplan::topology::load(&file, &fs::read(&file).unwrap()).unwrap().topology;
+    wanted.driver.kind = DriverKind::Manual;
+    let plan = plan::build(&wanted, &live, &PlanOptions::default());
+    let machines = Machines::new(&wanted, &folder()).unwrap();
+    let jobs = plan.steps.iter().filter_map(|step| Job::new(&plan, step, &live));
+    let scripts: Vec<_> = jobs.map(|job| machines.by_hand(&job).unwrap().to_string()).collect();
+    assert_eq!(scripts.len(), 2, "stop and wipe: {:?}", plan.findings);
+    run(5, &format!("exec 2>&1\n{}true", scripts.concat()))
+}
+
+fn until(condition: &str) {
+    run(5, &format!("timeout 300 sh -c 'until {condition}; do sleep 0.2; done'"));
+}
