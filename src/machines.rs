@@ -10,6 +10,7 @@ mod certificate;
 pub mod data;
 mod exec;
 pub mod facts;
+mod force_new_cluster;
 pub mod job;
 pub mod preflight;
 mod process;

@@ -42,6 +42,7 @@ impl Machines {
         else {
             return Ok(());
         };
+        self.check_not_forced(job).await?;
         self.check_data(job).await?;
         let is_long = matches!(job.task, HostTask::MoveData { .. } | HostTask::Restore { .. });
         let limit = if is_long { exec.move_data_timeout } else { exec.timeout };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::finding::Finding;
 use crate::machines::certificate::Certificate;
+use crate::machines::force_new_cluster;
 use crate::machines::supervisor::Installation;
 use crate::version::Version;
 
@@ -42,7 +43,8 @@ impl Facts {
             let setting = || value.split_once('=').map(|(name, value)| (name.into(), value.into()));
             match name {
                 "problem" => {
-                    let problem = Finding::refusal("E0512", format!("`{host}`: {rest}"));
+                    let code = if first == force_new_cluster::CHECK { "E0515" } else { "E0512" };
+                    let problem = Finding::refusal(code, format!("`{host}`: {rest}"));
                     facts.problems.push((first.to_owned(), problem));
                 }
                 "help" => {

@@ -13,7 +13,7 @@ use crate::finding::{Finding, Severity, permit};
 use crate::machines::certificate::Certificate;
 use crate::machines::facts::Facts;
 use crate::machines::script::{Host, Script};
-use crate::machines::{Job, Machines};
+use crate::machines::{Job, Machines, force_new_cluster};
 use crate::member::{Health, MemberId};
 use crate::plan::{Plan, Step};
 use crate::survey::second_cluster;
@@ -39,7 +39,8 @@ impl Machines {
         if !self.driver.kind.has_units() {
             // Check only dead members: a running member evidently has its data.
             let looks = join_all(jobs.iter().filter(is_dead).map(|job| self.check_data(job))).await;
-            return permit(looks.into_iter().filter_map(Result::err).collect());
+            let forced = join_all(jobs.iter().map(|job| self.check_not_forced(job))).await;
+            return permit(looks.into_iter().chain(forced).filter_map(Result::err).collect());
         }
         let (peers, mut findings) = self.look_at_members(plan, &jobs).await;
         for finding in self.check_supervisors(&jobs).await {
@@ -99,7 +100,12 @@ impl Machines {
         for (live, look) in join_all(looks).await {
             let is_needed = |job: &Job| job.place().host == plan.topology.place_of(live).host;
             match look {
-                Ok(facts) => drop(peers.insert(live.id, facts)),
+                Ok(facts) => {
+                    if !jobs.iter().any(|job| job.starts() && is_needed(job)) {
+                        findings.extend(force_new_cluster::warning(&facts));
+                    }
+                    peers.insert(live.id, facts);
+                }
                 Err(finding) if live.health.may_run() && jobs.iter().any(is_needed) => {
                     findings.push(finding);
                 }

@@ -52,7 +52,7 @@ macro_rules! file {
 }
 
 /// The shared script fragments in execution order, each keyed by the functions that others call.
-const COMMON: [(&[&str], &str); 9] = [
+const COMMON: [(&[&str], &str); 11] = [
     (&["fail"], file!("member")),
     (&["property"], file!("unit")),
     (&["manifests"], file!("manifests")),
@@ -62,6 +62,8 @@ const COMMON: [(&[&str], &str); 9] = [
     (&["stop_etcd"], file!("stop_etcd")),
     (&["start_etcd"], file!("start_etcd")),
     (&["keep_down", "supervisor_is_known"], file!("supervisor")),
+    (&["is_not_forced"], file!("force_new_cluster")),
+    (&["report_problems"], file!("report_problems")),
 ];
 
 impl Script {
@@ -90,6 +92,11 @@ impl Script {
     /// A read-only script that checks what may start the member again.
     pub(super) fn check_supervisor(job: &Job, host: &Host) -> Self {
         Self::assemble("look at", file!("check_supervisor"), job, host)
+    }
+
+    /// A read-only script that only searches for `force-new-cluster`.
+    pub(super) fn check_not_forced(job: &Job, host: &Host) -> Self {
+        Self::assemble("look at", "report_problems is_not_forced\necho end", job, host)
     }
 
     /// A script that prints what the data directory holds.

@@ -2,6 +2,7 @@
 
 mod differing;
 mod exec;
+mod force_new_cluster;
 mod preflight;
 mod scripts;
 mod supervisor;

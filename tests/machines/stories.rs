@@ -14,6 +14,7 @@ pub(crate) const ALL: &[(&str, fn())] = &[
     ("settings that somebody else writes are only checked", settings_are_checked),
     ("a member is added", a_member_is_added),
     ("a member is restarted", a_member_is_restarted),
+    ("a leftover force-new-cluster is refused", force_new_cluster_is_refused),
     ("a dead member is replaced", a_dead_member_is_replaced),
     ("a reboot changes nothing", a_reboot_changes_nothing),
     ("a removed member stays stopped, and its data is cleared", a_member_is_removed),
@@ -87,6 +88,29 @@ fn a_member_is_restarted() {
     let (_, told) = etcdplan(&["apply", "-f", &file, "--restart", "h3", "--yes"], 0);
     assert_ne!(process(), before);
     assert!(!told.contains("settings of etcd"), "{told}");
+}
+
+/// systemd has not loaded the drop-ins yet, and a restart would load them.
+fn force_new_cluster_is_refused() {
+    let file = topology().display().to_string();
+    let drop_in = "/etc/systemd/system/etcd.service.d/rescue.conf";
+    run(3, "mkdir -p /etc/systemd/system/etcd.service.d; cp /etc/default/etcd /root/settings");
+    run(3, "echo 'force-new-cluster: true' >/etc/etcd/rescue.yaml");
+    let variables = "/etc/default/etcd";
+    for (text, to, named) in [
+        ("ETCD_FORCE_NEW_CLUSTER=true", variables, variables),
+        ("[Service]\nEnvironment=DAEMON_ARGS=--force-new-cluster", drop_in, drop_in),
+        ("ETCD_CONFIG_FILE=/etc/etcd/rescue.yaml", variables, "/etc/etcd/rescue.yaml"),
+    ] {
+        run(3, &format!("echo '{text}' >>{to}"));
+        let (_, told) = etcdplan(&["apply", "-f", &file, "--restart", "h3", "--yes"], 3);
+        assert!(told.contains("E0515") && told.contains(named), "{told}");
+        let (said, told) = etcdplan(&["plan", "-f", &file, "--restart", "h1", "--check-hosts"], 0);
+        assert!((said + &told).contains("W0513"));
+        run(3, &format!("rm -f {drop_in}; cp /root/settings {variables}"));
+    }
+    run(3, &format!("echo ETCD_FORCE_NEW_CLUSTER=false >>{variables}"));
+    a_member_is_restarted();
 }
 
 fn a_dead_member_is_replaced() {

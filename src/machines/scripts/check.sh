@@ -70,9 +70,7 @@ reach() {
   for peer in $PEERS; do reach "$peer" & done
   wait
 } | {
-  for check in has_unit may_start may_write files_are_readable data_is_its_own ports_are_free; do
-    ($check) 2>&1 | sed "1s/^/problem $check /; s/^help: /help /"
-  done
+  report_problems has_unit is_not_forced may_start may_write files_are_readable data_is_its_own ports_are_free
   echo "$missing" | sed 's/^/new /'
   public_settings
   for file in $files; do certificate "$file"; done

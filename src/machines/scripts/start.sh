@@ -1,5 +1,6 @@
 lock_host
 may_start
+is_not_forced
 # A first attempt that failed has left a database.
 if [ "$found" = "data without a log" ] && [ -z "$(processes)" ]; then
   mv "$DATA_DIR/member" "$DATA_DIR/member.old-$(date +%s)"
