@@ -106,6 +106,28 @@ impl Machines {
         (disks, findings)
     }
 
+    /// The disks for a check of `what`, and a warning if the check has to do without some of them.
+    pub(crate) async fn disks_to_check(
+        &self,
+        topology: &Topology,
+        what: &str,
+    ) -> (BTreeMap<Name, Option<Disk>>, Option<Finding>) {
+        let (disks, failures) = self.disks(topology).await;
+        let unseen = topology.members.iter().filter(|entry| !disks.contains_key(&entry.name));
+        let unseen: Vec<_> = unseen.map(|entry| entry.name.to_string()).collect();
+        let reasons = failures.iter().map(|failure| {
+            let lines = [&failure.message].into_iter().chain(failure.details.first());
+            lines.map(Text::as_str).collect::<Vec<_>>().join(": ")
+        });
+        let warning =
+            Finding::warning("W0514", format!("not checked on {}: {what}", unseen.join(", ")))
+                .details(reasons)
+                .details(
+                    failures.is_empty().then_some("this driver does not read data directories"),
+                );
+        (disks, (!unseen.is_empty()).then_some(warning))
+    }
+
     /// Inspects a member's data directory. The outer `None` means that this driver cannot do so.
     async fn inspect(&self, job: &Job) -> Result<Option<Option<Disk>>, Finding> {
         let host = self.host(job);

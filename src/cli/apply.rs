@@ -79,7 +79,10 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         console.report(&machines.check(&plan).await?);
         confirm(&plan, args, console)?;
         if !plan.base.standing().has_quorum() {
-            check_disks(&plan, machines.disks(&plan.topology).await.0)?;
+            let what = "whether the data has changed since this plan was made";
+            let (disks, unchecked) = machines.disks_to_check(&plan.topology, what).await;
+            console.report(unchecked.as_slice());
+            check_disks(&plan, disks)?;
             // Surviving members may be unable to return the member list, so take it from the plan.
             settings.lost = plan.base.clone();
             cluster = Cluster::new(settings)?;

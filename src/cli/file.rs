@@ -47,12 +47,15 @@ impl From<&Plan> for Wanted {
     fn from(plan: &Plan) -> Self {
         let (source, topology) = (plan.source.clone(), plan.topology.clone());
         let path = Path::new(&source.file);
-        let now = path.is_file().then(|| self::topology(path).ok()).flatten();
-        let changed = now.filter(|now| now.source.sha256 != source.sha256).map(|_| {
-            let message = format!("`{}` has changed since this plan was made", source.file);
-            let help = format!("apply what it says now: `etcdplan apply -f {}`", source.file);
-            Finding::warning("W0422", message).help(help)
-        });
+        let now = path.is_file().then(|| self::topology(path));
+        // The file was valid when the plan was made, so an error is a change too.
+        let changed = now
+            .filter(|now| !now.as_ref().is_ok_and(|now| now.source.sha256 == source.sha256))
+            .map(|_| {
+                let message = format!("`{}` has changed since this plan was made", source.file);
+                let help = format!("apply what it says now: `etcdplan apply -f {}`", source.file);
+                Finding::warning("W0422", message).help(help)
+            });
         // A saved plan has this among its requirements.
         let extra_policy = ExtraPolicy::default();
         Self { topology, extra_policy, warnings: Vec::from_iter(changed), source }

@@ -32,17 +32,23 @@ impl Machines {
         let jobs = Job::all(plan);
         let is_dead =
             |job: &&Job| job.live.as_ref().is_some_and(|live| live.health == Health::Dead);
+        let mut findings = Vec::new();
         // A dead member's disk may be the last copy of the original cluster, if a second one replaced it.
         if jobs.iter().any(|job| is_dead(&job)) {
-            second_cluster(&self.disks(&plan.topology).await.0)?;
+            let what = "whether all data is from the same cluster";
+            let (disks, unchecked) = self.disks_to_check(&plan.topology, what).await;
+            second_cluster(&disks)?;
+            findings.extend(unchecked);
         }
         if !self.driver.kind.has_units() {
             // Check only dead members: a running member evidently has its data.
             let looks = join_all(jobs.iter().filter(is_dead).map(|job| self.check_data(job))).await;
             let forced = join_all(jobs.iter().map(|job| self.check_not_forced(job))).await;
-            return permit(looks.into_iter().chain(forced).filter_map(Result::err).collect());
+            findings.extend(looks.into_iter().chain(forced).filter_map(Result::err));
+            return permit(findings);
         }
-        let (peers, mut findings) = self.look_at_members(plan, &jobs).await;
+        let (peers, of_members) = self.look_at_members(plan, &jobs).await;
+        findings.extend(of_members);
         for finding in self.check_supervisors(&jobs).await {
             // An unreachable host is reported once.
             if !findings.iter().any(|known| known.message == finding.message) {
@@ -162,6 +168,7 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
     } else if job.entry.iter().any(|to| job.live.iter().any(|at| at.peer_urls != to.peer_urls)) {
         findings.extend(certificates_are_valid(started));
     }
+    findings.extend(what_was_not_checked(started));
     if !facts.new_settings.is_empty() {
         let refused = facts.problems.iter().find(|(check, _)| check == MAY_WRITE);
         let change =
@@ -198,12 +205,50 @@ impl Started<'_> {
         Finding::refusal("E0512", format!("`{}`: {words}", self.job.place().host))
     }
 
+    /// The value that etcd will start with.
+    fn setting(&self, name: &str) -> Option<&String> {
+        self.facts.new_settings.get(name).or_else(|| self.facts.settings.get(name))
+    }
+
     /// The certificate in the file that a setting names.
     fn certificate(&self, setting: &str) -> Option<&Certificate> {
-        let settings = [&self.facts.new_settings, &self.facts.settings];
-        let file = settings.into_iter().find_map(|settings| settings.get(setting))?;
+        let file = self.setting(setting)?;
         self.facts.certificates.iter().find(|certificate| certificate.path == *file)
     }
+}
+
+/// The checks below pass if they lack their facts, so the operator must learn of that.
+fn what_was_not_checked(started: Started<'_>) -> Option<Finding> {
+    let Started { job, facts, peers, .. } = started;
+    let mut gaps = Vec::new();
+    let needs_version = matches!(job.task, HostTask::Restart { version: Some(_), .. });
+    if facts.version.is_none() && (job.is_new() || needs_version) {
+        gaps.push(
+            "the version of etcd: its unit does not run `etcd` directly, or `--version` failed"
+                .to_owned(),
+        );
+    }
+    if job.is_new() && peers.is_empty() {
+        gaps.push(
+            "version, free space and settings: no member's machine could be compared".to_owned(),
+        );
+    } else if job.is_new()
+        && facts.version.is_some()
+        && peers.values().all(|it| it.version.is_none())
+    {
+        gaps.push(
+            "the version of etcd: no member's machine shows which one is installed".to_owned(),
+        );
+    }
+    for setting in ["ETCD_PEER_CERT_FILE", "ETCD_CERT_FILE"] {
+        let file = started.setting(setting).filter(|file| !file.is_empty());
+        if let (Some(file), None) = (file, started.certificate(setting)) {
+            gaps.push(format!("the certificate `{file}`: it cannot be read as one"));
+        }
+    }
+    gaps.dedup();
+    let message = format!("not everything was checked on `{}`", job.place().host);
+    (!gaps.is_empty()).then(|| Finding::warning("W0514", message).details(gaps))
 }
 
 /// An upgrade only restarts etcd, so the version must be installed. A new member must not be older than its

@@ -9,7 +9,9 @@ copy() {
   sums="find . -type f -exec sha256sum {} + | sort"
   mkdir -p "$2"
   there "tar -C $1 -cf - ." | tar -C "$2" -xpf -
-  [ "$(there "cd $1 && $sums")" = "$(cd "$2" && eval "$sums")" ] ||
+  copied=$(cd "$2" && eval "$sums")
+  [ -n "$copied" ] || fail "cannot verify the copy of $1" "see whether it has files, and whether sha256sum is installed"
+  [ "$(there "cd $1 && $sums")" = "$copied" ] ||
     fail "the copy differs from $1" "see whether there is room in $DATA_DIR; nothing was changed"
 }
 

@@ -248,3 +248,28 @@ fn a_host_that_cannot_be_reached_is_refused_with_evidence_and_help() {
     let without_m2 = plan::build(&plan.topology, &plan.base, &PlanOptions::default());
     assert_eq!((without_m2.applyable, without_m2.steps.len()), (true, 0));
 }
+
+#[test]
+fn what_could_not_be_checked_is_told() {
+    let newcomer = NEWCOMER.replace("version 3.5.30", "setting ETCD_CERT_FILE=/pki/empty.crt");
+    insta::assert_snapshot!(told(&newcomer, &certificate())[0], @"
+    W0514: not everything was checked on `10.0.0.2`
+      the version of etcd: its unit does not run `etcd` directly, or `--version` failed
+      the certificate `/pki/empty.crt`: it cannot be read as one
+    ");
+}
+
+#[test]
+fn a_disk_that_could_not_be_read_is_told() {
+    let folder = crate::machines::Folder::new(
+        "{ kind: exec, exec: { start: [./check], check: [./check] } }",
+    );
+    folder.program("check", "echo no route >&2; exit 1");
+    let plan = crate::plans::planned("voters=(m1* m2 m3!)", "m1 m2 m3 --replace m3");
+    let warnings = crate::machines::block_on(folder.machines().check(&plan)).unwrap();
+    let told = warnings[0].to_string();
+    assert!(
+        told.starts_with("W0514: not checked on m1, m2, m3") && told.contains("no route"),
+        "{told}"
+    );
+}

@@ -386,3 +386,18 @@ fn an_interrupted_recovery_leaves_no_half_of_the_data() {
         assert!(data.join("member/snap/db").exists() && wal.exists());
     }
 }
+
+#[test]
+fn data_stays_if_a_check_lacks_its_program() {
+    for (program, why) in [("find", "cannot search for processes"), ("sha256sum", "cannot verify")]
+    {
+        let folder = Folder::new("{ kind: manual }");
+        folder.program(program, "exit 127");
+        fill(&folder.path("old"), &log(MEMBER, true));
+        confirm(&folder.path("old"));
+        let dirs = ["old", "new"].map(|name| Some(folder.path(name).display().to_string()));
+        let [from, to] = dirs.map(|data_dir| DataLocation { data_dir, ..at("10.0.0.3") });
+        let (_, refusal) = run_by_hand(&folder, HostTask::MoveData { from, to });
+        assert!(refusal.contains(why) && folder.path("old/member").exists(), "{refusal}");
+    }
+}

@@ -209,3 +209,11 @@ fn data_comes_from_another_host() {
         assert!(folder.path("it's old/member.moved-away").exists());
     }
 }
+
+#[test]
+fn a_check_that_fails_without_a_word_does_not_pass() {
+    let script = include_str!("../../../src/machines/scripts/report_problems.sh");
+    let (said, _) =
+        run("sh", &["-es"], &format!("{script}mute() {{ false; :; }}; report_problems true mute"));
+    assert_eq!(said, "problem mute the check mute could not run\n");
+}
