@@ -9,6 +9,7 @@ mod failed_joins;
 pub mod graph;
 pub mod order;
 pub mod recipe;
+mod rest;
 pub mod saved;
 mod warnings;
 

@@ -76,7 +76,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         }
         console.report(&plan.check_safe_now()?);
         let options = options(args, &plan)?;
-        console.report(&machines.check(&plan).await?);
+        console.report(&machines.check(&steps_left(&plan, &cluster).await).await?);
         confirm(&plan, args, console)?;
         if !plan.base.standing().has_quorum() {
             let what = "whether the data has changed since this plan was made";
@@ -102,6 +102,16 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         let ended = perform_document(&plan, options, access, &mut progress).await;
         conclude(&plan, ended, &progress, console)
     })
+}
+
+/// The part of a plan whose hosts are checked: all of it, unless the cluster shows that it was begun.
+async fn steps_left(plan: &Plan, cluster: &Cluster) -> Plan {
+    let may_be_begun = plan.topology.driver.kind.has_units() && plan.base.standing().has_quorum();
+    // The run reports a cluster that does not answer.
+    if may_be_begun && let Ok(now) = cluster.look().await {
+        return plan.rest(&now);
+    }
+    plan.clone()
 }
 
 /// With nothing left to do, this plan takes the place of an unfinished earlier apply.

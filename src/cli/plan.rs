@@ -98,7 +98,7 @@ impl Task<'_> {
             return Ok(plan);
         }
         // Rebuild the plan with the host findings: every format then shows them, and a refusal blocks apply.
-        wanted.warnings.extend(check_hosts(&wanted, &plan).await?);
+        wanted.warnings.extend(check_hosts(&wanted, &plan.rest(&live.live)).await?);
         Ok(build(&wanted, &live, &args.requests))
     }
 

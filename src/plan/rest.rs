@@ -1,0 +1,29 @@
+//! What is left of a plan that was stopped part-way.
+
+use crate::member::Health;
+use crate::observation::Observation;
+use crate::plan::{Plan, Step};
+
+impl Plan {
+    /// The steps after the last change of members that the cluster shows, for checking hosts. In the whole
+    /// plan, a new member's own data would be in its way, and a removed member would have to be reachable.
+    pub(crate) fn rest(&self, now: &Observation) -> Self {
+        let (cluster, mut rest) = (self.observed(now), self.clone());
+        let done = self.stages.iter().position(|stage| stage.same_members(&cluster));
+        let Some(done) = done.filter(|_| now.cluster_id == self.base.cluster_id) else {
+            return rest;
+        };
+        for removed in rest.base.members.iter_mut().filter(|it| now.member(it.id).is_none()) {
+            removed.health = Health::Stopped;
+        }
+        let joined = || now.members.iter().filter(|it| self.base.member(it.id).is_none());
+        rest.base.members.extend(joined().cloned());
+        let steps = (1..).zip(self.steps.iter().skip(done)).map(|(id, step)| {
+            let new = joined().find(|it| self.name(it) == step.action.member);
+            Step { id, member_id: step.member_id.or(new.map(|it| it.id)), ..step.clone() }
+        });
+        rest.steps = steps.collect();
+        rest.stages.drain(..done);
+        rest
+    }
+}
