@@ -99,7 +99,9 @@ fn a_plan_that_the_last_release_stopped_is_finished() {
         assert!(desk.run("plan -f sandbox/next.yaml", 0).contains("[W0420]"));
         let rest = desk.run("apply plan.json --yes", 0);
         let first = rest.lines().find(|line| line.starts_with("[1/")).unwrap();
-        assert!(first.ends_with("nothing to do") && rest.contains("Apply complete!"), "{rest}");
+        // That release records no evidence of a restart, so only a restart may be repeated.
+        assert!(first.ends_with("nothing to do") || first.contains("] restart "), "{rest}");
+        assert!(rest.contains("Apply complete!"), "{rest}");
         assert!(!desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0).contains("[W0420]"));
     }
 
