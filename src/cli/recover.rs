@@ -4,6 +4,7 @@ use std::path::absolute;
 
 use crate::amount::now;
 use crate::cli::args::{DataDir, Format, Recover, Salvage, command_line};
+use crate::cli::backup::verify::read_back;
 use crate::cli::console::Console;
 use crate::cli::live::look_until_settled;
 use crate::cli::output::Results;
@@ -17,18 +18,16 @@ use crate::machines::data::{inspect, read_backup, salvage};
 use crate::member::Name;
 use crate::plan::document::Document;
 use crate::recovery;
-use crate::survey::{Disk, Survey};
+use crate::survey::{Backup, Disk, Survey};
 
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
 pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = file::topology(&args.file)?;
     let mut settings = args.connection.settings(Some(&wanted))?;
     let machines = Machines::new(&wanted.topology, &wanted.folder())?;
-    // Make the path absolute: scripts and programs that run elsewhere use it too.
-    let backup = args.backup.as_ref().map(|path| absolute(path).unwrap_or(path.clone()));
     let mut survey = Survey {
         observed_at: now(),
-        backup: backup.as_deref().map(read_backup).transpose()?,
+        backup: backup(args)?,
         lost: args.lost.iter().map(|name| name.as_str().into()).collect(),
         ..Survey::default()
     };
@@ -44,11 +43,12 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
             let disk = Disk::from_json(&name, &file::text(path)?)?;
             survey.disks.insert(name, disk);
         }
-        // Also query the URLs found on the disks: members may have moved since the file was written.
-        let listed = survey.disks().flat_map(|disk| &disk.lists[0]);
-        let listed = listed.flat_map(|member| &member.client_urls);
-        settings.members = settings.members.iter().chain(listed).cloned().collect();
         settings.lost = plan(&survey).base;
+        // Ask every member that a disk or the backup lists: it may have moved, or be missing from the file.
+        let on_disks = survey.disks().flat_map(|disk| disk.lists.iter().flatten());
+        let listed = on_disks.flat_map(|member| &member.client_urls);
+        let listed = listed.chain(settings.lost.members.iter().flat_map(|it| &it.client_urls));
+        settings.members = settings.members.iter().chain(listed).cloned().collect();
         // If no disk has a member list, the plan explains how to inspect the disks.
         let is_unknown = settings.lost.members.is_empty();
         let is_silence =
@@ -75,6 +75,21 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         console.note(format!("To perform it: `{}`", command_line(&["apply", &out], &["file"])));
     }
     Ok(Exit::after(&plan.findings))
+}
+
+/// The backup to restore, verified.
+fn backup(args: &Recover) -> Result<Option<Backup>, Vec<Finding>> {
+    let Some(path) = &args.backup else { return Ok(None) };
+    // Make the path absolute: scripts and programs that run elsewhere use it too.
+    let mut backup = read_backup(&absolute(path).unwrap_or(path.clone()))?;
+    if let Some(program) = &args.etcdutl {
+        let refusal = |finding| Finding { severity: Severity::Refusal, ..finding };
+        block_on(async { Ok(read_back(path, program).await.map_err(refusal)?) })?;
+    }
+    if args.foreign_backup {
+        backup.members.clear();
+    }
+    Ok(Some(backup))
 }
 
 /// `etcdplan inspect`: what a data directory holds, as JSON for people and for `recover --disk`.

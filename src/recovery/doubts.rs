@@ -49,7 +49,16 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
     if let Some(member) = live.members.iter().find(serves) {
         let message = format!("the cluster has a quorum: `{member}` serves linearizable reads");
         let help = "replace members that are down by an ordinary plan: `etcdplan plan -f FILE`";
-        return vec![Finding::refusal("E0480", message).help(help)];
+        let finding = Finding::refusal("E0480", message).help(help);
+        let mut entries = roster.topology.members.iter();
+        let is_in_file = entries.any(|entry| entry.peer_urls.shares_any(&member.peer_urls));
+        if roster.survey.backup.is_none() || is_in_file {
+            return vec![finding];
+        }
+        return finding
+            .detail(format!("its peer URL is not in the file: `{}`", member.peer_urls))
+            .help("to restore its backup as a separate cluster: `--foreign-backup`")
+            .into();
     }
     let election = live.disturbances.get(&Disturbance::Election);
     let finding = |evidence: &Text| {

@@ -35,7 +35,7 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
     let names: Vec<_> = backup.members.iter().filter_map(|member| member.name.as_deref()).collect();
     let foreign = is_foreign.then(|| {
         Finding::warning("W0488", "the backup may be another cluster's: no member matches")
-            .detail(format!("its members: {}", names.join(", ")))
+            .details((!names.is_empty()).then(|| format!("its members: {}", names.join(", "))))
     });
     [lacks].into_iter().chain(foreign).collect()
 }

@@ -44,7 +44,12 @@ pub(super) fn members(plan: &Plan) -> Section {
 pub(super) fn state(live: &Observation, member: &LiveMember) -> Cell {
     let role = if live.leads(member) { "leader".to_owned() } else { member.role.to_string() };
     let is_healthy = member.health == Health::Healthy;
-    let health = if is_healthy { String::new() } else { format!(", {}", member.health) };
+    let health = match member.health {
+        Health::Healthy => String::new(),
+        // A disk may list a member that never said where it can be asked.
+        Health::Unknown if member.client_urls.is_empty() => ", client URL unknown".to_owned(),
+        health => format!(", {health}"),
+    };
     let text = format!("{role}{health}").into();
     Cell { text, is_alarming: !is_healthy }
 }

@@ -106,6 +106,28 @@ fn a_member_whose_etcd_does_not_start_is_left_out() {
     stage.run("apply recovery.json --yes", 0);
 }
 
+#[test]
+fn members_that_only_a_backup_lists_are_asked() {
+    let servers = Servers::start(&Program::all()[0], 1, None, &[]);
+    let stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
+    stage.write("m2");
+    let saved = stage.run("backup -q -f test.yaml .", 0);
+    // Now nothing in the file leads to m1.
+    let file = stage.folder.path().join("test.yaml");
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace("connect:", "#")).unwrap();
+    let recover = format!("recover -f test.yaml -o plan.json --backup {saved}");
+    for lost in ["", "--lost m1"] {
+        let told = stage.run(&format!("{recover} {lost}"), 3);
+        assert!(told.contains("`m1` serves") && told.contains("--foreign-backup"), "{told}");
+        assert!(!told.contains("unreachable"), "{told}");
+    }
+    let told = stage.run(&format!("{recover} --foreign-backup --etcdutl /bin/false"), 3);
+    assert!(told.contains("E0477"), "{told}");
+    stage.run(&format!("{recover} --foreign-backup"), 0);
+    stage.run("apply plan.json --yes", 0);
+    stage.run("status -f test.yaml", 0);
+}
+
 /// Restores a member's data as the plan says.
 async fn restore(servers: &Servers, left: usize) {
     let disk = disk(servers, left).unwrap();

@@ -26,6 +26,12 @@ pub(in crate::cli) struct Recover {
     /// Restore this backup instead of the newest surviving data
     #[arg(long, value_name = "FILE")]
     pub backup: Option<PathBuf>,
+    /// The backup is another cluster's: ignore the members that it lists
+    #[arg(long, hide = true, requires = "backup")]
+    pub foreign_backup: bool,
+    /// A program that must be able to read the backup
+    #[arg(long, hide = true, value_name = "PROGRAM")]
+    pub etcdutl: Option<PathBuf>,
     /// Where to save the plan, for `apply`
     #[arg(short, long, value_name = "PLAN")]
     pub out: Option<PathBuf>,
