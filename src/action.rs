@@ -125,7 +125,8 @@ pub enum HostTask {
         /// The member's id in it.
         #[serde(rename = "newMemberID")]
         new_member: MemberId,
-        /// etcd's `--initial-cluster-token`, which is used once.
+        /// etcd's `--initial-cluster-token`, which is used once. It begins with `in-place-without-` in a plan
+        /// that requires `forceNewCluster`: the member then keeps its data and its ids, and drops the others.
         token: String,
         /// Where its peers will find it.
         #[serde(rename = "peerURLs")]
@@ -176,6 +177,17 @@ pub struct DataLocation {
     /// etcd's `--wal-dir`, if the log has a separate directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wal_dir: Option<String>,
+}
+
+impl HostTask {
+    /// How the token of a restore in place begins. The id of a dropped member follows, so that all plans for
+    /// one loss share a token, and no plan for a later loss does.
+    pub(crate) const IN_PLACE: &str = "in-place-without-";
+
+    /// Whether it is the `--force-new-cluster` of `recover --in-place`.
+    pub(crate) fn restores_in_place(&self) -> bool {
+        matches!(self, Self::Restore { token, .. } if token.starts_with(Self::IN_PLACE))
+    }
 }
 
 impl Kind {

@@ -25,7 +25,7 @@ use crate::version::Version;
 /// A cluster and its machines. It holds no index, time or float, so it can be compared, hashed and explored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ClusterModel {
-    /// etcd's cluster id. A restored cluster gets a new one.
+    /// etcd's cluster id. A restored cluster gets a new one, in the model even if it is restored in place.
     pub id: ClusterId,
     /// etcd's member list.
     pub members: BTreeMap<Name, Member>,
@@ -159,21 +159,30 @@ impl ClusterModel {
                     member.health = Health::Wiped;
                 }
             }
+            HostTask::Restore { cluster, peer_urls, .. } if task.restores_in_place() => {
+                if self.id == *cluster {
+                    self.begin_alone(successor(*cluster), name, peer_urls);
+                }
+            }
             HostTask::Restore { cluster, peer_urls, .. } if self.id != *cluster => {
                 let member = self.members.get(name).filter(|it| it.health != Health::Wiped);
                 if let Some(member) = member {
                     let message = format!("{name} must be without data: it is {}", member.health);
                     return Err(Finding::refusal("E0341", message));
                 }
-                let (role, health) = (Role::Voter, Health::Stopped);
-                let sole = Member { role, health, ..Member::added(peer_urls.clone()) };
-                let members = [(name.clone(), sole)].into();
-                *self = Self { id: *cluster, members, ..Self::default() };
+                self.begin_alone(*cluster, name, peer_urls);
             }
             // The new cluster already exists: its data is neither put aside nor restored again.
             HostTask::PutAside { .. } | HostTask::Restore { .. } => {}
         }
         Ok(())
+    }
+
+    fn begin_alone(&mut self, id: ClusterId, name: &Name, peer_urls: &Urls) {
+        let (role, health) = (Role::Voter, Health::Stopped);
+        let sole = Member { role, health, ..Member::added(peer_urls.clone()) };
+        let members = [(name.clone(), sole)].into();
+        *self = Self { id, members, ..Self::default() };
     }
 
     /// The `moveLeader` that must come before an action that takes the leader down.
@@ -311,6 +320,12 @@ impl Member {
             data_moved: false,
         }
     }
+}
+
+/// The model's id for a cluster that was restored in place. etcd keeps the id, and the members come back with
+/// the same names and URLs, so the end of such a recovery would otherwise look like its beginning.
+pub(crate) const fn successor(lost: ClusterId) -> ClusterId {
+    ClusterId(!lost.0)
 }
 
 /// Whether a member runs in the same process as before. A member that was down has a new one now.

@@ -7,6 +7,7 @@ mod divergence;
 pub mod document;
 mod failed_joins;
 pub mod graph;
+mod in_place;
 pub mod order;
 pub mod recipe;
 mod rest;
@@ -387,6 +388,7 @@ impl Plan {
             now.settled = before
                 .is_some_and(|before| is_same_process(before, member) || has_old_settings(before));
         }
+        self.mark_restored_in_place(live, &mut cluster);
         cluster
     }
 

@@ -180,6 +180,17 @@ impl Disk {
         voters.contains(&self.member) && Standing { voters: voters.len(), healthy }.has_quorum()
     }
 
+    /// The disk's member, or why etcd cannot go on with it in place.
+    pub(crate) fn survivor(&self) -> Result<&ListedMember, &'static str> {
+        if self.state == DiskState::PutAside {
+            return Err("its data was put aside");
+        }
+        if self.flaw.is_some() {
+            return Err("its data is damaged");
+        }
+        self.lists[1].iter().find(|member| member.id == self.member).ok_or("its member was removed")
+    }
+
     /// Reads what `etcdplan inspect` printed on a member's host. None: there is no data.
     pub fn from_json(member: &Name, text: &str) -> Result<Option<Self>, Finding> {
         json::read(text).map_err(|error| {

@@ -369,6 +369,10 @@ impl Topology {
 impl Driver {
     /// The operator's program for a task, if there is one.
     pub fn program(&self, task: &HostTask) -> Option<&[String]> {
+        // The program `restore` expects data that was put aside.
+        if task.restores_in_place() {
+            return None;
+        }
         let name: &'static str = task.into();
         self.exec.as_ref()?.programs().into_iter().find(|(known, _)| *known == name)?.1
     }

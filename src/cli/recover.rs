@@ -9,15 +9,14 @@ use crate::cli::console::Console;
 use crate::cli::live::look_until_settled;
 use crate::cli::output::Results;
 use crate::cli::plan::print;
-use crate::cli::{Exit, block_on, file};
+use crate::cli::{Exit, block_on, file, until_interrupted};
 use crate::etcd::Cluster;
 use crate::finding::{Finding, Severity};
 use crate::json;
 use crate::machines::Machines;
-use crate::machines::data::{inspect, read_backup, salvage};
+use crate::machines::data::{Replay, inspect, read_backup};
 use crate::member::Name;
-use crate::plan::document::Document;
-use crate::recovery;
+use crate::recovery::{self, RecoveryOptions};
 use crate::survey::{Backup, Disk, Survey};
 
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
@@ -31,7 +30,6 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         lost: args.lost.iter().map(|name| name.as_str().into()).collect(),
         ..Survey::default()
     };
-    let plan = |survey: &Survey| recovery::recover(&wanted.topology, survey, &wanted.source);
     block_on(async {
         let (disks, unseen) = machines.disks(&wanted.topology).await;
         // A host that cannot be inspected is only a warning: its member counts as unseen.
@@ -43,7 +41,7 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
             let disk = Disk::from_json(&name, &file::text(path)?)?;
             survey.disks.insert(name, disk);
         }
-        settings.lost = plan(&survey).base;
+        settings.lost = recovery::recover(&wanted.topology, &survey, &wanted.source).base;
         // Ask every member that a disk or the backup lists: it may have moved, or be missing from the file.
         let on_disks = survey.disks().flat_map(|disk| disk.lists.iter().flatten());
         let listed = on_disks.flat_map(|member| &member.client_urls);
@@ -61,7 +59,9 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         };
         Ok(())
     })?;
-    let plan = Document::from(plan(&survey)).with_policy(&wanted.extra_policy);
+    let options = RecoveryOptions { in_place: args.in_place };
+    let plan = recovery::document(&wanted.topology, &survey, &wanted.source, &options)
+        .with_policy(&wanted.extra_policy);
     Results::from(&plan).write(&args.output)?;
     print(&plan, args.output.format, args.output.verbose, console)?;
     // Other formats go to a program or a file, so repeat the reasons on standard error.
@@ -101,13 +101,19 @@ pub(super) fn inspect_disk(args: &DataDir, console: Console) -> Result<Exit, Vec
 /// `etcdplan salvage`: a database file with everything that a data directory holds.
 pub(super) fn salvage_disk(args: &Salvage, console: Console) -> Result<Exit, Vec<Finding>> {
     let DataDir { dir, wal_dir } = &args.data;
-    let salvaged = async { Ok(salvage(dir, wal_dir.as_deref(), &args.etcd, &args.out).await?) };
-    let disk = block_on(salvaged)?;
+    let (wal_dir, quota) = (wal_dir.as_deref(), args.quota_backend_bytes);
+    let replay = Replay { data_dir: dir, wal_dir, etcd: &args.etcd, quota };
+    let disk = block_on(until_interrupted(async {
+        Ok(match &args.out {
+            Some(file) => replay.to_file(file).await?,
+            None => replay.in_place().await?,
+        })
+    }))?;
     console.note(format!(
         "member {} of cluster {}, up to {}",
         disk.member,
         disk.cluster,
         disk.log.end()
     ));
-    console.print(&format!("{}\n", args.out.display()))
+    console.print(&format!("{}\n", args.out.as_ref().unwrap_or(dir).display()))
 }

@@ -5,6 +5,7 @@
 
 mod backup;
 mod database;
+mod in_place;
 mod members;
 mod message;
 mod salvage;
@@ -28,6 +29,7 @@ use wal::Wal;
 
 pub use backup::read_backup;
 pub(crate) use backup::{ends_with_digest, verify_snapshot};
+pub(crate) use salvage::Replay;
 pub use salvage::salvage;
 
 /// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery has put aside. `None`: it has no

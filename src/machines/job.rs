@@ -59,7 +59,12 @@ impl Job {
             entry: entry.cloned(),
             members: members.map(|(name, member)| (name, member.peer_urls)).collect(),
             cluster: Some(live.cluster_id),
-            recovery: Some((plan.base.cluster_id, plan.goal().id)).filter(|(old, new)| old != new),
+            recovery: match plan.survivor() {
+                Some(_) => Some((plan.base.cluster_id, plan.base.cluster_id)),
+                None => {
+                    Some((plan.base.cluster_id, plan.goal().id)).filter(|(old, new)| old != new)
+                }
+            },
         };
         let restores = plan.steps.iter().take(step.id).filter(|it| it.action.member == *member);
         Some(restores.fold(job, |job, step| job.restored(&step.action.kind)))
@@ -171,6 +176,8 @@ impl Job {
         let mut cluster = self.cluster.filter(|_| member.is_some());
         if let HostTask::PutAside { cluster: lost, .. } = &self.task
             && self.differing_suffix().is_none()
+            // After a restore in place, the new members have that cluster id too.
+            && self.recovery != Some((*lost, *lost))
         {
             // Match the data of any member of the lost cluster.
             (member, cluster) = (None, Some(*lost));

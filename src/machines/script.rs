@@ -79,6 +79,7 @@ impl Script {
                 ("put aside the data of", file!("put_aside_removed"))
             }
             HostTask::PutAside { .. } => ("put aside the data of", file!("put_aside")),
+            task if task.restores_in_place() => ("drop the peers of", file!("restore_in_place")),
             HostTask::Restore { .. } => ("restore the data of", file!("restore")),
         };
         Self::assemble(verb, main, job, host)

@@ -36,6 +36,9 @@ pub struct Requirements {
     /// Whose data differs, and whose is trusted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) divergence: Option<Divergence>,
+    /// The step `restore` works in place, by one isolated start with etcd's `--force-new-cluster`.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) force_new_cluster: bool,
 }
 
 impl Document {

@@ -49,6 +49,7 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         Kind::Host(HostTask::Restore { from: Origin::Backup { path, .. }, .. }) => {
             format!("restore {member} from {}", code(path))
         }
+        Kind::Host(task) if task.restores_in_place() => format!("make {member} the only member"),
         Kind::Upkeep(Upkeep::Backup { .. }) => format!("save a backup from {member}"),
         Kind::Member(_) | Kind::Host(_) => format!("{verb} {member}"),
     };

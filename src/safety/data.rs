@@ -20,7 +20,8 @@ pub(super) fn nobody_starts_without_data(case: &Case<'_>) -> Option<Finding> {
 pub(super) fn data_is_used_once(case: &Case<'_>) -> Option<Finding> {
     let Kind::Host(task) = &case.action.kind else { return None };
     let Member { health, data_moved, .. } = *case.target()?;
-    let takes_data = matches!(task, HostTask::PutAside { .. } | HostTask::MoveData { .. });
+    let takes_data = matches!(task, HostTask::PutAside { .. } | HostTask::MoveData { .. })
+        || task.restores_in_place();
     // If its data has moved to another host, its old process was stopped permanently.
     if matches!(task, HostTask::Start { .. }) && health == Health::Unknown && !data_moved {
         let message = format!("a process of {} may run already: it is {health}", case.member);

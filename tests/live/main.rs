@@ -22,6 +22,7 @@ mod changes;
 mod commands;
 mod divergence;
 mod endpoints;
+mod in_place;
 mod interruptions;
 mod locks;
 mod looks;

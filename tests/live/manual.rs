@@ -90,6 +90,7 @@ fn every_way_back_from_a_lost_quorum_is_planned() {
         "pid=$(cat members/infra0/*/etcd.pid) && kill -KILL $pid",
         "while [ -e /proc/$pid/exe ]; do sleep 0.1; done",
         &recovery("--backup"),
+        &recovery("--in-place"),
         &recovery("/var/lib/etcd"),
         "ANSWER=sandbox",
         &recovery("apply recovery.json\n"),

@@ -32,6 +32,9 @@ pub(in crate::cli) struct Recover {
     /// A program that must be able to read the backup
     #[arg(long, hide = true, value_name = "PROGRAM")]
     pub etcdutl: Option<PathBuf>,
+    /// Let the survivor go on alone with its own data, instead of restoring a new cluster
+    #[arg(long, hide = true, conflicts_with = "backup")]
+    pub in_place: bool,
     /// Where to save the plan, for `apply`
     #[arg(short, long, value_name = "PLAN")]
     pub out: Option<PathBuf>,
@@ -61,8 +64,14 @@ pub(in crate::cli) struct Salvage {
     #[command(flatten)]
     pub data: DataDir,
     /// Database file to write
-    #[arg(short, long, value_name = "FILE")]
-    pub out: PathBuf,
+    #[arg(short, long, value_name = "FILE", required_unless_present = "in_place")]
+    pub out: Option<PathBuf>,
+    /// Write no file, but make the directory's member the only one of its cluster
+    #[arg(long, hide = true, conflicts_with = "out")]
+    in_place: bool,
+    /// The database's size limit during the replay [default: none]
+    #[arg(long, hide = true, value_name = "BYTES")]
+    pub quota_backend_bytes: Option<u64>,
     /// The etcd binary that replays the WAL; use the version that wrote it
     #[arg(long, value_name = "PROGRAM", default_value = "etcd")]
     pub etcd: PathBuf,

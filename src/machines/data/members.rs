@@ -116,6 +116,11 @@ impl ConfChange {
         encode(&[0, 0, member.0], context.as_bytes())
     }
 
+    /// The entry that removes a member.
+    pub(super) fn removal(member: MemberId) -> Vec<u8> {
+        encode(&[0, 1, member.0], &[])
+    }
+
     /// Parses a member's published attributes: a write to a path up to 3.5 (`etcdserverpb.Request`), and
     /// `ClusterMemberAttrSetRequest` later. They may be missing from the database (seen on 3.5.16).
     fn publication(request: &[u8]) -> Option<Self> {

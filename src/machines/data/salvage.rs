@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 use tokio::process::Command;
 use tokio::time::sleep;
 
@@ -19,20 +19,27 @@ use super::wal::Wal;
 use super::{Directories, entries};
 use crate::finding::Finding;
 use crate::member::Role;
-use crate::survey::{Disk, DiskState, Flaw};
+use crate::survey::{Disk, DiskState, Flaw, ListedMember};
 
 /// Runs etcd until standard input is closed, which also happens if this process dies.
 const UNTIL_CLOSED: &str = r#"exec 3<&0; "$@" & etcd=$!; { cat <&3; kill $etcd; } & wait $etcd"#;
 
-/// Flags for a single-member cluster on ephemeral ports, without a quota.
-const ALONE: [&str; 6] = [
+/// Flags for a single-member cluster on ephemeral ports, where no client or peer finds it.
+const ALONE: [&str; 3] = [
     "--force-new-cluster",
-    "--name=salvage",
     "--listen-peer-urls=http://127.0.0.1:0",
     "--listen-client-urls=http://127.0.0.1:0",
-    "--advertise-client-urls=http://127.0.0.1:0",
-    "--quota-backend-bytes=-1",
 ];
+
+/// A data directory, and the etcd that replays its log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Replay<'a> {
+    pub data_dir: &'a Path,
+    pub wal_dir: Option<&'a Path>,
+    pub etcd: &'a Path,
+    /// The size limit of the database, in bytes.
+    pub quota: Option<u64>,
+}
 
 /// Writes a stopped member's database to a new file, and returns a description of its data directory. `etcd`
 /// must be the version that wrote the data.
@@ -44,6 +51,14 @@ pub async fn salvage(
     etcd: &Path,
     file: &Path,
 ) -> Result<Disk, Finding> {
+    Replay { data_dir, wal_dir, etcd, quota: None }.to_file(file).await
+}
+
+/// Reads a data directory that no etcd uses, and of which something can be saved.
+pub(super) fn stopped(
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+) -> Result<(Directories, Disk), Finding> {
     let place = data_dir.display();
     let found = Directories::find(data_dir, wal_dir)?;
     let (directories, disk) =
@@ -55,28 +70,91 @@ pub async fn salvage(
         let message = format!("`{place}` has neither an intact database nor a complete log");
         return Err(Finding::refusal("E0485", message).help("take the data of another member"));
     }
-    if file.exists() {
-        let message = format!("`{}` already exists", file.display());
-        return Err(Finding::refusal("E0004", message).help("name a new file"));
+    Ok((directories, disk))
+}
+
+impl Replay<'_> {
+    /// See [`salvage`].
+    pub(crate) async fn to_file(self, file: &Path) -> Result<Disk, Finding> {
+        let (directories, disk) = stopped(self.data_dir, self.wal_dir)?;
+        if file.exists() {
+            let message = format!("`{}` already exists", file.display());
+            return Err(Finding::refusal("E0004", message).help("name a new file"));
+        }
+        let unwritten = |error: io::Error| {
+            Finding::error("E0003", format!("cannot write `{}`: {error}", file.display()))
+        };
+        let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
+        let work = TempDir::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritten)?;
+        let copy = directories.copy(work.path(), disk.flaw).map_err(unwritten)?;
+        // Skip the replay for a removed member: it could not elect itself leader.
+        let own = disk.lists.iter().flatten().rfind(|member| member.id == disk.member);
+        if let Some(own) = own.filter(|_| disk.flaw != Some(Flaw::LostLog)) {
+            let learner = (own.role == Role::Learner).then_some(own.id);
+            Wal::commit_all(&directories.wal, &copy.wal, learner).map_err(unwritten)?;
+            Replay { data_dir: work.path(), wal_dir: None, ..self }.apply_log(own).await?;
+        }
+        let database = copy.snapshots.join("db");
+        Database::clear_alarms(&database).map_err(unwritten)?;
+        File::open(&database).and_then(|it| it.sync_all()).map_err(unwritten)?;
+        fs::rename(&database, file).map_err(unwritten)?;
+        Ok(disk)
     }
-    let unwritten = |error: io::Error| {
-        Finding::error("E0003", format!("cannot write `{}`: {error}", file.display()))
-    };
-    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let work = TempDir::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritten)?;
-    let copy = directories.copy(work.path(), disk.flaw).map_err(unwritten)?;
-    // Skip the replay for a removed member: it could not elect itself leader.
-    let own = disk.lists.iter().flatten().rfind(|member| member.id == disk.member);
-    if let Some(own) = own.filter(|_| disk.flaw != Some(Flaw::LostLog)) {
-        let learner = (own.role == Role::Learner).then_some(own.id);
-        Wal::commit_all(&directories.wal, &copy.wal, learner).map_err(unwritten)?;
-        apply_log(etcd, work.path()).await?;
+
+    /// Runs etcd on a data directory until it serves: then it has applied its log.
+    pub(super) async fn apply_log(&self, own: &ListedMember) -> Result<(), Finding> {
+        let Self { etcd, data_dir, .. } = self;
+        let failed = |error: io::Error| {
+            Finding::error("E0491", format!("cannot run `{}`: {error}", etcd.display()))
+        };
+        let log = NamedTempFile::new_in(data_dir).map_err(failed)?;
+        let output = log.reopen().map_err(failed)?;
+        let mut shell = Command::new("sh")
+            .args(["-c", UNTIL_CLOSED, "sh"])
+            .arg(etcd)
+            .args(ALONE)
+            .args(self.flags(own))
+            .args(self.wal_dir.into_iter().flat_map(|dir| [Path::new("--wal-dir"), dir]))
+            .arg("--data-dir")
+            .arg(data_dir)
+            .env_clear()
+            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
+            .stdin(Stdio::piped())
+            .stdout(output.try_clone().map_err(failed)?)
+            .stderr(output)
+            .spawn()
+            .map_err(failed)?;
+        let input = shell.stdin.take();
+        loop {
+            let said = fs::read(&log).map_err(failed)?;
+            let said = String::from_utf8_lossy(&said);
+            if said.contains("ready to serve client requests") {
+                break;
+            }
+            if let Some(status) = shell.try_wait().map_err(failed)? {
+                let is_cause =
+                    |line: &&str| ["panic", "fatal", " C | "].iter().any(|it| line.contains(it));
+                let cause = said.lines().find(is_cause).or_else(|| said.lines().last());
+                let message = format!("`{}` could not apply the log: {status}", etcd.display());
+                return Err(Finding::error("E0491", message)
+                    .detail(cause.unwrap_or_default())
+                    .help("name the etcd that wrote the data: `--etcd PROGRAM`"));
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+        drop(input);
+        shell.wait().await.map_err(failed).map(drop)
     }
-    let database = copy.snapshots.join("db");
-    Database::clear_alarms(&database).map_err(unwritten)?;
-    File::open(&database).and_then(|it| it.sync_all()).map_err(unwritten)?;
-    fs::rename(&database, file).map_err(unwritten)?;
-    Ok(disk)
+
+    /// etcd writes its name and client URLs into the member list, so it gets the member's own.
+    fn flags(&self, own: &ListedMember) -> [String; 3] {
+        let urls = Some(own.client_urls.to_string()).filter(|urls| !urls.is_empty());
+        [
+            format!("--name={}", own.name.as_deref().unwrap_or("salvage")),
+            format!("--advertise-client-urls={}", urls.as_deref().unwrap_or("http://127.0.0.1:0")),
+            format!("--quota-backend-bytes={}", self.quota.map_or(-1, i128::from)),
+        ]
+    }
 }
 
 impl Directories {
@@ -94,46 +172,4 @@ impl Directories {
         }
         Ok(copy)
     }
-}
-
-/// Runs etcd on a data directory until it serves: then it has applied its log.
-async fn apply_log(etcd: &Path, data_dir: &Path) -> Result<(), Finding> {
-    let failed = |error: io::Error| {
-        Finding::error("E0491", format!("cannot run `{}`: {error}", etcd.display()))
-    };
-    let log = data_dir.join("log");
-    let output = File::create(&log).map_err(failed)?;
-    let mut shell = Command::new("sh")
-        .args(["-c", UNTIL_CLOSED, "sh"])
-        .arg(etcd)
-        .args(ALONE)
-        .arg("--data-dir")
-        .arg(data_dir)
-        .env_clear()
-        .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
-        .stdin(Stdio::piped())
-        .stdout(output.try_clone().map_err(failed)?)
-        .stderr(output)
-        .spawn()
-        .map_err(failed)?;
-    let input = shell.stdin.take();
-    loop {
-        let said = fs::read(&log).map_err(failed)?;
-        let said = String::from_utf8_lossy(&said);
-        if said.contains("ready to serve client requests") {
-            break;
-        }
-        if let Some(status) = shell.try_wait().map_err(failed)? {
-            let is_cause =
-                |line: &&str| ["panic", "fatal", " C | "].iter().any(|it| line.contains(it));
-            let cause = said.lines().find(is_cause).or_else(|| said.lines().last());
-            let message = format!("`{}` could not apply the log: {status}", etcd.display());
-            return Err(Finding::error("E0491", message)
-                .detail(cause.unwrap_or_default())
-                .help("name the etcd that wrote the data: `--etcd PROGRAM`"));
-        }
-        sleep(Duration::from_millis(20)).await;
-    }
-    drop(input);
-    shell.wait().await.map_err(failed).map(drop)
 }

@@ -4,6 +4,7 @@
 //! across all segments, so nothing after a damaged record can be trusted.
 
 use std::collections::BTreeMap;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -24,7 +25,11 @@ pub(super) struct Wal {
     /// How its entries change the member list, by their index.
     pub(super) changes: BTreeMap<u64, ConfChange>,
     pub(super) is_damaged: bool,
+    /// The term of the vote, which may be later than that of the last entry.
+    term: u64,
     vote: u64,
+    /// The length of the intact records in the last segment.
+    end: usize,
     checksum: u32,
 }
 
@@ -55,9 +60,9 @@ impl Wal {
 
     /// Whether the segment is intact. A write torn by a power failure is harmless: it was never acknowledged.
     fn read_segment(&mut self, segment: &[u8], pass_on: &mut dyn FnMut(u64, &[u8])) -> bool {
-        let mut end = 0;
+        self.end = 0;
         loop {
-            let rest = segment.get(end..).unwrap_or_default();
+            let rest = segment.get(self.end..).unwrap_or_default();
             let Some((head, rest)) = rest.split_first_chunk::<8>() else { return true };
             let (length, padding) = lengths(*head);
             // Segments are preallocated, so a zero length marks the end.
@@ -69,12 +74,12 @@ impl Wal {
                 return false;
             }
             let Some(frame) = rest.get(..length + padding) else { return true };
-            let (begin, record) = (end + head.len(), frame.get(..length).unwrap_or_default());
+            let (begin, record) = (self.end + head.len(), frame.get(..length).unwrap_or_default());
             if !self.take(record) {
                 return is_torn(frame, begin);
             }
             pass_on(number(record, 1), part(record, 3));
-            end = begin + frame.len();
+            self.end = begin + frame.len();
         }
     }
 
@@ -95,7 +100,9 @@ impl Wal {
         match kind {
             METADATA => self.owner = Some((MemberId(number(data, 1)), ClusterId(number(data, 2)))),
             ENTRY => self.append(data),
-            STATE => (self.vote, self.log.committed) = (number(data, 2), number(data, 3)),
+            STATE => {
+                [self.term, self.vote, self.log.committed] = [1, 2, 3].map(|it| number(data, it));
+            }
             SNAPSHOT => {
                 let (index, term) = (number(data, 1), number(data, 2));
                 self.snapshots.push(LogPosition { term, index });
@@ -146,14 +153,39 @@ impl Wal {
                 records.extend(record(&mut checksum, kind, data));
             }
         })?;
-        let (term, mut last) = (wal.log.end().term, wal.log.last);
-        if let Some(learner) = learner {
+        records.extend(wal.commit_records(checksum, learner.map(ConfChange::promotion)));
+        fs::write(new.join("0000000000000000-0000000000000000.wal"), records)
+    }
+
+    /// Appends changes of the member list to an intact log, and marks every entry as committed.
+    pub(super) fn commit_in_place(
+        dir: &Path,
+        changes: impl IntoIterator<Item = Vec<u8>>,
+    ) -> io::Result<()> {
+        let wal = Self::read(dir)?;
+        let last = segments(dir)?.pop().filter(|_| !wal.is_damaged);
+        let mut file =
+            fs::File::options().append(true).open(last.ok_or(io::ErrorKind::InvalidData)?)?;
+        // What follows is preallocated space, or a torn write.
+        file.set_len(wal.end.try_into().map_err(io::Error::other)?)?;
+        file.write_all(&wal.commit_records(wal.checksum, changes))?;
+        file.sync_all()
+    }
+
+    fn commit_records(
+        &self,
+        mut checksum: u32,
+        changes: impl IntoIterator<Item = Vec<u8>>,
+    ) -> Vec<u8> {
+        let (term, mut last) = (self.term.max(self.log.end().term), self.log.last);
+        let mut records = Vec::new();
+        for change in changes {
             last += 1;
-            let entry = encode(&[ConfChange::KIND, term, last], &ConfChange::promotion(learner));
+            let entry = encode(&[ConfChange::KIND, term, last], &change);
             records.extend(record(&mut checksum, ENTRY, &entry));
         }
-        records.extend(record(&mut checksum, STATE, &encode(&[term, wal.vote, last], &[])));
-        fs::write(new.join("0000000000000000-0000000000000000.wal"), records)
+        records.extend(record(&mut checksum, STATE, &encode(&[term, self.vote, last], &[])));
+        records
     }
 }
 

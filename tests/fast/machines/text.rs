@@ -18,6 +18,15 @@ fn scripts() -> Vec<Script> {
         let peer_urls = folder.topology.members[0].peer_urls.clone();
         let (to, from, cluster) =
             (at.clone(), DataLocation { host: "h2".to_owned(), ..at.clone() }, CLUSTER);
+        let restore = |token: &str| HostTask::Restore {
+            at: at.clone(),
+            cluster,
+            new_member: MEMBER,
+            token: token.to_owned(),
+            peer_urls: peer_urls.clone(),
+            from: Origin::Log,
+            raise_revisions: 1,
+        };
         [
             HostTask::Start { at: at.clone() },
             HostTask::Restart { at: at.clone(), version: None },
@@ -25,15 +34,8 @@ fn scripts() -> Vec<Script> {
             HostTask::Wipe { at: at.clone() },
             HostTask::MoveData { from, to },
             HostTask::PutAside { at: at.clone(), cluster },
-            HostTask::Restore {
-                at,
-                cluster,
-                new_member: MEMBER,
-                token: "once".to_owned(),
-                peer_urls,
-                from: Origin::Log,
-                raise_revisions: 1,
-            },
+            restore("once"),
+            restore("in-place-without-00000000000000a2"),
         ]
     });
     let machines = folder.machines();

@@ -1,0 +1,14 @@
+lock_host
+[ "$(data)" = "its data" ] ||
+  fail "$DATA_DIR has $(data), and not that of $MEMBER" "look again: etcdplan recover"
+# Doing it twice would drop the members that have joined since.
+done_mark=$DATA_DIR/member/recovered-$TOKEN
+[ ! -e "$done_mark" ] || exit 0
+
+# This runs etcd once on the loopback address. No stored setting is read or changed.
+set -- salvage "$DATA_DIR" --in-place --etcd "$ETCD"
+[ -z "$WAL_DIR" ] || set -- "$@" --wal-dir "$WAL_DIR"
+"$ETCDPLAN" "$@"
+touch "$done_mark"
+chown --reference="$DATA_DIR/member" "$done_mark"
+sync "$DATA_DIR/member"

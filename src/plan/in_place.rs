@@ -1,0 +1,28 @@
+//! Tells a cluster that was restored in place from the lost one, which has the same id.
+
+use crate::action::Kind;
+use crate::member::MemberId;
+use crate::model::{ClusterModel, successor};
+use crate::observation::Observation;
+use crate::plan::Plan;
+
+impl Plan {
+    /// The member that this plan restores in place.
+    pub(crate) fn survivor(&self) -> Option<MemberId> {
+        let is_it = |kind: &Kind| matches!(kind, Kind::Host(task) if task.restores_in_place());
+        self.steps.iter().find(|step| is_it(&step.action.kind))?.member_id
+    }
+
+    /// Whether that member is the only one of the lost cluster in this list. etcd never reuses an id.
+    pub(crate) fn is_restored_in_place(&self, listed: impl Iterator<Item = MemberId>) -> bool {
+        let old = listed.filter(|id| self.base.member(*id).is_some());
+        self.survivor().is_some_and(|survivor| old.eq([survivor]))
+    }
+
+    pub(super) fn mark_restored_in_place(&self, live: &Observation, cluster: &mut ClusterModel) {
+        if self.is_restored_in_place(live.members.iter().map(|member| member.id)) {
+            cluster.id = successor(live.cluster_id);
+            cluster.members.values_mut().for_each(|member| member.settled = false);
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! `recover --in-place`, and the keys of the v2 API, which only it keeps.
+
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::path::PathBuf;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use etcdplan::machines::data::inspect;
+use etcdplan::survey::{Disk, DiskState};
+use support::{Program, Servers};
+
+use crate::PATIENCE;
+use crate::changes::Stage;
+
+fn has_v2(program: &Program) -> bool {
+    ["3.4.", "3.5."].iter().any(|minor| program.version.starts_with(minor))
+}
+
+/// A request to a member's HTTP API.
+fn http(stage: &Stage, member: usize, request: &str, body: &str) -> String {
+    let mut stream = TcpStream::connect((stage.servers.address(member), 2379)).unwrap();
+    let head = format!("{request} HTTP/1.0\r\nContent-Length: {}\r\n\r\n", body.len());
+    stream.write_all((head + body).as_bytes()).unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).unwrap();
+    answer
+}
+
+fn data_dir(stage: &Stage, member: usize) -> PathBuf {
+    stage.folder.path().join(format!("hosts/m{member}/{}/data", stage.servers.address(member)))
+}
+
+fn disk(stage: &Stage, member: usize) -> Disk {
+    inspect(&data_dir(stage, member), None).unwrap().unwrap()
+}
+
+fn crash(stage: &Stage, members: &[usize]) {
+    let began = Instant::now();
+    for member in members {
+        stage.kill(&[&format!("m{member}")]);
+        while disk(stage, *member).state == DiskState::Runs {
+            assert!(began.elapsed() < PATIENCE);
+            sleep(Duration::from_millis(10));
+        }
+    }
+}
+
+fn edit(stage: &Stage, old: &str, new: &str) {
+    let file = stage.folder.path().join("test.yaml");
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace(old, new)).unwrap();
+}
+
+/// Two voters and a learner. m3 is then lost, and m2 has the key `last` in each API that there is.
+fn lost_quorum(program: &Program) -> Stage {
+    let servers = Servers::start(program, 1, None, &[]);
+    let stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
+    stage.write("m2 m3 m4/learner");
+    if has_v2(program) {
+        edit(&stage, "env: {", r#"env: { ETCD_ENABLE_V2: "true", ETCD_SNAPSHOT_COUNT: "3","#);
+    }
+    stage.run("apply -f test.yaml --yes", 0);
+    assert!(http(&stage, 2, "POST /v3/kv/put", LAST).contains("revision"));
+    let answer = http(&stage, 2, "PUT /v2/keys/last?value=kept", "");
+    assert_eq!(answer.contains("kept"), has_v2(program), "{answer}");
+    crash(&stage, &[3]);
+    fs::remove_dir_all(stage.folder.path().join("hosts/m3")).unwrap();
+    stage
+}
+
+/// The key `last`, in base64.
+const LAST: &str = r#"{"key":"bGFzdA=="}"#;
+
+const RECOVER: &str = "recover -f test.yaml --lost m3 --in-place -o plan.json";
+
+fn assert_is_back(stage: &Stage, survivor: usize, before: &Disk) {
+    stage.run("status -f test.yaml", 0);
+    let after = disk(stage, survivor);
+    assert_eq!((after.member, after.cluster), (before.member, before.cluster));
+    assert_eq!(after.lists[1].len(), 3);
+    assert!(http(stage, 3, "POST /v3/kv/range", LAST).contains("bGFzdA=="));
+    let answer = http(stage, 3, "GET /v2/keys/last?quorum=true", "");
+    assert_eq!(answer.contains("kept"), has_v2(&stage.servers.program), "{answer}");
+}
+
+#[test]
+fn a_survivor_goes_on_in_place_with_all_keys() {
+    let stage = lost_quorum(&Program::all()[0]);
+    let before = disk(&stage, 2);
+    let plan = stage.run(&format!("{RECOVER} --format json"), 0);
+    assert!(plan.contains(r#""formatVersion": "3""#) && !plan.contains("W0489"), "{plan}");
+    stage.run(&RECOVER.replace("plan.json", "twin.json").replace("test.yaml", "./test.yaml"), 0);
+    // Two stops, the learner's data, m2 alone, its start, and the first step of a join.
+    for step in 1..=6 {
+        stage.run(&format!("apply plan.json --yes --until {step}"), 0);
+    }
+    stage.run("apply plan.json --yes", 0);
+    assert_is_back(&stage, 2, &before);
+    assert!(stage.run("apply plan.json --yes", 0).contains("No changes."));
+
+    // With no member to ask, any plan for that loss begins again. It must not touch the new members.
+    crash(&stage, &[2, 3, 4]);
+    stage.run("apply twin.json --yes --until 4", 0);
+    assert_eq!(disk(&stage, 4).state, DiskState::Stopped);
+    stage.run("recover -f test.yaml -o start.json", 0);
+    stage.run("apply start.json --yes", 0);
+    assert_is_back(&stage, 2, &before);
+}
+
+#[test]
+fn a_learner_goes_on_in_place_after_failed_attempts() {
+    for program in Program::all() {
+        let stage = lost_quorum(&program);
+        let (began, acknowledged) = (Instant::now(), disk(&stage, 2).log.end());
+        while disk(&stage, 4).log.end() < acknowledged {
+            assert!(began.elapsed() < PATIENCE);
+        }
+        let salvage = format!("salvage {} --in-place --etcd", data_dir(&stage, 4).display());
+        assert!(stage.run(&format!("{salvage} false"), 3).contains("E0341"));
+        crash(&stage, &[2, 4]);
+        fs::remove_dir_all(stage.folder.path().join("hosts/m2")).unwrap();
+        let before = disk(&stage, 4);
+
+        let recover = format!("{RECOVER} --lost m2");
+        edit(&stage, ".4:2380", ".4:2390");
+        assert!(stage.run(&recover, 3).contains("E0490"));
+        stage.run(&recover.replace("--in-place", ""), 0);
+        edit(&stage, ".4:2390", ".4:2380");
+
+        stage.run(&recover, 0);
+        // The step ends before its etcd has run, and then before it is marked as done.
+        stage.run(&format!("{salvage} false"), 1);
+        stage.run(&format!("{salvage} {}", program.path("etcd").display()), 0);
+        stage.run("apply plan.json --yes", 0);
+        assert_is_back(&stage, 4, &before);
+    }
+}
