@@ -17,6 +17,7 @@ mod login;
 mod look;
 mod metrics;
 mod obstacle;
+mod v2;
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -45,6 +45,7 @@
 //! | [`recovery`] [`plan`] [`diff`] | from differences to steps in a safe order |
 //! | [`safety`] [`model`] | the rule book, and the cluster as it judges it |
 //! | [`recording`] [`intent`] [`comparison`] | evidence beside an observation: what an apply began, whose data differs |
+//! | `v2` | whether a cluster has keys of the v2 API, which backups lack |
 //! | [`topology`] [`survey`] [`observation`] | what is wanted, what is on the disks, what is live |
 //! | [`action`] [`finding`] [`quorum`] [`member`] | the terms that all other modules share |
 //! | [`url`] [`version`] [`amount`] [`json`] [`spelling`] [`text`] | values, and how they are read and written |
@@ -96,4 +97,5 @@ pub mod survey;
 pub mod text;
 pub mod topology;
 pub mod url;
+mod v2;
 pub mod version;

@@ -33,6 +33,7 @@ use crate::member::Name;
 use crate::survey::{Disk, DiskState};
 use crate::text::Text;
 use crate::topology::{Driver, DriverKind, HostDefaults, SettingsPolicy, Topology};
+use crate::v2::Inspection;
 
 use program::{OnLine, Pipe};
 use script::Host;
@@ -92,6 +93,15 @@ impl Machines {
     /// Inspects the data directory of each member in the file, and returns a finding for each failure.
     /// `None`: the directory has no data. The map is empty if the driver cannot inspect disks.
     pub async fn disks(&self, topology: &Topology) -> (BTreeMap<Name, Option<Disk>>, Vec<Finding>) {
+        let (found, findings) = self.inspections(topology).await;
+        (found.into_iter().map(|(name, it)| (name, it.map(|it| it.disk))).collect(), findings)
+    }
+
+    /// [`disks`](Self::disks), with all that `inspect` prints.
+    pub(crate) async fn inspections(
+        &self,
+        topology: &Topology,
+    ) -> (BTreeMap<Name, Option<Inspection>>, Vec<Finding>) {
         let looks = topology.members.iter().map(|entry| async move {
             let disk = self.inspect(&Job::at_home(entry)).await?;
             Ok(disk.map(|disk| (entry.name.clone(), disk)))
@@ -129,15 +139,15 @@ impl Machines {
     }
 
     /// Inspects a member's data directory. The outer `None` means that this driver cannot do so.
-    async fn inspect(&self, job: &Job) -> Result<Option<Option<Disk>>, Finding> {
+    async fn inspect(&self, job: &Job) -> Result<Option<Option<Inspection>>, Finding> {
         let host = self.host(job);
         let output = match self.driver.kind {
             DriverKind::Manual => None,
             DriverKind::Ssh => Some(self.output(&Script::inspect(job, &host)).await?),
             DriverKind::Exec => self.run_check(job).await?,
-            DriverKind::Process => return data::inspect(host.data_dir.as_ref(), None).map(Some),
+            DriverKind::Process => return data::inspection(host.data_dir.as_ref(), None).map(Some),
         };
-        output.map(|output| Disk::from_json(&job.member, &output)).transpose()
+        output.map(|output| Inspection::from_json(&job.member, &output)).transpose()
     }
 
     /// Checks that an existing member has its data before it starts. Without data it would forget its votes.
@@ -153,7 +163,8 @@ impl Machines {
             return Ok(());
         };
         // etcd does not find what a recovery has put aside.
-        let problem = match disk.filter(|disk| disk.state != DiskState::PutAside) {
+        let problem = match disk.map(|it| it.disk).filter(|disk| disk.state != DiskState::PutAside)
+        {
             None => "has no data".to_owned(),
             Some(Disk { member, cluster, .. })
                 if (member, Some(cluster)) != (live.id, job.cluster) =>

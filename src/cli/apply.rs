@@ -10,6 +10,7 @@ use crate::action::{Kind, MemberCall};
 use crate::apply::RunOptions;
 use crate::apply::live::{Access, perform_document};
 use crate::cli::args::{Apply, Format, Lock, command_line};
+use crate::cli::backup::warn_of_v2_keys;
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::live::look_for;
@@ -77,6 +78,9 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         console.report(&plan.check_safe_now()?);
         let options = options(args, &plan)?;
         console.report(&machines.check(&steps_left(&plan, &cluster).await).await?);
+        if plan.goal().has_backup {
+            warn_of_v2_keys(&cluster, &plan.base, Some(&wanted), console).await;
+        }
         confirm(&plan, args, console)?;
         if !plan.base.standing().has_quorum() {
             let what = "whether the data has changed since this plan was made";

@@ -16,11 +16,13 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::live::look;
 use crate::cli::{Exit, block_on, until_interrupted};
-use crate::etcd::backup_source;
+use crate::etcd::{Cluster, backup_source};
 use crate::finding::Finding;
 use crate::json;
 use crate::member::{ClusterId, Health};
+use crate::observation::Observation;
 use crate::report::OUTPUT_VERSION;
+use crate::v2;
 
 use names::Names;
 use verify::{Verified, row};
@@ -67,6 +69,7 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
         let message = format!("the backup may lack the last writes: {source} is {}", source.health);
         console.report(&[Finding::warning("W0470", message)]);
     }
+    warn_of_v2_keys(&cluster, &live, wanted.as_ref(), console).await;
     let revision = cluster.revision(endpoint).await?;
     let name = wanted.as_ref().map(|wanted| wanted.topology.cluster.name.as_str());
     let names = Names::new(name, live.cluster_id);
@@ -107,6 +110,17 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     }
     pruned.transpose()?;
     Ok(Exit::Done)
+}
+
+/// Says before a backup if the cluster has keys that no backup holds.
+pub(super) async fn warn_of_v2_keys(
+    cluster: &Cluster,
+    live: &Observation,
+    wanted: Option<&Wanted>,
+    console: Console,
+) {
+    let topology = wanted.map(|wanted| &wanted.topology);
+    console.report(v2::warning("the backup", &cluster.v2_keys(live).await, topology).as_slice());
 }
 
 /// Empty: the working directory.

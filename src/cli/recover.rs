@@ -14,10 +14,11 @@ use crate::etcd::Cluster;
 use crate::finding::{Finding, Severity};
 use crate::json;
 use crate::machines::Machines;
-use crate::machines::data::{Replay, inspect, read_backup};
+use crate::machines::data::{Replay, inspection, read_backup};
 use crate::member::Name;
 use crate::recovery::{self, RecoveryOptions};
-use crate::survey::{Backup, Disk, Survey};
+use crate::survey::{Backup, Survey};
+use crate::v2::{self, Inspection, Witness};
 
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
 pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -30,16 +31,21 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         lost: args.lost.iter().map(|name| name.as_str().into()).collect(),
         ..Survey::default()
     };
+    let mut options = RecoveryOptions { in_place: args.in_place, v2_keys: Vec::new() };
     block_on(async {
-        let (disks, unseen) = machines.disks(&wanted.topology).await;
+        let (mut disks, unseen) = machines.inspections(&wanted.topology).await;
         // A host that cannot be inspected is only a warning: its member counts as unseen.
         let warning = |finding| Finding { severity: Severity::Warning, ..finding };
         console.report(&unseen.into_iter().map(warning).collect::<Vec<_>>());
-        survey.disks = disks;
         for (name, path) in &args.disk {
             let name = Name::from(name.as_str());
-            let disk = Disk::from_json(&name, &file::text(path)?)?;
-            survey.disks.insert(name, disk);
+            let disk = Inspection::from_json(&name, &file::text(path)?)?;
+            disks.insert(name, disk);
+        }
+        for (member, found) in disks {
+            let name = format!("the disk of `{member}`");
+            options.v2_keys.extend(found.as_ref().map(|it| Witness { name, keys: it.v2_keys }));
+            survey.disks.insert(member, found.map(|it| it.disk));
         }
         settings.lost = recovery::recover(&wanted.topology, &survey, &wanted.source).base;
         // Ask every member that a disk or the backup lists: it may have moved, or be missing from the file.
@@ -51,15 +57,18 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         let is_unknown = settings.lost.members.is_empty();
         let is_silence =
             |it: &Finding| it.severity == Severity::NotYet && (it.code != "E0480" || is_unknown);
-        survey.live = match look_until_settled(&Cluster::new(settings)?).await {
-            Ok(live) => Some(live),
+        let cluster = Cluster::new(settings)?;
+        survey.live = match look_until_settled(&cluster).await {
+            Ok(live) => {
+                options.v2_keys.extend(cluster.v2_keys(&live).await);
+                Some(live)
+            }
             // Continue only if no member answers. A member that rejects us may be alive.
             Err(findings) if findings.iter().all(is_silence) => None,
             Err(findings) => return Err(findings),
         };
         Ok(())
     })?;
-    let options = RecoveryOptions { in_place: args.in_place };
     let plan = recovery::document(&wanted.topology, &survey, &wanted.source, &options)
         .with_policy(&wanted.extra_policy);
     Results::from(&plan).write(&args.output)?;
@@ -94,7 +103,7 @@ fn backup(args: &Recover) -> Result<Option<Backup>, Vec<Finding>> {
 
 /// `etcdplan inspect`: what a data directory holds, as JSON for people and for `recover --disk`.
 pub(super) fn inspect_disk(args: &DataDir, console: Console) -> Result<Exit, Vec<Finding>> {
-    let disk = inspect(&args.dir, args.wal_dir.as_deref())?;
+    let disk = inspection(&args.dir, args.wal_dir.as_deref())?;
     console.print_json(&json::write(&disk))
 }
 
@@ -102,6 +111,12 @@ pub(super) fn inspect_disk(args: &DataDir, console: Console) -> Result<Exit, Vec
 pub(super) fn salvage_disk(args: &Salvage, console: Console) -> Result<Exit, Vec<Finding>> {
     let DataDir { dir, wal_dir } = &args.data;
     let (wal_dir, quota) = (wal_dir.as_deref(), args.quota_backend_bytes);
+    if args.out.is_some()
+        && let Some(found) = inspection(dir, wal_dir)?
+    {
+        let disk = Witness { name: "this disk".to_owned(), keys: found.v2_keys };
+        console.report(v2::warning("the database file", &[disk], None).as_slice());
+    }
     let replay = Replay { data_dir: dir, wal_dir, etcd: &args.etcd, quota };
     let disk = block_on(until_interrupted(async {
         Ok(match &args.out {

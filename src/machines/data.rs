@@ -9,6 +9,7 @@ mod in_place;
 mod members;
 mod message;
 mod salvage;
+mod v2;
 mod wal;
 
 use std::ffi::OsStr;
@@ -22,9 +23,10 @@ use rustix::io::Errno;
 use crate::finding::Finding;
 use crate::member::ClusterId;
 use crate::survey::{Disk, DiskState, Flaw, ListedMember, Log};
+use crate::v2::{Inspection, V2Keys};
 
 use database::Database;
-use members::Members;
+use members::{Members, Snapshot};
 use wal::Wal;
 
 pub use backup::read_backup;
@@ -35,7 +37,15 @@ pub use salvage::salvage;
 /// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery has put aside. `None`: it has no
 /// data. `wal_dir` is etcd's `--wal-dir`, if set.
 pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<Disk>, Finding> {
-    Ok(Directories::find(data_dir, wal_dir)?.map(|(_, disk)| disk))
+    Ok(inspection(data_dir, wal_dir)?.map(|found| found.disk))
+}
+
+/// [`inspect`], and whether there are v2 keys.
+pub(crate) fn inspection(
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+) -> Result<Option<Inspection>, Finding> {
+    Ok(Directories::find(data_dir, wal_dir)?.map(|(_, found)| found))
 }
 
 /// The name that a recovery gives to the `member` directory and to a separate WAL directory (`put_aside.sh`).
@@ -54,7 +64,10 @@ struct Directories {
 
 impl Directories {
     /// Prefers the data in place, then the data put aside last. Indexes are not comparable across clusters.
-    fn find(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<(Self, Disk)>, Finding> {
+    fn find(
+        data_dir: &Path,
+        wal_dir: Option<&Path>,
+    ) -> Result<Option<(Self, Inspection)>, Finding> {
         let candidates = Self::candidates(data_dir, wal_dir).map_err(unreadable(data_dir))?;
         let found = candidates.into_iter().map(|place| Ok(place.read()?.map(|disk| (place, disk))));
         let found = found.collect::<Result<Vec<_>, Finding>>()?.into_iter().flatten();
@@ -78,7 +91,7 @@ impl Directories {
         Ok(directories.collect())
     }
 
-    fn read(&self) -> Result<Option<Disk>, Finding> {
+    fn read(&self) -> Result<Option<Inspection>, Finding> {
         let path = self.snapshots.join("db");
         let mut wal = Wal::read(&self.wal).map_err(unreadable(&self.wal))?;
         let database = Database::open(&path).ok();
@@ -96,10 +109,11 @@ impl Directories {
             false if self.is_aside => DiskState::PutAside,
             false => DiskState::Stopped,
         };
-        let (begin, members) = self.snapshot(&wal).unwrap_or_default();
+        let (begin, Snapshot { members, v2_names }) = self.snapshot(&wal).unwrap_or_default();
         let is_seen = |flaw: &Flaw| state != DiskState::Runs || *flaw == Flaw::LostData;
         let whole = database.as_ref().filter(|it| state == DiskState::Runs || it.is_whole());
         let flaw = self.flaw(begin, &wal, whole).filter(is_seen);
+        let v2_keys = v2_keys(begin, v2_names, &wal, flaw);
         let (member, cluster) = wal.owner.unwrap_or_default();
         let disk = Disk { member, cluster, state, flaw, ..Disk::default() };
         let index = database.as_ref().map(Database::index).unwrap_or_default();
@@ -107,16 +121,18 @@ impl Directories {
             let terms = [(index, database.term().unwrap_or_default())].into();
             let log = Log { terms, last: index, committed: index, beginning: None };
             let members = database.members();
-            return Ok(Some(Disk { log, lists: [members.clone(), members], ..disk }));
+            let disk = Disk { log, lists: [members.clone(), members], ..disk };
+            return Ok(Some(Inspection { disk, v2_keys }));
         }
         // The WAL's commit index can lag. Every entry applied to the database is committed too.
         wal.log.committed = wal.log.committed.max(index).min(wal.log.last);
-        Ok(Some(Disk { lists: lists(begin, members, &wal), log: wal.log, ..disk }))
+        let disk = Disk { lists: lists(begin, members, &wal), log: wal.log, ..disk };
+        Ok(Some(Inspection { disk, v2_keys }))
     }
 
-    /// The index and member list of the newest readable snapshot that the log refers to. Older entries may be
+    /// The index and content of the newest readable snapshot that the log refers to. Older entries may be
     /// gone from the log.
-    fn snapshot(&self, wal: &Wal) -> Option<(u64, Members)> {
+    fn snapshot(&self, wal: &Wal) -> Option<(u64, Snapshot)> {
         let is_committed = |index| index <= wal.log.committed;
         let newest_first = wal.snapshots.iter().rev().filter(|it| is_committed(it.index));
         newest_first.filter(|it| it.index > 0).find_map(|it| {
@@ -169,6 +185,16 @@ fn lists(begin: u64, mut members: Members, wal: &Wal) -> [Vec<ListedMember>; 2] 
         }
         members.values().cloned().collect()
     })
+}
+
+/// Whether there are v2 keys after all entries are applied.
+fn v2_keys(begin: u64, mut names: v2::TopLevel, wal: &Wal, flaw: Option<Flaw>) -> V2Keys {
+    wal.v2_writes.range(begin + 1..).for_each(|(_, write)| write.apply(&mut names));
+    match flaw {
+        _ if !names.is_empty() => V2Keys::Present,
+        None | Some(Flaw::LostDatabase) => V2Keys::Absent,
+        Some(_) => V2Keys::Unknown,
+    }
 }
 
 /// What follows `name` in a file's name: nothing, or the id of the cluster whose data was put aside.

@@ -4,6 +4,7 @@ use crate::finding::Finding;
 use crate::quorum::Standing;
 use crate::recovery::roster::{Old, Roster};
 use crate::survey::{Backup, DiskState};
+use crate::v2::{self, Witness};
 
 /// Every acknowledged write is in the logs of a quorum. With fewer logs, some writes may be missing.
 pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
@@ -38,6 +39,17 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
             .details((!names.is_empty()).then(|| format!("its members: {}", names.join(", "))))
     });
     [lacks].into_iter().chain(foreign).collect()
+}
+
+/// A restore takes the database alone.
+pub(super) fn v2_keys_are_lost(
+    roster: &Roster<'_>,
+    seed: &Old<'_>,
+    witnesses: &[Witness],
+) -> Option<Finding> {
+    let finding = v2::warning("the new cluster", witnesses, Some(roster.topology))?;
+    let can_keep = roster.survey.backup.is_none() && seed.startable().is_some();
+    Some(if can_keep { finding.help("to keep them: `--in-place`") } else { finding })
 }
 
 /// Warns about members that have data but are not started, and says what to do about each.

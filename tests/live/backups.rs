@@ -72,6 +72,7 @@ fn backups_are_rotated_and_verified() {
             assert_eq!(output.status.code(), Some(code), "{output:?}");
             serde_json::from_slice::<Value>(&output.stdout).unwrap_or_default()
         };
+        assert!(!stage.run("backup -f test.yaml .", 0).contains("Warning"));
         let (first, second) = (run("-f test.yaml b", 0), run("-f test.yaml -o b", 0));
         for other in [
             "test-2-2020-01-01T000000Z.db",

@@ -136,3 +136,42 @@ fn a_learner_goes_on_in_place_after_failed_attempts() {
         assert_is_back(&stage, 4, &before);
     }
 }
+
+#[test]
+fn the_loss_of_v2_keys_is_announced() {
+    let warns = |stage: &Stage, line: &str| stage.run(line, 0).contains("W0489");
+    for program in Program::all().into_iter().filter(has_v2) {
+        let servers = Servers::start(&program, 1, None, &["--enable-v2", "--snapshot-count=20"]);
+        let mut stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
+        stage.write("m1");
+        let data = stage.servers.data_dir(1).display().to_string();
+        let inspect = |stage: &Stage| stage.run(&format!("inspect {data}"), 0);
+        for (request, is_left) in [
+            ("GET /v2/keys/", false),
+            ("PUT /v2/keys/a/b?value=1", true),
+            ("DELETE /v2/keys/a", true),
+            ("DELETE /v2/keys/a?recursive=true", false),
+            ("PUT /v2/keys/c?value=1", true),
+        ] {
+            http(&stage, 1, request, "");
+            assert_eq!(warns(&stage, "backup -f test.yaml ."), is_left, "{request}");
+            assert_eq!(inspect(&stage).contains("present"), is_left, "{request}");
+        }
+        edit(&stage, "policy: {", "policy: { backupDir: plans,");
+        assert!(warns(&stage, "apply -f test.yaml --yes --restart m1 --allow-outage --until 1"));
+
+        // Now the key is in a snapshot, and no member answers. The new address calls for a restore.
+        (0..50).for_each(|_| drop(http(&stage, 1, "POST /v3/kv/put", LAST)));
+        stage.servers.kill(1);
+        stage.write("m1@2");
+        let recover = |disk: String| {
+            fs::write(stage.folder.path().join("m1.json"), disk).unwrap();
+            stage.run("recover -f test.yaml --disk m1=m1.json", 0)
+        };
+        assert!(recover(inspect(&stage)).contains("they are on the disk of `m1`"));
+        assert!(recover(inspect(&stage).replace("v2Keys", "other")).contains("could not check"));
+        assert!(!recover(inspect(&stage).replace("present", "absent")).contains("W0489"));
+        let etcd = program.path("etcd").display().to_string();
+        assert!(warns(&stage, &format!("salvage {data} -o salvaged.db --etcd {etcd}")));
+    }
+}

@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::message::{encode, number, numbers, part, parts};
+use super::v2;
 use crate::member::{MemberId, Role};
 use crate::survey::ListedMember;
 use crate::url::{Url, Urls};
@@ -40,9 +41,16 @@ pub(super) struct Attributes {
     is_learner: bool,
 }
 
-/// The members in a snapshot file (`snappb.Snapshot` around `raftpb.Snapshot`). None: it cannot be read,
+/// What a raft snapshot holds.
+#[derive(Debug, Default)]
+pub(super) struct Snapshot {
+    pub members: Members,
+    pub v2_names: v2::TopLevel,
+}
+
+/// Reads a snapshot file (`snappb.Snapshot` around `raftpb.Snapshot`). None: it cannot be read,
 /// and etcd does not rely on it either.
-pub(super) fn in_snapshot(path: &Path) -> Option<Members> {
+pub(super) fn in_snapshot(path: &Path) -> Option<Snapshot> {
     let file = fs::read(path).ok()?;
     let snapshot = part(&file, 2);
     if u64::from(crc32c::crc32c(snapshot)) != number(&file, 1) {
@@ -64,7 +72,7 @@ pub(super) fn in_snapshot(path: &Path) -> Option<Members> {
         ConfChange::List(MemberId(id), role, attributes(id, "raftAttributes")).apply(&mut members);
         ConfChange::Describe(MemberId(id), attributes(id, "attributes")).apply(&mut members);
     }
-    Some(members)
+    Some(Snapshot { members, v2_names: v2::in_store(&store) })
 }
 
 /// Parses a member stored in the database, where its role may be wrong (etcd issue 19557).

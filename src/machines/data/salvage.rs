@@ -20,6 +20,7 @@ use super::{Directories, entries};
 use crate::finding::Finding;
 use crate::member::Role;
 use crate::survey::{Disk, DiskState, Flaw, ListedMember};
+use crate::v2::Inspection;
 
 /// Runs etcd until standard input is closed, which also happens if this process dies.
 const UNTIL_CLOSED: &str = r#"exec 3<&0; "$@" & etcd=$!; { cat <&3; kill $etcd; } & wait $etcd"#;
@@ -61,7 +62,7 @@ pub(super) fn stopped(
 ) -> Result<(Directories, Disk), Finding> {
     let place = data_dir.display();
     let found = Directories::find(data_dir, wal_dir)?;
-    let (directories, disk) =
+    let (directories, Inspection { disk, .. }) =
         found.ok_or_else(|| Finding::refusal("E0485", format!("`{place}` has no etcd data")))?;
     if disk.state == DiskState::Runs {
         return Err(Finding::refusal("E0341", format!("etcd runs on `{place}`")).help("stop it"));

@@ -11,6 +11,7 @@ use std::{fs, io};
 use super::entries;
 use super::members::ConfChange;
 use super::message::{encode, number, part};
+use super::v2::V2Write;
 use crate::member::{ClusterId, MemberId};
 use crate::survey::{Log, LogPosition};
 
@@ -24,6 +25,7 @@ pub(super) struct Wal {
     pub(super) snapshots: Vec<LogPosition>,
     /// How its entries change the member list, by their index.
     pub(super) changes: BTreeMap<u64, ConfChange>,
+    pub(super) v2_writes: BTreeMap<u64, V2Write>,
     pub(super) is_damaged: bool,
     /// The term of the vote, which may be later than that of the last entry.
     term: u64,
@@ -133,6 +135,8 @@ impl Wal {
                 kind != ConfChange::KIND && !data.is_empty() && self.log.terms.contains_key(&1);
             self.log.beginning = is_it.then(|| (index, crc32c::crc32c(data)));
         }
+        self.v2_writes.split_off(&index);
+        self.v2_writes.extend(V2Write::read(data).map(|write| (index, write)));
         let change = ConfChange::read(kind, data);
         self.changes.extend(change.map(|change| (index, change)));
     }

@@ -1,0 +1,36 @@
+//! Asks members whether they have keys of the v2 API. They answer that without a quorum.
+
+use futures_util::future::join_all;
+use serde_json::Value;
+
+use super::Cluster;
+use super::connect::Encoding;
+use crate::observation::Observation;
+use crate::v2::{V2Keys, WITHOUT_V2, Witness};
+
+impl Cluster {
+    /// What each member says that answered in this look.
+    pub(crate) async fn v2_keys(&self, live: &Observation) -> Vec<Witness> {
+        let answers = live.members.iter().map(async |member| {
+            let endpoint = member.endpoint.as_ref()?;
+            let keys = if member.version >= Some(WITHOUT_V2) {
+                V2Keys::Absent
+            } else {
+                let page = self.connector.page(endpoint, "/v2/keys/", Encoding::Identity).await;
+                page.map_or(V2Keys::Unknown, |page| in_listing(&page))
+            };
+            Some(Witness { name: format!("`{member}`"), keys })
+        });
+        join_all(answers).await.into_iter().flatten().collect()
+    }
+}
+
+fn in_listing(page: &str) -> V2Keys {
+    match page.parse::<Value>().unwrap_or_default().get("node") {
+        Some(root) if root.get("nodes").is_some() => V2Keys::Present,
+        Some(_) => V2Keys::Absent,
+        None if page.starts_with("404 page not found") => V2Keys::NotServed,
+        // The v2 API has users of its own, and may ask for one.
+        None => V2Keys::Unknown,
+    }
+}

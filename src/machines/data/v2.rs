@@ -1,0 +1,65 @@
+//! Finds the keys of the v2 API. Clients' keys are below `/1` of etcd's v2 store, and its own below `/0`.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::message::{number, part};
+
+/// The names at the top level of the clients' keys. Those of directories end in a slash.
+pub(super) type TopLevel = BTreeSet<String>;
+
+/// How a log entry changes the top level. In doubt, a write has succeeded and a deletion has not.
+#[derive(Debug)]
+pub(super) enum V2Write {
+    Set(String),
+    Delete { name: String, is_recursive: bool },
+}
+
+/// The fields of `etcdserverpb.Request`.
+const METHOD: u32 = 2;
+const PATH: u32 = 3;
+const DIR: u32 = 5;
+const PREV_VALUE: u32 = 6;
+const PREV_INDEX: u32 = 7;
+const RECURSIVE: u32 = 12;
+
+impl V2Write {
+    pub(super) fn read(request: &[u8]) -> Option<Self> {
+        let path = String::from_utf8_lossy(part(request, PATH).strip_prefix(b"/1")?);
+        let path = path.trim_matches('/');
+        let top = path.split('/').next()?;
+        let is_certain = part(request, PREV_VALUE).is_empty() && number(request, PREV_INDEX) == 0;
+        match part(request, METHOD) {
+            b"PUT" if top == path && number(request, DIR) == 0 => Some(Self::Set(top.to_owned())),
+            b"PUT" | b"POST" => Some(Self::Set(format!("{top}/"))),
+            b"DELETE" if top == path && is_certain => {
+                let is_recursive = number(request, RECURSIVE) == 1;
+                Some(Self::Delete { name: top.to_owned(), is_recursive })
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) fn apply(&self, names: &mut TopLevel) {
+        match self {
+            Self::Set(name) => drop(names.insert(name.clone())),
+            Self::Delete { name, is_recursive } => {
+                names.remove(name);
+                if *is_recursive {
+                    names.remove(&format!("{name}/"));
+                }
+            }
+        }
+    }
+}
+
+/// The top level in the store of a raft snapshot.
+pub(super) fn in_store(store: &Value) -> TopLevel {
+    let nodes = store.pointer("/Root/Children/1/Children").and_then(Value::as_object);
+    let name = |(name, node): (&String, &Value)| {
+        let is_directory = node.get("Children").is_some_and(Value::is_object);
+        if is_directory { format!("{name}/") } else { name.clone() }
+    };
+    nodes.into_iter().flatten().map(name).collect()
+}
