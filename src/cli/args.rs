@@ -400,6 +400,10 @@ pub(super) fn command_line(start: &[&str], left_out: &[&str]) -> String {
 }
 
 #[cfg(test)]
+#[path = "../../tests/unit/released_args.rs"]
+mod released;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
