@@ -4,7 +4,7 @@
 //! information that the words and signs do not.
 
 use anstyle::{AnsiColor, Style as Ink};
-use textwrap::{Options, WordSplitter};
+use textwrap::{Options, WordSeparator, WordSplitter};
 
 use crate::finding::{Finding, Severity};
 use crate::report::aligned::{ALARM, aligned, bare, colour};
@@ -93,6 +93,7 @@ fn wrap(margin: &str, text: &Text) -> Vec<String> {
     let options = Options::new(WIDTH)
         .initial_indent(margin)
         .subsequent_indent(margin)
+        .word_separator(WordSeparator::AsciiSpace)
         .word_splitter(WordSplitter::NoHyphenation)
         .break_words(false);
     let text = text.write(|style, run| match style {

@@ -13,6 +13,7 @@
 )]
 
 mod bed;
+mod interruptions;
 mod stories;
 mod supervisors;
 

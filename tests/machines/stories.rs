@@ -14,6 +14,7 @@ pub(crate) const ALL: &[(&str, fn())] = &[
     ("settings that somebody else writes are only checked", settings_are_checked),
     ("a member is added", a_member_is_added),
     ("a member is restarted", a_member_is_restarted),
+    ("a replacement continues after every step", crate::interruptions::a_replacement_continues),
     ("a leftover force-new-cluster is refused", force_new_cluster_is_refused),
     ("a dead member is replaced", a_dead_member_is_replaced),
     ("a reboot changes nothing", a_reboot_changes_nothing),
