@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::finding::Finding;
+use crate::json;
 use crate::member::{MemberId, Role};
 use crate::observation::{LiveMember, Observation};
 use crate::quorum::Standing;
@@ -13,7 +14,7 @@ use crate::text::Text;
 
 /// The result of comparing the members' data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Comparison {
     /// Members grouped by their data; empty unless a difference was proven.
@@ -22,6 +23,9 @@ pub struct Comparison {
     /// What could not be compared, and why.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unchecked: Vec<Text>,
+    /// Whether the voters gave no hashes that can be compared.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub by_revision_only: bool,
 }
 
 /// Members between which no difference was found.
@@ -69,6 +73,12 @@ impl Comparison {
     /// The difference that was found, if the majority is to be trusted.
     pub(crate) fn by_majority(&self) -> Option<Divergence> {
         (self.groups.len() > 1).then(|| Divergence { groups: self.groups.clone(), trust: None })
+    }
+
+    /// Says that a difference at the same revision would not have shown. That is usual, so it is no warning.
+    pub(crate) fn limit(&self) -> Option<Text> {
+        (self.by_revision_only && self.groups.is_empty())
+            .then(|| "The members' data was compared by revision, not by content.".into())
     }
 
     /// Says what was not compared.
@@ -119,9 +129,9 @@ impl Divergence {
         }
         let (others, flag) = (names(differing.clone(), ", "), names(differing, ","));
         let message = format!("the data of {others} differs from that of {}", names(trusted, ", "));
-        let finding = Finding::refusal("E0338", message)
-            .details(self.evidence(live))
-            .help(format!("replace what differs, which keeps its data aside: `--replace {flag}`"));
+        let finding = Finding::refusal("E0338", message).details(self.evidence(live)).help(
+            format!("replace what differs while it runs, which keeps its data: `--replace {flag}`"),
+        );
         if self.trust.is_some() {
             return finding;
         }
@@ -130,9 +140,9 @@ impl Divergence {
 
     /// A line for each group.
     pub(crate) fn evidence(&self, live: &Observation) -> Vec<String> {
-        let line =
+        let describe =
             |it: &DataGroup| format!("{}: {}", names(it.listed(live), ", "), it.evidence.as_str());
-        let mut lines: Vec<_> = self.groups.iter().map(line).collect();
+        let mut lines: Vec<_> = self.groups.iter().map(describe).collect();
         lines.sort();
         lines
     }

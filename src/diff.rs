@@ -164,9 +164,10 @@ fn difference(
     let versions = live.version.zip(topology.cluster.version);
     let upgraded = versions.is_some_and(|(old, new)| old != new);
     let is_copied = machine == Machine::Other && wanted.data == DataPolicy::Copy;
-    // A member that is down and has its new peer URLs only needs to start there.
+    // With three voters or more, the peer URLs change after the copy: only the start is left then.
     let is_down = matches!(live.health, Health::Dead | Health::Unknown);
-    let has_data_to_move = live.health != Health::Corrupt && (readdressed || !is_down);
+    let has_moved = is_down && !readdressed && topology.voters().count() > 2;
+    let has_data_to_move = live.health != Health::Corrupt && !has_moved;
     // A learner and an unstarted member have nothing to lose: a new one takes their place.
     let stays = votes && started;
     let differences = [

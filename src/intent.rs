@@ -13,8 +13,14 @@ use crate::comparison::Divergence;
 use crate::member::MemberId;
 use crate::observation::Observation;
 
-/// The members that a plan has restarted, each with the start time of the new process if it reports one.
-pub type Restarted = BTreeMap<MemberId, Option<u64>>;
+/// How far the restarts of a plan have come.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub struct Restarted {
+    /// The members that were restarted, each with the start time of the new process if it reports one.
+    pub(crate) done: BTreeMap<MemberId, Option<u64>>,
+    /// The members whose restart was asked for and not seen yet, each with the start time of the old process.
+    pub(crate) asked: BTreeMap<MemberId, u64>,
+}
 
 /// What an unfinished apply was planned from. Its steps are planned again from the operator's own file, and
 /// only compared with these: whoever can write to the cluster cannot add one.
@@ -29,7 +35,7 @@ pub struct Intent {
     pub(crate) topology_digest: String,
     /// The plan's steps.
     pub(crate) steps: Vec<Action>,
-    /// The restarts that are done.
+    /// Its restarts.
     pub(crate) restarted: Restarted,
 }
 

@@ -177,7 +177,7 @@ impl Known<'_> {
         has_stage(true) && !is_at_old && (is_at_new || !has_stage(false))
     }
 
-    pub(super) fn member(&self, act: &Action) -> Option<&LiveMember> {
+    fn member(&self, act: &Action) -> Option<&LiveMember> {
         self.seen.members.iter().find(|live| self.plan.name(live) == act.member)
     }
 }

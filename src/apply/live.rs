@@ -91,6 +91,7 @@ pub(crate) async fn perform_document(
         data: DataCheck::default(),
         restarts: Restarts::default(),
         record: Record::Unread,
+        lock_wanted_at: Duration::ZERO,
     };
     let end = apply_document(document, options, &mut live).await;
     live.record_end(end.is_ok()).await;
@@ -109,6 +110,8 @@ struct Live<'a, O> {
     /// A local substitute for the lock, used when etcd cannot write keys.
     machine_lock: Option<UnixListener>,
     began: Instant,
+    /// When the wait for the lock began. It begins again after an outage, in which no lease expires.
+    lock_wanted_at: Duration,
     known: Known<'a>,
     document: &'a Document,
     data: DataCheck,
@@ -132,7 +135,6 @@ impl<O: Operator + Send> World for Live<'_, O> {
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
         self.record_intent().await?;
         let (plan, seen) = (self.known.plan, &self.known.seen);
-        self.restarts.before(action, &self.known);
         match &action.kind {
             Kind::Member(call) => {
                 let name = |member: &LiveMember| plan.name(member);
@@ -144,6 +146,7 @@ impl<O: Operator + Send> World for Live<'_, O> {
         if let Some(entry) = plan.topology.member(&action.member).filter(|_| action.kind.starts()) {
             self.access.cluster.wait_for_start(&entry.client_urls).await;
         }
+        self.restarts.asked(action, &self.known);
         self.known.done.push(action.clone());
         Ok(())
     }
@@ -182,7 +185,11 @@ impl<O: Operator + Send> World for Live<'_, O> {
 impl<O: Operator + Send> Live<'_, O> {
     /// Looks at the cluster, while the lock is ours.
     async fn see(&mut self) -> Result<ClusterModel, Vec<Finding>> {
-        self.hold_lock().await?;
+        if let Err(no_lock) = self.hold_lock().await
+            && !self.continues_outage().await
+        {
+            return Err(no_lock.into());
+        }
         let look = self.access.cluster.look().await;
         if let (Ok(seen), Record::Unread) = (&look, &self.record) {
             self.read_intent(seen).await?;
@@ -199,21 +206,43 @@ impl<O: Operator + Send> Live<'_, O> {
 
     /// Keeps the comparison of the members' data current, and says once what it could not check.
     async fn compare_data(&mut self) {
-        let said = self.data.result.unchecked.clone();
+        let said = self.data.result.clone();
         self.data.refresh(&self.access.cluster, &self.known.seen).await;
-        for why in self.data.result.unchecked.iter().filter(|why| !said.contains(why)) {
+        if let (None, Some(limit)) = (said.limit(), self.data.result.limit()) {
+            self.operator.show(Event::Output(&limit));
+        }
+        for why in self.data.result.unchecked.iter().filter(|why| !said.unchecked.contains(why)) {
             let line = format!("the members' data was not compared in full: {}", why.as_str());
             self.operator.show(Event::Output(&line.into()));
         }
     }
 
+    /// Whether an earlier run of this change stopped inside its approved outage. Nobody can take the lock
+    /// until the next steps bring the quorum back.
+    async fn continues_outage(&mut self) -> bool {
+        if !self.document.limits.allow_outage || self.lock.is_some() {
+            return false;
+        }
+        let Ok(seen) = self.access.cluster.look().await else { return false };
+        !seen.standing().has_quorum()
+            && self.read_intent(&seen).await.is_ok()
+            && self.record == Record::Inherited
+    }
+
     /// Takes the lock as soon as there is a quorum, or checks that this run still holds it.
     async fn hold_lock(&mut self) -> Result<(), Finding> {
         let has_quorum = self.known.seen.standing().has_quorum();
-        let Some(wait) = self.access.lock.filter(|_| has_quorum) else { return Ok(()) };
+        let Some(wait) = self.access.lock.filter(|_| has_quorum) else {
+            self.lock_wanted_at = self.now();
+            return Ok(());
+        };
         let Some(lock) = &self.lock else {
             let lock = Lock::take(&self.access.cluster, &self.holder, Duration::ZERO).await;
-            let least = if self.now() < wait { Severity::NotYet } else { Severity::Error };
+            let least = if self.now().saturating_sub(self.lock_wanted_at) < wait {
+                Severity::NotYet
+            } else {
+                Severity::Error
+            };
             let held = |it: Finding| Finding { severity: it.severity.max(least), ..it };
             let Err(Finding { severity: Severity::Warning, message, .. }) = lock else {
                 self.lock = Some(lock.map_err(held)?);
@@ -237,7 +266,17 @@ impl<O: Operator + Send> Live<'_, O> {
             return self.access.machines.perform(&job, &mut on_line).await;
         };
         self.note(Event::Script(&script))?;
-        if self.known.shows(action) || self.operator.confirm().await {
+        // The cluster shows a new process, but not whether the script or a crash began it.
+        let is_shown = self.known.shows(action);
+        if (is_shown && !action.kind.restarts()) || self.operator.confirm().await {
+            return Ok(());
+        }
+        if is_shown {
+            let line = format!(
+                "nobody confirmed this: the next process of {} counts as its restart",
+                action.member
+            );
+            self.operator.show(Event::Output(&line.into()));
             return Ok(());
         }
         Err(Finding::error("E0426", format!("{action} has to be done by hand"))

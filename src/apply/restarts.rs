@@ -4,69 +4,107 @@
 //! for it, and then saw another process. The intent hands that on to the next run. Without evidence, a
 //! restart is repeated.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use crate::action::Action;
 use crate::apply::known::Known;
 use crate::intent::{Intent, Restarted};
-use crate::member::Name;
 use crate::model::{ClusterModel, is_same_process};
 use crate::observation::{LiveMember, Observation};
+use crate::plan::{Performer, Plan, Step};
+
+/// An older restart is repeated: the same command may have another purpose by now, such as new certificates.
+const VALID_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// What a run knows about its restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Restarts {
-    /// The process that the last restart is to replace. A person may not have run the script yet.
-    replacing: Option<Process>,
-    done: Restarted,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Process {
-    member: Name,
-    started_at: u64,
-}
+pub struct Restarts(Restarted);
 
 impl Restarts {
     /// Takes over the restarts of an earlier run of the same change, where their processes still run.
     pub fn resume(&mut self, earlier: &Intent, seen: &Observation, known: &mut Known<'_>) {
-        for step in known.plan.steps.iter().filter(|step| step.action.kind.restarts()) {
-            let Some(live) = step.member_id.and_then(|id| seen.member(id)) else { continue };
-            let Some(&started_at) = earlier.restarted.get(&live.id) else { continue };
-            if live.health.may_run()
-                && is_same_process(&LiveMember { started_at, ..live.clone() }, live)
-            {
-                self.done.insert(live.id, started_at);
+        let Restarted { done, asked } = &earlier.restarted;
+        for (step, live) in restarts(known.plan, seen) {
+            let is_proven = match (done.get(&live.id), asked.get(&live.id)) {
+                (Some(new), _) => may_be(*new, live),
+                (None, Some(old)) => {
+                    !may_be(Some(*old), live) && !shows_old_settings(known.plan, step, live)
+                }
+                (None, None) => false,
+            };
+            if is_proven && live.health.may_run() && !has_expired(live, seen) {
+                self.0.done.insert(live.id, live.started_at);
                 known.done.push(step.action.clone());
             }
         }
     }
 
-    /// The restarts that were seen to be done.
+    /// What the next run needs to know.
     pub fn done(&self) -> Restarted {
-        self.done.clone()
+        self.0.clone()
     }
 
-    /// Notes the process that an action is about to replace.
-    pub(super) fn before(&mut self, action: &Action, known: &Known<'_>) {
-        if action.kind.restarts() {
-            let started_at = known.member(action).and_then(|live| live.started_at);
-            let member = action.member.clone();
-            self.replacing = started_at.map(|started_at| Process { member, started_at });
+    /// Notes the process that an action replaces, once a driver has performed it or a person has its script.
+    pub(super) fn asked(&mut self, action: &Action, known: &Known<'_>) {
+        for (_, live) in
+            restarts(known.plan, &known.seen).filter(|(step, _)| step.action == *action)
+        {
+            let planned = || known.plan.base.member(live.id)?.started_at;
+            self.0.asked.extend(live.started_at.or_else(planned).map(|old| (live.id, old)));
         }
     }
 
-    /// Corrects a look in which the process to replace still runs, and notes the restarts that are done.
+    /// Corrects a look in which the process to replace may still run, and notes the restarts that are done.
     pub fn check(&mut self, cluster: &mut ClusterModel, known: &Known<'_>) {
-        for restart in known.done.iter().filter(|action| action.kind.restarts()) {
-            let Some(live) = known.member(restart) else { continue };
-            let is_old = |old: &Process| {
-                old.member == restart.member && live.started_at == Some(old.started_at)
-            };
-            if let Some(member) = cluster.members.get_mut(&restart.member) {
-                member.settled |= self.replacing.as_ref().is_some_and(is_old);
+        for (step, live) in
+            restarts(known.plan, &known.seen).filter(|(it, _)| known.done.contains(&it.action))
+        {
+            if let (Some(old), Some(member)) =
+                (self.0.asked.get(&live.id), cluster.members.get_mut(&step.action.member))
+            {
+                // A driver has reported success, but a person may not have run the script yet.
+                member.settled |= if step.by == Performer::Hand {
+                    may_be(Some(*old), live) || shows_old_settings(known.plan, step, live)
+                } else {
+                    live.started_at == Some(*old)
+                };
             }
-            if cluster.satisfies(restart) {
-                self.done.entry(live.id).or_insert(live.started_at);
+            if cluster.satisfies(&step.action) {
+                self.0.asked.remove(&live.id);
+                self.0.done.entry(live.id).or_insert(live.started_at);
             }
         }
     }
+}
+
+/// The restarts of a plan, each with its live member.
+fn restarts<'p, 's>(
+    plan: &'p Plan,
+    seen: &'s Observation,
+) -> impl Iterator<Item = (&'p Step, &'s LiveMember)> {
+    let steps = plan.steps.iter().filter(|step| step.action.kind.restarts());
+    steps.filter_map(|step| Some((step, seen.member(step.member_id?)?)))
+}
+
+/// Whether the member's process may be the one that started at this time.
+fn may_be(started_at: Option<u64>, live: &LiveMember) -> bool {
+    is_same_process(&LiveMember { started_at, ..LiveMember::default() }, live)
+}
+
+/// Name, client URLs and quota are the only settings that etcd shows.
+fn shows_old_settings(plan: &Plan, step: &Step, live: &LiveMember) -> bool {
+    let Some(entry) = plan.topology.member(&step.action.member) else { return false };
+    let quota =
+        entry.host.env.get("ETCD_QUOTA_BACKEND_BYTES").and_then(|it| it.parse::<u64>().ok());
+    live.name.as_ref() != Some(&entry.name)
+        || live.client_urls != entry.client_urls
+        || quota.zip(live.quota).is_some_and(|(wanted, has)| wanted != 0 && wanted != has.0)
+}
+
+fn has_expired(live: &LiveMember, seen: &Observation) -> bool {
+    let now = humantime::parse_rfc3339(&seen.observed_at)
+        .ok()
+        .and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+    now.zip(live.started_at)
+        .is_some_and(|(now, then)| now.saturating_sub(Duration::from_millis(then)) > VALID_FOR)
 }

@@ -9,6 +9,7 @@ use crate::apply::restarts::Restarts;
 use crate::diff::pair::fits;
 use crate::finding::Finding;
 use crate::intent::{Intent, Restarted};
+use crate::member::Health;
 use crate::model::ClusterModel;
 use crate::observation::{LiveMember, Observation};
 use crate::plan::document::Document;
@@ -27,19 +28,19 @@ pub fn continue_or_plan(
     let earlier =
         build(&recording_then(intent, &now.live), &options_then(intent, &now.live, options));
     let Some(interrupted) = Interrupted::find(earlier, intent, now, options) else {
-        return fresh.warned(clean_ups_left(intent, &now.live));
+        return with_work_left(fresh, intent, &now.live);
     };
     // A new plan shows the cluster as it is now. But it would take `--replace` to mean the new member.
-    if fresh.applyable && options.requests.replace.is_empty() {
+    if fresh.applyable && (options.requests.replace.is_empty() || interrupted.done == 0) {
         if work(&fresh.steps).eq(work(interrupted.rest())) {
             return fresh;
         }
         if interrupted.has_other_health() {
-            return fresh.warned(clean_ups_left(intent, &now.live));
+            return with_work_left(fresh, intent, &now.live);
         }
     }
     let notice = interrupted.notice(&now.live);
-    interrupted.plan.warned([notice])
+    interrupted.plan.warned(notice)
 }
 
 /// The cluster that the interrupted apply was planned for. With today's index, that apply does not make the
@@ -78,24 +79,33 @@ fn work(steps: &[Step]) -> impl Iterator<Item = &Action> {
     })
 }
 
-/// A new plan knows nothing of members that are already removed.
-fn clean_ups_left(intent: &Intent, now: &Observation) -> Option<Finding> {
-    let has_clean_up = |old: &&LiveMember| {
-        let is_its = |step: &Action| {
+/// Warns of what the unfinished apply has left, where neither the members nor this plan show it.
+fn with_work_left(plan: Document, intent: &Intent, now: &Observation) -> Document {
+    let mut left = Vec::new();
+    for step in intent.steps.iter().filter(|step| step.kind.interrupts()) {
+        let is_its = |old: &&LiveMember| {
             old.name.as_ref() == Some(&step.member) || old.id.to_string() == *step.member
         };
-        intent.steps.iter().any(|step| is_its(step) && step.kind.interrupts())
-    };
-    let hosts = removed(intent, now)
-        .filter(has_clean_up)
-        .map(|old| format!("{old} at `{}`", old.peer_urls));
-    let finding = Finding::warning(
-        "W0423",
-        "the unfinished apply removed members, and may not have stopped them",
-    )
-    .details(hosts)
-    .help("finish that apply first, with its own file and flags");
-    (!finding.details.is_empty()).then_some(finding)
+        let Some(old) = intent.base.members.iter().find(is_its) else { continue };
+        let is_planned =
+            plan.steps.iter().any(|it| it.member_id == Some(old.id) && it.action.kind.takes_down());
+        if now.member(old.id).is_none() {
+            left.push(format!("{old} was removed, and may still run at `{}`", old.peer_urls));
+        } else if step.kind.restarts()
+            && !is_planned
+            && !intent.restarted.done.contains_key(&old.id)
+        {
+            left.push(format!("{old} was to be restarted, and may have its old settings"));
+        }
+    }
+    if left.is_empty() {
+        return plan;
+    }
+    let finding =
+        Finding::warning("W0423", "the unfinished apply has left work that this plan does not do")
+            .details(left)
+            .help("finish that apply first, with its own file and flags");
+    plan.warned(finding)
 }
 
 /// The plan of an unfinished apply, and how far it has come.
@@ -113,11 +123,18 @@ impl Interrupted {
         now: &Recording,
         options: &PlanOptions,
     ) -> Option<Self> {
-        let again = plan.intent(Restarted::new());
-        // Otherwise `--replace` names a member that this apply has added.
+        let again = plan.intent(Restarted::default());
+        // `--replace` means the new member if there was no old one, or the new one has failed.
+        let has_failed = |new: &&LiveMember| {
+            plan.base.member(new.id).is_none()
+                && matches!(new.health, Health::Dead | Health::Corrupt)
+        };
         let replaces_all = options.requests.replace.iter().all(|name| {
             let entry = plan.topology.member(name);
-            entry.is_some_and(|entry| plan.base.members.iter().any(|old| fits(entry, old)))
+            entry.is_some_and(|entry| {
+                plan.base.members.iter().any(|old| fits(entry, old))
+                    && !now.live.members.iter().filter(has_failed).any(|new| fits(entry, new))
+            })
         });
         if again.steps != intent.steps
             || !replaces_all
@@ -125,7 +142,10 @@ impl Interrupted {
         {
             return None;
         }
-        let mut known = Known { plan: &plan, seen: plan.base.clone(), done: Vec::new() };
+        // No look shows a backup, which would hide the steps after it.
+        let backups = intent.steps.iter().filter(|step| matches!(step.kind, Kind::Upkeep(_)));
+        let mut known =
+            Known { plan: &plan, seen: plan.base.clone(), done: backups.cloned().collect() };
         if again.is_same_change(intent) {
             Restarts::default().resume(intent, &now.live, &mut known);
         }

@@ -33,7 +33,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             });
         }
         let status = examine(&cluster, name).await?;
-        console.report(status.unchecked.as_slice());
+        console.report(status.data.warning().as_slice());
         match args.format {
             StatusFormat::Text => console.print(&text(&status.report(), Depth::Normal))?,
             StatusFormat::Json => console.print_json(&json::write(&status.document()))?,
@@ -50,7 +50,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
 async fn examine(cluster: &Cluster, name: Option<&str>) -> Result<Status, Vec<Finding>> {
     let live = look(cluster).await?;
     let data = cluster.compare(&live).await;
-    Ok(Status::new(live, name).compared(&data))
+    Ok(Status::new(live, name).compared(data))
 }
 
 /// Prints a line of JSON for each look, or the text whenever it changes. A failed look is printed too.

@@ -21,7 +21,7 @@ use crate::amount::Size;
 use crate::comparison::{Comparison, DataGroup};
 use crate::member::{Health, Role};
 use crate::observation::{LiveMember, Observation};
-use witness::{FEWEST_SAMPLES, Hash, Sample, Witness, are_level, groups, suspects};
+use witness::{FEWEST_SAMPLES, Hash, Sample, Witness, are_hashed, are_level, groups, suspects};
 
 /// Up to this size a database is always hashed.
 const SMALL: Size = Size(16 << 20);
@@ -42,7 +42,7 @@ impl Cluster {
     pub(crate) async fn compare(&self, live: &Observation) -> Comparison {
         let mut last = self.compare_once(live, false).await;
         for _ in 1..ATTEMPTS {
-            if last == Comparison::default() {
+            if last.groups.is_empty() && last.unchecked.is_empty() {
                 break;
             }
             sleep(PAUSE).await;
@@ -73,7 +73,7 @@ impl Cluster {
         let is_suspect =
             suspects(&witnesses).any(|pair| pair.iter().all(|it| it.role == Role::Voter));
         if is_small || is_suspect || has_differed {
-            self.hash_all(&mut witnesses, is_small).await;
+            Box::pin(self.hash_all(&mut witnesses, is_small)).await;
         }
         let groups = groups(&witnesses);
         let mut unchecked: Vec<_> = witnesses.iter().filter_map(Witness::failure).collect();
@@ -84,7 +84,7 @@ impl Cluster {
                 format!("the revisions of {one} and {other} do not fit, and no hash decides it");
             unchecked.push(doubt.into());
         }
-        Comparison { groups, unchecked }
+        Comparison { groups, unchecked, by_revision_only: !are_hashed(&witnesses) }
     }
 
     async fn sample_all(&self, witnesses: &mut [Witness<'_>]) {

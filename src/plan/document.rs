@@ -84,9 +84,9 @@ impl Document {
         }
     }
 
-    /// This plan with more warnings.
-    pub(crate) fn warned(mut self, warnings: impl IntoIterator<Item = Finding>) -> Self {
-        self.plan.findings.extend(warnings);
+    /// This plan with one more warning.
+    pub(crate) fn warned(mut self, warning: Finding) -> Self {
+        self.plan.findings.push(warning);
         Self::new(self.plan, self.requires)
     }
 }

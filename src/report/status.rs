@@ -26,22 +26,26 @@ pub(crate) struct Status {
     name: Option<String>,
     /// The worst first. Empty: the cluster is healthy.
     pub findings: Vec<Finding>,
-    /// A check that could not run. It says nothing about health.
-    pub unchecked: Option<Finding>,
+    pub data: Comparison,
 }
 
 impl Status {
     pub(crate) fn new(live: Observation, name: Option<&str>) -> Self {
-        Self { findings: problems(&live), live, name: name.map(str::to_owned), unchecked: None }
+        Self {
+            findings: problems(&live),
+            live,
+            name: name.map(str::to_owned),
+            data: Comparison::default(),
+        }
     }
 
     /// Adds what a comparison of the members' data found.
-    pub(crate) fn compared(mut self, data: &Comparison) -> Self {
+    pub(crate) fn compared(mut self, data: Comparison) -> Self {
         if let Some(divergence) = data.by_majority() {
             let finding = divergence.finding(&self.live);
             self.findings.insert(0, Finding { severity: Severity::Error, ..finding });
         }
-        Self { unchecked: data.warning(), ..self }
+        Self { data, ..self }
     }
 
     pub(crate) fn report(&self) -> Report {
@@ -60,7 +64,7 @@ impl Status {
             subject: subject(cluster, &findings),
             facts: facts.into(),
             headline: format!("{}.", live.standing()).into(),
-            notes: unfinished.chain(strangers).collect(),
+            notes: unfinished.chain(strangers).chain(self.data.limit()).collect(),
             findings,
             sections: vec![members(live)],
         }

@@ -22,7 +22,7 @@ pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
     let LastApply { plan_id, by, .. } = live.last_apply.as_ref().filter(|it| !it.finished)?;
     let (plan, by) = (plan_id.as_str(), by.as_str());
     Finding::warning("W0420", format!("an apply has not finished: {by}, plan {plan}"))
-        .help("if it no longer runs, continue: `etcdplan apply -f FILE`")
+        .help("if it no longer runs: run its command again, with the same file and flags")
         .into()
 }
 

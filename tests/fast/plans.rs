@@ -85,7 +85,7 @@ pub(crate) fn inputs<'a>(live: &str, wanted: &'a str) -> Inputs<'a> {
             "data" => {
                 for group in value.split(' ') {
                     let group =
-                        json!({ "members": Vec::from_iter(group.split(',')), "evidence": "" });
+                        json!({ "members": group.split(',').collect::<Vec<_>>(), "evidence": "" });
                     evidence.data.groups.push(serde_json::from_value(group).unwrap());
                 }
             }

@@ -41,12 +41,19 @@ fn crash(stage: &Stage) {
     assert!(shell.stdin(Stdio::null()).status().unwrap().success());
 }
 
+fn edit(stage: &Stage, from: &str, to: &str) {
+    let file = stage.folder.path().join("test.yaml");
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace(from, to)).unwrap();
+}
+
+fn raise_quota(stage: &Stage) {
+    edit(stage, "env: {", "env: { ETCD_QUOTA_BACKEND_BYTES: \"4294967296\",");
+}
+
 #[test]
 fn a_crash_is_not_the_planned_restart() {
     let stage = stage();
-    let file = stage.folder.path().join("test.yaml");
-    let quota = "env: { ETCD_QUOTA_BACKEND_BYTES: \"4294967296\",";
-    fs::write(&file, fs::read_to_string(&file).unwrap().replace("env: {", quota)).unwrap();
+    raise_quota(&stage);
     stage.run("plan -f test.yaml --restart m2 -o plan.json", 0);
     crash(&stage);
     assert_eq!(healthy(&stage, "m2").quota, Some(Size(2 << 30)));
@@ -97,12 +104,51 @@ fn a_member_is_replaced_once_and_cleaned_up() {
 #[test]
 fn a_restart_that_is_recorded_is_not_repeated() {
     let stage = stage();
+    edit(&stage, "policy: {", "policy: { backupDir: backups,");
     let processes = || ["m2", "m3"].map(|name| healthy(&stage, name).started_at);
     let before = processes();
     apply_until(&stage, "--restart m2,m3", "restart");
     let half = processes();
+    assert!(stage.run("plan -f test.yaml", 0).contains("was to be restarted"));
     stage.run("apply -f test.yaml --yes --restart m2,m3", 0);
     for ((before, half), after) in before.into_iter().zip(half).zip(processes()) {
         assert_ne!(before == half, half == after, "each restarts once");
     }
+}
+
+#[test]
+fn a_restart_by_hand_counts_in_the_next_run_unless_old_settings_show() {
+    let stage = stage();
+    edit(&stage, "driver:", "# driver:");
+    let apply = "apply -f test.yaml --yes --restart m2 --step-timeout 2s";
+    for code in [0, 5] {
+        assert!(stage.run(apply, 5).contains("nobody confirmed this"));
+        crash(&stage);
+        healthy(&stage, "m2");
+        stage.run(apply, code);
+        if code == 0 {
+            raise_quota(&stage);
+        }
+    }
+}
+
+#[test]
+fn a_move_continues_inside_its_outage() {
+    let stage = Stage::new(&Program::all().pop().unwrap(), "m2 m3");
+    let before = healthy(&stage, "m2");
+    stage.write("m2@12/copy m3");
+    apply_until(&stage, "--allow-outage", "stop");
+    assert!(stage.run("plan -f test.yaml", 3).contains("[E0212]"));
+    stage.run("apply -f test.yaml --yes --allow-outage", 0);
+    assert_eq!(healthy(&stage, "m2").id, before.id);
+}
+
+#[test]
+fn a_new_member_that_has_failed_is_replaced_again() {
+    let stage = stage();
+    apply_until(&stage, "--replace m2", "start");
+    let learner = healthy(&stage, "m2");
+    stage.kill(&["m2"]);
+    stage.run("apply -f test.yaml --yes --replace m2", 0);
+    assert_ne!(healthy(&stage, "m2").id, learner.id);
 }

@@ -25,7 +25,7 @@ impl<O: Operator + Send> Live<'_, O> {
     /// Takes over what an earlier run of the same change has recorded.
     pub(super) async fn read_intent(&mut self, seen: &Observation) -> Result<(), Finding> {
         let (earlier, own) =
-            (self.access.cluster.intent(seen).await?, self.document.intent(Restarted::new()));
+            (self.access.cluster.intent(seen).await?, self.document.intent(Restarted::default()));
         if let Some(earlier) = earlier.as_ref().filter(|it| it.is_same_change(&own)) {
             self.restarts.resume(earlier, seen, &mut self.known);
         }

@@ -14,6 +14,7 @@
 use etcd_client::proto::PbResponseHeader;
 
 use crate::comparison::DataGroup;
+use crate::member::Role;
 use crate::observation::LiveMember;
 use crate::text::Text;
 use crate::url::Url;
@@ -67,6 +68,13 @@ pub(super) fn are_level(all: &[Witness<'_>]) -> bool {
     last.all(|it| {
         it.revision == first.revision && it.applied == first.applied && it.committed == it.applied
     })
+}
+
+/// Whether the hashes of all voters cover the same revisions.
+pub(super) fn are_hashed(all: &[Witness<'_>]) -> bool {
+    let mut voters = pairs(all)
+        .filter(|(one, other)| [one, other].iter().all(|it| it.member.role == Role::Voter));
+    voters.all(|(one, other)| one.has_hash_of(other).is_some())
 }
 
 /// The pairs of members whose revisions do not fit, and that no equal hashes clear.

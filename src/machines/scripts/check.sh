@@ -26,7 +26,7 @@ files_are_readable() {
 
 # If etcd once ran as root, it left files owned by root, and would exit when it needs them.
 data_is_its_own() {
-  foreign=$(find "$DATA_DIR/member" ! -user "$user" ! -name supervisor-disabled 2>/dev/null | head -n 1)
+  foreign=$(find "$DATA_DIR/member" ! -user "$user" ! -name 'supervisor-*' 2>/dev/null | head -n 1)
   [ "$user" = root ] || [ -z "$foreign" ] ||
     fail "$foreign does not belong to $user" "chown -R $user $DATA_DIR/member"
 }
