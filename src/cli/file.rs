@@ -47,7 +47,7 @@ impl From<&Plan> for Wanted {
     fn from(plan: &Plan) -> Self {
         let (source, topology) = (plan.source.clone(), plan.topology.clone());
         let path = Path::new(&source.file);
-        let now = path.is_file().then(|| self::topology(path));
+        let now = (path.is_file() && !is_descriptor(path)).then(|| self::topology(path));
         // The file was valid when the plan was made, so an error is a change too.
         let changed = now
             .filter(|now| !now.as_ref().is_ok_and(|now| now.source.sha256 == source.sha256))
@@ -209,7 +209,7 @@ pub(super) fn replace(path: &Path, text: &str, mode: u32) -> Result<(), Finding>
 
 /// Whether a file is safe to overwrite: it is empty, or an earlier plan.
 fn is_replaceable(path: &Path) -> bool {
-    read(path).is_ok_and(|bytes| bytes.is_empty() || is_plan(&bytes))
+    !is_descriptor(path) && read(path).is_ok_and(|bytes| bytes.is_empty() || is_plan(&bytes))
 }
 
 fn is_plan(bytes: &[u8]) -> bool {
@@ -222,6 +222,8 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, Finding> {
     let mut bytes = Vec::new();
     let read = if path == Path::new("-") {
         io::stdin().take(LARGEST + 1).read_to_end(&mut bytes)
+    } else if is_descriptor(path) {
+        File::open(path).and_then(|file| file.take(LARGEST + 1).read_to_end(&mut bytes))
     } else {
         open(path)?.take(LARGEST + 1).read_to_end(&mut bytes)
     };
@@ -232,6 +234,12 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, Finding> {
         Ok(_) => Ok(bytes),
         Err(error) => Err(unreadable(path, &error)),
     }
+}
+
+/// Whether the caller names what it has opened itself, as with `<(...)`. A link to such a name does not count.
+fn is_descriptor(path: &Path) -> bool {
+    let is_in = |folder: &str| path.parent() == Some(folder.as_ref());
+    path == Path::new("/dev/stdin") || is_in("/dev/fd") || is_in("/proc/self/fd")
 }
 
 /// Opens a regular file. A pull request can add a symlink to any file on this machine, and errors quote file
