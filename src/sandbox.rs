@@ -18,8 +18,11 @@ use crate::machines::data::entries;
 use crate::machines::{Job, Machines};
 use crate::topology::{Topology, load};
 
-/// The first line of a sandbox's topology file. `down` never deletes a folder without it.
+/// The first line of a sandbox's topology file. `down` never deletes an unmarked folder.
 const MARK: &str = "# An etcdplan sandbox. Change the members below, then plan and apply.\n";
+
+/// The file that the first release wrote instead of [`MARK`].
+const MARK_FILE: &str = ".etcdplan-sandbox";
 
 /// How long to wait for a leader to be elected, or for processes to exit, in tenths of a second.
 const PATIENCE: usize = 300;
@@ -86,16 +89,31 @@ async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
 /// number of processes.
 pub async fn down(folder: &Path) -> Result<usize, Finding> {
     let count = stop(folder).await?;
-    fs::remove_dir_all(folder).map_err(|error| {
+    delete(folder).map_err(|error| {
         Finding::error("E0506", format!("cannot delete `{}`: {error}", folder.display()))
     })?;
     Ok(count)
 }
 
+/// In a sandbox of the first release, files that the user has added stay.
+fn delete(folder: &Path) -> io::Result<()> {
+    if !folder.join(MARK_FILE).is_file() {
+        return fs::remove_dir_all(folder);
+    }
+    for path in ["members", "topology.yaml", MARK_FILE].map(|name| folder.join(name)) {
+        if path.is_dir() {
+            fs::remove_dir_all(path)?;
+        } else if path.exists() {
+            fs::remove_file(path)?;
+        }
+    }
+    if entries(folder)?.is_empty() { fs::remove_dir(folder.canonicalize()?) } else { Ok(()) }
+}
+
 /// [`down`], but the folder stays.
 pub(crate) async fn stop(folder: &Path) -> Result<usize, Finding> {
     let file = fs::read_to_string(folder.join("topology.yaml")).unwrap_or_default();
-    if !file.starts_with(MARK) {
+    if !file.starts_with(MARK) && !folder.join(MARK_FILE).is_file() {
         let message = format!("`{}` is not a sandbox", folder.display());
         return Err(Finding::refusal("E0508", message).help("name its folder: `--dir DIR`"));
     }
@@ -128,10 +146,12 @@ pub(crate) fn processes(folder: &Path) -> Vec<Process> {
     let below = |folder: PathBuf| entries(&folder).unwrap_or_default();
     let running = |place: &Path| {
         let pid = fs::read_to_string(place.join("etcd.pid")).ok()?;
-        let pid = Pid::from_raw(pid.trim().parse().ok()?)?;
-        // The pid may have been reused, so check the working directory.
-        let works_in = fs::read_link(format!("/proc/{}/cwd", pid.as_raw_nonzero())).ok()?;
-        (works_in == place.canonicalize().ok()?).then_some(pid)
+        let pid = Pid::from_raw(pid.split_whitespace().next()?.parse().ok()?)?;
+        // The pid may have been reused, so check the working directory. The first release did not set
+        // that: its processes are known by their log.
+        let link = |name| fs::read_link(format!("/proc/{}/{name}", pid.as_raw_nonzero())).ok();
+        let place = place.canonicalize().ok()?;
+        (link("cwd")? == place || link("fd/2")? == place.join("etcd.log")).then_some(pid)
     };
     let name = |path: &Path| Some(path.file_name()?.to_string_lossy().into_owned());
     let process = |place: PathBuf| {

@@ -22,7 +22,13 @@ pub(super) fn run(args: &Sandbox, console: Console) -> Result<Exit, Vec<Finding>
         Sandbox::Down { dir, keep_data } => block_on(async {
             let ended =
                 if *keep_data { sandbox::stop(dir).await? } else { sandbox::down(dir).await? };
-            let data = if *keep_data { "kept" } else { "deleted" };
+            let data = if *keep_data {
+                "kept"
+            } else if dir.exists() {
+                "has only your own files left"
+            } else {
+                "deleted"
+            };
             console.note(format!("{ended} processes ended, `{}` {data}", dir.display()));
             Ok(Exit::Done)
         }),
