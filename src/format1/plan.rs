@@ -283,6 +283,9 @@ impl SavedPlan {
             observed_at: self.created_at.clone(),
             cluster_id: self.cluster.id.unwrap_or_default(),
             version: *version,
+            // The plan has no index, and only later releases record an apply. So that it undoes none of
+            // them, it counts as older than all.
+            raft_index: Some(0),
             members: members.iter().map(member).collect(),
             leader: members.iter().find(|member| member.leader).map(|member| member.live.id),
             ..Observation::default()

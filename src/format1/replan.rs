@@ -167,3 +167,23 @@ fn stale() -> Finding {
         "this plan has format 1, and this etcdplan does not find the same steps",
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{Observation, SavedPlan};
+    use crate::observation::LastApply;
+
+    #[test]
+    fn another_apply_makes_the_plan_stale() {
+        let text = std::fs::read_to_string("tests/released/7931256/plans/policy.json").unwrap();
+        let plan = SavedPlan::from_json(&text).unwrap().planned_again().unwrap();
+        let is_stale_after = |id: &str, finished| {
+            let last = LastApply { plan_id: id.into(), by: "ci".into(), raft_index: 9, finished };
+            let now =
+                Observation { raft_index: Some(10), last_apply: Some(last), ..plan.base.clone() };
+            now.apply_since(&plan.base, &plan.plan_id).is_some()
+        };
+        assert!(is_stale_after("another", true));
+        assert!(!is_stale_after(&plan.plan_id, false));
+    }
+}
