@@ -73,7 +73,8 @@ fn backups_are_rotated_and_verified() {
             serde_json::from_slice::<Value>(&output.stdout).unwrap_or_default()
         };
         assert!(!stage.run("backup -f test.yaml .", 0).contains("Warning"));
-        let (first, second) = (run("-f test.yaml b", 0), run("-f test.yaml -o b", 0));
+        let (first, second) = (run("-f test.yaml -o b", 0), run("-f test.yaml -o b", 0));
+        run("-f test.yaml b", 0);
         for other in [
             "test-2-2020-01-01T000000Z.db",
             "test-0000000000000007-rev1-20200101T000000Z.db",
@@ -85,7 +86,7 @@ fn backups_are_rotated_and_verified() {
         // A failed backup neither stays nor displaces one.
         run("-f test.yaml -o b --keep 1 --etcdutl /bin/false", 1);
         assert_eq!(run("-f test.yaml -o b --keep 2", 0)["deleted"], json!([first["path"]]));
-        assert_eq!(fs::read_dir(path("b")).unwrap().count(), 6);
+        assert_eq!(fs::read_dir(path("b")).unwrap().count(), 7);
         assert_eq!([&second["revision"], &second["askedAtRevision"]], [2, 2]);
 
         let good = second["path"].as_str().unwrap();
