@@ -17,8 +17,8 @@ async fn programs_read_the_status() {
     let live = until(&connect(&servers), "voters=(m1 m2 m3)").await;
     let mut stage = Stage { servers, folder: TempDir::new().unwrap() };
     stage.write("m1 m2 m3");
-    let line = "status -f test.yaml --format json";
-    let status = |stage: &Stage, code| stage.run(line, code).parse::<Value>().unwrap();
+    let command = "status -f test.yaml --format json";
+    let status = |stage: &Stage, code| stage.run(command, code).parse::<Value>().unwrap();
 
     let healthy = status(&stage, 0);
     let members = live.members.iter().enumerate().map(|(at, member)| {
@@ -59,10 +59,10 @@ async fn programs_read_the_status() {
     }
 
     // Watching outlasts the cluster, and ends with its reader.
-    let mut watch = stage.command(&format!("{line} --watch 100ms"));
+    let mut watch = stage.command(&format!("{command} --watch 100ms"));
     let mut watch = watch.stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(watch.stdout.take().unwrap()).lines();
-    let mut looks = lines.map(|line| line.unwrap().parse::<Value>().unwrap());
+    let mut looks = lines.map(|command| command.unwrap().parse::<Value>().unwrap());
     assert!(looks.any(|look| look["standing"]["voters"] == 3));
     (1..=3).for_each(|i| stage.servers.kill(i));
     assert!(looks.any(|look| look["diagnostics"][0]["code"] == "E0402"));
