@@ -62,7 +62,7 @@ async fn programs_read_the_status() {
     let mut watch = stage.command(&format!("{command} --watch 100ms"));
     let mut watch = watch.stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(watch.stdout.take().unwrap()).lines();
-    let mut looks = lines.map(|command| command.unwrap().parse::<Value>().unwrap());
+    let mut looks = lines.map(|line| line.unwrap().parse::<Value>().unwrap());
     assert!(looks.any(|look| look["standing"]["voters"] == 3));
     (1..=3).for_each(|i| stage.servers.kill(i));
     assert!(looks.any(|look| look["diagnostics"][0]["code"] == "E0402"));
