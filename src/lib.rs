@@ -46,6 +46,7 @@
 //! | [`safety`] [`model`] | the rule book, and the cluster as it judges it |
 //! | [`recording`] [`intent`] [`comparison`] | evidence beside an observation: what an apply began, whose data differs |
 //! | `v2` | whether a cluster has keys of the v2 API, which backups lack |
+//! | `settings` | etcd's settings on a host: read and edited in units, files and manifests |
 //! | [`topology`] [`survey`] [`observation`] | what is wanted, what is on the disks, what is live |
 //! | [`action`] [`finding`] [`quorum`] [`member`] | the terms that all other modules share |
 //! | [`url`] [`version`] [`amount`] [`json`] [`spelling`] [`text`] | values, and how they are read and written |
@@ -91,6 +92,7 @@ pub mod report;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod safety;
 pub mod sandbox;
+mod settings;
 pub mod sim;
 pub mod spelling;
 pub mod survey;

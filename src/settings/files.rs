@@ -1,0 +1,87 @@
+//! The files of a host, as far as they were fetched.
+//!
+//! Which files matter is known only from those that were read. So a reader asks for whatever it needs, and the
+//! probe fetches what was lacking and lets it read again, until nothing is lacking.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
+use std::{fmt, mem};
+
+/// What was fetched from one host. It may hold secrets, so it is never serialized or printed.
+#[derive(Default)]
+pub(crate) struct Files {
+    /// The regular files that each pattern matches, in the order of their bytes.
+    matches: BTreeMap<String, Vec<File>>,
+    lacking: Mutex<BTreeSet<String>>,
+}
+
+/// A regular file, or a link to one.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct File {
+    pub path: String,
+    /// The path without links. It is `/dev/null` for a masked unit or drop-in, whose text is empty.
+    pub real_path: String,
+    /// `None`: it is a binary, very large, or holds a private key.
+    pub text: Option<String>,
+    /// When it last changed, in milliseconds since 1970.
+    pub modified: i64,
+}
+
+/// The new text of a file, which may not exist yet.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct FileEdit {
+    pub path: String,
+    pub text: String,
+}
+
+impl Files {
+    /// The file at this path. `None`: there is none, or it was not fetched yet.
+    pub(crate) fn get(&self, path: &str) -> Option<&File> {
+        self.matching(&Self::literal(path)).first()
+    }
+
+    /// The files that a pattern of the shell matches. `*` does not match a leading dot.
+    pub(crate) fn matching(&self, pattern: &str) -> &[File] {
+        self.matches.get(pattern).map_or_else(
+            || {
+                self.lacking.lock().unwrap_or_else(PoisonError::into_inner).insert(pattern.into());
+                [].as_slice()
+            },
+            Vec::as_slice,
+        )
+    }
+
+    /// The pattern that matches only this path.
+    pub(crate) fn literal(path: &str) -> String {
+        let escaped = |c: char| "\\*?[".contains(c).then_some('\\').into_iter().chain([c]);
+        path.chars().flat_map(escaped).collect()
+    }
+
+    /// The patterns that were asked for in vain since the last call.
+    pub(crate) fn take_lacking(&mut self) -> BTreeSet<String> {
+        mem::take(self.lacking.get_mut().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(crate) fn insert(&mut self, pattern: String, mut files: Vec<File>) {
+        files.sort_by(|one, other| one.path.cmp(&other.path));
+        self.matches.insert(pattern, files);
+    }
+}
+
+impl fmt::Debug for Files {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.matches.values().flatten()).finish()
+    }
+}
+
+impl fmt::Debug for File {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.path)
+    }
+}
+
+impl fmt::Debug for FileEdit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.path)
+    }
+}

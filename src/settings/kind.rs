@@ -1,0 +1,164 @@
+//! The types of etcd's flags from 3.4 to 3.7, and how Go reads their values.
+
+/// The type of a flag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Boolean,
+    Number,
+    Duration,
+    /// Words with commas between them, and a list in the configuration file.
+    List,
+    /// URLs with commas between them, also in the configuration file.
+    Urls,
+    Directory,
+    Text,
+}
+
+/// The flags of each type. `experimental-` is left out, since a flag keeps its type when it loses that.
+const FLAGS: [(Kind, &str); 7] = [
+    (
+        Kind::Boolean,
+        "auto-tls client-cert-auth compact-hash-check-enabled debug \
+         discovery-insecure-skip-tls-verify discovery-insecure-transport \
+         enable-distributed-tracing enable-grpc-gateway enable-lease-checkpoint \
+         enable-lease-checkpoint-persist enable-log-rotation enable-pprof enable-v2 \
+         force-new-cluster initial-corrupt-check initial-election-tick-advance memory-mlock \
+         peer-auto-tls peer-client-cert-auth peer-skip-client-san-verification pre-vote \
+         socket-reuse-address socket-reuse-port stop-grpc-service-on-defrag strict-reconfig-check \
+         txn-mode-write-with-shared-buffer unsafe-no-fsync version",
+    ),
+    (
+        Kind::Number,
+        "auth-token-ttl backend-batch-limit bcrypt-cost bootstrap-defrag-threshold-megabytes \
+         compaction-batch-limit distributed-tracing-sampling-rate election-timeout \
+         heartbeat-interval max-concurrent-streams max-learners max-request-bytes max-snapshots \
+         max-txn-ops max-wals proxy-dial-timeout proxy-failure-wait proxy-read-timeout \
+         proxy-refresh-interval proxy-write-timeout quota-backend-bytes self-signed-cert-validity \
+         snapshot-catchup-entries snapshot-count",
+    ),
+    (
+        Kind::Duration,
+        "backend-batch-interval compact-hash-check-time compaction-sleep-interval \
+         corrupt-check-time discovery-dial-timeout discovery-keepalive-time \
+         discovery-keepalive-timeout discovery-request-timeout downgrade-check-time \
+         grpc-keepalive-interval grpc-keepalive-min-time grpc-keepalive-timeout raft-read-timeout \
+         raft-write-timeout warning-apply-duration warning-unary-request-duration \
+         watch-progress-notify-interval",
+    ),
+    (
+        Kind::List,
+        "cipher-suites client-cert-allowed-hostname discovery-endpoints log-output log-outputs \
+         peer-cert-allowed-cn peer-cert-allowed-hostname",
+    ),
+    (
+        Kind::Urls,
+        "advertise-client-urls initial-advertise-peer-urls listen-client-http-urls \
+         listen-client-urls listen-metrics-urls listen-peer-urls",
+    ),
+    (Kind::Directory, "data-dir wal-dir"),
+    (
+        Kind::Text,
+        "auth-token auto-compaction-mode auto-compaction-retention backend-bbolt-freelist-type \
+         cert-file client-cert-file client-crl-file client-key-file config-file cors discovery \
+         discovery-cacert discovery-cert discovery-fallback discovery-key discovery-password \
+         discovery-proxy discovery-srv discovery-srv-name discovery-token discovery-user \
+         distributed-tracing-address distributed-tracing-instance-id \
+         distributed-tracing-service-name enable-v2v3 feature-gates host-whitelist initial-cluster \
+         initial-cluster-state initial-cluster-token key-file log-format log-level \
+         log-package-levels log-rotation-config-json logger metrics name peer-cert-file \
+         peer-client-cert-file peer-client-key-file peer-crl-file peer-key-file \
+         peer-trusted-ca-file proxy tls-max-version tls-min-version trusted-ca-file v2-deprecation",
+    ),
+];
+
+/// Go's units of time, in nanoseconds.
+const UNITS: [(&str, i64); 8] = [
+    ("h", 3_600_000_000_000),
+    ("m", 60_000_000_000),
+    ("s", 1_000_000_000),
+    ("ms", 1_000_000),
+    ("us", 1_000),
+    ("\u{b5}s", 1_000),
+    ("\u{3bc}s", 1_000),
+    ("ns", 1),
+];
+
+impl Kind {
+    /// `None`: no known release has this flag.
+    pub(super) fn of_flag(flag: &str) -> Option<Self> {
+        let flag = flag.strip_prefix("experimental-").unwrap_or(flag);
+        let has_flag = |(_, flags): &&(Self, &str)| flags.split(' ').any(|known| known == flag);
+        FLAGS.iter().find(has_flag).map(|(kind, _)| *kind)
+    }
+
+    /// The type that the value of an unknown flag suggests.
+    pub(super) fn guessed(value: &str) -> Self {
+        match value {
+            "true" | "false" => Self::Boolean,
+            _ if value.parse::<i64>().is_ok() => Self::Number,
+            _ if nanoseconds(value).is_some() => Self::Duration,
+            _ => Self::Text,
+        }
+    }
+
+    /// Whether etcd refuses the flag with an empty value.
+    pub(super) fn needs_value(self) -> bool {
+        matches!(self, Self::Boolean | Self::Number | Self::Duration)
+    }
+}
+
+/// As `strconv.ParseBool`.
+pub(super) fn boolean(value: &str) -> Option<bool> {
+    match value {
+        "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
+        "0" | "f" | "F" | "false" | "False" | "FALSE" => Some(false),
+        _ => None,
+    }
+}
+
+/// As `strconv.ParseInt` with base 0, for which a leading zero means octal.
+pub(super) fn number(value: &str) -> Option<i128> {
+    let sign = if value.starts_with('-') { -1 } else { 1 };
+    let digits = value.strip_prefix(['-', '+']).unwrap_or(value).replace('_', "").to_lowercase();
+    let (digits, radix) = match digits.split_at_checked(2) {
+        Some(("0x", rest)) => (rest, 16),
+        Some(("0o", rest)) => (rest, 8),
+        Some(("0b", rest)) => (rest, 2),
+        _ => (digits.as_str(), if digits.starts_with('0') { 8 } else { 10 }),
+    };
+    u64::from_str_radix(digits, radix).ok().map(|number| sign * i128::from(number))
+}
+
+/// As `time.ParseDuration`, which has fractions and no days, unlike `humantime`.
+pub(super) fn nanoseconds(value: &str) -> Option<i128> {
+    let sign = if value.starts_with('-') { -1 } else { 1 };
+    let mut rest = value.strip_prefix(['-', '+']).unwrap_or(value);
+    if rest == "0" {
+        return Some(0);
+    }
+    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
+    let mut total = 0;
+    loop {
+        let (amount, after) = rest.split_at(rest.find(|c| !is_numeric(c))?);
+        let (unit, after) = after.split_at(after.find(is_numeric).unwrap_or(after.len()));
+        let (_, scale) = UNITS.iter().find(|(name, _)| *name == unit)?;
+        let (whole, fraction) = amount.split_once('.').unwrap_or((amount, ""));
+        let digits: i64 = format!("{whole}{fraction}").parse().ok()?;
+        let divisor = 10_i128.checked_pow(fraction.len().try_into().ok()?)?;
+        total += i128::from(digits) * i128::from(*scale) / divisor;
+        if after.is_empty() {
+            return Some(sign * total);
+        }
+        rest = after;
+    }
+}
+
+/// A duration as a flag takes it, in the largest unit that leaves no fraction.
+pub(super) fn duration(nanoseconds: i128) -> String {
+    let fits =
+        |(_, scale): &&(&str, i64)| nanoseconds != 0 && nanoseconds % i128::from(*scale) == 0;
+    match UNITS.iter().find(fits) {
+        Some((unit, scale)) => format!("{}{unit}", nanoseconds / i128::from(*scale)),
+        None => "0s".to_owned(),
+    }
+}
