@@ -3,6 +3,8 @@
 //! Planning that file gives `No changes.` if the format can express the live cluster. Anything it cannot
 //! express (two members with one name, a member that never started) gets a comment and a warning.
 
+mod hosts;
+
 use std::collections::BTreeSet;
 
 use crate::finding::Finding;
@@ -11,8 +13,20 @@ use crate::observation::{LiveMember, Observation};
 use crate::topology::Connect;
 use crate::url::{Url, Urls};
 
+pub(crate) use hosts::Reached;
+
 /// Writes a live cluster as a topology file. `name` is the cluster's display name.
 pub fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (String, Vec<Finding>) {
+    adopt_with_hosts(live, name, connect, None)
+}
+
+/// [`adopt`], with the driver `ssh` if the hosts were reached.
+pub(crate) fn adopt_with_hosts(
+    live: &Observation,
+    name: Option<&str>,
+    connect: &Connect,
+    reached: Option<Reached<'_>>,
+) -> (String, Vec<Finding>) {
     let services = Urls::services(live.members.iter().map(|member| &member.client_urls));
     let mut file = File { services, ..File::default() };
     file.line("# yaml-language-server: $schema=topology.v1.json");
@@ -20,13 +34,20 @@ pub fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (Stri
     file.line("apiVersion: etcdplan/v1");
     file.cluster(live, name);
     file.connect(connect);
-    file.line("# driver: { kind: ssh }           # default: apply prints a script for each step on a machine");
-    file.line("# host: { dataDir: /var/lib/etcd }");
+    if let Some(reached) = reached {
+        file.driver(reached);
+    } else {
+        file.line("# driver: { kind: ssh }           # default: apply prints a script for each step on a machine");
+        file.line("# host: { dataDir: /var/lib/etcd }");
+    }
     file.line("members:");
     let mut members: Vec<_> = live.members.iter().collect();
     members.sort_by_key(|member| (member.name.is_none(), &member.name, member.id));
     for member in members {
         file.member(member);
+        if let Some(reached) = reached {
+            file.host(member, reached.hosts);
+        }
     }
     if live.standing().voters.is_multiple_of(2) {
         file.line("policy:");

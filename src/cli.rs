@@ -11,6 +11,7 @@ mod console;
 mod diagnostic;
 mod explain;
 mod file;
+mod hosts;
 mod live;
 mod output;
 mod plan;

@@ -46,6 +46,7 @@
 //! | [`safety`] [`model`] | the rule book, and the cluster as it judges it |
 //! | [`recording`] [`intent`] [`comparison`] | evidence beside an observation: what an apply began, whose data differs |
 //! | `v2` | whether a cluster has keys of the v2 API, which backups lack |
+//! | `hosts` `secret` | what was seen on the hosts, and the values that stay out of every document |
 //! | `settings` | etcd's settings on a host: read and edited in units, files and manifests |
 //! | [`topology`] [`survey`] [`observation`] | what is wanted, what is on the disks, what is live |
 //! | [`action`] [`finding`] [`quorum`] [`member`] | the terms that all other modules share |
@@ -59,6 +60,8 @@
 //! | a rule | one function in `safety/`, listed in `safety.rs` |
 //! | a kind of step | `action.rs`; the compiler then points to the model, the report and the run |
 //! | a way to reach hosts | `DriverKind` in `topology.rs`, and `machines.rs` |
+//! | a place that settings are stored in | a reader and an editor in `settings/` |
+//! | a check of a host | one function in `machines/checks/`, listed in `checks.rs`; its evidence in `machines/probe/` |
 //! | something that a member reports | `observation.rs`, and `etcd/judge.rs` |
 //! | an error code | the place that decides, and a section in `errors.md` |
 
@@ -74,6 +77,7 @@ pub mod diff;
 pub mod etcd;
 pub mod finding;
 mod format1;
+mod hosts;
 #[doc(hidden)]
 pub mod intent;
 pub mod journal;
@@ -92,6 +96,7 @@ pub mod report;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod safety;
 pub mod sandbox;
+mod secret;
 mod settings;
 pub mod sim;
 pub mod spelling;

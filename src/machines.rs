@@ -1,23 +1,31 @@
 //! Work on the machines that etcd runs on.
 //!
+//! ```text
+//! host ── probe ──> facts ── review ──> findings, settings ──> plan ──> guarded script ──> host
+//! ```
+//!
 //! etcd's API cannot start a process. A [`Job`] is the work on a host for one step, and a pure function turns
-//! it into one short shell script. The script is the same whether it runs by hand, locally or over ssh. Each
-//! time it runs, it first checks that it is acting on the right member. The operator's own programs can
-//! replace the scripts. In either case the effect is verified by observing the cluster, whatever the script
-//! or program reports.
+//! it into one shell script. Over ssh, hosts only return raw evidence, and all decisions are made here. By
+//! hand there is no such evidence, so those scripts find their way themselves. The operator's own programs can
+//! replace the scripts. In any case the effect is verified by observing the cluster, whatever the script or
+//! program reports.
 
-mod certificate;
+mod approved;
+mod checks;
 pub mod data;
 mod exec;
 pub mod facts;
 mod force_new_cluster;
 pub mod job;
 pub mod preflight;
+mod probe;
 mod process;
 mod program;
+mod remote;
+mod review;
 pub mod script;
 mod ssh;
-mod supervisor;
+mod wanted;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -29,45 +37,55 @@ use tokio::process::Command;
 
 use crate::action::HostTask;
 use crate::finding::Finding;
+use crate::hosts::MemberChanges;
 use crate::member::Name;
+use crate::secret::Secrets;
 use crate::survey::{Disk, DiskState};
 use crate::text::Text;
-use crate::topology::{Driver, DriverKind, HostDefaults, SettingsPolicy, Topology};
+use crate::topology::{DriverKind, SettingsPolicy, Topology};
 use crate::v2::Inspection;
 
+use exec::Stopped;
+use probe::Gathered;
 use program::{OnLine, Pipe};
-use script::Host;
+use script::{Host, Origin, Runner};
 use ssh::Ssh;
-use supervisor::{Installation, Stopped};
 
 pub use job::Job;
+pub(crate) use review::review;
 pub use script::Script;
 
 /// The machines of a topology, and how they are reached.
 #[derive(Debug)]
 pub struct Machines {
-    /// The cluster's name.
-    cluster: String,
-    driver: Driver,
-    defaults: HostDefaults,
+    topology: Topology,
+    /// The values that the topology withholds.
+    secrets: Secrets,
     /// The folder of the topology file, against which relative paths are resolved.
     folder: PathBuf,
     ssh: Option<Ssh>,
-    /// The settings that each new member inherits from a peer, as found by the preflight check.
-    taken_over: BTreeMap<Name, BTreeMap<String, String>>,
-    /// What the preflight check found of the members that will be stopped. A removed member exits, and its
-    /// process may have been the only evidence.
-    installations: BTreeMap<Name, Installation>,
+    /// What the check before the first step has found over ssh.
+    gathered: Gathered,
+    /// The settings that it has shown, or found in the plan. `None`: there was no such check.
+    approved: Option<Vec<MemberChanges>>,
     stopped: Stopped,
 }
 
+/// What a driver finds in a data directory.
+enum Inspected {
+    /// This driver cannot look there.
+    NotPossible,
+    Empty,
+    Found(Box<Inspection>),
+}
+
 /// The overall timeout of a script. The waits inside it have their own limits.
-const LIMIT: Duration = Duration::from_secs(3600);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(3600);
 
 impl Machines {
     /// The machines of a topology whose file is in this folder.
     pub fn new(topology: &Topology, folder: &Path) -> Result<Self, Finding> {
-        let driver = topology.driver.clone();
+        let driver = &topology.driver;
         let settings = driver.ssh.clone().unwrap_or_default();
         let config = settings.config_file.map(|file| folder.join(file));
         let ssh = (driver.kind == DriverKind::Ssh).then(|| {
@@ -79,15 +97,19 @@ impl Machines {
             Ok(Ssh { user: settings.user, config, connections })
         });
         Ok(Self {
-            cluster: topology.cluster.name.clone(),
-            driver,
-            defaults: topology.host.clone(),
+            topology: topology.clone(),
+            secrets: Secrets::default(),
             folder: folder.to_owned(),
             ssh: ssh.transpose()?,
-            taken_over: BTreeMap::new(),
-            installations: BTreeMap::new(),
+            gathered: Gathered::default(),
+            approved: None,
             stopped: Stopped::default(),
         })
+    }
+
+    /// These machines, which give each job the values that its plan withholds.
+    pub(crate) fn with_secrets(self, secrets: &Secrets) -> Self {
+        Self { topology: secrets.reveal_all(&self.topology), secrets: secrets.clone(), ..self }
     }
 
     /// Inspects the data directory of each member in the file, and returns a finding for each failure.
@@ -102,14 +124,15 @@ impl Machines {
         &self,
         topology: &Topology,
     ) -> (BTreeMap<Name, Option<Inspection>>, Vec<Finding>) {
-        let looks = topology.members.iter().map(|entry| async move {
-            let disk = self.inspect(&Job::at_home(entry)).await?;
-            Ok(disk.map(|disk| (entry.name.clone(), disk)))
+        let looks = topology.members.iter().map(async |entry| {
+            (entry.name.clone(), self.inspect(&self.revealed(&Job::at_home(entry))).await)
         });
         let (mut disks, mut findings) = (BTreeMap::new(), Vec::new());
-        for look in join_all(looks).await {
+        for (name, look) in join_all(looks).await {
             match look {
-                Ok(found) => disks.extend(found),
+                Ok(Inspected::NotPossible) => {}
+                Ok(Inspected::Empty) => drop(disks.insert(name, None)),
+                Ok(Inspected::Found(disk)) => drop(disks.insert(name, Some(*disk))),
                 Err(finding) => findings.push(finding),
             }
         }
@@ -138,16 +161,17 @@ impl Machines {
         (disks, (!unseen.is_empty()).then_some(warning))
     }
 
-    /// Inspects a member's data directory. The outer `None` means that this driver cannot do so.
-    async fn inspect(&self, job: &Job) -> Result<Option<Option<Inspection>>, Finding> {
-        let host = self.host(job);
-        let output = match self.driver.kind {
-            DriverKind::Manual => None,
-            DriverKind::Ssh => Some(self.output(&Script::inspect(job, &host)).await?),
-            DriverKind::Exec => self.run_check(job).await?,
-            DriverKind::Process => return data::inspection(host.data_dir.as_ref(), None).map(Some),
+    async fn inspect(&self, job: &Job) -> Result<Inspected, Finding> {
+        let found = if let Some(ssh) = &self.ssh {
+            Inspection::from_json(&job.member, &self.probe(ssh, job).await?.inspect().await?)?
+        } else if self.topology.driver.kind == DriverKind::Process {
+            data::inspection(self.host(job).data_dir.unwrap_or_default().as_ref(), None)?
+        } else if let Some(output) = self.run_check(job).await? {
+            Inspection::from_json(&job.member, &output)?
+        } else {
+            return Ok(Inspected::NotPossible);
         };
-        output.map(|output| Inspection::from_json(&job.member, &output)).transpose()
+        Ok(found.map_or(Inspected::Empty, |disk| Inspected::Found(disk.into())))
     }
 
     /// Checks that an existing member has its data before it starts. Without data it would forget its votes.
@@ -159,12 +183,13 @@ impl Machines {
             None => format!("if its data is lost, replace it: `--replace {}`", job.member),
             Some(_) => "restore it with `ETCD_INITIAL_CLUSTER_TOKEN` as the program gets it".into(),
         };
-        let Some(disk) = self.inspect(job).await.map_err(|error| error.help(&help))? else {
-            return Ok(());
+        let disk = match self.inspect(job).await.map_err(|error| error.help(&help))? {
+            Inspected::NotPossible => return Ok(()),
+            Inspected::Empty => None,
+            Inspected::Found(found) => Some(found.disk),
         };
         // etcd does not find what a recovery has put aside.
-        let problem = match disk.map(|it| it.disk).filter(|disk| disk.state != DiskState::PutAside)
-        {
+        let problem = match disk.filter(|disk| disk.state != DiskState::PutAside) {
             None => "has no data".to_owned(),
             Some(Disk { member, cluster, .. })
                 if (member, Some(cluster)) != (live.id, job.cluster) =>
@@ -179,7 +204,9 @@ impl Machines {
 
     /// The script that the operator must run for this job. `None`: [`perform`](Self::perform) does the job.
     pub fn by_hand(&self, job: &Job) -> Option<Script> {
-        self.driver.is_by_hand(&job.task).then(|| Script::new(job, &self.host(job)))
+        let script = |job: &Job| Script::new(job, &self.host(job));
+        let is_by_hand = self.topology.driver.is_by_hand(&job.task);
+        is_by_hand.then(|| script(&self.revealed(job)).recorded_as(script(job)))
     }
 
     /// Performs a job, and passes each line of its output to `say`. It is safe to repeat.
@@ -191,45 +218,46 @@ impl Machines {
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        match self.driver.kind {
+        let job = &self.revealed(job);
+        if let Some(ssh) = &self.ssh {
+            return Box::pin(self.perform_over_ssh(ssh, job, say)).await;
+        }
+        match self.topology.driver.kind {
             DriverKind::Exec => return self.run_program(job, say).await,
             DriverKind::Process if job.starts() => self.bring_home(job).await?,
             DriverKind::Manual | DriverKind::Ssh | DriverKind::Process => {}
         }
-        self.run(&Script::new(job, &self.host(job)), LIMIT, &mut |line| say(line.into())).await
+        self.run(&Script::new(job, &self.host(job)), SCRIPT_TIMEOUT, &mut |line| say(line.into()))
+            .await
+    }
+
+    fn revealed(&self, job: &Job) -> Job {
+        Job { entry: job.entry.as_ref().map(|entry| self.secrets.reveal(entry)), ..job.clone() }
     }
 
     /// The host details that scripts need, as far as the topology file gives them.
     fn host(&self, job: &Job) -> Host {
-        let given = |value: Option<&String>| value.cloned().unwrap_or_default();
-        let place = job.place();
+        let (place, defaults) = (job.place(), &self.topology.host);
         let unit = job.entry.as_ref().and_then(|entry| entry.host.unit.as_ref());
         let mut settings = job.settings();
-        // etcd ignores `ETCD_INITIAL_*` once a member has data.
-        settings.retain(|name, _| job.is_new() || !name.starts_with("ETCD_INITIAL_"));
-        let mut taken_over = self.taken_over.get(&job.member).cloned().unwrap_or_default();
-        taken_over.retain(|name, _| !settings.contains_key(name));
+        settings.retain(|name, _| job.is_new() || !wanted::FIRST_START.contains(&name.as_str()));
         let mut host = Host {
-            unit: given(unit.or(self.defaults.unit.as_ref())),
-            data_dir: given(place.data_dir.as_ref()),
-            wal_dir: given(place.wal_dir.as_ref()),
-            defaults: taken_over.keys().cloned().collect(),
-            settings: settings.into_iter().chain(taken_over).collect(),
-            writes: self.defaults.settings == SettingsPolicy::Write,
-            programs: ["etcd".to_owned(), "etcdplan".to_owned()],
+            runner: unit.or(defaults.unit.as_ref()).cloned().map(Runner::Unit),
+            data_dir: place.data_dir.clone(),
+            wal_dir: place.wal_dir.clone(),
+            settings,
+            writes: defaults.settings == SettingsPolicy::Write,
             is_disabled: self.stopped.members().contains(&job.member),
             ..Host::default()
         };
-        if let Some(found) = self.installations.get(&job.member).filter(|_| job.keeps_down()) {
-            Installation { unit: host.unit, data_dir: host.data_dir, wal_dir: host.wal_dir } =
-                found.clone();
-        }
         if let HostTask::MoveData { from, to } = &job.task {
-            let from_host = if from.host == to.host { "" } else { &from.host };
-            let directories = [from.data_dir.as_ref(), from.wal_dir.as_ref()].map(given);
-            (host.source, host.source_dirs) = (from_host.to_owned(), directories);
+            host.origin = Some(Origin {
+                host: (from.host != to.host).then(|| from.host.clone()),
+                data_dir: from.data_dir.clone(),
+                wal_dir: from.wal_dir.clone(),
+            });
         }
-        if self.driver.kind == DriverKind::Process {
+        if self.topology.driver.kind == DriverKind::Process {
             self.place_process(job, &mut host);
         }
         host

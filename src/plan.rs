@@ -12,6 +12,7 @@ pub mod order;
 pub mod recipe;
 mod rest;
 pub mod saved;
+pub(crate) mod settings;
 mod warnings;
 
 use std::borrow::Cow;
@@ -33,6 +34,8 @@ use crate::observation::{LiveMember, Observation};
 use crate::quorum::Standing;
 use crate::safety::{Limits, assess, missed_floor};
 use crate::topology::{Cluster, MemberSpec, Topology};
+
+pub(crate) use warnings::OTHER_QUOTA;
 
 /// What will be done to a cluster, and everything that people need to judge it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::comparison::Comparison;
 use crate::finding::Finding;
+use crate::hosts::Hosts;
 use crate::intent::Intent;
 use crate::json;
 use crate::observation::{Observation, invalid_recording};
@@ -33,6 +34,9 @@ pub struct Evidence {
     /// What the last apply set out to do, unless it has finished.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub intent: Option<Intent>,
+    /// What `--check-hosts` has seen on the hosts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hosts: Option<Hosts>,
 }
 
 impl Recording {

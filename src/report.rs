@@ -19,6 +19,7 @@ mod integrations;
 mod markdown;
 mod members;
 mod plan;
+mod settings;
 mod status;
 mod steps;
 mod text;

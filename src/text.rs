@@ -8,6 +8,7 @@ use std::fmt::Display;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 
 /// Text that can be shown anywhere.
 #[derive(
@@ -74,6 +75,12 @@ pub fn without_userinfo(url: &str) -> Cow<'_, str> {
         }
         _ => url.into(),
     }
+}
+
+/// The digest of some bytes, as `sha256sum` prints it.
+pub(crate) fn sha256(bytes: &[u8]) -> String {
+    let digits: Vec<_> = Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect();
+    digits.concat()
 }
 
 /// Whether a character must be escaped: control characters, bidirectional marks, and invisible characters,

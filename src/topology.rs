@@ -443,6 +443,18 @@ impl MemberSpec {
         }
     }
 
+    /// The listen URLs that the file itself names, each with its setting. The others are only defaults.
+    pub(crate) fn own_listeners(&self) -> impl Iterator<Item = (&'static str, &Urls)> {
+        let sides = [
+            ("ETCD_LISTEN_PEER_URLS", &self.host.listen_peer_urls, &self.peer_urls),
+            ("ETCD_LISTEN_CLIENT_URLS", &self.host.listen_client_urls, &self.client_urls),
+        ];
+        sides.into_iter().filter_map(|(setting, listeners, advertised)| {
+            let is_default = |url: &Url| advertised.iter().any(|it| listen_url(it) == *url);
+            (!listeners.iter().all(is_default)).then_some((setting, listeners))
+        })
+    }
+
     /// This entry with the URLs and location that the member had before its move.
     #[must_use]
     pub fn before_move(

@@ -161,7 +161,7 @@ impl<O: Operator + Send> World for Live<'_, O> {
             Event::Act(action) => Fact::Act(action.clone()),
             Event::Answer(answer) => Fact::Answer(answer.clone().err()),
             Event::End(findings) => Fact::End(findings.to_vec()),
-            Event::Script(script) => Fact::Script(script.to_string()),
+            Event::Script(script) => Fact::Script(script.without_secrets().to_owned()),
             Event::Look(..) | Event::Output(_) | Event::Wait(_) => return Ok(()),
         })
     }

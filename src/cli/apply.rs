@@ -13,14 +13,12 @@ use crate::cli::args::{Apply, Format, Lock, command_line};
 use crate::cli::backup::warn_of_v2_keys;
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
-use crate::cli::live::look_for;
-use crate::cli::plan::{build, print};
+use crate::cli::plan::{plan_live, print};
 use crate::cli::progress::{ProgressView, in_words};
 use crate::cli::{Exit, block_on};
 use crate::etcd::{self, ApplyState, Cluster};
 use crate::finding::Finding;
 use crate::journal::{self, Journal};
-use crate::machines::Machines;
 use crate::plan::{Plan, Step, Summary};
 use crate::recovery::check_disks;
 use crate::report::status;
@@ -39,18 +37,16 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
     }
     let saved = args.plan.as_deref().map(file::plan).transpose()?;
     let wanted = match (&saved, &args.file) {
-        (Some(plan), _) => Wanted::from(&**plan),
+        (Some(plan), _) => Wanted::of_plan(plan)?,
         (None, file) => file::topology(file.as_deref().unwrap_or("-".as_ref()))?,
     };
     let mut settings = args.connection.settings(Some(&wanted))?;
     let mut cluster = Cluster::new(settings.clone())?;
-    let mut machines = Machines::new(&wanted.topology, &wanted.folder())?;
+    let mut machines = wanted.machines()?;
     block_on(async {
-        let plan = if let Some(plan) = saved {
-            plan
-        } else {
-            let live = look_for(Some(&wanted), &cluster).await?;
-            build(&wanted, &live, &args.requests)
+        let plan = match saved {
+            Some(plan) => plan,
+            None => plan_live(&wanted, &cluster, &args.requests, args.settings).await?,
         };
         print(&plan, Format::Text, args.verbose, console)?;
         // A freshly built plan already has these warnings among its findings.
@@ -77,7 +73,10 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         }
         console.report(&plan.check_safe_now()?);
         let options = options(args, &plan)?;
-        console.report(&machines.check(&steps_left(&plan, &cluster).await).await?);
+        let left = steps_left(&plan, &cluster).await;
+        let mut warnings = machines.check_approved(&left, plan.settings()).await?;
+        warnings.retain(|warning| !plan.findings.contains(warning));
+        console.report(&warnings);
         if plan.goal().has_backup {
             warn_of_v2_keys(&cluster, &plan.base, Some(&wanted), console).await;
         }

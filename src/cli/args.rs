@@ -1,6 +1,7 @@
 //! Every command and flag, with the help that it prints.
 
 mod backup;
+mod hosts;
 mod output;
 mod recovery;
 mod sandbox;
@@ -20,6 +21,7 @@ use crate::amount::TimeSpan;
 use crate::cli::connection::Connection;
 
 pub(super) use backup::{Backup, BackupCommand};
+pub(super) use hosts::{Login, Settings};
 pub(super) use output::{Format, Output, OutputFile};
 pub(super) use recovery::{DataDir, Recover, Salvage};
 pub(super) use sandbox::Sandbox;
@@ -100,7 +102,7 @@ pub(super) enum Command {
     /// Show members, health, and how many more may fail
     Status(Status),
     /// Record the live cluster, for `plan --live`
-    Observe(Cluster),
+    Observe(Observe),
     /// Write a topology file from a live cluster
     Adopt(Adopt),
     /// Save a verified copy of the database
@@ -184,6 +186,9 @@ impl Command {
   Restart every member, the leader last:
     etcdplan plan -f prod.yaml --restart all -o restart.plan.json
 
+  Give every member the settings of `host.env`, and see the diff first:
+    etcdplan plan -f prod.yaml --sync-settings
+
   Alert when a cluster no longer matches its file (exit code 2):
     etcdplan plan -f prod.yaml --detailed-exitcode"))]
 pub(super) struct Plan {
@@ -201,10 +206,9 @@ pub(super) struct Plan {
     /// Plan for a recorded cluster (see `observe`), offline
     #[arg(long, value_name = "FILE")]
     pub(super) live: Option<PathBuf>,
-    /// Also check the machines: disks, ports, certificates
-    #[arg(long, conflicts_with = "live")]
-    pub(super) check_hosts: bool,
 
+    #[command(flatten)]
+    pub(super) settings: Settings,
     #[command(flatten)]
     pub(super) requests: Requests,
     #[command(flatten)]
@@ -242,6 +246,7 @@ Exit codes: 0 done, 1 error, 3 refused, 4 the plan is stale, 5 stopped part-way"
 pub(super) struct Apply {
     /// Saved plan (see `plan -o`)
     #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
+    #[arg(conflicts_with_all = ["check_hosts", "sync_settings"])]
     pub(super) plan: Option<PathBuf>,
     /// Topology file: plan now, and apply that
     #[arg(short, long, group = "what")]
@@ -278,6 +283,8 @@ pub(super) struct Apply {
     #[arg(long, value_name = "30s", default_value = "30s")]
     pub(super) lock_timeout: TimeSpan,
 
+    #[command(flatten)]
+    pub(super) settings: Settings,
     #[command(flatten)]
     pub(super) requests: Requests,
     #[command(flatten)]
@@ -332,9 +339,19 @@ pub(super) struct Cluster {
 }
 
 #[derive(Debug, Args)]
+pub(super) struct Observe {
+    /// Also record the machines and their settings, without secrets
+    #[arg(long, requires = "file")]
+    pub(super) check_hosts: bool,
+    #[command(flatten)]
+    pub(super) cluster: Cluster,
+}
+
+#[derive(Debug, Args)]
 #[command(after_help = cstr!("\
 <bold,green>Examples:</>
-  etcdplan adopt --endpoints https://10.0.4.11:2379 --name prod > prod.yaml"))]
+  etcdplan adopt --endpoints https://10.0.4.11:2379 --name prod > prod.yaml
+  etcdplan adopt --endpoints https://10.0.4.11:2379 --hosts --ssh-user ops -o prod.yaml"))]
 pub(super) struct Adopt {
     /// Name of the cluster
     #[arg(long)]
@@ -348,6 +365,8 @@ pub(super) struct Adopt {
     /// Adopt a recorded cluster (see `observe`), offline
     #[arg(long, hide = true, value_name = "FILE")]
     pub(super) live: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) login: Login,
     #[command(flatten)]
     pub(super) connection: Connection,
 }

@@ -6,17 +6,19 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf, absolute};
 
-use sha2::{Digest as _, Sha256};
 use tempfile::NamedTempFile;
 
 use crate::finding::Finding;
 use crate::format1;
 use crate::journal::ShownLine;
 use crate::json;
+use crate::machines::Machines;
 use crate::plan::document::Document;
 use crate::plan::{Plan, Source};
 use crate::recording::Recording;
 use crate::report::PlanView;
+use crate::secret::{self, Secrets};
+use crate::text::sha256;
 use crate::topology::{self, ExtraPolicy, Topology, TopologyFile};
 
 /// The size limit for input files. It is generous: a member or a step takes a few kilobytes.
@@ -27,8 +29,11 @@ const LARGEST: u64 = 64 << 20;
 pub(super) struct Wanted {
     /// The file, and its digest.
     pub(super) source: Source,
-    /// Its contents.
+    /// The digest of its text, which the plans of earlier releases have even where it holds secrets.
+    text_digest: String,
+    /// Its contents, without the values that look secret.
     pub(super) topology: Topology,
+    secrets: Secrets,
     pub(super) extra_policy: ExtraPolicy,
     /// Warnings about the file.
     pub(super) warnings: Vec<Finding>,
@@ -40,25 +45,35 @@ impl Wanted {
         let file = absolute(&self.source.file).unwrap_or_default();
         file.parent().map(Path::to_owned).unwrap_or_default()
     }
-}
 
-/// The topology of a saved plan, with a warning if its source file has changed since.
-impl From<&Plan> for Wanted {
-    fn from(plan: &Plan) -> Self {
+    pub(super) fn machines(&self) -> Result<Machines, Finding> {
+        Ok(Machines::new(&self.topology, &self.folder())?.with_secrets(&self.secrets))
+    }
+
+    /// The topology of a saved plan, with a warning if its source file has changed since. Only the values that
+    /// the plan withholds come from that file.
+    pub(super) fn of_plan(plan: &Plan) -> Result<Self, Finding> {
         let (source, topology) = (plan.source.clone(), plan.topology.clone());
         let path = Path::new(&source.file);
         let now = (path.is_file() && !is_descriptor(path)).then(|| self::topology(path));
         // The file was valid when the plan was made, so an error is a change too.
-        let changed = now
-            .filter(|now| !now.as_ref().is_ok_and(|now| now.source.sha256 == source.sha256))
-            .map(|_| {
-                let message = format!("`{}` has changed since this plan was made", source.file);
-                let help = format!("apply what it says now: `etcdplan apply -f {}`", source.file);
-                Finding::warning("W0422", message).help(help)
-            });
+        let is_same = |now: &Self| [&now.source.sha256, &now.text_digest].contains(&&source.sha256);
+        let changed = now.as_ref().filter(|now| !now.as_ref().is_ok_and(is_same)).map(|_| {
+            let message = format!("`{}` has changed since this plan was made", source.file);
+            let help = format!("apply what it says now: `etcdplan apply -f {}`", source.file);
+            Finding::warning("W0422", message).help(help)
+        });
+        let secrets = now.and_then(Result::ok).map(|now| now.secrets).unwrap_or_default();
+        if let Some(name) = secret::first_withheld(&secrets.reveal_all(&topology)) {
+            let message =
+                format!("this plan withholds `{name}`, and `{}` does not have it", source.file);
+            return Err(Finding::error("E0416", message)
+                .help("put the plan's topology file at that path: only its secrets are read"));
+        }
         // A saved plan has this among its requirements.
         let extra_policy = ExtraPolicy::default();
-        Self { topology, extra_policy, warnings: Vec::from_iter(changed), source }
+        let (text_digest, warnings) = (source.sha256.clone(), Vec::from_iter(changed));
+        Ok(Self { source, text_digest, topology, secrets, extra_policy, warnings })
     }
 }
 
@@ -72,17 +87,30 @@ pub(super) struct Journal {
 
 /// Reads a topology file.
 pub(super) fn topology(path: &Path) -> Result<Wanted, Vec<Finding>> {
-    let bytes = read(path)?;
-    let file = path.display().to_string();
-    if is_plan(&bytes) {
+    parse_topology(path.display().to_string(), &read(path)?)
+}
+
+pub(super) fn parse_topology(file: String, bytes: &[u8]) -> Result<Wanted, Vec<Finding>> {
+    if is_plan(bytes) {
         return Err(Finding::error("E0109", format!("`{file}` is a saved plan"))
             .help("show it, or apply it: `etcdplan show PLAN`, `etcdplan apply PLAN`")
             .into());
     }
-    let TopologyFile { topology, extra_policy, warnings } = topology::load_file(&file, &bytes)?;
-    let digest: Vec<_> = Sha256::digest(&bytes).iter().map(|byte| format!("{byte:02x}")).collect();
-    let source = Source { file, sha256: digest.concat() };
-    Ok(Wanted { source, topology, extra_policy, warnings })
+    let TopologyFile { mut topology, extra_policy, warnings } = topology::load_file(&file, bytes)?;
+    let (secrets, text_digest) = (Secrets::withhold(&mut topology), sha256(bytes));
+    // A secret could be guessed against the digest of its file.
+    let sha256 = match secret::first_withheld(&topology) {
+        Some(_) => sha256(json::write(&topology).as_bytes()),
+        None => text_digest.clone(),
+    };
+    Ok(Wanted {
+        source: Source { file, sha256 },
+        text_digest,
+        topology,
+        secrets,
+        extra_policy,
+        warnings,
+    })
 }
 
 /// Reads a recorded observation.

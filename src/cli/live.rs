@@ -4,23 +4,25 @@ use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::net::IpAddr;
-use std::path::{Path, absolute};
+use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::net::lookup_host;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::adopt;
+use crate::adopt::{self, Reached};
 use crate::cli::args;
 use crate::cli::console::Console;
 use crate::cli::file::Wanted;
-use crate::cli::{Exit, block_on, file};
+use crate::cli::{Exit, block_on, file, hosts};
 use crate::etcd::Cluster;
 use crate::finding::{Finding, Severity};
+use crate::hosts::Hosts;
 use crate::member::Health;
 use crate::observation::{Disturbance, LiveMember, Observation};
 use crate::recording::{Evidence, Recording};
+use crate::topology::{Connect, Ssh};
 use crate::url::Url;
 
 /// How long an election may take. A voter waits up to two election timeouts, each 1 s by default and 5 s in
@@ -70,8 +72,11 @@ pub(super) async fn look_for(
     cluster: &Cluster,
 ) -> Result<Recording, Vec<Finding>> {
     let live = look(cluster).await?;
-    let evidence =
-        Evidence { data: cluster.compare(&live).await, intent: cluster.intent(&live).await? };
+    let evidence = Evidence {
+        data: cluster.compare(&live).await,
+        intent: cluster.intent(&live).await?,
+        hosts: None,
+    };
     let wanted = wanted.iter().flat_map(|wanted| &wanted.topology.members);
     let wanted = wanted.flat_map(|member| [&member.peer_urls, &member.client_urls]);
     let urls = live.members.iter().flat_map(|member| [&member.peer_urls, &member.client_urls]);
@@ -87,10 +92,17 @@ pub(super) async fn look_for(
 }
 
 /// `etcdplan observe`: the live cluster as a file for `plan --live`.
-pub(super) fn observe(args: &args::Cluster, console: Console) -> Result<Exit, Vec<Finding>> {
-    let wanted = args.file.as_deref().map(file::topology).transpose()?;
-    let cluster = args.connection.cluster(wanted.as_ref())?;
-    let live = block_on(look_for(wanted.as_ref(), &cluster))?;
+pub(super) fn observe(args: &args::Observe, console: Console) -> Result<Exit, Vec<Finding>> {
+    let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
+    let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
+    let live = block_on(async {
+        let mut live = look_for(wanted.as_ref(), &cluster).await?;
+        if let Some(wanted) = wanted.as_ref().filter(|_| args.check_hosts) {
+            let seen = hosts::for_plan(wanted, &live).await?;
+            live.evidence.hosts = Some(seen.ok_or_else(|| hosts::needs_ssh("--check-hosts"))?);
+        }
+        Ok(live)
+    })?;
     console.print_json(&live.to_json())
 }
 
@@ -101,15 +113,29 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
         None => block_on(look(&args.connection.cluster(None)?))?,
     };
     let mut connect = args.connection.connect()?;
+    let mut ssh =
+        Ssh { user: args.login.ssh_user.clone(), config_file: args.login.ssh_config.clone() };
     // Paths in a topology file are relative to the file, but flags are relative to the working directory.
     if args.out.as_deref().and_then(Path::parent).is_some_and(|folder| folder != Path::new("")) {
-        let paths = [&mut connect.ca_file, &mut connect.cert_file, &mut connect.key_file];
+        let paths = [
+            &mut connect.ca_file,
+            &mut connect.cert_file,
+            &mut connect.key_file,
+            &mut ssh.config_file,
+        ];
         for path in paths.into_iter().flatten() {
-            let whole = absolute(&path).map_err(|error| file::unreadable(path.as_ref(), &error))?;
-            *path = whole.display().to_string();
+            *path = hosts::whole_path(path)?;
         }
     }
-    let (text, warnings) = adopt::adopt(&live, args.name.as_deref(), &connect);
+    let seen =
+        args.login.hosts.then(|| block_on(hosts_to_adopt(&args.login, &live))).transpose()?;
+    if seen.is_some() {
+        let answered = live.members.iter().filter_map(|member| member.endpoint.as_ref());
+        let all: BTreeSet<_> = connect.endpoints.iter().chain(answered).cloned().collect();
+        connect.endpoints = all.into_iter().collect();
+    }
+    let reached = seen.as_ref().map(|hosts| Reached { ssh: &ssh, hosts });
+    let (text, warnings) = adopt::adopt_with_hosts(&live, args.name.as_deref(), &connect, reached);
     console.report(&warnings);
     let Some(path) = &args.out else { return console.print(&text) };
     if args.force {
@@ -124,4 +150,13 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
     });
     written.map_err(|error| file::unwritable(path, &error))?;
     Ok(Exit::Done)
+}
+
+/// Looks at the hosts by the addresses that the new file gives them. If none is seen, its driver would not work.
+async fn hosts_to_adopt(login: &args::Login, live: &Observation) -> Result<Hosts, Vec<Finding>> {
+    let (text, _) = adopt::adopt(live, None, &Connect::default());
+    let wanted = file::parse_topology("-".to_owned(), text.as_bytes()).ok();
+    let hosts = hosts::of_members(login, wanted.as_ref(), live).await?;
+    let failures: Vec<_> = hosts.0.iter().filter_map(|site| site.facts().err()).cloned().collect();
+    if failures.len() == hosts.0.len() { Err(failures) } else { Ok(hosts) }
 }

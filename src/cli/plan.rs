@@ -1,6 +1,6 @@
 //! `etcdplan plan`: what would change, and how. Nothing is changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 
@@ -8,17 +8,20 @@ use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 
 use crate::apply::resume::continue_or_plan;
-use crate::cli::args::{self, Format, Requests, command_line};
+use crate::cli::args::{self, Format, Requests, Settings, command_line};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::live::look_for;
 use crate::cli::output::Results;
-use crate::cli::{Exit, block_on};
+use crate::cli::{Exit, block_on, hosts};
 use crate::diff;
+use crate::etcd::Cluster;
 use crate::finding::Finding;
-use crate::machines::Machines;
+use crate::hosts::HostSection;
+use crate::machines::review;
+use crate::plan::PlanOptions;
 use crate::plan::document::Document;
-use crate::plan::{Plan, PlanOptions};
+use crate::plan::settings::Sync;
 use crate::recording::Recording;
 use crate::report::{PlanView, failure, github, html, markdown};
 
@@ -88,18 +91,20 @@ struct Task<'a> {
 impl Task<'_> {
     async fn plan(self) -> Result<Document, Vec<Finding>> {
         let args = self.args;
-        let mut wanted = file::topology(self.file)?;
-        let live = match &args.live {
-            Some(live) => file::observation(&self.own(live, "json"))?,
-            None => look_for(Some(&wanted), &args.connection.cluster(Some(&wanted))?).await?,
+        let wanted = file::topology(self.file)?;
+        let Some(recording) = &args.live else {
+            let cluster = args.connection.cluster(Some(&wanted))?;
+            return plan_live(&wanted, &cluster, &args.requests, args.settings).await;
         };
-        let plan = build(&wanted, &live, &args.requests);
-        if !args.check_hosts || !plan.applyable {
-            return Ok(plan);
+        let recording = self.own(recording, "json");
+        let live = file::observation(&recording)?;
+        if args.settings.need_hosts() && live.evidence.hosts.is_none() {
+            let message = format!("`{}` has nothing about the hosts", recording.display());
+            return Err(Finding::error("E0001", message)
+                .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
+                .into());
         }
-        // Rebuild the plan with the host findings: every format then shows them, and a refusal blocks apply.
-        wanted.warnings.extend(check_hosts(&wanted, &plan.rest(&live.live)).await?);
-        Ok(build(&wanted, &live, &args.requests))
+        Ok(build(&wanted, &live, &args.requests, args.settings))
     }
 
     /// Prints and saves the plan, and suggests the next command.
@@ -127,7 +132,15 @@ impl Task<'_> {
         if args.output.format == Format::Text {
             let command = match &saved {
                 Some(path) => {
-                    let of_plan = ["file", "restart", "replace", "trust", "allow_outage"];
+                    let of_plan = [
+                        "file",
+                        "restart",
+                        "replace",
+                        "trust",
+                        "allow_outage",
+                        "check_hosts",
+                        "sync_settings",
+                    ];
                     command_line(&["apply", &path.to_string_lossy()], &of_plan)
                 }
                 None => command_line(&["apply", "-f", &self.file.to_string_lossy()], &["file"]),
@@ -147,16 +160,32 @@ impl Task<'_> {
     }
 }
 
-/// Runs the preflight checks for `--check-hosts`.
-async fn check_hosts(wanted: &Wanted, plan: &Plan) -> Result<Vec<Finding>, Finding> {
-    let mut machines = Machines::new(&wanted.topology, &wanted.folder())?;
-    let (Ok(mut findings) | Err(mut findings)) = machines.check(plan).await;
-    if !wanted.topology.driver.kind.has_units() {
-        let message =
-            "free space, ports and certificates were not checked: that needs the driver `ssh`";
+/// Looks at the cluster and, if asked, at its hosts, and plans. Every format then shows what the hosts lack.
+pub(super) async fn plan_live(
+    wanted: &Wanted,
+    cluster: &Cluster,
+    requests: &Requests,
+    settings: Settings,
+) -> Result<Document, Vec<Finding>> {
+    let has_ssh = wanted.topology.driver.kind.has_units();
+    if settings.sync_settings && !has_ssh {
+        return Err(hosts::needs_ssh("--sync-settings").into());
+    }
+    let mut live = look_for(Some(wanted), cluster).await?;
+    if settings.need_hosts() {
+        live.evidence.hosts = hosts::for_plan(wanted, &live).await?;
+    }
+    let plan = build(wanted, &live, requests, settings);
+    if !settings.need_hosts() || !plan.applyable {
+        return Ok(plan);
+    }
+    let (Ok(mut findings) | Err(mut findings)) =
+        wanted.machines()?.check_disks(&plan.rest(&live.live)).await;
+    if !has_ssh {
+        let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
         findings.push(Finding::warning("W0510", message));
     }
-    Ok(findings)
+    Ok(plan.with_findings(findings))
 }
 
 /// Reports why there is no plan: on standard error, and in the output format if that can show errors.
@@ -180,24 +209,33 @@ pub(super) fn fail(
 }
 
 /// Plans the steps from the live cluster to the topology file.
-pub(super) fn build(wanted: &Wanted, live: &Recording, requests: &Requests) -> Document {
-    let Wanted { source, topology, extra_policy, warnings } = wanted;
+fn build(wanted: &Wanted, live: &Recording, requests: &Requests, settings: Settings) -> Document {
+    let Wanted { source, topology, extra_policy, warnings, .. } = wanted;
     let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
-    let restart = if requests.restart == ["all"] {
+    let asked: BTreeSet<_> = if requests.restart == ["all"] {
         topology.members.iter().map(|member| member.name.clone()).collect()
     } else {
         named(&requests.restart)
     };
+    let sync = settings.sync_settings.then(|| Sync::new(topology, live));
+    let restart = sync.iter().flat_map(|sync| &sync.restarts).chain(&asked).cloned().collect();
     let options = PlanOptions {
         source: source.clone(),
         warnings: warnings.clone(),
         requests: diff::Requests { restart, replace: named(&requests.replace) },
         allow_outage: requests.allow_outage,
     };
-    continue_or_plan(live, &options, |live, options| {
+    let plan = continue_or_plan(live, &options, |live, options| {
         Document::build(topology, live, options, requests.trust.as_deref())
             .with_policy(extra_policy)
-    })
+    });
+    let Some(sites) = live.evidence.hosts.clone().filter(|_| plan.applyable) else { return plan };
+    let review = review(&plan.rest(&live.live), &sites, None);
+    let plan = plan.with_hosts(HostSection { sites, settings: review.settings }, review.findings);
+    match sync {
+        Some(sync) => plan.with_sync(sync, &asked),
+        None => plan,
+    }
 }
 
 /// Prints a plan in a format.

@@ -13,7 +13,6 @@ use crate::cli::{Exit, block_on, file, until_interrupted};
 use crate::etcd::Cluster;
 use crate::finding::{Finding, Severity};
 use crate::json;
-use crate::machines::Machines;
 use crate::machines::data::{Replay, inspection, read_backup};
 use crate::member::Name;
 use crate::recovery::{self, RecoveryOptions};
@@ -24,7 +23,7 @@ use crate::v2::{self, Inspection, Witness};
 pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = file::topology(&args.file)?;
     let mut settings = args.connection.settings(Some(&wanted))?;
-    let machines = Machines::new(&wanted.topology, &wanted.folder())?;
+    let machines = wanted.machines()?;
     let mut survey = Survey {
         observed_at: now(),
         backup: backup(args)?,

@@ -10,7 +10,7 @@ use crate::amount::now;
 use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
 use crate::cli::live::look;
-use crate::cli::{Exit, block_on, file, until_interrupted};
+use crate::cli::{Exit, block_on, file, hosts, until_interrupted};
 use crate::etcd::Cluster;
 use crate::finding::Finding;
 use crate::json;
@@ -32,7 +32,14 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                 if is_ended { Ok(Exit::Done) } else { Err(findings) }
             });
         }
-        let status = examine(&cluster, name).await?;
+        let mut status = examine(&cluster, name).await?;
+        if args.login.hosts {
+            let hosts = hosts::of_members(&args.login, wanted.as_ref(), &status.live).await?;
+            status = status.with_hosts(&hosts);
+            console.report(
+                &status.hosts.iter().filter_map(|it| it.failure.clone()).collect::<Vec<_>>(),
+            );
+        }
         console.report(status.data.warning().as_slice());
         match args.format {
             StatusFormat::Text => console.print(&text(&status.report(), Depth::Normal))?,

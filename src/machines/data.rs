@@ -21,6 +21,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use crate::finding::Finding;
+use crate::hosts::Owner;
 use crate::member::ClusterId;
 use crate::survey::{Disk, DiskState, Flaw, ListedMember, Log};
 use crate::v2::{Inspection, V2Keys};
@@ -46,6 +47,11 @@ pub(crate) fn inspection(
     wal_dir: Option<&Path>,
 ) -> Result<Option<Inspection>, Finding> {
     Ok(Directories::find(data_dir, wal_dir)?.map(|(_, found)| found))
+}
+
+/// Whose log begins with these bytes.
+pub(super) fn log_owner(beginning: &[u8]) -> Option<Owner> {
+    Wal::owner_in(beginning).map(|(member, cluster)| Owner { member, cluster })
 }
 
 /// The name that a recovery gives to the `member` directory and to a separate WAL directory (`put_aside.sh`).

@@ -3,7 +3,8 @@
 //! They run without a shell, in the folder of the topology file. In their environment, `ETCDPLAN_*` describes
 //! the job, and `ETCD_*` can be passed to etcd unchanged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::process::Command;
@@ -12,7 +13,18 @@ use crate::action::{HostTask, Origin};
 use crate::finding::Finding;
 use crate::machines::program::{self, OnLine, Pipe};
 use crate::machines::{Job, Machines, data, program_path};
+use crate::member::Name;
 use crate::text::Text;
+
+/// The members that the operator's program has stopped in this run, and not started since.
+#[derive(Debug, Default)]
+pub(super) struct Stopped(Mutex<BTreeSet<Name>>);
+
+impl Stopped {
+    pub(super) fn members(&self) -> MutexGuard<'_, BTreeSet<Name>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 impl Machines {
     /// Runs the program for a job. Data is taken away only after `stop` has succeeded: an earlier `stop` may
@@ -38,7 +50,8 @@ impl Machines {
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        let (Some(exec), Some(program)) = (&self.driver.exec, self.driver.program(&job.task))
+        let (Some(exec), Some(program)) =
+            (&self.topology.driver.exec, self.topology.driver.program(&job.task))
         else {
             return Ok(());
         };
@@ -63,7 +76,7 @@ impl Machines {
 
     /// What the program `check` prints, if there is one.
     pub(super) async fn run_check(&self, job: &Job) -> Result<Option<String>, Finding> {
-        let Some(exec) = &self.driver.exec else { return Ok(None) };
+        let Some(exec) = &self.topology.driver.exec else { return Ok(None) };
         let Some(program) = &exec.check else { return Ok(None) };
         let (mut output, mut complaints) = (String::new(), Vec::new());
         let on_line: &mut OnLine<'_> = &mut |pipe, line| match pipe {
@@ -86,8 +99,8 @@ impl Machines {
         let [name, arguments @ ..] = program else { return Ok(()) };
         let mut command = Command::new(program_path(&self.folder, name));
         command.args(arguments).current_dir(&self.folder).envs(environment(job));
-        command.env("ETCDPLAN_ACTION", action).env("ETCDPLAN_CLUSTER", &self.cluster);
-        let vars = job.entry.as_ref().map_or(&self.defaults.vars, |entry| &entry.host.vars);
+        command.env("ETCDPLAN_ACTION", action).env("ETCDPLAN_CLUSTER", &self.topology.cluster.name);
+        let vars = job.entry.as_ref().map_or(&self.topology.host.vars, |entry| &entry.host.vars);
         for (name, value) in vars {
             command.env(format!("ETCDPLAN_VAR_{}", name.to_uppercase()), value);
         }

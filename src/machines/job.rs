@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use prost::encoding::encode_varint;
 
 use crate::action::{Action, DataLocation, HostTask, Kind};
+use crate::hosts::variables;
 use crate::member::{ClusterId, Name};
 use crate::observation::{LiveMember, Observation};
 use crate::plan::{Plan, Step};
@@ -102,27 +103,24 @@ impl Job {
         jobs.collect()
     }
 
-    /// A start job for a live member at its current location, used to check its host.
-    pub(super) fn listed(plan: &Plan, live: &LiveMember) -> Self {
-        let mut entries = plan.topology.members.iter();
-        Self {
-            live: Some(live.clone()),
-            entry: entries.find(|entry| entry.peer_urls.shares_any(&live.peer_urls)).cloned(),
-            cluster: Some(plan.base.cluster_id),
-            ..Self::start(live.to_string().into(), plan.topology.place_of(live))
-        }
-    }
-
     /// A start job for a member of the topology file, regardless of the live cluster.
     pub fn at_home(entry: &MemberSpec) -> Self {
         Self { entry: Some(entry.clone()), ..Self::start(entry.name.clone(), entry.place()) }
     }
 
     /// A start job with only a name and a location.
-    fn start(member: Name, at: DataLocation) -> Self {
-        let (plan, step, live, entry, members, cluster, recovery) = Default::default();
-        let task = HostTask::Start { at };
-        Self { plan, step, member, task, live, entry, members, cluster, recovery }
+    pub(super) fn start(member: Name, at: DataLocation) -> Self {
+        Self {
+            plan: String::new(),
+            step: 0,
+            member,
+            task: HostTask::Start { at },
+            live: None,
+            entry: None,
+            members: Vec::new(),
+            cluster: None,
+            recovery: None,
+        }
     }
 
     /// Takes the new ids from a restore step: they cannot be queried before the member starts.
@@ -158,7 +156,27 @@ impl Job {
 
     /// Whether the job starts or restarts etcd.
     pub(super) const fn starts(&self) -> bool {
-        matches!(self.task, HostTask::Start { .. } | HostTask::Restart { .. })
+        use HostTask::{MoveData, PutAside, Restart, Restore, Start, Stop, Wipe};
+        match self.task {
+            Start { .. } | Restart { .. } => true,
+            Stop { .. } | Wipe { .. } | PutAside { .. } | MoveData { .. } | Restore { .. } => false,
+        }
+    }
+
+    /// If this job takes data away: the job that stops the member there.
+    pub(super) fn stop_before(&self) -> Option<Self> {
+        use HostTask::{MoveData, PutAside, Restart, Restore, Start, Stop, Wipe};
+        match &self.task {
+            Wipe { at } | PutAside { at, .. } | MoveData { from: at, .. } => {
+                Some(Self { task: Stop { at: at.clone() }, ..self.clone() })
+            }
+            Start { .. } | Restart { .. } | Stop { .. } | Restore { .. } => None,
+        }
+    }
+
+    /// Whether the member must stay down after this job.
+    pub(super) fn keeps_down(&self) -> bool {
+        matches!(self.task, HostTask::Stop { .. }) || self.stop_before().is_some()
     }
 
     /// If the job puts aside a removed member's data, which differs from the others': what the new name ends
@@ -205,11 +223,8 @@ impl Job {
         let mut settings = BTreeMap::from([("ETCD_NAME".to_owned(), self.name().to_string())]);
         let mut set = |name: &str, value: String| settings.insert(name.to_owned(), value);
         if let Some(entry) = &self.entry {
-            for (name, value) in &entry.host.env {
-                let value = value.replace("${name}", &entry.name);
-                let value = value.replace("${address}", entry.address());
-                // A line break would start another setting.
-                set(name, value.lines().collect::<Vec<_>>().join(" "));
+            for (name, value) in variables(entry) {
+                set(name.as_str(), value);
             }
             set("ETCD_LISTEN_PEER_URLS", entry.host.listen_peer_urls.to_string());
             set("ETCD_LISTEN_CLIENT_URLS", entry.host.listen_client_urls.to_string());

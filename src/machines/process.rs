@@ -9,30 +9,29 @@ use std::path::PathBuf;
 
 use crate::action::HostTask;
 use crate::finding::Finding;
-use crate::machines::script::{Host, Script};
-use crate::machines::{Job, LIMIT, Machines, program_path};
+use crate::machines::script::{Host, Origin, Runner, Script};
+use crate::machines::{Job, Machines, SCRIPT_TIMEOUT, program_path};
 use crate::url::Urls;
 
 impl Machines {
     /// Sets the member's directories and programs for the scripts.
     pub(super) fn place_process(&self, job: &Job, host: &mut Host) {
-        let process = self.driver.process.clone().unwrap_or_default();
+        let process = self.topology.driver.process.clone().unwrap_or_default();
         let (home, found) = self.home(job);
         let text = |path: PathBuf| path.join("data").display().to_string();
-        (host.unit, host.wal_dir) = ("none".to_owned(), String::new());
-        host.is_disabled = true;
-        let from = found.clone().unwrap_or_default();
-        (host.source, host.source_dirs) = (String::new(), [text(from), String::new()]);
+        (host.runner, host.wal_dir, host.is_disabled) = (Some(Runner::Process), None, true);
         let is_move = matches!(job.task, HostTask::MoveData { .. });
-        host.data_dir = text(found.filter(|_| !is_move).unwrap_or(home));
-        let programs = [Ok(program_path(&self.folder, &process.etcd)), env::current_exe()];
-        host.programs = programs.map(|path| path.unwrap_or_default().display().to_string());
+        let from = Some(text(found.clone().unwrap_or_default()));
+        host.origin = is_move.then_some(Origin { host: None, data_dir: from, wal_dir: None });
+        host.data_dir = Some(text(found.filter(|_| !is_move).unwrap_or(home)));
+        host.etcd = Some(program_path(&self.folder, &process.etcd).display().to_string());
+        host.etcdplan = env::current_exe().ok().map(|path| path.display().to_string());
     }
 
     /// The member's folder and, if its data is still under an earlier name or address, that old folder.
     /// Except in a move, data already in the member's folder wins, even if it is another member's.
     fn home(&self, job: &Job) -> (PathBuf, Option<PathBuf>) {
-        let process = self.driver.process.clone().unwrap_or_default();
+        let process = self.topology.driver.process.clone().unwrap_or_default();
         let root = self.folder.join(process.root);
         let folder = |name: &str, host: &str| root.join(folder_name(name)).join(folder_name(host));
         let has_data = |place: &PathBuf| place.join("data/member").exists();
@@ -52,7 +51,7 @@ impl Machines {
         let (home, found) = self.home(job);
         let Some(old) = found else { return Ok(()) };
         let stop = Job { task: HostTask::Stop { at: job.place().clone() }, ..job.clone() };
-        self.run(&Script::new(&stop, &self.host(&stop)), LIMIT, &mut |_| {}).await?;
+        self.run(&Script::new(&stop, &self.host(&stop)), SCRIPT_TIMEOUT, &mut |_| {}).await?;
         fs::create_dir_all(&home)
             .and_then(|()| fs::rename(old.join("data"), home.join("data")))
             .map_err(|error| {

@@ -40,10 +40,7 @@ pub(super) async fn run(
 ) -> io::Result<Option<ExitStatus>> {
     let stdin = if input.is_empty() { Stdio::null() } else { Stdio::piped() };
     let command = command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
-    for secret in SECRETS {
-        command.env_remove(secret);
-    }
-    let mut child = command.process_group(0).spawn()?;
+    let mut child = without_password(command).process_group(0).spawn()?;
     let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
     if let Some(mut stdin) = child.stdin.take() {
         // The write fails if ssh could not connect. Its stderr and exit status report why.
@@ -56,6 +53,10 @@ pub(super) async fn run(
         end(&mut child, group).await;
     }
     Ok(None)
+}
+
+pub(super) fn without_password(command: &mut Command) -> &mut Command {
+    SECRETS.into_iter().fold(command, Command::env_remove)
 }
 
 async fn attend(child: &mut Child, on_line: &mut OnLine<'_>) -> io::Result<ExitStatus> {

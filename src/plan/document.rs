@@ -7,10 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::comparison::Divergence;
 use crate::finding::Finding;
+use crate::hosts::{HostSection, MemberChanges};
 use crate::intent::{Intent, Restarted};
 use crate::json;
 use crate::plan::{Plan, PlanOptions, saved};
 use crate::recording::Recording;
+use crate::secret;
 use crate::topology::Topology;
 
 /// What will be done to a cluster, and everything that people need to judge it.
@@ -22,6 +24,9 @@ pub struct Document {
     /// What `apply` must do besides the steps. A plan that has this section has `formatVersion` 3.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(super) requires: Requirements,
+    /// What `--check-hosts` has seen, and the settings that `apply` writes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) hosts: Option<HostSection>,
 }
 
 /// What a program must not skip. It refuses a plan with a requirement that it does not know.
@@ -39,6 +44,12 @@ pub struct Requirements {
     /// The step `restore` works in place, by one isolated start with etcd's `--force-new-cluster`.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) force_new_cluster: bool,
+    /// The restarts are for the settings in `hosts`: exactly those are written.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) exact_settings: bool,
+    /// `topology` has `(withheld)` for values that look secret. They are read from the topology file.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) withheld_values: bool,
 }
 
 impl Document {
@@ -61,11 +72,21 @@ impl Document {
 
     /// Joins a plan and its requirements under one id.
     pub fn new(plan: Plan, requires: Requirements) -> Self {
-        let format_version = requires.format_version().to_owned();
-        let plan = Plan { format_version, plan_id: String::new(), ..plan };
-        let mut document = Self { plan, requires };
-        document.plan.plan_id = saved::digest_unnamed(&document);
-        document
+        let withheld_values = secret::first_withheld(&plan.topology).is_some();
+        Self { plan, requires: Requirements { withheld_values, ..requires }, hosts: None }.named()
+    }
+
+    /// This document with its format and its id.
+    pub(super) fn named(mut self) -> Self {
+        self.requires.format_version().clone_into(&mut self.plan.format_version);
+        self.plan.plan_id.clear();
+        self.plan.plan_id = saved::digest_unnamed(&self);
+        self
+    }
+
+    /// The settings that `apply` writes. `None`: the plan was made without a look at the hosts.
+    pub(crate) fn settings(&self) -> Option<&[MemberChanges]> {
+        Some(&self.hosts.as_ref()?.settings)
     }
 
     /// What `apply` must do besides the steps.
@@ -85,9 +106,15 @@ impl Document {
     }
 
     /// This plan with one more warning.
-    pub(crate) fn warned(mut self, warning: Finding) -> Self {
-        self.plan.findings.push(warning);
-        Self::new(self.plan, self.requires)
+    pub(crate) fn warned(self, warning: Finding) -> Self {
+        self.with_findings(vec![warning])
+    }
+
+    /// This plan with more findings. A refusal among them blocks `apply`.
+    pub(crate) fn with_findings(mut self, findings: Vec<Finding>) -> Self {
+        self.plan.findings.extend(findings);
+        self.plan.derive_fields();
+        self.named()
     }
 }
 
@@ -99,7 +126,7 @@ impl Requirements {
 
 impl From<Plan> for Document {
     fn from(plan: Plan) -> Self {
-        Self { plan, requires: Requirements::default() }
+        Self { plan, requires: Requirements::default(), hosts: None }
     }
 }
 

@@ -16,6 +16,7 @@ use sha2::{Digest as _, Sha256};
 use crate::diff::Change;
 use crate::diff::pair::fits;
 use crate::finding::Finding;
+use crate::hosts::HostSection;
 use crate::json;
 use crate::plan::document::{Document, Requirements};
 use crate::plan::{Plan, warnings};
@@ -43,11 +44,18 @@ struct Header {
     requires: Option<serde_json::Value>,
 }
 
+/// The sections beside the plan itself.
+#[derive(Deserialize)]
+struct Sections {
+    hosts: Option<HostSection>,
+}
+
 impl Document {
     /// Reads a saved plan that is intact and consistent.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
         let requires = json::read::<Header>(text).map_err(unreadable)?.requirements()?;
-        let saved = Self { plan: serde_json::from_str(text).map_err(unreadable)?, requires };
+        let Sections { hosts } = json::read(text).map_err(unreadable)?;
+        let saved = Self { plan: serde_json::from_str(text).map_err(unreadable)?, requires, hosts };
         if !saved.is_intact(text) {
             return Err(edited().into());
         }
@@ -61,8 +69,7 @@ impl Document {
         // Unlike `serde_json::Map`, this keeps the order of the text.
         let Ok(mut fields) = json::read::<serde_yaml::Mapping>(text) else { return false };
         fields.insert("planID".into(), "".into());
-        digest_unnamed(&fields) == self.plan_id
-            || json::is_same(text, &Self::new(self.plan.clone(), self.requires.clone()))
+        digest_unnamed(&fields) == self.plan_id || json::is_same(text, &self.clone().named())
     }
 }
 
@@ -85,7 +92,7 @@ impl Header {
 impl Plan {
     /// Reads a saved plan of format 2 that is intact and consistent. A run judges each step again.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
-        let Document { plan, requires } = Document::from_json(text)?;
+        let Document { plan, requires, .. } = Document::from_json(text)?;
         if !json::is_default(&requires) {
             return Err(unsupported("it has a section `requires`").into());
         }

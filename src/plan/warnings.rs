@@ -10,6 +10,11 @@ use crate::plan::{Plan, Step};
 use crate::safety::{troubles, unfinished_apply};
 use crate::topology::DataPolicy;
 
+/// The code of the warning that the facts of the hosts make needless.
+pub(crate) const OTHER_QUOTA: &str = "W0344";
+
+const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
+
 /// Every warning that no single step shows.
 pub(super) fn warnings(plan: &Plan) -> Vec<Finding> {
     let is_recovery = !plan.steps.is_empty() || plan.limits.allow_outage;
@@ -17,7 +22,7 @@ pub(super) fn warnings(plan: &Plan) -> Vec<Finding> {
         // A recovery has its own warnings about what may be lost.
         return Vec::new();
     }
-    let of_the_plan = [no_voter_to_spare(plan), unfinished_apply(&plan.base)];
+    let of_the_plan = [no_voter_to_spare(plan), unfinished_apply(&plan.base), other_quota(plan)];
     let members = plan.changes.iter().filter_map(|change| {
         a_member_is_down(plan, change).or_else(|| data_is_sent_anew(plan, change))
     });
@@ -83,11 +88,29 @@ fn data_is_sent_anew(plan: &Plan, change: &Change) -> Option<Finding> {
         .into()
 }
 
+/// The quota is the one setting of `host.env` that shows without a look at the hosts.
+fn other_quota(plan: &Plan) -> Option<Finding> {
+    let kept = plan.changes.iter().filter(|change| change.kind == ChangeKind::Keep);
+    let lines = kept.filter_map(|change| {
+        let (wanted, has) = (plan.wanted(change)?.host.env.get(QUOTA)?, plan.live(change)?.quota?);
+        let wanted = Size(wanted.parse().ok().filter(|bytes| *bytes != 0)?);
+        (wanted != has).then(|| format!("{} has {has}, and the file says {wanted}", change.member))
+    });
+    let lines: Vec<_> = lines.collect();
+    let flag =
+        if plan.topology.driver.kind.has_units() { "--sync-settings" } else { "--restart all" };
+    let finding = Finding::warning(
+        OTHER_QUOTA,
+        "the quota differs from the file, and this plan does not change it",
+    )
+    .help(format!("restart the members with the file's settings: `{flag}`"));
+    (!lines.is_empty()).then(|| finding.details(lines))
+}
+
 /// The first member that reaches its quota stops all writes.
 pub(super) fn quota_is_small(plan: &Plan, change: &Change) -> Option<Finding> {
-    const SETTING: &str = "ETCD_QUOTA_BACKEND_BYTES";
     let entry = plan.wanted(change).filter(|_| change.kind != ChangeKind::Keep)?;
-    let set = entry.host.env.get(SETTING).and_then(|bytes| bytes.parse::<i64>().ok());
+    let set = entry.host.env.get(QUOTA).and_then(|bytes| bytes.parse::<i64>().ok());
     // An existing member keeps its quota. With systemd units, a new member inherits a peer's.
     let is_default = change.arrives() && !plan.topology.driver.kind.has_units();
     // For etcd, 0 means the default, and a negative value means no limit.
@@ -100,6 +123,6 @@ pub(super) fn quota_is_small(plan: &Plan, change: &Change) -> Option<Finding> {
     let message = format!("{} would have a quota of {quota} for its database", entry.name);
     let finding = Finding::refusal("E0343", message)
         .detail(format!("the database has {size}, and all members should have the same quota"))
-        .help(format!("write `{SETTING}: \"{enough}\"` into `host.env`"));
+        .help(format!("write `{QUOTA}: \"{enough}\"` into `host.env`"));
     (quota < size || is_less).then_some(Finding { severity, ..finding })
 }

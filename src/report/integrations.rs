@@ -9,7 +9,7 @@ use crate::finding::Severity;
 use crate::plan::{Plan, Summary};
 use crate::report::aligned::bare;
 use crate::report::view::graph;
-use crate::report::{GraphStep, PlanView, Report, explanation};
+use crate::report::{GraphStep, PlanView, Report, explanation, settings};
 use crate::text::Text;
 
 /// The steps as a graph, with the reasons for their order: `etcdplan plan … --format dot | dot -Tsvg`.
@@ -89,7 +89,14 @@ pub fn github(report: &Report) -> String {
     let (title, headline) = (property(&bare(&report.subject)), value(report.headline.as_str()));
     let file = property(file.unwrap_or_default());
     let notice = format!("::notice file={file},title={title}::{headline}\n");
-    findings.chain([notice]).collect()
+    let diffs = report.sections.iter().filter(|it| it.title == settings::TITLE).map(|section| {
+        let rows = section.rows.iter().flat_map(|row| {
+            row.cells.iter().map(|cell| format!("{} {}", row.sign.symbol(), bare(&cell.text)))
+        });
+        let diff = value(&rows.collect::<Vec<_>>().join("\n"));
+        format!("::notice file={file},title={}::{diff}\n", section.title)
+    });
+    findings.chain(diffs).chain([notice]).collect()
 }
 
 /// Escapes the characters that would end a workflow command or start another.

@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 
 use crate::finding::Finding;
-use crate::plan::{Plan, Summary};
+use crate::hosts::DIFFERS;
+use crate::plan::{OTHER_QUOTA, Plan, Summary};
 use crate::report::members::{difference, endpoints, members};
 use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
@@ -68,7 +69,10 @@ fn notes(plan: &Plan, is_well: bool) -> Vec<Text> {
     }
     if plan.steps.is_empty() {
         let state = if is_well { format!(", and {}", state(plan.summary)) } else { String::new() };
-        return vec![format!("The cluster is as {} says{state}.", code(&plan.source.file)).into()];
+        let file = code(&plan.source.file);
+        let differs = |finding: &Finding| [OTHER_QUOTA, DIFFERS].contains(&&*finding.code);
+        let but = if plan.findings.iter().any(differs) { " except for its settings" } else { "" };
+        return vec![format!("The cluster is as {file} says{but}{state}.").into()];
     }
     let notes = [Some(outlook(plan.summary)), departure(plan), given_up(plan)];
     notes.into_iter().flatten().map(Text::from).collect()

@@ -1,16 +1,20 @@
 //! The state of a cluster.
 
 mod document;
+mod hosts;
 mod metrics;
 
 use crate::comparison::Comparison;
 use crate::finding::{Finding, Severity};
+use crate::hosts::Hosts;
 use crate::member::Health;
 use crate::observation::{LiveMember, Observation};
 use crate::report::members::state;
 use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
 use crate::text::Text;
+
+use hosts::HostStatus;
 
 /// The status report of a live cluster. `cluster` is its name, or else its id. The cluster is healthy if the
 /// report has no findings.
@@ -27,6 +31,8 @@ pub(crate) struct Status {
     /// The worst first. Empty: the cluster is healthy.
     pub findings: Vec<Finding>,
     pub data: Comparison,
+    /// Empty without `--hosts`.
+    pub hosts: Vec<HostStatus>,
 }
 
 impl Status {
@@ -36,6 +42,7 @@ impl Status {
             live,
             name: name.map(str::to_owned),
             data: Comparison::default(),
+            hosts: Vec::new(),
         }
     }
 
@@ -46,6 +53,11 @@ impl Status {
             self.findings.insert(0, Finding { severity: Severity::Error, ..finding });
         }
         Self { data, ..self }
+    }
+
+    /// Adds what was seen on the members' hosts.
+    pub(crate) fn with_hosts(self, hosts: &Hosts) -> Self {
+        Self { hosts: HostStatus::all(&self.live, hosts), ..self }
     }
 
     pub(crate) fn report(&self) -> Report {
@@ -66,7 +78,7 @@ impl Status {
             headline: format!("{}.", live.standing()).into(),
             notes: unfinished.chain(strangers).chain(self.data.limit()).collect(),
             findings,
-            sections: vec![members(live)],
+            sections: [members(live)].into_iter().chain(hosts::section(&self.hosts)).collect(),
         }
     }
 }

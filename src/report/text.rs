@@ -41,7 +41,9 @@ pub fn text(report: &Report, depth: Depth) -> String {
 
 fn table(section: &Section, depth: Depth) -> Vec<String> {
     let section = section.in_numbers();
-    let mut rows = aligned(&section, WIDTH - 2, paint).into_iter();
+    // The lines of a diff are copied into files, so they stay whole.
+    let room = if section.columns.len() == 1 { usize::MAX } else { WIDTH - 2 };
+    let mut rows = aligned(&section, room, paint).into_iter();
     // The title shares the line of the headings if it fits, and goes above them otherwise.
     let headings: String = rows.next().into_iter().flatten().collect();
     let room = 2 + headings.len() - headings.trim_start().len();

@@ -3,7 +3,7 @@
 use crate::json;
 use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
-use crate::report::{Report, report, title};
+use crate::report::{Report, report, settings, title};
 use crate::text::Text;
 
 /// A plan, ready for every format.
@@ -29,12 +29,19 @@ pub(crate) struct GraphStep {
 
 impl From<&Document> for PlanView {
     fn from(plan: &Document) -> Self {
+        let mut report = report(plan);
+        report.sections.extend(settings::section(plan));
+        report.notes.extend(settings::not_compared(plan));
+        let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| GraphStep {
+            title: settings::titled(plan, step, &shown.title),
+            ..shown
+        });
         Self {
             cluster: plan.topology.cluster.name.clone(),
             json: json::write(plan),
             json_line: serde_json::to_string(plan).unwrap_or_default(),
-            report: report(plan),
-            steps: graph(plan),
+            report,
+            steps: steps.collect(),
             summary: plan.summary,
         }
     }

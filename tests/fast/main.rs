@@ -22,6 +22,7 @@ mod exploration;
 mod failed_joins;
 mod flags;
 mod format1;
+mod host_settings;
 mod laws;
 mod machines;
 mod manual;

@@ -1,5 +1,7 @@
 //! Operator tasks on the machines, run in order.
 
+mod evidence;
+
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -20,6 +22,12 @@ pub(crate) const ALL: &[(&str, fn())] = &[
     ("a reboot changes nothing", a_reboot_changes_nothing),
     ("a removed member stays stopped, and its data is cleared", a_member_is_removed),
     ("the timer of the manual saves a backup", a_timer_saves_a_backup),
+    ("a recording gives the plan of the hosts", evidence::a_recording_gives_the_plan_of_the_hosts),
+    ("disks are found for a recovery", evidence::disks_are_found_for_a_recovery),
+    (
+        "a restart without its settings is no success",
+        evidence::a_restart_without_its_settings_is_no_success,
+    ),
     ("a unit of another name is disabled", supervisors::a_unit_of_another_name_is_disabled),
     ("a unit in a crash loop is disabled", supervisors::a_unit_in_a_crash_loop_is_disabled),
     ("a wrapper needs a confirmation", supervisors::a_wrapper_needs_a_confirmation),
@@ -53,25 +61,13 @@ fn a_host_is_not_ready() {
     run(4, "pkill -x etcd; sleep 1; cd /var/lib/etcd/default; mv member member.old");
 }
 
-/// The settings are managed by Ansible or Puppet, or given as flags in the unit.
+/// The settings are managed by Ansible or Puppet.
 fn settings_are_checked() {
     let file = fs::read_to_string(topology()).unwrap();
-    let lacks = "etcd.service lacks settings of h4";
     fs::write(topology(), format!("{file}host: {{ settings: check }}\n")).unwrap();
     let refused = apply(3);
-    assert!(refused.contains(lacks), "{refused}");
+    assert!(refused.contains("`/etc/default/etcd` lacks settings of h4"), "{refused}");
     fs::write(topology(), file).unwrap();
-    let unit = "/etc/systemd/system/etcd.service.d/flags.conf";
-    let flags = "ExecStart=\\nExecStart=/usr/bin/etcd --advertise-client-urls http://h4:2379";
-    run(
-        4,
-        &format!(
-            "mkdir -p $(dirname {unit}); printf '[Service]\\n{flags}\\n' >{unit}; systemctl daemon-reload"
-        ),
-    );
-    let refused = apply(3);
-    assert!(refused.contains(lacks), "{refused}");
-    run(4, &format!("rm {unit}; systemctl daemon-reload"));
 }
 
 fn a_member_is_added() {

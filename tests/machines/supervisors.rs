@@ -62,7 +62,8 @@ pub(crate) fn a_wrapper_needs_a_confirmation() {
     assert_eq!(run(5, &format!("ls {DATA}")), "");
 }
 
-/// The manifest has an unusual name and folder, and the container sees the data at another path.
+/// The manifest has an unusual name and folder, and the container sees the data at another path. The printed
+/// scripts refuse; over ssh, the manifest is parked first.
 pub(crate) fn a_static_pod_keeps_its_data() {
     join();
     static_pods(&["install", "5"]);
@@ -75,17 +76,20 @@ pub(crate) fn a_static_pod_keeps_its_data() {
     run(5, "cp /root/etcd.yaml /etc/pods/store.old");
     until("ss -ltn | grep -q :2379");
     let kubelet = "the kubelet starts h5 again, from /etc/pods/store.old";
-    is_refused(kubelet);
+    assert!(by_hand().contains(kubelet));
     // An etcd that exits at once leaves the kubelet in back-off, without a process.
     run(5, "sed 's/--name=/--unknown=/' /root/etcd.yaml >/etc/pods/store.old");
     until("! pgrep -x etcd");
-    is_refused(kubelet);
-    run(5, "rm /etc/pods/store.old");
+    assert!(by_hand().contains(kubelet));
+    run(5, "mv /etc/pods/store.old /root");
     // Now nothing on the host says where the data is.
     let file = fs::read_to_string(topology()).unwrap();
     fs::write(topology(), format!("{file}host: {{ dataDir: /srv/pod }}\n")).unwrap();
-    confirm(&is_refused("no systemd unit is known to run etcd on /srv/pod"));
+    is_refused("no systemd unit is known to run etcd on /srv/pod");
+    fs::write(topology(), file).unwrap();
+    run(5, "cp /root/store.old /etc/pods; cp /root/store.old /etc/pods/store.older");
     apply(0);
+    assert_eq!(run(5, "ls -A /etc/pods"), ".store.old.stopped\n.store.older.stopped\n");
     assert_eq!(run(5, "ls /srv/pod"), "");
 }
 

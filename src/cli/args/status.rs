@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 
 use crate::amount::TimeSpan;
-use crate::cli::args::Cluster;
+use crate::cli::args::{Cluster, Login};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -17,10 +17,12 @@ pub(in crate::cli) struct Status {
     pub format: StatusFormat,
     /// Repeat at this interval, until Ctrl-C
     #[arg(long, hide = true, value_name = "INTERVAL", value_parser = interval)]
-    #[arg(num_args = 0..=1, default_missing_value = "2s")]
+    #[arg(num_args = 0..=1, default_missing_value = "2s", conflicts_with = "hosts")]
     pub watch: Option<TimeSpan>,
     #[command(flatten)]
     pub cluster: Cluster,
+    #[command(flatten)]
+    pub login: Login,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

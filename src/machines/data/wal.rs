@@ -48,6 +48,13 @@ impl Wal {
         Self::read_records(dir, &mut |_, _| ())
     }
 
+    /// The member and cluster that the first bytes of a segment name.
+    pub(super) fn owner_in(beginning: &[u8]) -> Option<(MemberId, ClusterId)> {
+        let mut wal = Self::default();
+        wal.read_segment(beginning, &mut |_, _| ());
+        wal.owner
+    }
+
     /// Like `read`, but also passes each record's kind and data to `pass_on`.
     fn read_records(dir: &Path, pass_on: &mut dyn FnMut(u64, &[u8])) -> io::Result<Self> {
         let mut wal = Self::default();

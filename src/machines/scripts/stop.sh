@@ -8,7 +8,7 @@ if [ "$IS_DISABLED" = no ]; then
   # Ask first: a unit that is disabled no longer shows that it was in use.
   doubt=$(doubts | sed -n 1p)
   [ -z "$doubt" ] || (supervisor_is_known) 2>&1 || true
-  if is_its_unit; then disable_unit; fi
+  disable_supervisor
   if [ -z "$doubt" ]; then note=$CONFIRMED; else note=$DOUBTED; fi
   # A full or broken disk must not keep etcd running.
   [ ! -e "$DATA_DIR/member" ] || printf %s "$doubt" >"$DATA_DIR/$note" || echo "cannot write $DATA_DIR/$note"

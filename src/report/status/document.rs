@@ -7,6 +7,7 @@ use crate::finding::Finding;
 use crate::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::observation::LiveMember;
 use crate::quorum::Standing;
+use crate::report::status::hosts::HostStatus;
 use crate::report::{OUTPUT_VERSION, Status};
 use crate::text::Text;
 use crate::url::{Url, Urls};
@@ -27,6 +28,8 @@ struct StatusDocument<'s> {
     disturbances: Vec<&'s Finding>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     findings: &'s [Finding],
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    hosts: &'s [HostStatus],
 }
 
 #[derive(Serialize)]
@@ -100,6 +103,7 @@ impl Status {
             leader_id: live.leader,
             members: members.collect(),
             disturbances: self.disturbances().collect(),
+            hosts: &self.hosts,
             findings: &self.findings,
         }
     }

@@ -122,6 +122,7 @@ fn what_would_go_wrong_is_told_before_anything_is_changed() {
     E0512: `10.0.0.2`: 97 MiB are free, 195 are needed
       help: make room for etcd's data, or mount a larger disk
     E0512: `10.0.0.2`: members cannot reach each other at `10.0.0.1:2380`: timed out
+      this host cannot connect to a peer
       help: check the firewalls between: `nc -vz 10.0.0.1 2380`
     E0512: `10.0.0.2`: the certificate `/pki/peer.crt` has expired
       help: renew it; if it is new, check the clock of the host
@@ -134,7 +135,7 @@ fn what_would_go_wrong_is_told_before_anything_is_changed() {
     "#);
 }
 
-/// Its peers would reject a member whose certificate is for its old address.
+/// Its peers would reject a member whose certificate is for another address, also after a plain restart.
 #[test]
 fn a_renumbered_member_needs_another_certificate() {
     let at = |host: &str| {
@@ -146,7 +147,7 @@ fn a_renumbered_member_needs_another_certificate() {
     old.not_after = date_time_ymd(2100, 1, 1);
     assert!(told_of(at("10.0.0.3"), NEWCOMER, &old)[0].contains("is not for `10.0.0.2`"));
     assert_eq!(told_of(at("10.0.0.3"), NEWCOMER, &certificate()).len(), 1);
-    assert_eq!(told_of(at("10.0.0.2"), NEWCOMER, &old).len(), 1);
+    assert!(told_of(at("10.0.0.2"), NEWCOMER, &old)[0].contains("is not for `10.0.0.2`"));
 }
 
 /// The alternatives that the refusal suggests can be planned.
@@ -255,7 +256,7 @@ fn what_could_not_be_checked_is_told() {
     insta::assert_snapshot!(told(&newcomer, &certificate())[0], @"
     W0514: not everything was checked on `10.0.0.2`
       the version of etcd: its unit does not run `etcd` directly, or `--version` failed
-      the certificate `/pki/empty.crt`: it cannot be read as one
+      the file `/pki/empty.crt`: it was not read
     ");
 }
 

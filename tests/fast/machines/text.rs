@@ -83,53 +83,6 @@ fn half_a_script_does_nothing() {
     }
 }
 
-/// Defines one function of `check.sh` under the name `look`, then runs `begin`.
-fn look(function: &str, begin: &str) -> String {
-    let script = include_str!("../../../src/machines/scripts/check.sh");
-    let (_, rest) = script.split_once(&format!("\n{function}() {{\n")).unwrap();
-    let (body, _) = rest.split_once("\n}\n").unwrap();
-    run("sh", &["-s"], &format!("set -eu\nlook() {{\n{body}\n}}\n{begin}")).0
-}
-
-/// Nothing listens on this port.
-#[test]
-fn a_peer_that_is_not_reached_is_told() {
-    assert_eq!(look("reach", "look 127.0.0.1:1"), "reach 127.0.0.1:1 refused\n");
-}
-
-#[test]
-fn secrets_stay_on_their_host() {
-    let shown = |name| look("public_settings", &format!("settings=ETCD_{name}=value\nlook"));
-    for name in ["DISCOVERY_PASSWORD", "ROOT_PASS", "S3_SECRET_KEY", "BACKUP_TOKEN", "API_KEY"] {
-        assert_eq!(shown(name), format!("setting ETCD_{name}=(secret)\n"));
-    }
-    for name in ["KEY_FILE", "AUTH_TOKEN", "AUTH_TOKEN_TTL"] {
-        assert_eq!(shown(name), format!("setting ETCD_{name}=value\n"));
-    }
-}
-
-#[test]
-fn every_listen_port_is_checked() {
-    let host = r#"processes() { :; }
-        fail() { echo "$1"; }
-        ss() { case $* in *:4001) echo 'users:(("nginx",pid=7))' ;; esac; }
-        SETTINGS=ETCD_LISTEN_CLIENT_URLS=http://10.0.0.1:4001,http://10.0.0.1:2379
-        look"#;
-    assert_eq!(look("ports_are_free", host), "nginx listens on port 4001\n");
-}
-
-/// An etcd that ran as root leaves such files.
-#[test]
-fn files_that_etcd_cannot_write_are_told() {
-    let dir = tempfile::tempdir().unwrap();
-    fs::create_dir(dir.path().join("member")).unwrap();
-    let data_dir = dir.path().display();
-    let fail = format!("fail() {{ echo \"$2\"; }}\nDATA_DIR={data_dir}\nuser=");
-    let told = |user: &str| look("data_is_its_own", &format!("{fail}{user}\nlook"));
-    assert_eq!(told("daemon"), format!("chown -R daemon {data_dir}/member\n"));
-    assert_eq!(told("root"), "");
-}
-
 /// Settings come from environment files, flags, or flags in an environment file. If etcd has its own config
 /// file, it ignores all of those.
 #[test]
@@ -137,16 +90,18 @@ fn the_settings_of_a_unit_are_read_wherever_they_are() {
     let dir = tempfile::tempdir().unwrap();
     let [environment, file] =
         ["environment", "etcd.yaml"].map(|name| dir.path().join(name).display().to_string());
-    fs::write(&environment, "ETCD_NAME=m1\nDAEMON_ARGS=\"--wal-dir /log --debug\"\n").unwrap();
+    fs::write(&environment, "  ETCD_NAME=m\\\n1 \r\nDAEMON_ARGS=\"--wal-dir /log --debug\"")
+        .unwrap();
     let settings = "name: 'm2'\n# here\nlisten-peer-urls: http://m2:2380 # all\ndiscovery:\n\
                     peer-transport-security:\n  cert-file: peer.crt\nlog-level: debug\n";
     fs::write(&file, settings).unwrap();
-    let unit = include_str!("../../../src/machines/scripts/unit.sh");
+    let unit = include_str!("../../../src/machines/scripts/by_hand/read_unit.sh");
+    let systemd = include_str!("../../../src/machines/scripts/systemd.sh");
     let told = [String::new(), format!("--config-file {file}")].map(|flags| {
         let script = format!(
             "set -eu
 UNIT=etcd.service
-{unit}
+{systemd}{unit}
 systemctl() {{
   case $* in
   *ExecStart*) echo 'argv[]=/usr/bin/etcd --data-dir=/data --pre-vote {flags} ; pid=1' ;;
@@ -173,25 +128,6 @@ echo \"$settings\" | grep ^ETCD_"
     ");
 }
 
-/// The operator must not be advised to restore a backup while all disks are intact.
-#[test]
-fn a_member_is_not_without_data_where_nobody_knows_its_directory() {
-    let scripts = [
-        include_str!("../../../src/machines/scripts/member.sh"),
-        include_str!("../../../src/machines/scripts/unit.sh"),
-        include_str!("../../../src/machines/scripts/manifests.sh"),
-        include_str!("../../../src/machines/scripts/find.sh"),
-        include_str!("../../../src/machines/scripts/inspect.sh"),
-    ];
-    let dir = tempfile::tempdir().unwrap();
-    let scripts = scripts.concat().replace("/var/lib/etcd", &dir.path().display().to_string());
-    let known = "IDS=-\nETCDPLAN=echo\nWAL_DIR=\nDATA_DIR=\nUNIT=\nsystemctl() { echo not-found; }";
-    let look = || run("sh", &["-s"], &format!("{known}\n{scripts}")).0;
-    assert!(look().starts_with("cannot find the member's data directory\nhelp: "), "{}", look());
-    fs::create_dir(dir.path().join("member")).unwrap();
-    assert_eq!(look(), format!("inspect {}\n", dir.path().display()));
-}
-
 /// The script runs as root on the new host, and reaches the old host over ssh.
 #[test]
 fn data_comes_from_another_host() {
@@ -214,7 +150,7 @@ fn data_comes_from_another_host() {
 
 #[test]
 fn a_check_that_fails_without_a_word_does_not_pass() {
-    let script = include_str!("../../../src/machines/scripts/report_problems.sh");
+    let script = include_str!("../../../src/machines/scripts/by_hand/report_problems.sh");
     let (said, _) =
         run("sh", &["-es"], &format!("{script}mute() {{ false; :; }}; report_problems true mute"));
     assert_eq!(said, "problem mute the check mute could not run\n");

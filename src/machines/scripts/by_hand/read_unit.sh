@@ -1,7 +1,3 @@
-property() {
-  systemctl show "$UNIT" --property "$1" --value
-}
-
 # `--data-dir DIR` as ETCD_DATA_DIR=DIR. A unit may have flags in a variable: DAEMON_ARGS=--data-dir DIR.
 flags() {
   {
@@ -39,7 +35,9 @@ read_settings() {
   settings=$(
     property Environment | tr ' ' '\n'
     property EnvironmentFiles | sed 's/ (ignore_errors=.*//' | while read -r file; do
-      cat "$file" 2>/dev/null || true
+      # shellcheck disable=SC2086 # it may have wildcards
+      awk '{ sub(/\r$/, "") } sub(/\\$/, "") { printf "%s", $0; next } 1' /dev/null $file 2>/dev/null |
+        sed -E 's/^[[:blank:]]*([A-Z_0-9]+)[[:blank:]]*=[[:blank:]]*/\1=/; s/[[:blank:]]+$//'
     done
   )
   settings="
@@ -82,9 +80,3 @@ directory_of() (
   setting ETCD_DATA_DIR
   echo "$value"
 )
-
-# Whether a unit runs, waits for its restart, or starts at boot.
-is_in_use() {
-  systemctl show "$1" --property ActiveState,UnitFileState,WantedBy,RequiredBy |
-    grep -qE '^ActiveState=(activ|reloading|deactiv)|^UnitFileState=enabled|By=.*\.target'
-}

@@ -2,15 +2,20 @@
 
 use std::net::IpAddr;
 
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::parse_x509_pem;
 
-/// The fields of a certificate that the preflight checks need.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Certificate {
-    /// The file it is in.
-    pub path: String,
-    /// The last moment at which it is valid, in seconds since 1970.
+use crate::url::canonical_host;
+
+/// The fields of a certificate that the checks of a host need.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Certificate {
+    /// The first moment at which it is valid, in seconds since 1970.
+    pub begins: i64,
+    /// The last such moment.
     pub expires: i64,
     /// The addresses and names that it is valid for.
     pub names: Vec<String>,
@@ -20,7 +25,7 @@ pub(super) struct Certificate {
 
 impl Certificate {
     /// Parses the Base64 body of a PEM file. `None`: it is not a certificate.
-    pub(super) fn parse(path: &str, base64: &str) -> Option<Self> {
+    pub(crate) fn parse(base64: &str) -> Option<Self> {
         let pem = format!("-----BEGIN CERTIFICATE-----\n{base64}\n-----END CERTIFICATE-----\n");
         let (_, pem) = parse_x509_pem(pem.as_bytes()).ok()?;
         let certificate = pem.parse_x509().ok()?;
@@ -28,7 +33,7 @@ impl Certificate {
         let names = names.iter().flat_map(|names| &names.value.general_names);
         let usage = certificate.extended_key_usage().ok()?;
         Some(Self {
-            path: path.to_owned(),
+            begins: certificate.validity().not_before.timestamp(),
             expires: certificate.validity().not_after.timestamp(),
             names: names.filter_map(name).collect(),
             is_for_clients: usage.is_none_or(|usage| usage.value.client_auth || usage.value.any),
@@ -36,9 +41,11 @@ impl Certificate {
     }
 
     /// Whether it is valid for this address or name.
-    pub(super) fn is_for(&self, host: &str) -> bool {
+    pub(crate) fn is_for(&self, host: &str) -> bool {
+        let host = canonical_host(host);
         let any = host.split_once('.').map(|(_, domain)| format!("*.{domain}"));
-        self.names.iter().any(|name| name == host || Some(name) == any.as_ref())
+        let mut names = self.names.iter().map(|name| canonical_host(name));
+        names.any(|name| name == host || Some(name) == any)
     }
 }
 

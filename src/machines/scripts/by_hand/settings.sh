@@ -20,8 +20,6 @@ compare_settings() {
       name=${line%%=*} new=${line#*=}
       setting "$name"
       case $name in ETCD_LISTEN_*) new=$(listen "$new" "$value") ;; esac
-      # A value inherited from a peer applies only if the unit does not set one.
-      case " $DEFAULTS " in *" $name "*) new=${value:-$new} ;; esac
       [ "$new" = "$value" ] || echo "$name=$new"
     done
   )
@@ -48,6 +46,9 @@ write_settings() {
     printf '[Service]\nEnvironmentFile=-%s\n' "$file" >"/etc/systemd/system/$UNIT.d/settings.conf"
     systemctl daemon-reload
   fi
+  case $file in *[*?]*) fail "$UNIT lacks settings of $MEMBER
+$missing" "add them to one of $file" ;; esac
+  file=$(readlink -m "$file")
   touch "$file"
   cp -p "$file" "$file.old"
   cp -p "$file" "$file.new"

@@ -1,0 +1,34 @@
+//! The flags that make a command look at the machines.
+
+use clap::Args;
+
+#[derive(Clone, Copy, Debug, Default, Args)]
+#[command(next_help_heading = "Machines")]
+pub(in crate::cli) struct Settings {
+    /// Also check the machines, and compare their settings with the file
+    #[arg(long)]
+    pub check_hosts: bool,
+    /// Restart members whose settings differ, with those of the file
+    #[arg(long)]
+    pub sync_settings: bool,
+}
+
+impl Settings {
+    pub(in crate::cli) const fn need_hosts(self) -> bool {
+        self.check_hosts || self.sync_settings
+    }
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Machines")]
+pub(in crate::cli) struct Login {
+    /// Also look at the members' machines, over ssh
+    #[arg(long)]
+    pub hosts: bool,
+    /// User to log in as
+    #[arg(long, value_name = "USER", requires = "hosts")]
+    pub ssh_user: Option<String>,
+    /// Configuration to use instead of ~/.ssh/config
+    #[arg(long, value_name = "FILE", requires = "hosts")]
+    pub ssh_config: Option<String>,
+}

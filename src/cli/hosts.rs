@@ -1,0 +1,56 @@
+//! Looking at the hosts for a command that changes nothing.
+
+use std::path::{Path, absolute};
+
+use crate::cli::args::Login;
+use crate::cli::file::{self, Wanted};
+use crate::finding::Finding;
+use crate::hosts::Hosts;
+use crate::machines::Machines;
+use crate::member::Health;
+use crate::observation::{LiveMember, Observation};
+use crate::recording::Recording;
+use crate::topology::{Driver, DriverKind, Ssh, Topology};
+
+/// The facts of all hosts that a plan may work on. `None`: the file's driver cannot see them.
+pub(super) async fn for_plan(wanted: &Wanted, now: &Recording) -> Result<Option<Hosts>, Finding> {
+    // An unfinished apply may still have to clean up after a member that it has removed.
+    let earlier = now.evidence.intent.iter().flat_map(|intent| &intent.base.members);
+    let removed = earlier.filter(|old| now.live.member(old.id).is_none());
+    let removed = removed.map(|old| LiveMember { health: Health::Stopped, ..old.clone() });
+    let members = removed.chain(now.live.members.iter().cloned()).collect();
+    Ok(wanted.machines()?.hosts(&Observation { members, ..now.live.clone() }).await)
+}
+
+/// The facts of the live members' hosts, for `--hosts`. The flag asks for ssh, whatever driver a file names.
+pub(super) async fn of_members(
+    login: &Login,
+    wanted: Option<&Wanted>,
+    live: &Observation,
+) -> Result<Hosts, Finding> {
+    let mut topology = wanted.map_or_else(Topology::default, |wanted| wanted.topology.clone());
+    let of_file = topology.driver.ssh.take().unwrap_or_default();
+    let flag = login.ssh_config.as_deref().map(whole_path).transpose()?;
+    let ssh = Ssh {
+        user: login.ssh_user.clone().or(of_file.user),
+        config_file: flag.or(of_file.config_file),
+    };
+    topology.driver = Driver { kind: DriverKind::Ssh, ssh: Some(ssh), exec: None, process: None };
+    topology
+        .members
+        .retain(|entry| live.members.iter().any(|it| entry.peer_urls.shares_host(&it.peer_urls)));
+    let machines = Machines::new(&topology, &wanted.map(Wanted::folder).unwrap_or_default())?;
+    Ok(machines.hosts(live).await.unwrap_or_default())
+}
+
+/// A flag's path, as a file in any folder can name it.
+pub(super) fn whole_path(path: &str) -> Result<String, Finding> {
+    let whole = absolute(path).map_err(|error| file::unreadable(Path::new(path), &error))?;
+    Ok(whole.display().to_string())
+}
+
+pub(super) fn needs_ssh(flag: &str) -> Finding {
+    Finding::refusal("E0519", format!("`{flag}` needs the driver `ssh`"))
+        .help("write `driver: { kind: ssh }` into the file")
+        .help("to give every member the file's settings with this driver: `--restart all`")
+}

@@ -1,0 +1,97 @@
+//! Whether a member finds its data, or an empty place for it.
+
+use crate::finding::Finding;
+use crate::hosts::{DataState, Owner};
+use crate::machines::checks::Start;
+use crate::machines::wanted::data_dir;
+use crate::settings::Key;
+
+/// The other checks, and the script's guards, are about the directory that was probed.
+pub(super) fn is_where_etcd_looks(start: &Start<'_>) -> Vec<Finding> {
+    let (data, member) = (&start.facts.data, &start.job.member);
+    if start.facts.stored.is_none() {
+        return Vec::new();
+    }
+    let is_it = |next: &str, path: &str| Key::DATA_DIR.is_same(Some(next), Some(path));
+    match data_dir(start.values, &start.facts.supervisor) {
+        Some(next) if is_it(&next, &data.path) || is_it(&next, &data.real_path) => Vec::new(),
+        Some(next) => start
+            .refusal(format!("{member} would start on `{next}`, and not on `{}`", data.path))
+            .help(format!("write the right one into the file: `dataDir: {}`", data.path))
+            .into(),
+        None => start
+            .refusal(format!(
+                "the data directory of {member} is in no `hostPath` volume of its pod"
+            ))
+            .help("write a directory that the manifest mounts: `host.dataDir`")
+            .into(),
+    }
+}
+
+/// A new member may start without data. Any other would have forgotten its votes.
+pub(super) fn is_the_members(start: &Start<'_>) -> Vec<Finding> {
+    let (job, data) = (start.job, &start.facts.data);
+    let (member, path) = (&job.member, &data.path);
+    let own = job
+        .live
+        .as_ref()
+        .zip(job.cluster)
+        .map(|(live, cluster)| Owner { member: live.id, cluster });
+    if let Some(owner) = data.owner.filter(|owner| Some(*owner) != own) {
+        let aside =
+            shell_words::join(["mv", &format!("{path}/member"), &format!("{path}/member.old")]);
+        return start
+            .refusal(format!("`{path}` has the data of another member, and not that of {member}"))
+            .detail(format!("it is member {} of cluster {}", owner.member, owner.cluster))
+            .help("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`")
+            .help(format!("if nobody needs that data, stop its etcd and put it aside: `{aside}`"))
+            .into();
+    }
+    match data.state {
+        DataState::Whole => Vec::new(),
+        DataState::Empty | DataState::EmptyLog | DataState::WithoutLog if job.is_new() => {
+            Vec::new()
+        }
+        state if job.is_new() => start
+            .refusal(format!("`{path}` has {state}"))
+            .help("empty it, or write another directory: `host.dataDir`")
+            .into(),
+        state => start
+            .refusal(format!("{member} has lost its data, and with it its votes"))
+            .detail(format!("`{path}` has {state}"))
+            .help("mount its disk, or write where its data is: `host.dataDir`, `host.walDir`")
+            .help(format!("if its data is lost, replace it: `--replace {member}`"))
+            .into(),
+    }
+}
+
+pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
+    let (readiness, user) = (&start.facts.readiness, start.facts.supervisor.user());
+    // If etcd once ran as root, it left files of root, and would exit when it needs them.
+    let foreign = readiness.foreign_file.iter().map(|file| {
+        let chown =
+            shell_words::join(["chown", "-R", user, &format!("{}/member", start.facts.data.path)]);
+        start
+            .refusal(format!("`{file}` does not belong to {user}"))
+            .help(format!("on that host: `{chown}`"))
+    });
+    let closed = readiness.closed_folder.iter().map(|folder| {
+        let problem = format!("{user} cannot use `{folder}`, which leads to the data or the log");
+        start.refusal(problem).help("give it the owner and mode that it has on the other members")
+    });
+    foreign.chain(closed).collect()
+}
+
+/// The leader sends its whole database, which takes extra space until the member has applied it.
+pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
+    let readiness = &start.facts.readiness;
+    let largest = start.peers.iter().map(|peer| peer.used_kib).max().unwrap_or_default();
+    // A member that has run has its next segment of the log already, but nothing starts on a full disk.
+    let needed =
+        if start.job.is_new() { (2 * largest).saturating_sub(readiness.used_kib) } else { 1024 };
+    let Some(free) = readiness.free_kib.filter(|free| *free < needed) else { return Vec::new() };
+    start
+        .refusal(format!("{} MiB are free, {} are needed", free / 1024, needed / 1024))
+        .help("make room for etcd's data, or mount a larger disk")
+        .into()
+}

@@ -1,0 +1,75 @@
+//! Whether a member can listen, and whether it and its peers can connect to each other.
+
+use std::collections::BTreeSet;
+
+use crate::finding::Finding;
+use crate::hosts::{Listener, Reach};
+use crate::machines::checks::Start;
+use crate::machines::wanted::{LISTENERS, urls};
+use crate::member::Health;
+use crate::observation::LiveMember;
+use crate::url::{Url, Urls, canonical_host};
+
+pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
+    let (facts, mut told, mut findings) = (start.facts, BTreeSet::new(), Vec::new());
+    let own = facts.process.as_ref().map(|process| process.pid);
+    // A container that etcdplan does not understand may have a network of its own.
+    for key in LISTENERS.iter().filter(|_| facts.stored.is_some()) {
+        for url in &urls(start.values, key) {
+            if !facts.machine.has_address(url.host()) {
+                let problem = format!("`{key}` has `{url}`, which is not an address of this host");
+                let help = "write where it listens: `host.listenPeerURLs`, `host.listenClientURLs`";
+                findings.push(start.refusal(problem).help(help));
+            }
+            let others =
+                facts.readiness.listeners.iter().filter(|it| own.is_none() || it.pid != own);
+            for Listener { program, port, .. } in others.filter(|it| is_in_the_way(it, url)) {
+                if told.insert(port) {
+                    let problem = format!("`{program}` listens on port {port}");
+                    findings.push(start.refusal(problem).help("stop it, or choose another port"));
+                }
+            }
+        }
+    }
+    findings
+}
+
+fn is_in_the_way(listener: &Listener, url: &Url) -> bool {
+    let address = canonical_host(&listener.address);
+    url.port() == Some(listener.port)
+        && (["*", "0.0.0.0", "::"].contains(&address.as_str())
+            || url.is_wildcard()
+            || address == url.canonical_host()
+            || (url.host() == "localhost" && address == "127.0.0.1"))
+}
+
+/// A refused connection is fine where nobody runs yet. Dead members need not be reachable, and a restart may be
+/// what brings back a member that is cut off.
+pub(super) fn members_reach_each_other(start: &Start<'_>) -> Vec<Finding> {
+    let is_at = |urls: &Urls, to: &str| urls.iter().any(|url| url.authority() == to);
+    let must_answer = |member: &LiveMember| {
+        if start.job.is_new() { member.health.may_run() } else { member.health == Health::Healthy }
+    };
+    let runs =
+        |to: &str| start.members.iter().any(|it| must_answer(it) && is_at(&it.peer_urls, to));
+    let is_own = |to: &str| start.job.entry.iter().any(|it| is_at(&it.peer_urls, to));
+    let outward = start
+        .facts
+        .readiness
+        .reach
+        .iter()
+        .filter(|(to, how)| **how != Reach::Connected && runs(to));
+    let inward = start.peers.iter().flat_map(|peer| &peer.reach);
+    let inward = inward.filter(|(to, how)| matches!(how, Reach::Failed(_)) && is_own(to));
+    let Some((to, how)) = outward.chain(inward).next() else { return Vec::new() };
+    let way = if is_own(to) {
+        "a peer cannot connect to this host"
+    } else {
+        "this host cannot connect to a peer"
+    };
+    start
+        .refusal(format!("members cannot reach each other at `{to}`: {how}"))
+        .detail(way)
+        .help(format!("check the firewalls between: `nc -vz {}`", to.replace(':', " ")))
+        .into()
+}

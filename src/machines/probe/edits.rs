@@ -1,0 +1,92 @@
+//! The files that a start writes, from the approved changes and the files as they are.
+
+use crate::hosts::{ManifestState, SettingChange, variables};
+use crate::machines::probe::installation::Installation;
+use crate::machines::probe::{Probed, kubelet, text};
+use crate::machines::script::FileWrite;
+use crate::secret;
+use crate::settings::{FileEdit, Key, NotUnderstood, Stored, Write};
+
+impl Probed<'_> {
+    /// The files with these changes, in the order in which they are written.
+    pub(in crate::machines) fn files_with(
+        &self,
+        changes: &[SettingChange],
+    ) -> Result<Vec<FileWrite>, NotUnderstood> {
+        let Some(own) = &self.choice.installation else { return Ok(Vec::new()) };
+        let secrets = self.target.entry.as_ref().map(variables).unwrap_or_default();
+        let writes = changes.iter().map(|SettingChange { key, to, place, .. }| {
+            let value = to
+                .as_ref()
+                .map(|to| secrets.get(key).filter(|_| to == secret::WITHHELD).unwrap_or(to));
+            Write { key: key.clone(), value: value.cloned(), place: place.clone() }
+        });
+        let mut writes: Vec<_> = writes.collect();
+        if let (Installation::Pod { state: ManifestState::Absent, .. }, Some(Ok(template))) =
+            (own, own.stored())
+        {
+            writes = in_template(writes, template);
+        }
+        let inventory = &self.inventory;
+        let mut edits = if writes.is_empty() {
+            Vec::new()
+        } else {
+            own.edit(&inventory.manager, &inventory.files, &writes)?
+        };
+        let mut before: Vec<_> = edits
+            .iter()
+            .map(|it| inventory.files.get(&it.path).and_then(|it| it.text.clone()))
+            .collect();
+        if let Installation::Pod { manifest, text, state, .. } = own {
+            if *state == ManifestState::Absent
+                && edits.last().is_none_or(|last| last.path != *manifest)
+            {
+                edits.push(FileEdit { path: manifest.clone(), text: text.clone() });
+                before.push(None);
+            }
+            if let Some((edit, old)) =
+                edits.iter_mut().zip(&mut before).find(|(it, _)| it.path == *manifest)
+            {
+                *old = (*state != ManifestState::Absent).then(|| text.clone());
+                if *state != ManifestState::Active {
+                    edit.path = kubelet::parked(manifest);
+                }
+            }
+        }
+        let has_secret =
+            changes.iter().any(|change| change.to.as_deref() == Some(secret::WITHHELD));
+        let is_private = has_secret || matches!(own, Installation::Pod { .. });
+        let configuration =
+            self.facts.stored.as_ref().filter(|it| it.get(&Key::CONFIG_FILE).is_some());
+        let files = edits.into_iter().zip(before).map(|(FileEdit { path, text }, before)| {
+            // systemd reads its files as root, and etcd its configuration file as itself.
+            let is_etcds =
+                configuration.is_some_and(|it| it.for_flags.iter().any(|place| place.file == path));
+            FileWrite {
+                before: before.map(|before| text::encode(&before)),
+                after: text::encode(&text),
+                mode: if is_private { "600" } else { "644" },
+                owner: if is_private && is_etcds { self.facts.supervisor.user() } else { "root" }
+                    .to_owned(),
+                path,
+            }
+        });
+        Ok(files.collect())
+    }
+}
+
+/// A peer's manifest ends up with the approved settings of etcd, and no others.
+fn in_template(writes: Vec<Write>, template: &Stored) -> Vec<Write> {
+    let is_extra = |key: &&Key| {
+        key.as_str().starts_with("ETCD_")
+            && **key != Key::CONFIG_FILE
+            && writes.iter().all(|it| it.key != **key)
+    };
+    let removed: Vec<_> =
+        template.settings.keys().filter(is_extra).map(|key| (key.clone(), None)).collect();
+    let all = writes.into_iter().map(|write| (write.key, write.value)).chain(removed);
+    let differing = all.filter(|(key, value)| template.get(key) != value.as_deref());
+    differing
+        .map(|(key, value)| Write { place: template.place_of(&key, None).clone(), key, value })
+        .collect()
+}

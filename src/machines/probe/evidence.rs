@@ -1,0 +1,183 @@
+//! Parses what the functions of `probe.sh` print. Some of it holds secrets, so none of it is `Debug`.
+
+use std::collections::BTreeMap;
+
+use crate::hosts::{DataDirectory, DataState, Listener};
+use crate::machines::data::log_owner;
+use crate::machines::probe::session::Answer;
+use crate::machines::probe::text::decode;
+use crate::settings::File;
+
+/// A process that has a database of etcd open.
+pub(super) struct RawProcess {
+    pub pid: u32,
+    /// The data directory, as the process names it.
+    pub data_dir: String,
+    /// The device and inode of the database. Paths mislead in a container.
+    pub database: String,
+    pub is_contained: bool,
+    /// When it began, in milliseconds since 1970.
+    pub began: i64,
+    /// The systemd service that it runs in.
+    pub unit: Option<String>,
+    pub arguments: Vec<String>,
+    pub environment: BTreeMap<String, String>,
+}
+
+/// What systemd says of a unit.
+#[derive(Clone)]
+pub(super) struct UnitState {
+    /// Its own name first.
+    pub names: Vec<String>,
+    pub is_masked: bool,
+    /// Whether it runs, waits for its restart, or starts at boot.
+    pub is_in_use: bool,
+    pub main_pid: Option<u32>,
+}
+
+/// A data directory, and the device and inode of its database.
+#[derive(Clone)]
+pub(super) struct RawDirectory {
+    pub data: DataDirectory,
+    pub database: Option<String>,
+}
+
+/// `booted` is in milliseconds since 1970.
+pub(super) fn processes(answer: &Answer, booted: i64) -> Vec<RawProcess> {
+    let process = |record: &Answer| {
+        // The start time is field 22 of `stat`, in hundredths of a second. The line begins with field 3.
+        let ticks: i64 = record.get("stat")?.split(' ').nth(19)?.parse().ok()?;
+        let units = record.all("cgroup").flat_map(|line| line.split('/'));
+        Some(RawProcess {
+            pid: record.get("pid")?.parse().ok()?,
+            data_dir: record.get("name")?.strip_suffix("/member/snap/db")?.to_owned(),
+            database: record.get("file")?.to_owned(),
+            is_contained: record.get("contained").is_some(),
+            began: booted + 10 * ticks,
+            unit: units.filter(|part| part.ends_with(".service")).last().map(str::to_owned),
+            arguments: record.words("arguments"),
+            environment: variables(record.words("environment").iter().map(String::as_str)),
+        })
+    };
+    answer.records("pid").iter().filter_map(process).collect()
+}
+
+pub(super) fn variables<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeMap<String, String> {
+    let pairs = lines.filter_map(|line| line.split_once('='));
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+/// The unit of each path that `unit_files` prints. A template is no unit, and a pattern has found none.
+pub(super) fn unit_names(answer: &Answer) -> impl Iterator<Item = &str> {
+    let names = answer.0.lines().filter_map(|path| {
+        let mut parts = path.rsplit('/');
+        parts.find_map(|part| {
+            Some(part.strip_suffix(".d").unwrap_or(part)).filter(|it| it.ends_with(".service"))
+        })
+    });
+    names.filter(|name| !name.contains('*') && !name.ends_with("@.service"))
+}
+
+pub(super) fn units(answer: &Answer) -> Vec<UnitState> {
+    let mut units = BTreeMap::new();
+    for block in answer.0.split("\n\n") {
+        let properties = variables(block.lines());
+        let get = |name: &str| properties.get(name).map_or("", String::as_str);
+        let aliases = get("Names").split(' ').filter(|name| !name.is_empty() && *name != get("Id"));
+        let is_wanted =
+            [get("WantedBy"), get("RequiredBy")].iter().any(|by| by.contains(".target"));
+        let state = UnitState {
+            names: [get("Id")].into_iter().chain(aliases).map(str::to_owned).collect(),
+            is_masked: get("LoadState") == "masked",
+            is_in_use: is_wanted
+                || get("UnitFileState").starts_with("enabled")
+                || !["inactive", "failed"].contains(&get("ActiveState")),
+            main_pid: get("MainPID").parse().ok(),
+        };
+        units.insert(get("Id").to_owned(), state);
+    }
+    units.remove("");
+    units.into_values().collect()
+}
+
+pub(super) fn files(answer: &Answer) -> Vec<File> {
+    let file = |record: &Answer| {
+        let (_, modified) = record.get("about")?.split_once(' ')?;
+        let bytes = record.bytes("text").filter(|bytes| !bytes.contains(&0));
+        Some(File {
+            path: record.get("path")?.to_owned(),
+            real_path: record.get("real")?.to_owned(),
+            text: bytes.map(|bytes| decode(&bytes)),
+            modified: milliseconds(modified)?,
+        })
+    };
+    answer.records("path").iter().filter_map(file).collect()
+}
+
+/// Reads seconds with up to three decimals.
+pub(super) fn milliseconds(seconds: &str) -> Option<i64> {
+    let (whole, fraction) = seconds.split_once('.').unwrap_or((seconds, ""));
+    format!("{whole}{fraction:0<3}").parse().ok()
+}
+
+pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> RawDirectory {
+    let digits = answer.get("log").unwrap_or_default().as_bytes().chunks(2);
+    let log: Vec<_> =
+        digits.filter_map(|it| u8::from_str_radix(str::from_utf8(it).ok()?, 16).ok()).collect();
+    let data = DataDirectory {
+        path: path.to_owned(),
+        real_path: answer.get("real").unwrap_or(path).to_owned(),
+        wal_dir: wal_dir.map(str::to_owned),
+        is_guess: false,
+        state: answer.get("state").and_then(|it| it.parse().ok()).unwrap_or(DataState::Unreadable),
+        owner: log_owner(&log),
+    };
+    RawDirectory { data, database: answer.get("file").map(str::to_owned) }
+}
+
+/// The lines of `ip -o address`: `2: eth0    inet 10.0.0.1/24 …`.
+pub(super) fn addresses(answer: &Answer) -> BTreeMap<String, Vec<String>> {
+    let mut addresses = BTreeMap::<_, Vec<_>>::new();
+    for line in answer.0.lines() {
+        if let [_, interface, _, address, ..] = line.split_whitespace().collect::<Vec<_>>()[..] {
+            let address = address.split('/').next().unwrap_or(address);
+            addresses.entry(interface.to_owned()).or_default().push(address.to_owned());
+        }
+    }
+    addresses
+}
+
+/// The lines of `ss -Hltnp`: `LISTEN 0 4096 10.0.0.1:2379 0.0.0.0:* users:(("etcd",pid=7,fd=8))`.
+pub(super) fn listeners(answer: &Answer) -> Vec<Listener> {
+    let listener = |line: &str| {
+        let (address, port) = line.split_whitespace().nth(3)?.rsplit_once(':')?;
+        let pid = line.split("pid=").nth(1).and_then(|rest| rest.split(',').next()?.parse().ok());
+        Some(Listener {
+            address: address.split('%').next()?.trim_matches(['[', ']']).to_owned(),
+            port: port.parse().ok()?,
+            program: line.split('"').nth(1).unwrap_or("another program").to_owned(),
+            pid,
+        })
+    };
+    let mut listeners: Vec<_> = answer.0.lines().filter_map(listener).collect();
+    listeners.sort_by_key(|listener| (listener.port, listener.address.clone()));
+    listeners
+}
+
+/// The first file that sets `force-new-cluster`. Any value that is not plainly false counts.
+pub(super) fn forced_in(answer: &Answer) -> Option<String> {
+    let sets_it = |file: &&Answer| {
+        let lines = file.all("line").map(str::trim).filter(|line| !line.starts_with(['#', ';']));
+        let lines: Vec<_> = lines.map(|line| line.split(" #").next().unwrap_or(line)).collect();
+        let text = lines.join("\n").to_lowercase().replace('_', "-").replace(['"', '\''], "");
+        text.split("force-new-cluster").skip(1).any(|rest| {
+            let value = rest.trim_start_matches([' ', '=', ':']);
+            let word = value.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default();
+            let is_off = ["false", "f", "0", "no", "off"].contains(&word)
+                || rest.starts_with("=\n")
+                || rest == "=";
+            !rest.starts_with('-') && !is_off
+        })
+    };
+    Some(answer.records("path").iter().find(sets_it)?.get("path")?.to_owned())
+}

@@ -1,0 +1,148 @@
+//! Turns the raw evidence about a member into facts, which hold no secret.
+
+use crate::hosts::{HostFacts, ManifestState, Process, Supervisor, variables};
+use crate::machines::probe::Target;
+use crate::machines::probe::choice::Choice;
+use crate::machines::probe::evidence::{RawDirectory, RawProcess};
+use crate::machines::probe::installation::Installation;
+use crate::machines::probe::inventory::Inventory;
+use crate::secret;
+use crate::settings::{self, Key, Stored, Syntax, Values};
+
+const FORCE_NEW_CLUSTER: Key = Key::named("ETCD_FORCE_NEW_CLUSTER");
+
+impl Inventory<'_> {
+    /// All facts but those that depend on the settings to come.
+    pub(super) fn facts(&self, target: &Target, choice: &Choice) -> HostFacts {
+        let mut facts = HostFacts { machine: self.machine.clone(), ..HostFacts::default() };
+        let Some(data) = self.directories.get(&choice.directories) else { return facts };
+        facts.data = data.data.clone();
+        facts.data.is_guess = choice.is_guess;
+        let (own, process) = (choice.installation.as_ref(), self.process_on(data));
+        if let Some(own) = own {
+            self.add_installation(&mut facts, own, data);
+        }
+        let others = self
+            .installations
+            .iter()
+            .filter(|it| it.is_in_use() && Some(it.name()) != own.map(Installation::name));
+        for other in others {
+            let is_same_data = self.leads_to(other, data);
+            let is_same_member = other.member_name().is_some()
+                && other.member_name() == own.and_then(Installation::member_name);
+            match (&mut facts.supervisor, other) {
+                (Supervisor::Kubelet(kubelet), Installation::Pod { is_managed: false, .. })
+                    if is_same_data || is_same_member =>
+                {
+                    kubelet.copies.push(other.name().to_owned());
+                }
+                _ if is_same_data => facts.other_starters.push(other.starter()),
+                _ => {}
+            }
+        }
+        let wanted = target.entry.as_ref().map(variables).unwrap_or_default();
+        facts.process = process.map(|process| Process {
+            pid: process.pid,
+            settings: self.running(process, facts.stored.as_ref(), &wanted),
+            is_supervised: own.is_some_and(|own| supervises(own, process)),
+        });
+        redact(&mut facts, &wanted);
+        facts
+    }
+
+    fn add_installation(&self, facts: &mut HostFacts, own: &Installation, data: &RawDirectory) {
+        let is_its_data = self.leads_to(own, data);
+        // Facts spell the directory as the settings do.
+        if let Some(stored) = own.directories().pop().filter(|_| is_its_data && own.is_understood())
+        {
+            facts.data.path = stored.data;
+        }
+        let runs_another = self.runs_another(own, data);
+        let has_other_data = own.is_understood()
+            && !is_its_data
+            && own
+                .directories()
+                .iter()
+                .filter_map(|it| self.directories.get(it))
+                .any(|it| it.data.owner.is_some());
+        facts.is_taken = runs_another || (has_other_data && own.is_in_use());
+        facts.supervisor = own.supervisor();
+        match &mut facts.supervisor {
+            Supervisor::Unit(unit) => {
+                let has_process = self.process_on(data).is_some_and(|process| own.has(process));
+                unit.owns_data =
+                    has_process || is_its_data || (!own.is_understood() && !runs_another);
+            }
+            Supervisor::Kubelet(kubelet) => {
+                kubelet.runs = !self.kubelets.is_empty();
+                kubelet.owns_data = is_its_data && kubelet.state != ManifestState::Absent;
+            }
+            Supervisor::Unknown => {}
+        }
+        match own.stored() {
+            Some(Ok(stored)) => facts.stored = Some(stored.clone()),
+            Some(Err(why)) => facts.not_understood = Some(why.clone()),
+            None => {}
+        }
+        match (own, &mut facts.stored) {
+            (Installation::Pod { state: ManifestState::Absent, .. }, Some(stored)) => {
+                stored.settings.retain(|key, _| *key == Key::CONFIG_FILE);
+                stored.for_variables.syntax = Syntax::Manifest;
+            }
+            (Installation::Unit { service: Some(service), .. }, _) => {
+                facts.faults = service.etcd.iter().flat_map(|etcd| etcd.faults.clone()).collect();
+            }
+            _ => {}
+        }
+        let forced =
+            facts.stored.as_ref().and_then(|stored| stored.settings.get(&FORCE_NEW_CLUSTER));
+        let is_forced = |value: &str| !FORCE_NEW_CLUSTER.is_same(Some(value), Some("false"));
+        facts.forced_in = forced.filter(|it| is_forced(&it.value)).map(|it| it.file.clone());
+    }
+
+    /// A process has read its configuration file once. That is still known only if the file is older.
+    fn running(
+        &self,
+        process: &RawProcess,
+        stored: Option<&Stored>,
+        wanted: &Values,
+    ) -> Option<Values> {
+        let is_wanted = |key: &Key| wanted.contains_key(key);
+        let mut values = settings::of_process(&process.arguments, &process.environment, is_wanted);
+        let Some(configuration) = values.get(&Key::CONFIG_FILE) else { return Some(values) };
+        let stored =
+            stored.filter(|stored| stored.get(&Key::CONFIG_FILE) == Some(configuration))?;
+        let file = self.files.get(&stored.for_flags.first()?.file)?;
+        values.retain(|key, _| key.flag().is_none());
+        values.extend(stored.values().into_iter().filter(|(key, _)| key.flag().is_some()));
+        (file.modified <= process.began).then_some(values)
+    }
+}
+
+/// A wrapper may run etcd in a container, outside of its unit.
+fn supervises(installation: &Installation, process: &RawProcess) -> bool {
+    match installation {
+        Installation::Unit { .. } => {
+            installation.has(process) || (process.is_contained && !installation.is_understood())
+        }
+        Installation::Pod { .. } => process.is_contained,
+    }
+}
+
+/// Keeps what concerns etcd or the topology file, and of a secret only whether it is the file's.
+fn redact(facts: &mut HostFacts, wanted: &Values) {
+    let matters = |key: &Key| {
+        key.as_str().starts_with("ETCD_")
+            || wanted.contains_key(key)
+            || [Key::IMAGE, Key::STARTUP_FAILURES].contains(key)
+    };
+    if let Some(stored) = &mut facts.stored {
+        stored.settings.retain(|key, _| matters(key));
+        for (key, setting) in &mut stored.settings {
+            setting.value = secret::redacted(key, &setting.value, wanted);
+        }
+    }
+    for (key, value) in facts.process.iter_mut().flat_map(|it| &mut it.settings).flatten() {
+        *value = secret::redacted(key, value, wanted);
+    }
+}

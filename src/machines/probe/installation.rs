@@ -1,0 +1,196 @@
+//! A unit or a static pod that may run etcd, behind one face.
+
+use crate::hosts::{Kubelet, ManifestState, Starter, Supervisor, Unit};
+use crate::machines::probe::evidence::{RawProcess, UnitState};
+use crate::machines::probe::inventory::Directories;
+use crate::machines::wanted::{data_dir, wal_dir};
+use crate::settings::{FileEdit, Files, Key, Manager, NotUnderstood, Pod, Service, Stored, Write};
+
+/// A peer's manifest, rewritten for a host that has none. It may hold secrets.
+#[derive(Clone)]
+pub(in crate::machines) struct Template {
+    /// Its path on that host.
+    pub manifest: String,
+    pub text: String,
+}
+
+#[derive(Clone)]
+pub(super) enum Installation {
+    Unit {
+        state: UnitState,
+        /// `None`: it is masked.
+        service: Option<Service>,
+        missing_program: Option<String>,
+    },
+    Pod {
+        manifest: String,
+        text: String,
+        state: ManifestState,
+        /// Whether another program writes the manifest anew.
+        is_managed: bool,
+        pod: Pod,
+    },
+}
+
+impl Installation {
+    pub(super) fn unit(state: &UnitState, manager: &Manager, files: &Files) -> Option<Self> {
+        let service = Service::read(&state.names, manager, files);
+        let etcd = service.as_ref().and_then(|service| service.etcd.as_ref().ok());
+        let missing_program =
+            etcd.map(|etcd| etcd.program.clone()).filter(|it| files.get(it).is_none());
+        (service.is_some() || state.is_masked).then(|| Self::Unit {
+            state: state.clone(),
+            service,
+            missing_program,
+        })
+    }
+
+    pub(super) fn pod(
+        manifest: &str,
+        text: &str,
+        state: ManifestState,
+        is_managed: bool,
+        files: &Files,
+    ) -> Option<Self> {
+        let pod = Pod::read(manifest, text, files)?;
+        Some(Self::Pod {
+            manifest: manifest.to_owned(),
+            text: text.to_owned(),
+            state,
+            is_managed,
+            pod,
+        })
+    }
+
+    /// Its unit or its manifest.
+    pub(super) fn name(&self) -> &str {
+        match self {
+            Self::Unit { state, .. } => state.names.first().map_or("", String::as_str),
+            Self::Pod { manifest, .. } => manifest,
+        }
+    }
+
+    /// Whether it is this unit or manifest.
+    pub(super) fn is_called(&self, name: &str) -> bool {
+        match self {
+            Self::Unit { state, .. } => {
+                state.names.iter().any(|own| own == name || *own == format!("{name}.service"))
+            }
+            Self::Pod { manifest, .. } => manifest == name,
+        }
+    }
+
+    /// `None`: it is masked.
+    pub(super) fn stored(&self) -> Option<Result<&Stored, &NotUnderstood>> {
+        match self {
+            Self::Unit { service, .. } => {
+                Some(service.as_ref()?.etcd.as_ref().map(|etcd| &etcd.stored))
+            }
+            Self::Pod { pod, .. } => Some(pod.stored.as_ref()),
+        }
+    }
+
+    pub(super) fn is_understood(&self) -> bool {
+        matches!(self.stored(), Some(Ok(_)))
+    }
+
+    /// The name that its member has, unless only a package gives it one.
+    pub(super) fn member_name(&self) -> Option<&str> {
+        let name = self.stored()?.ok()?.settings.get(&Key::NAME)?;
+        (name.file == name.place.file).then_some(&name.value)
+    }
+
+    /// Whether it starts etcd, now or at boot.
+    pub(super) fn is_in_use(&self) -> bool {
+        match self {
+            Self::Unit { state, .. } => state.is_in_use,
+            Self::Pod { state, .. } => *state == ManifestState::Active,
+        }
+    }
+
+    /// Whether this process is in its unit. An operator's shell is in a unit too, and so is a cron job.
+    pub(super) fn has(&self, process: &RawProcess) -> bool {
+        let Self::Unit { state, .. } = self else { return false };
+        process.unit.as_ref().is_some_and(|unit| state.names.contains(unit))
+            && (state.main_pid == Some(process.pid) || self.is_for_etcd())
+    }
+
+    /// Whether it is meant to run a member, and not a backup or a proxy.
+    pub(super) fn is_for_etcd(&self) -> bool {
+        match self {
+            Self::Unit { service, .. } => {
+                self.is_understood()
+                    || self.is_called("etcd.service")
+                    || (self.name().contains("etcd")
+                        && service.as_ref().is_some_and(|it| it.may_run_etcd))
+            }
+            Self::Pod { is_managed, .. } => !is_managed,
+        }
+    }
+
+    /// Where its settings put the data. For a manifest that is not understood, each volume may have it.
+    pub(super) fn directories(&self) -> Vec<Directories> {
+        let supervisor = self.supervisor();
+        match (self.stored(), self) {
+            (Some(Ok(stored)), _) => {
+                let values = stored.values();
+                let wal = wal_dir(&values, &supervisor);
+                Vec::from_iter(data_dir(&values, &supervisor).map(|data| Directories { data, wal }))
+            }
+            (_, Self::Pod { pod, .. }) => pod
+                .mounts
+                .iter()
+                .map(|mount| Directories { data: mount.host.clone(), wal: None })
+                .collect(),
+            (_, Self::Unit { .. }) => Vec::new(),
+        }
+    }
+
+    /// It as a supervisor, without what depends on the member.
+    pub(super) fn supervisor(&self) -> Supervisor {
+        match self {
+            Self::Unit { state, service, missing_program } => Supervisor::Unit(Unit {
+                name: self.name().to_owned(),
+                is_masked: state.is_masked || service.is_none(),
+                user: service
+                    .as_ref()
+                    .and_then(|it| it.user.clone())
+                    .unwrap_or_else(|| "root".to_owned()),
+                working_directory: service
+                    .as_ref()
+                    .map(|it| it.working_directory.clone())
+                    .unwrap_or_default(),
+                missing_program: missing_program.clone(),
+                owns_data: false,
+            }),
+            Self::Pod { manifest, state, pod, .. } => Supervisor::Kubelet(Kubelet {
+                runs: false,
+                manifest: manifest.clone(),
+                state: *state,
+                copies: Vec::new(),
+                mounts: pod.mounts.clone(),
+                owns_data: false,
+            }),
+        }
+    }
+
+    pub(super) fn starter(&self) -> Starter {
+        match self {
+            Self::Unit { .. } => Starter::Unit(self.name().to_owned()),
+            Self::Pod { manifest, .. } => Starter::Manifest(manifest.clone()),
+        }
+    }
+
+    /// Its files with these settings.
+    pub(super) fn edit(
+        &self,
+        manager: &Manager,
+        files: &Files,
+        writes: &[Write],
+    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        match self {
+            Self::Unit { state, .. } => Service::edit(&state.names, manager, files, writes),
+            Self::Pod { manifest, text, .. } => Pod::edit(manifest, text, files, writes),
+        }
+    }
+}

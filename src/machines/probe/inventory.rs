@@ -1,0 +1,182 @@
+//! All that runs etcd on one host, or could: its processes, units, manifests and data directories.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::finding::Finding;
+use crate::hosts::{Listener, Machine};
+use crate::machines::probe::evidence::{self, RawDirectory, RawProcess, UnitState};
+use crate::machines::probe::installation::{Installation, Template};
+use crate::machines::probe::kubelet;
+use crate::machines::probe::session::{Session, question};
+use crate::machines::script::quote;
+use crate::settings::{Files, Manager};
+
+/// Each file names others, but no chain of them is longer.
+const MOST_ROUNDS: usize = 10;
+
+/// A data directory, and its WAL directory if that is apart.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::machines) struct Directories {
+    pub data: String,
+    pub wal: Option<String>,
+}
+
+pub(super) struct Inventory<'a> {
+    pub session: Session<'a>,
+    pub machine: Machine,
+    /// The host's clock, in seconds since 1970.
+    pub time: i64,
+    pub manager: Manager,
+    pub listeners: Vec<Listener>,
+    pub processes: Vec<RawProcess>,
+    /// The command line of each kubelet that runs.
+    pub kubelets: Vec<Vec<String>>,
+    pub files: Files,
+    pub installations: Vec<Installation>,
+    pub directories: BTreeMap<Directories, RawDirectory>,
+    units: Vec<UnitState>,
+    templates: Vec<Template>,
+}
+
+impl<'a> Inventory<'a> {
+    /// Looks at a host. `named` are units that may not show that they run etcd.
+    pub(super) async fn take(
+        mut session: Session<'a>,
+        named: BTreeSet<&str>,
+    ) -> Result<Self, Finding> {
+        let questions = [
+            "machine",
+            "ip -o address show scope global",
+            "ss -Hltnp",
+            "systemctl show-environment",
+            "databases",
+            "kubelets",
+            "unit_files",
+        ];
+        let [machine, addresses, listeners, environment, databases, kubelets, unit_files] =
+            session.ask_each(questions.map(str::to_owned)).await?;
+        let get = |name| machine.get(name).unwrap_or_default();
+        let now: i64 = get("time").parse().unwrap_or_default();
+        let processes = evidence::processes(
+            &databases,
+            now - evidence::milliseconds(get("uptime")).unwrap_or_default(),
+        );
+        let mut names: BTreeSet<&str> = evidence::unit_names(&unit_files).collect();
+        names.extend(processes.iter().filter_map(|process| process.unit.as_deref()));
+        names.extend(named);
+        let units = session
+            .ask(&Vec::from_iter((!names.is_empty()).then(|| question("units", names))))
+            .await?;
+        let mut inventory = Self {
+            session,
+            machine: Machine {
+                name: get("name").to_owned(),
+                addresses: evidence::addresses(&addresses),
+            },
+            time: now / 1000,
+            manager: Manager {
+                host_name: get("name").to_owned(),
+                machine_id: get("id").to_owned(),
+                environment: evidence::variables(environment.0.lines()),
+            },
+            listeners: evidence::listeners(&listeners),
+            kubelets: kubelets
+                .records("arguments")
+                .iter()
+                .map(|it| it.words("arguments"))
+                .collect(),
+            units: units.iter().flat_map(evidence::units).collect(),
+            processes,
+            files: Files::default(),
+            installations: Vec::new(),
+            directories: BTreeMap::new(),
+            templates: Vec::new(),
+        };
+        inventory.read_installations().await?;
+        Ok(inventory)
+    }
+
+    /// Adds a static pod that the host does not have yet.
+    pub(super) async fn add_template(&mut self, template: Template) -> Result<(), Finding> {
+        self.templates.push(template);
+        self.read_installations().await
+    }
+
+    /// Looks into those of these directories that it has not seen yet.
+    pub(super) async fn look_into(
+        &mut self,
+        all: impl IntoIterator<Item = Directories>,
+    ) -> Result<(), Finding> {
+        let new: BTreeSet<_> =
+            all.into_iter().filter(|it| !self.directories.contains_key(it)).collect();
+        let questions = new
+            .iter()
+            .map(|it| question("directory", [&it.data, it.wal.as_deref().unwrap_or_default()]));
+        let answers = self.session.ask(&questions.collect::<Vec<_>>()).await?;
+        for (directories, answer) in new.into_iter().zip(answers) {
+            let found = evidence::directory(&answer, &directories.data, directories.wal.as_deref());
+            self.directories.insert(directories, found);
+        }
+        Ok(())
+    }
+
+    /// The process that has this database open. A backup may have, too.
+    pub(super) fn process_on(&self, directory: &RawDirectory) -> Option<&RawProcess> {
+        let on_it =
+            self.processes.iter().filter(|it| Some(&it.database) == directory.database.as_ref());
+        on_it.max_by_key(|process| self.listeners.iter().any(|it| it.pid == Some(process.pid)))
+    }
+
+    /// Reads units and manifests, and fetches the files that the readers ask for until they have all.
+    async fn read_installations(&mut self) -> Result<(), Finding> {
+        for _ in 0..MOST_ROUNDS {
+            let units = self
+                .units
+                .iter()
+                .filter_map(|it| Installation::unit(it, &self.manager, &self.files));
+            let mut installations: Vec<_> = units.collect();
+            installations.extend(kubelet::pods(&self.kubelets, &self.templates, &self.files));
+            self.installations = installations;
+            let lacking = self.files.take_lacking();
+            if lacking.is_empty() {
+                break;
+            }
+            let questions: Vec<_> =
+                lacking.iter().map(|it| format!("files {}", shell_pattern(it))).collect();
+            for (pattern, answer) in lacking.into_iter().zip(self.session.ask(&questions).await?) {
+                self.files.insert(pattern, evidence::files(&answer));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A pattern as one word for the shell, in which only its wildcards have a meaning.
+fn shell_pattern(pattern: &str) -> String {
+    let (mut word, mut literal, mut characters) = (String::new(), String::new(), pattern.chars());
+    let mut is_in_brackets = false;
+    while let Some(character) = characters.next() {
+        let is_special = "*?[".contains(character)
+            || (is_in_brackets && (character.is_ascii_alphanumeric() || "]-!".contains(character)));
+        if is_special {
+            is_in_brackets = character == '[' || (is_in_brackets && character != ']');
+            word.extend((!literal.is_empty()).then(|| quote(&std::mem::take(&mut literal))));
+            word.push(character);
+        } else {
+            literal.extend(if character == '\\' { characters.next() } else { Some(character) });
+        }
+    }
+    word + &quote(&literal)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_is_no_command() {
+        assert_eq!(shell_pattern("/etc/a b/[0-9]*.env"), "'/etc/a b/'[0-9]*'.env'");
+        assert_eq!(shell_pattern("/[$(x);]"), "'/'['$('x');']''");
+        assert_eq!(shell_pattern(&Files::literal("/it's*")), r"'/it'\''s*'");
+    }
+}

@@ -1,0 +1,208 @@
+//! The last round of a probe: it tries what etcd will need with the settings to come.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::finding::Finding;
+use crate::hosts::{
+    Certificate, FileState, HostFacts, Reach, Readiness, Supervisor, image_version,
+};
+use crate::machines::probe::evidence;
+use crate::machines::probe::installation::Installation;
+use crate::machines::probe::inventory::Inventory;
+use crate::machines::probe::session::{Answer, question};
+use crate::machines::wanted::{LISTENERS, Wanted, files, is_flag, urls};
+use crate::secret;
+use crate::settings::{Key, Values};
+use crate::version::Version;
+
+/// A question that is not asked.
+const NOTHING: &str = ":";
+
+impl Inventory<'_> {
+    /// Completes the facts. `peers` has the `host:port` of each member to connect to.
+    pub(super) async fn add_readiness(
+        &mut self,
+        facts: &mut HostFacts,
+        own: Option<&Installation>,
+        wanted: &Wanted,
+        peers: &BTreeSet<&str>,
+    ) -> Result<(), Finding> {
+        let values = wanted.effective(facts);
+        let paths: BTreeSet<_> = files(&values, &facts.supervisor).map(|(_, path)| path).collect();
+        let is_pod = matches!(facts.supervisor, Supervisor::Kubelet(_));
+        let mut questions = vec![
+            account(own),
+            question(
+                "space",
+                [&facts.data.path, facts.data.wal_dir.as_deref().unwrap_or_default()],
+            ),
+            version(facts, own, wanted),
+            if is_pod { "images" } else { NOTHING }.to_owned(),
+            question("reach", peers),
+            question(
+                "doubt",
+                [
+                    &*facts.data.path,
+                    facts.unit_to_stop().unwrap_or("none"),
+                    if facts.has_own_pod() { "pod" } else { "unit" },
+                ],
+            ),
+            mentions(own),
+        ];
+        questions.extend(paths.iter().map(|path| question("readable", [path])));
+        let mut answers = self.session.ask(&questions).await?.into_iter();
+        let [account, space, version, images, reach, doubt, mentions] =
+            [(); 7].map(|()| answers.next().unwrap_or_default());
+        facts.doubt = Some(doubt.0).filter(|doubt| !doubt.is_empty());
+        facts.forced_in = facts.forced_in.take().or_else(|| evidence::forced_in(&mentions));
+        let ports: Vec<_> = LISTENERS
+            .iter()
+            .flat_map(|key| urls(&values, key).to_vec())
+            .map(|it| it.port())
+            .collect();
+        let number = |line: &str, column| line.split_whitespace().nth(column)?.parse::<u64>().ok();
+        facts.readiness = Readiness {
+            time: self.time,
+            version: installed(&version, &values),
+            rejection: version.0.lines().next().filter(|it| is_rejection(it)).map(str::to_owned),
+            images: is_pod.then(|| listed(&images, &values)).flatten(),
+            lacks_account: account.get("missing").is_some(),
+            used_kib: space.all("du").filter_map(|line| number(line, 0)).sum(),
+            free_kib: space.get("df").and_then(|line| number(line, 3)),
+            foreign_file: space.get("foreign").map(str::to_owned),
+            closed_folder: space.get("closed").map(str::to_owned),
+            files: paths
+                .into_iter()
+                .zip(answers)
+                .filter_map(|(path, it)| Some((path, file(&it, &account)?)))
+                .collect(),
+            listeners: self
+                .listeners
+                .iter()
+                .filter(|it| ports.contains(&Some(it.port)))
+                .cloned()
+                .collect(),
+            reach: reached(&reach, peers),
+        };
+        Ok(())
+    }
+}
+
+fn account(own: Option<&Installation>) -> String {
+    let Some(Installation::Unit { service: Some(service), .. }) = own else {
+        return question("account", ["root", ""]);
+    };
+    let first =
+        [service.user.as_deref().unwrap_or("root"), service.group.as_deref().unwrap_or_default()];
+    question("account", first.into_iter().chain(service.groups.iter().map(String::as_str)))
+}
+
+/// Asks the very program that will start, with the flags that it will get and the file's new settings. Of a
+/// pod's image, only the program that runs is at hand.
+fn version(facts: &HostFacts, own: Option<&Installation>, wanted: &Wanted) -> String {
+    let of_process = facts.process.as_ref().map(|process| format!("/proc/{}/exe", process.pid));
+    let program = match own {
+        Some(Installation::Unit { service: Some(service), .. }) => {
+            service.etcd.as_ref().ok().map(|etcd| etcd.program.clone())
+        }
+        Some(Installation::Pod { .. }) => of_process,
+        Some(Installation::Unit { service: None, .. }) | None => None,
+    };
+    let (Some(program), Some(stored)) = (program, &facts.stored) else { return NOTHING.to_owned() };
+    let changes = wanted.changes(facts);
+    let mut flags = Vec::new();
+    for (key, value) in wanted.effective(facts) {
+        let change = changes.iter().find(|change| change.key == key);
+        let is_flag =
+            is_flag(&change.map_or_else(|| stored.place_of(&key, None), |it| &it.place).syntax);
+        // Whoever lists the processes would see a secret.
+        let value = if [secret::WITHHELD, secret::OTHER].contains(&&*value) { "1" } else { &value };
+        let is_tried = is_flag || (change.is_some() && wanted.asked.contains(&key));
+        flags.extend(
+            key.flag().filter(|_| is_tried).map(|flag| (!is_flag, format!("--{flag}={value}"))),
+        );
+    }
+    // etcd names only the first flag that it rejects, so the fatal ones come first.
+    flags.sort();
+    question("version", [program].into_iter().chain(flags.into_iter().map(|(_, flag)| flag)))
+}
+
+/// A wrapper hides the settings, but any file that it names may have `force-new-cluster`.
+fn mentions(own: Option<&Installation>) -> String {
+    match own {
+        Some(Installation::Unit { service: Some(service), .. }) if service.etcd.is_err() => {
+            let paths = service.files.iter().chain(&service.named_paths);
+            let skipped = ["/proc/", "/sys/", "/dev/", "/var/log/"];
+            question(
+                "mentions",
+                paths.filter(|path| !skipped.iter().any(|it| path.starts_with(it))),
+            )
+        }
+        Some(Installation::Pod { manifest, pod, .. }) if pod.stored.is_err() => {
+            question("mentions", [manifest])
+        }
+        _ => NOTHING.to_owned(),
+    }
+}
+
+fn installed(answer: &Answer, values: &Values) -> Option<Version> {
+    let said = answer.0.lines().find_map(|line| line.strip_prefix("etcd Version: ")?.parse().ok());
+    let of_image = values.get(&Key::IMAGE).and_then(|image| image_version(image));
+    said.or(of_image)
+}
+
+fn is_rejection(line: &str) -> bool {
+    line.starts_with("flag provided but not defined") || line.starts_with("invalid ")
+}
+
+/// The images that may be etcd's. `crictl` prints a table: repository, tag, digest.
+fn listed(answer: &Answer, values: &Values) -> Option<Vec<String>> {
+    let own = values
+        .get(&Key::IMAGE)
+        .and_then(|image| image.rsplit('/').next()?.split([':', '@']).next());
+    let mut images = BTreeSet::new();
+    for line in answer.0.lines() {
+        match line.split_whitespace().collect::<Vec<_>>()[..] {
+            ["crictl", repository, tag, digest, ..] => {
+                images.extend([
+                    format!("{repository}:{tag}"),
+                    format!("{repository}@sha256:{digest}"),
+                ]);
+            }
+            [image] => drop(images.insert(image.to_owned())),
+            _ => {}
+        }
+    }
+    let is_listed = !images.is_empty();
+    images.retain(|image| image.contains(own.unwrap_or("etcd")));
+    is_listed.then(|| images.into_iter().collect())
+}
+
+fn file(answer: &Answer, account: &Answer) -> Option<FileState> {
+    let mut lines = answer.0.lines().map(str::trim);
+    Some(match lines.next()? {
+        "missing" => FileState::Missing,
+        "empty" => FileState::Empty,
+        "unreadable" => FileState::Unreadable,
+        // Without `setpriv`, only root has tried it.
+        _ if account.get("unusable").is_some() => return None,
+        _ => {
+            let body: String = lines.filter(|line| !line.starts_with("-----")).collect();
+            Certificate::parse(&body).map_or(FileState::Readable, FileState::Certificate)
+        }
+    })
+}
+
+fn reached(answer: &Answer, peers: &BTreeSet<&str>) -> BTreeMap<String, Reach> {
+    let tried = peers.iter().filter(|_| answer.get("tried").is_some());
+    let results = tried.map(|peer| {
+        let how = match answer.get(peer) {
+            Some("connected") => Reach::Connected,
+            Some(words) if words.ends_with("refused") => Reach::Refused,
+            Some(words) => Reach::Failed(words.rsplit(": ").next().unwrap_or(words).to_lowercase()),
+            None => Reach::Failed("timed out".to_owned()),
+        };
+        ((*peer).to_owned(), how)
+    });
+    results.collect()
+}

@@ -1,0 +1,120 @@
+//! Whom a probe looks for on a host, and what is known of it beforehand.
+
+use crate::action::DataLocation;
+use crate::diff::pair::fits;
+use crate::finding::Finding;
+use crate::hosts::{HostFacts, Site};
+use crate::machines::Job;
+use crate::machines::probe::inventory::Directories;
+use crate::member::MemberId;
+use crate::observation::{LiveMember, Observation};
+use crate::topology::{MemberSpec, Topology};
+
+/// A live member, an entry of the file, or both.
+#[derive(Clone)]
+pub(in crate::machines) struct Target {
+    pub host: String,
+    /// The entry, with its secrets.
+    pub entry: Option<MemberSpec>,
+    pub member: Option<LiveMember>,
+    /// The members whose data would be this target's.
+    pub owners: Vec<MemberId>,
+    /// Its unit or its manifest.
+    pub supervisor: Option<String>,
+    pub data_dir: Option<String>,
+    pub wal_dir: Option<String>,
+}
+
+impl Target {
+    /// One for each entry, and one for each live member that is elsewhere than an entry of its own.
+    pub(super) fn all(topology: &Topology, live: &Observation) -> Vec<Self> {
+        let mut members: Vec<_> = live.members.iter().collect();
+        let mut targets = Vec::new();
+        for entry in &topology.members {
+            let is_here = |live: &&LiveMember| {
+                fits(entry, live) && entry.peer_urls.shares_host(&live.peer_urls)
+            };
+            // A replacement that goes on has the removed member first, and then its successor.
+            let member = members.iter().rposition(is_here).map(|index| members.remove(index));
+            targets.push(Self {
+                entry: Some(entry.clone()),
+                member: member.cloned(),
+                owners: live
+                    .members
+                    .iter()
+                    .filter(|live| fits(entry, live))
+                    .map(|live| live.id)
+                    .collect(),
+                ..Self::at(entry.place(), entry.host.unit.clone())
+            });
+        }
+        targets.extend(members.into_iter().map(|member| Self {
+            member: Some(member.clone()),
+            owners: vec![member.id],
+            ..Self::at(topology.place_of(member), topology.host.unit.clone())
+        }));
+        targets
+    }
+
+    /// The member of a job. A removed member exits, and its process may have been the only evidence of its unit
+    /// and its data. So what the check before the first step has `found` counts.
+    pub(in crate::machines) fn of_job(
+        job: &Job,
+        topology: &Topology,
+        found: Option<&HostFacts>,
+    ) -> Self {
+        let unit = job.entry.as_ref().and_then(|entry| entry.host.unit.clone());
+        let mut target = Self {
+            entry: job.entry.clone(),
+            member: job.live.clone(),
+            owners: job.live.iter().map(|live| live.id).collect(),
+            ..Self::at(job.place().clone(), unit.or_else(|| topology.host.unit.clone()))
+        };
+        if let Some(HostFacts { supervisor, data, .. }) = found.filter(|found| !found.data.is_guess)
+        {
+            target.supervisor = supervisor.name().map(str::to_owned).or(target.supervisor);
+            (target.data_dir, target.wal_dir) = (Some(data.path.clone()), data.wal_dir.clone());
+        }
+        target
+    }
+
+    fn at(
+        DataLocation { host, data_dir, wal_dir }: DataLocation,
+        supervisor: Option<String>,
+    ) -> Self {
+        Self { host, entry: None, member: None, owners: Vec::new(), supervisor, data_dir, wal_dir }
+    }
+
+    /// The directories that are known, and else those that were found.
+    pub(super) fn directories_or(&self, found: Directories) -> Directories {
+        Directories {
+            data: self.data_dir.clone().unwrap_or(found.data),
+            wal: self.wal_dir.clone().or(found.wal),
+        }
+    }
+
+    /// A start here, of the member whose data is here or else of a new one.
+    pub(super) fn job(&self, facts: &HostFacts, live: &Observation) -> Job {
+        let owner =
+            facts.data.owner.map(|owner| owner.member).filter(|id| self.owners.contains(id));
+        let member = owner.and_then(|id| live.member(id)).cloned();
+        let job = match &self.entry {
+            Some(entry) => Job { live: member, ..Job::at_home(entry) },
+            None => {
+                let at = DataLocation { host: self.host.clone(), ..DataLocation::default() };
+                let name = self.member.as_ref().map(ToString::to_string).unwrap_or_default();
+                Job { live: self.member.clone(), ..Job::start(name.into(), at) }
+            }
+        };
+        Job { cluster: Some(live.cluster_id), ..job }
+    }
+
+    pub(super) fn site(&self, facts: Result<HostFacts, Finding>) -> Site {
+        Site {
+            host: self.host.clone(),
+            entry: self.entry.as_ref().map(|entry| entry.name.clone()),
+            member_id: self.member.as_ref().map(|member| member.id),
+            seen: facts.into(),
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! A job over ssh: probe the host once more, decide here, and send a script that only guards and acts.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::finding::{Finding, Severity};
+use crate::hosts::{Drift, HostFacts, SettingChange};
+use crate::machines::approved::still_to_write;
+use crate::machines::checks::Start;
+use crate::machines::probe::{Probed, Target};
+use crate::machines::script::{Host, Script};
+use crate::machines::ssh::Ssh;
+use crate::machines::wanted::Wanted;
+use crate::machines::{Job, Machines, SCRIPT_TIMEOUT};
+use crate::text::Text;
+use crate::topology::SettingsPolicy;
+
+/// How often the new process is looked for after a start, a second apart.
+const LOOKS: usize = 20;
+
+impl Machines {
+    pub(super) async fn perform_over_ssh(
+        &self,
+        ssh: &Ssh,
+        job: &Job,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        let mut probed = self.probe(ssh, job).await?;
+        let mut host = Host::probed(job, &probed.facts);
+        if job.starts() {
+            let changes = self.check_start(job, &mut probed).await?;
+            host.files = probed.files_with(&changes).map_err(|why| {
+                Finding::error(
+                    "E0516",
+                    format!(
+                        "cannot write the settings of {} on `{}`",
+                        job.member,
+                        job.place().host
+                    ),
+                )
+                .detail(format!("`{}`: {}", why.file, why.why))
+            })?;
+        }
+        let before = probed.facts.process.as_ref().map(|process| process.pid);
+        drop(probed);
+        self.run(&Script::over_ssh(job, &host), SCRIPT_TIMEOUT, &mut |line| say(line.into()))
+            .await?;
+        if job.starts() {
+            self.verify(ssh, job, before.filter(|_| host.restarts(job))).await?;
+        }
+        Ok(())
+    }
+
+    /// Finds the member of a job.
+    pub(super) async fn probe<'a>(&self, ssh: &'a Ssh, job: &Job) -> Result<Probed<'a>, Finding> {
+        let found = self.gathered.hosts.of_job(job).and_then(|site| site.facts().ok());
+        let template = self.gathered.templates.get(&job.member).filter(|_| job.starts());
+        Probed::find(ssh, Target::of_job(job, &self.topology, found), template).await
+    }
+
+    /// Checks the host again, and returns what is left to write of the approved settings.
+    async fn check_start(
+        &self,
+        job: &Job,
+        probed: &mut Probed<'_>,
+    ) -> Result<Vec<SettingChange>, Finding> {
+        let approved =
+            self.approved.as_ref().filter(|_| self.topology.host.settings == SettingsPolicy::Write);
+        let approved = approved.map(|all| all.iter().find(|it| it.member == job.member));
+        let approved =
+            approved.map(|own| own.map(|own| own.changes.as_slice()).unwrap_or_default());
+        let wanted =
+            approved.map_or_else(|| Wanted::new(job, &probed.facts, None), Wanted::planned);
+        probed.add_readiness(&wanted).await?;
+        let facts = &probed.facts;
+        let mut changes = match approved {
+            Some(approved) => still_to_write(job, facts, approved)?,
+            None => wanted.changes(facts),
+        };
+        let values = &wanted.effective(facts);
+        let start = Start {
+            topology: &self.topology,
+            members: &[],
+            job,
+            facts,
+            values,
+            changes: &changes,
+            peers: &[],
+        };
+        // The warnings were shown before the first step.
+        if let Some(obstacle) = start.check().into_iter().find(|it| it.severity > Severity::Warning)
+        {
+            return Err(Finding { severity: Severity::Error, ..obstacle });
+        }
+        changes.retain(|_| self.topology.host.settings == SettingsPolicy::Write);
+        Ok(changes)
+    }
+
+    /// A start is done only if the new process has the settings of the file. If there is none, the cluster
+    /// shows that.
+    async fn verify(&self, ssh: &Ssh, job: &Job, old: Option<u32>) -> Result<(), Finding> {
+        let Some(entry) = job.entry.as_ref().filter(|entry| !entry.host.env.is_empty()) else {
+            return Ok(());
+        };
+        let is_old =
+            |facts: &HostFacts| old.is_some() && facts.process.as_ref().map(|it| it.pid) == old;
+        let mut facts = self.probe(ssh, job).await?.facts;
+        for _ in 1..LOOKS {
+            if !is_old(&facts) {
+                break;
+            }
+            sleep(Duration::from_secs(1)).await;
+            facts = self.probe(ssh, job).await?.facts;
+        }
+        let differences = Drift::between(entry, &facts).from_file;
+        if differences.is_empty() {
+            return Ok(());
+        }
+        let message =
+            format!("{} was started, and does not have the settings of the file", job.member);
+        Err(Finding::error("E0518", message)
+            .details(differences)
+            .help("correct what starts it there, and run the same command again"))
+    }
+}

@@ -1,0 +1,95 @@
+//! What a script needs to know besides its job.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::action::HostTask;
+use crate::hosts::{HostFacts, Kubelet, Starter, Supervisor};
+use crate::machines::Job;
+
+/// The inputs of a script. Where a directory or the unit is `None`, a script for a person finds it there.
+#[derive(Clone, Debug, Default)]
+pub(in crate::machines) struct Host {
+    pub runner: Option<Runner>,
+    pub data_dir: Option<String>,
+    pub wal_dir: Option<String>,
+    /// Where a move takes the data from.
+    pub origin: Option<Origin>,
+    /// What etcd is started with, for a script that compares and writes settings itself.
+    pub settings: BTreeMap<String, String>,
+    /// Whether it may write them.
+    pub writes: bool,
+    /// The files to write, for a script that does not.
+    pub files: Vec<FileWrite>,
+    /// Whether the driver knows that nothing starts the stopped member again.
+    pub is_disabled: bool,
+    /// What else starts etcd on this data.
+    pub other_starter: Option<Starter>,
+    /// The paths of `etcd` and `etcdplan`; by default they are looked up there.
+    pub etcd: Option<String>,
+    pub etcdplan: Option<String>,
+}
+
+/// What runs etcd.
+#[derive(Clone, Debug)]
+pub(in crate::machines) enum Runner {
+    /// No unit: etcd is a plain process, or something unknown starts it.
+    Process,
+    Unit(String),
+    Pod(Kubelet),
+}
+
+/// The place that data is moved from.
+#[derive(Clone, Debug, Default)]
+pub(in crate::machines) struct Origin {
+    /// `None`: the same host.
+    pub host: Option<String>,
+    pub data_dir: Option<String>,
+    pub wal_dir: Option<String>,
+}
+
+/// A file to write, unless it has changed since it was read.
+#[derive(Clone)]
+pub(in crate::machines) struct FileWrite {
+    pub path: String,
+    /// `None`: there was no such file.
+    pub before: Option<Vec<u8>>,
+    pub after: Vec<u8>,
+    /// The mode and the owner, if the file is new.
+    pub mode: &'static str,
+    pub owner: String,
+}
+
+impl Host {
+    /// A host as a probe has just found it.
+    pub(in crate::machines) fn probed(job: &Job, facts: &HostFacts) -> Self {
+        let runner = match &facts.supervisor {
+            Supervisor::Unit(unit) if job.starts() || unit.owns_data => {
+                Runner::Unit(unit.name.clone())
+            }
+            Supervisor::Kubelet(kubelet) if job.starts() || facts.has_own_pod() => {
+                Runner::Pod(kubelet.clone())
+            }
+            Supervisor::Unit(_) | Supervisor::Kubelet(_) | Supervisor::Unknown => Runner::Process,
+        };
+        Self {
+            runner: Some(runner),
+            data_dir: Some(facts.data.path.clone()),
+            wal_dir: facts.data.wal_dir.clone(),
+            other_starter: facts.other_starters.first().cloned(),
+            ..Self::default()
+        }
+    }
+
+    /// Whether a process that runs is replaced. One from an earlier attempt lacks what is written now.
+    pub(in crate::machines) fn restarts(&self, job: &Job) -> bool {
+        matches!(job.task, HostTask::Restart { .. }) || !self.files.is_empty()
+    }
+}
+
+/// Its content may hold secrets.
+impl fmt::Debug for FileWrite {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.path)
+    }
+}

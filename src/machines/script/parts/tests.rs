@@ -1,0 +1,63 @@
+use std::io::Write as _;
+use std::process::{Command, Stdio};
+
+use super::*;
+use crate::action::DataLocation;
+use crate::hosts::{Kubelet, ManifestState};
+use crate::machines::script::{FileWrite, Script, probe_functions};
+use crate::member::ClusterId;
+
+/// Every job that runs over ssh, with a unit and with a static pod.
+fn over_ssh() -> Vec<(Job, Host)> {
+    let at = DataLocation::default;
+    let tasks = [
+        HostTask::Start { at: at() },
+        HostTask::Restart { at: at(), version: None },
+        HostTask::Stop { at: at() },
+        HostTask::Wipe { at: at() },
+        HostTask::PutAside { at: at(), cluster: ClusterId(1) },
+    ];
+    let pod = Kubelet {
+        runs: true,
+        manifest: "/pods/it's.yaml".to_owned(),
+        state: ManifestState::Active,
+        copies: Vec::new(),
+        mounts: Vec::new(),
+        owns_data: true,
+    };
+    let file = FileWrite {
+        path: "/it's".into(),
+        before: None,
+        after: b"a".into(),
+        mode: "600",
+        owner: "root".into(),
+    };
+    let hosts = [Runner::Unit("etcd.service".to_owned()), Runner::Pod(pod)].map(|runner| Host {
+        runner: Some(runner),
+        files: vec![file.clone()],
+        ..Host::default()
+    });
+    let jobs = tasks.map(|task| Job { task, ..Job::start("m1".into(), at()) });
+    jobs.iter().flat_map(|job| hosts.clone().map(|host| (job.clone(), host))).collect()
+}
+
+#[test]
+fn no_script_over_ssh_reads_settings() {
+    let recipes = over_ssh().into_iter().map(|(job, host)| Recipe::over_ssh(&job, &host).parts);
+    assert!(recipes.flatten().chain(PROBE).all(|part| part < Part::ReadUnit));
+}
+
+#[test]
+fn scripts_over_ssh_pass_shellcheck() {
+    let scripts =
+        over_ssh().into_iter().map(|(job, host)| Script::over_ssh(&job, &host).to_string());
+    // The probe has the guards' functions without their variables, and calls none that needs one.
+    let probe = format!("# shellcheck disable=SC2153\n{}", probe_functions());
+    for script in scripts.chain([probe]) {
+        let mut shellcheck = Command::new("shellcheck");
+        shellcheck.args(["--shell=sh", "--severity=warning", "-"]);
+        let mut child = shellcheck.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(script.as_bytes()).unwrap();
+        assert_eq!(String::from_utf8(child.wait_with_output().unwrap().stdout).unwrap(), "");
+    }
+}

@@ -1,0 +1,109 @@
+//! The values that a script is given.
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+
+use crate::action::{self, HostTask};
+use crate::hosts::{ManifestState, Starter};
+use crate::machines::Job;
+use crate::machines::script::host::{FileWrite, Host, Runner};
+use crate::machines::script::{Script, quote};
+use crate::text::sha256;
+
+type Variables = Vec<(&'static str, String)>;
+
+/// All variables that scripts can use. An empty one is unknown.
+pub(super) fn all(job: &Job, host: &Host) -> Variables {
+    let ids: Vec<_> = job.ids().iter().map(|byte| format!("{byte:02x}")).collect();
+    let settings = host.settings.iter().map(|(name, value)| format!("{name}={value}"));
+    let unit = match &host.runner {
+        None => "",
+        Some(Runner::Unit(unit)) => unit,
+        Some(Runner::Process | Runner::Pod(_)) => "none",
+    };
+    let starter = host.other_starter.as_ref();
+    let mut all = vec![
+        ("MEMBER", job.member.to_string()),
+        // A dash never matches the hex dump of a log.
+        ("IDS", if ids.is_empty() { "-".to_owned() } else { ids.concat() }),
+        ("IS_NEW", yes_or_no(job.is_new())),
+        ("IS_RESTORED", yes_or_no(job.recovery.is_some() && !job.is_new())),
+        ("UNIT", unit.to_owned()),
+        ("DATA_DIR", host.data_dir.clone().unwrap_or_default()),
+        ("WAL_DIR", host.wal_dir.clone().unwrap_or_default()),
+        ("HOW", if host.restarts(job) { "restart" } else { "start" }.to_owned()),
+        ("SETTINGS", settings.collect::<Vec<_>>().join("\n")),
+        ("WRITES", yes_or_no(host.writes)),
+        ("ETCD", host.etcd.as_deref().unwrap_or("etcd").to_owned()),
+        ("ETCDPLAN", host.etcdplan.as_deref().unwrap_or("etcdplan").to_owned()),
+        ("IS_DISABLED", yes_or_no(host.is_disabled)),
+        ("STARTER", starter.map(Starter::name).unwrap_or_default()),
+        ("REMEDY", starter.map(Starter::how_to_disable).unwrap_or_default()),
+    ];
+    all.extend(of_pod(host));
+    all.extend(of_move(job, host));
+    all.extend(of_recovery(job));
+    all
+}
+
+/// A function that calls another one for each file to write (`write.sh`).
+pub(super) fn each_file(files: &[FileWrite]) -> String {
+    let calls = files.iter().map(|FileWrite { path, before, after, mode, owner }| {
+        let before = before.as_deref().map_or_else(|| "none".to_owned(), sha256);
+        let (path, owner, content) = (quote(path), quote(owner), BASE64_STANDARD.encode(after));
+        format!("  \"$1\" {path} {before} {} {mode} {owner} '{content}'\n", sha256(after))
+    });
+    format!("\neach_file() {{\n{}  true\n}}\n", calls.collect::<String>())
+}
+
+fn of_pod(host: &Host) -> Variables {
+    let Some(Runner::Pod(pod)) = &host.runner else {
+        return vec![("START_WITH", "start_unit".into())];
+    };
+    vec![
+        ("START_WITH", "start_pod".into()),
+        ("MANIFEST", pod.manifest.clone()),
+        ("COPIES", pod.copies.join("\n")),
+        ("HAS_NEW_MANIFEST", yes_or_no(host.files.iter().any(|file| file.path == pod.manifest))),
+        ("IS_FIRST_POD", yes_or_no(pod.state == ManifestState::Absent)),
+    ]
+}
+
+fn of_move(job: &Job, host: &Host) -> Variables {
+    let Some(origin) = &host.origin else { return Vec::new() };
+    vec![
+        ("FROM_HOST", origin.host.clone().unwrap_or_default()),
+        // Quoted twice, because a shell on the source host parses them again.
+        ("FROM_DIR", quote(origin.data_dir.as_deref().unwrap_or_default())),
+        ("FROM_WAL_DIR", origin.wal_dir.as_deref().map(quote).unwrap_or_default()),
+        ("AT_SOURCE", Script::at_source(job, host).map(|script| script.text).unwrap_or_default()),
+    ]
+}
+
+fn of_recovery(job: &Job) -> Variables {
+    if let HostTask::PutAside { cluster, .. } = &job.task {
+        return vec![
+            ("CLUSTER", cluster.to_string()),
+            ("SUFFIX", job.differing_suffix().unwrap_or_default()),
+        ];
+    }
+    let HostTask::Restore { token, peer_urls, from, raise_revisions, .. } = &job.task else {
+        return Vec::new();
+    };
+    let (backup, sha256) = match from {
+        action::Origin::Backup { path, sha256 } => (path.clone(), sha256.clone()),
+        action::Origin::Log => (String::new(), String::new()),
+    };
+    vec![
+        ("BACKUP", backup),
+        ("SHA256", sha256),
+        ("NAME", job.name().to_string()),
+        ("PEER_URLS", peer_urls.to_string()),
+        ("TOKEN", token.clone()),
+        ("RAISE", raise_revisions.to_string()),
+    ]
+}
+
+fn yes_or_no(is_so: bool) -> String {
+    if is_so { "yes" } else { "no" }.to_owned()
+}

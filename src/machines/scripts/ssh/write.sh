@@ -1,0 +1,38 @@
+# Writes the files of `each_file`, unless one is neither what the probe read nor what it is to become.
+write_files() {
+  each_file is_unchanged
+  each_file write_file
+}
+
+# These take: PATH DIGEST-BEFORE DIGEST-AFTER MODE-IF-NEW OWNER-IF-NEW BASE64
+is_unchanged() {
+  case $(digest "$1") in
+  "$2" | "$3") ;;
+  *) fail "$1 has changed just now" "run the same command again" ;;
+  esac
+}
+
+# The names of the new and the old file begin with a dot, so that neither a wildcard nor the kubelet finds them.
+write_file() {
+  [ "$(digest "$1")" != "$3" ] || return 0
+  file=$(readlink -m "$1")
+  folder=$(dirname "$file")
+  hidden=$folder/.$(basename "$file" | sed 's/^\.//')
+  mkdir -p "$folder"
+  rm -f "$hidden.new"
+  if [ -e "$file" ]; then
+    cp -a "$file" "$hidden.old"
+    cp -a "$file" "$hidden.new"
+  else
+    install -m "$4" -o "$5" /dev/null "$hidden.new"
+  fi
+  printf %s "$6" | base64 -d >"$hidden.new"
+  [ "$(digest "$hidden.new")" = "$3" ] || fail "cannot write $hidden.new" "make room there"
+  sync "$hidden.new"
+  mv -f "$hidden.new" "$file"
+  sync "$folder"
+}
+
+digest() {
+  if [ -e "$1" ]; then sha256sum <"$1" | cut -d ' ' -f 1; else echo none; fi
+}

@@ -1,0 +1,9 @@
+property() {
+  systemctl show "$UNIT" --property "$1" --value
+}
+
+# Whether a unit runs, waits for its restart, or starts at boot.
+is_in_use() {
+  systemctl show "$1" --property ActiveState,UnitFileState,WantedBy,RequiredBy |
+    grep -qE '^ActiveState=(activ|reloading|deactiv)|^UnitFileState=enabled|By=.*\.target'
+}

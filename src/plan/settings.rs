@@ -1,0 +1,76 @@
+//! Settings in a plan: the restarts of `--sync-settings`, and the section `hosts`.
+
+use std::collections::BTreeSet;
+
+use crate::diff::ChangeKind;
+use crate::finding::Finding;
+use crate::hosts::{Drift, HostSection};
+use crate::member::Name;
+use crate::plan::document::Document;
+use crate::plan::{saved, warnings};
+use crate::recording::Recording;
+use crate::topology::Topology;
+
+const REASON: &str = "its settings differ from the file";
+
+/// What `--sync-settings` asks for. A change of settings is a restart whose diff is in the section `hosts`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Sync {
+    pub restarts: BTreeSet<Name>,
+    /// The running members whose hosts were not seen, so that nobody knows whether they differ.
+    refusals: Vec<Finding>,
+}
+
+impl Sync {
+    /// Every running member that differs. A member that is down is started only on request.
+    pub(crate) fn new(topology: &Topology, recording: &Recording) -> Self {
+        let mut sync = Self::default();
+        for site in recording.evidence.hosts.iter().flat_map(|hosts| &hosts.0) {
+            let entry = site.entry.as_ref().and_then(|name| topology.member(name));
+            let live = site.member_id.and_then(|id| recording.live.member(id));
+            let Some((entry, _)) = entry.zip(live).filter(|(_, live)| live.health.may_run()) else {
+                continue;
+            };
+            match site.facts() {
+                Ok(facts) => {
+                    let is_unknown = facts.settings().is_none() && !entry.host.env.is_empty();
+                    if is_unknown || !Drift::between(entry, facts).from_file.is_empty() {
+                        sync.restarts.insert(entry.name.clone());
+                    }
+                }
+                Err(why) => sync.refusals.push(why.clone()),
+            }
+        }
+        // The same command continues the same change, also for a member that its restart has left down.
+        let intent = recording.evidence.intent.iter();
+        let intent = intent.filter(|it| it.topology_digest == saved::digest_unnamed(topology));
+        let restarts = intent.flat_map(|it| &it.steps).filter(|step| step.kind.restarts());
+        sync.restarts.extend(restarts.map(|step| step.member.clone()));
+        sync
+    }
+}
+
+impl Document {
+    /// This plan with what was seen on the hosts, the settings that it writes, and the findings about both.
+    pub(crate) fn with_hosts(mut self, section: HostSection, findings: Vec<Finding>) -> Self {
+        self.plan.findings.retain(|finding| finding.code != warnings::OTHER_QUOTA);
+        self.hosts = Some(section);
+        self.with_findings(findings)
+    }
+
+    /// This plan as one of `--sync-settings`. `asked` are the members that `--restart` names.
+    pub(crate) fn with_sync(mut self, sync: Sync, asked: &BTreeSet<Name>) -> Self {
+        let restarts = self.plan.changes.iter_mut().filter(|it| it.kind == ChangeKind::Restart);
+        for change in restarts.filter(|change| !asked.contains(&change.member)) {
+            change.reason = REASON.into();
+            let steps =
+                self.plan.steps.iter_mut().filter(|step| step.action.member == change.member);
+            for step in steps.filter(|step| step.action.kind.restarts()) {
+                step.reason = REASON.into();
+            }
+        }
+        self.requires.exact_settings = self.hosts.iter().any(|hosts| !hosts.settings.is_empty());
+        self.plan.findings.retain(|told| sync.refusals.iter().all(|it| it.message != told.message));
+        self.with_findings(sync.refusals)
+    }
+}

@@ -1,0 +1,51 @@
+//! The settings that a plan writes, file by file.
+
+use crate::hosts::{MemberChanges, SettingChange};
+use crate::plan::Step;
+use crate::plan::document::Document;
+use crate::report::{Column, Depth, Row, Section, Sign, code};
+use crate::text::Text;
+
+pub(super) const TITLE: &str = "Settings";
+
+pub(super) fn section(plan: &Document) -> Option<Section> {
+    let mut rows = Vec::new();
+    for MemberChanges { member, host, changes } in plan.settings()? {
+        for (file, changes) in SettingChange::by_file(changes) {
+            rows.push(Row::new(
+                Sign::Same,
+                [format!("{} on {}: {}", code(member), code(host), code(file))],
+            ));
+            for change in changes {
+                rows.extend(change.old_line().map(|line| Row::new(Sign::Remove, [code(line)])));
+                rows.extend(change.new_line().map(|line| Row::new(Sign::Add, [code(line)])));
+            }
+        }
+    }
+    let columns = vec![Column::Text("")];
+    (!rows.is_empty()).then_some(Section { title: TITLE, depth: Depth::Normal, columns, rows })
+}
+
+/// A step's title with its diff, for a graph, which has no other place for it.
+pub(super) fn titled(plan: &Document, step: &Step, title: &Text) -> Text {
+    let all = plan.settings().unwrap_or_default().iter();
+    let own = all.filter(|it| it.member == step.action.member && step.action.kind.starts());
+    let files = own.flat_map(|own| SettingChange::by_file(&own.changes)).map(|(file, changes)| {
+        let lines: Vec<_> = changes.into_iter().flat_map(SettingChange::diff).map(code).collect();
+        format!("; {}: {}", code(file), lines.join(" "))
+    });
+    (title.as_str().to_owned() + &files.collect::<String>()).into()
+}
+
+/// "No changes" must not be taken for more than was compared.
+pub(super) fn not_compared(plan: &Document) -> Option<Text> {
+    let topology = &plan.topology;
+    let has_settings = topology.members.iter().any(|entry| !entry.host.env.is_empty());
+    match topology.driver.kind.has_units() {
+        _ if !plan.applyable || !plan.steps.is_empty() || plan.settings().is_some() => None,
+        true => Some("Settings were not compared: `--check-hosts` does that.".into()),
+        false => {
+            has_settings.then(|| "Settings were not compared: that needs the driver `ssh`.".into())
+        }
+    }
+}

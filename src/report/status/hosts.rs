@@ -1,0 +1,100 @@
+//! What `status --hosts` adds: how each member is installed.
+
+use serde::Serialize;
+
+use crate::amount::Size;
+use crate::finding::{Finding, Severity};
+use crate::hosts::{FileState, HostFacts, Hosts, Site};
+use crate::member::MemberId;
+use crate::observation::Observation;
+use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
+use crate::version::Version;
+
+const DAY: i64 = 24 * 60 * 60;
+
+/// Fewer days than these are shown as a problem.
+const SOON: i64 = 30;
+
+/// One member's host. What is `None` was not seen.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct HostStatus {
+    member: String,
+    #[serde(rename = "memberID")]
+    member_id: Option<MemberId>,
+    host: String,
+    /// Its unit or its manifest.
+    supervisor: Option<String>,
+    installed_version: Option<Version>,
+    data_dir: Option<String>,
+    free_bytes: Option<u64>,
+    /// Until the first of its certificates expires.
+    certificate_days: Option<i64>,
+    /// Why the host was not seen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Finding>,
+}
+
+impl HostStatus {
+    pub(super) fn all(live: &Observation, hosts: &Hosts) -> Vec<Self> {
+        let members = live.members.iter().filter_map(|it| Some((it, hosts.of_member(it.id)?)));
+        let mut all: Vec<_> =
+            members.map(|(member, site)| Self::new(member.to_string(), site)).collect();
+        all.sort_by_key(|it| (it.member.len(), it.member.clone()));
+        all
+    }
+
+    fn new(member: String, site: &Site) -> Self {
+        let unseen =
+            Self { member, member_id: site.member_id, host: site.host.clone(), ..Self::default() };
+        match site.facts() {
+            Ok(facts) => Self {
+                supervisor: facts.supervisor.name().map(str::to_owned),
+                installed_version: facts.readiness.version,
+                data_dir: (!facts.data.is_guess).then(|| facts.data.path.clone()),
+                free_bytes: facts.readiness.free_kib.map(|free| free * 1024),
+                certificate_days: certificate_days(facts),
+                ..unseen
+            },
+            Err(why) => {
+                let warning =
+                    Finding { severity: Severity::Warning, code: "W0510".into(), ..why.clone() };
+                Self { failure: Some(warning), ..unseen }
+            }
+        }
+    }
+}
+
+pub(super) fn section(hosts: &[HostStatus]) -> Option<Section> {
+    let texts = ["member", "host", "supervisor"].map(Column::Text);
+    let numbers = ["installed", "free", "cert days"].map(Column::Number);
+    let rows = hosts.iter().map(|it| {
+        let known = |value: Option<String>| Cell::from(value.unwrap_or_else(|| "-".to_owned()));
+        let supervisor = match it.supervisor.as_deref() {
+            Some(manifest) if manifest.starts_with('/') => "static pod".to_owned(),
+            Some(unit) => code(unit),
+            None if it.failure.is_some() => "not seen".to_owned(),
+            None => "unknown".to_owned(),
+        };
+        let is_alarming = it.certificate_days.is_some_and(|days| days < SOON);
+        let cells = [
+            code(&it.member).into(),
+            code(&it.host).into(),
+            supervisor.into(),
+            known(it.installed_version.map(|version| version.to_string())),
+            known(it.free_bytes.map(|bytes| Size(bytes).to_string())),
+            Cell { is_alarming, ..known(it.certificate_days.map(|days| days.to_string())) },
+        ];
+        Row::new(Sign::Same, cells)
+    });
+    let (columns, rows) = (texts.into_iter().chain(numbers).collect(), rows.collect());
+    (!hosts.is_empty()).then_some(Section { title: "Hosts", depth: Depth::Normal, columns, rows })
+}
+
+fn certificate_days(facts: &HostFacts) -> Option<i64> {
+    let ends = facts.readiness.files.values().filter_map(|file| match file {
+        FileState::Certificate(certificate) => Some(certificate.expires),
+        _ => None,
+    });
+    ends.min().map(|end| (end - facts.readiness.time).div_euclid(DAY))
+}

@@ -1,0 +1,74 @@
+//! What a probe finds on the hosts, and what follows from it. The members are h1, h3 and h4.
+
+use std::fs;
+
+use etcdplan::machines::Machines;
+use serde_json::Value;
+
+use crate::bed::{folder, run};
+use crate::stories::{etcdplan, topology};
+
+pub(super) fn a_recording_gives_the_plan_of_the_hosts() {
+    let file = variant("host: { env: { GOGC: '50', S3_PASSWORD: hunter2 } }");
+    let [recording, saved] =
+        ["live.json", "plan.json"].map(|it| folder().join(it).display().to_string());
+    let (live, _) = etcdplan(&["observe", "-f", &file, "--check-hosts"], 0);
+    assert!(!live.contains("hunter2"));
+    fs::write(&recording, live).unwrap();
+    let plan = ["plan", "-f", &file, "--sync-settings", "--format", "json", "-o", &saved];
+    let (online, _) = etcdplan(&plan, 0);
+    let (offline, _) = etcdplan(&[&plan[..], &["--live", &recording]].concat(), 0);
+    assert_eq!(etcdplan(&["show", &saved, "--format", "json"], 0).0, offline);
+    let [online, offline] = [online, offline].map(|it| serde_json::from_str::<Value>(&it).unwrap());
+    assert_eq!(online["hosts"]["settings"].as_array().unwrap().len(), 3);
+    assert_eq!(online["hosts"]["settings"], offline["hosts"]["settings"]);
+    assert_eq!((&online["steps"], &online["findings"]), (&offline["steps"], &offline["findings"]));
+    for format in ["text", "markdown", "html", "github", "dot", "mermaid"] {
+        let (shown, _) = etcdplan(&["show", &saved, "--format", format], 0);
+        assert!(shown.contains("GOGC") && shown.contains("/etc/default/etcd"), "{shown}");
+    }
+}
+
+/// Only h1 has etcdplan, and its data directory has a blank after it.
+pub(super) fn disks_are_found_for_a_recovery() {
+    run(1, "echo 'ETCD_DATA_DIR=/var/lib/etcd/default ' >>/etc/default/etcd");
+    let disks = |more: &str| {
+        let file = variant(more);
+        let wanted = etcdplan::topology::load(&file, &fs::read(&file).unwrap()).unwrap().topology;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let (disks, findings) =
+            runtime.block_on(Machines::new(&wanted, &folder()).unwrap().disks(&wanted));
+        (disks.get("h1").is_some_and(Option::is_some), format!("{findings:?}"))
+    };
+    let (is_found, told) = disks("");
+    assert!(is_found && told.contains("etcdplan is not installed there"), "{told}");
+    let (is_found, told) = disks("host: { unit: none.service }");
+    assert!(!is_found && told.contains("cannot find the member's data directory"), "{told}");
+    assert!(disks("host: { unit: none.service, dataDir: /var/lib/etcd/default }").0);
+}
+
+/// The owner of a wrapper has not made the setting yet.
+pub(super) fn a_restart_without_its_settings_is_no_success() {
+    let file = variant("host: { settings: check }");
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(&file, text.replace("name: h3\n", "name: h3\n    host: { env: { GOGC: '50' } }\n"))
+        .unwrap();
+    let drop_in = "/etc/systemd/system/etcd.service.d/wrapper.conf";
+    run(3, &format!("printf '[Service]\\nExecStart=\\nExecStart=/bin/sh /opt/run\\n' >{drop_in}"));
+    let sync = ["apply", "-f", &file, "--sync-settings", "--yes"];
+    run(3, "echo 'exec etcd --force-new-cluster' >/opt/run");
+    assert!(etcdplan(&sync, 3).0.contains("force-new-cluster is set in `/opt/run`"));
+    run(3, "echo 'exec etcd' >/opt/run");
+    assert!(etcdplan(&sync, 5).1.contains("E0518"));
+    run(3, "echo 'GOGC=50 exec etcd' >/opt/run");
+    etcdplan(&sync, 0);
+    assert!(etcdplan(&sync, 0).0.contains("No changes."));
+    run(3, &format!("rm {drop_in}; systemctl daemon-reload"));
+}
+
+/// The path of a copy of the topology file with one more line.
+fn variant(line: &str) -> String {
+    let file = folder().join("variant.yaml");
+    fs::write(&file, format!("{}{line}\n", fs::read_to_string(topology()).unwrap())).unwrap();
+    file.display().to_string()
+}
