@@ -135,13 +135,11 @@ impl Stored {
         ignored: &[String],
     ) -> Result<(), NotUnderstood> {
         let Some(key) = self.unexpected_in(edited, writes, ignored) else { return Ok(()) };
-        Err(match writes.iter().rfind(|write| write.key == key) {
-            Some(write) => write.without_effect(),
-            None => {
-                let why = format!("the edit would also change `{key}`");
-                NotUnderstood::new(&self.place_of(&key, None).file, why)
-            }
-        })
+        if let Some(write) = writes.iter().rfind(|write| write.key == key) {
+            return Err(write.without_effect());
+        }
+        let why = format!("the edit would also change `{key}`");
+        Err(NotUnderstood::new(&self.place_of(&key, None).file, why))
     }
 }
 

@@ -65,9 +65,10 @@ impl EnvironmentFile {
         let newline = lines::newline(&text);
         let last = self.assignments.last();
         let last_lines = last.map(|last| self.text.part(last.lines.clone())).unwrap_or_default();
-        let quoted = self.assignments.iter().filter(|it| it.value.quote() != Quote::None);
+        let mut quoted = self.assignments.iter().filter(|it| it.value.quote() != Quote::None);
         let is_usual = 2 * quoted.clone().count() > self.assignments.len();
-        let quote = quoted.last().filter(|_| is_usual).map_or(Quote::None, |it| it.value.quote());
+        let quote =
+            quoted.next_back().filter(|_| is_usual).map_or(Quote::None, |it| it.value.quote());
         let value = Quoting::FileValue.word(quote, value);
         let (text, indentation) = (lines::ended(&text, newline), lines::indentation(&last_lines));
         self.edit(format!("{text}{indentation}{name}={value}{newline}"))

@@ -58,7 +58,7 @@ impl Splice {
         } else if is_first && tail.trim().is_empty() {
             (self.before, self.after) = (not_continued(&trimmed), rest.to_owned());
         } else if is_first || trimmed == self.before {
-            self.after = self.after.trim_start_matches(BLANKS).to_owned();
+            self.after.drain(..indentation(&self.after).len());
         } else if !trimmed.ends_with('\\') {
             self.before = trimmed;
         }

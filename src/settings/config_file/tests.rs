@@ -126,22 +126,23 @@ fn every_release_takes_the_types_that_are_written() {
         let help = run(&["--help"]);
         let flags = help.lines().filter_map(|line| line.strip_prefix("  --")?.split(' ').next());
         let mut host = host("");
-        for flag in flags.filter(|flag| path_of(flag).is_some()) {
+        // These need special values, or exclude other flags.
+        let is_special = |flag: &str| {
+            ["proxy", "v2-deprecation", "feature-gates"].contains(&flag)
+                || flag.starts_with("discovery")
+                || flag.contains("log-rotation")
+                || flag
+                    .strip_prefix("experimental-")
+                    .is_some_and(|new| help.contains(&format!("  --{new}")))
+        };
+        for flag in flags.filter(|flag| path_of(flag).is_some() && !is_special(flag)) {
             let value = match (flag, Kind::of_flag(flag).unwrap_or_else(|| panic!("{flag}"))) {
                 ("heartbeat-interval", _) => "5000",
-                ("proxy" | "v2-deprecation", _) => "",
                 ("log-level", _) => "info",
                 ("initial-cluster-state", _) => "new",
                 ("logger", _) => "zap",
                 ("log-format", _) => "json",
                 ("log-outputs", _) => "stderr",
-                ("feature-gates" | "log-rotation-config-json" | "enable-log-rotation", _) => "",
-                _ if flag.starts_with("discovery")
-                    || flag.starts_with("experimental-")
-                        && help.contains(&flag.replace("experimental-", "  --")) =>
-                {
-                    ""
-                }
                 ("cors", _) | (_, Kind::Urls) => "http://127.0.0.1:1",
                 (_, Kind::Duration) => "1.5s",
                 _ => "1",

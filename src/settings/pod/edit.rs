@@ -100,7 +100,8 @@ fn changed(document: &Document, container: &Container, write: &Write) -> Option<
             let words = flags.arguments_for(&write.key.flag()?, &new?);
             let list = if node.list("args").is_empty() { "command" } else { "args" };
             Some(
-                document.push(node.get(list)?, &Vec::from_iter(words.into_iter().map(Value::from))),
+                document
+                    .push(node.get(list)?, &words.into_iter().map(Value::from).collect::<Vec<_>>()),
             )
         }
         (None, _) => set_variable(document, node, write.key.as_str(), new),

@@ -141,7 +141,7 @@ fn every_place_that_a_spare_host_offers_takes_a_setting() {
         for place in spare.etcd().stored.for_flags {
             let write = Write { key: key("cors"), value: Some("a b".into()), place: place.clone() };
             let mut host = spare.clone();
-            assert_eq!(host.apply(&[write]).unwrap(), [place.file.clone()]);
+            assert_eq!(host.apply(&[write]).unwrap(), [place.file.as_str()]);
             assert_eq!(host.etcd().stored.settings[&key("cors")].place, place);
         }
     }
