@@ -351,6 +351,11 @@ impl Plan {
         self.stages.last().unwrap_or(&NOTHING)
     }
 
+    /// Whether `recover` made this plan, or it otherwise begins without a quorum.
+    pub(crate) fn is_recovery(&self) -> bool {
+        !self.base.standing().has_quorum()
+    }
+
     /// The cluster before the first step.
     fn first_stage(&self) -> ClusterModel {
         let mut cluster = self.observed(&self.base);

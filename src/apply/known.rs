@@ -111,7 +111,6 @@ impl Known<'_> {
     /// The cluster as etcd shows it, with what was done to its machines.
     fn cluster(&self) -> ClusterModel {
         let mut cluster = self.plan.observed(&self.seen);
-        let is_recovery = !self.plan.base.standing().has_quorum();
         for live in &self.seen.members {
             let name = self.plan.name(live);
             let was = |is: fn(&Kind) -> bool| {
@@ -120,8 +119,9 @@ impl Known<'_> {
             let before = self.plan.base.member(live.id);
             if let Some(member) = cluster.members.get_mut(&name) {
                 // A member given up during recovery stays lost, unless there is a sign that it is running.
-                let lost =
-                    before.filter(|it| is_recovery && !it.health.may_run() && !live.connected);
+                let lost = before.filter(|it| {
+                    self.plan.is_recovery() && !it.health.may_run() && !live.connected
+                });
                 if let (Health::Unknown | Health::Dead, Some(lost)) = (member.health, lost) {
                     member.health = lost.health;
                 }
@@ -153,7 +153,7 @@ impl Known<'_> {
     /// its data is stale. Once the cluster has a leader, its id shows whether recovery steps are done.
     fn still_holds(&self, act: &Action) -> bool {
         if let Kind::Host(HostTask::PutAside { .. } | HostTask::Restore { .. }) = act.kind {
-            let is_clean_up = self.plan.base.standing().has_quorum();
+            let is_clean_up = !self.plan.is_recovery();
             return is_clean_up || self.seen.leader.is_none();
         }
         let answering = self.member(act).filter(|live| live.endpoint.is_some());

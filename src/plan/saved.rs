@@ -113,7 +113,7 @@ impl Plan {
         let mut again =
             Self { steps: Vec::new(), stages: vec![self.first_stage()], ..self.clone() };
         // `policy.minCanLose` does not apply to a recovery, which has no alternative.
-        if self.base.standing().has_quorum() {
+        if !self.is_recovery() {
             again.limits.min_can_lose = Limits::from(&self.topology.policy).min_can_lose;
         }
         for step in &self.steps {
@@ -130,7 +130,7 @@ impl Plan {
             let Some(id) = change.member_id else { return true };
             let entry = self.topology.member(&change.member);
             // In a recovery, a disk may show a former member.
-            self.base.member(id).map_or(!self.base.standing().has_quorum(), |live| {
+            self.base.member(id).map_or(self.is_recovery(), |live| {
                 live.name.as_ref() == Some(&change.member)
                     || id.to_string() == *change.member
                     || entry.is_some_and(|entry| fits(entry, live))
