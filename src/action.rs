@@ -190,20 +190,29 @@ impl HostTask {
     }
 }
 
+/// What an action does to its member's process. The quorum rules and the run depend on it.
+#[derive(Clone, Copy)]
+enum OnProcess {
+    Nothing,
+    Starts,
+    Stops,
+    Restarts,
+}
+
 impl Kind {
     /// Whether the member is unavailable during this action.
     pub const fn interrupts(&self) -> bool {
-        matches!(self, Self::Host(HostTask::Stop { .. } | HostTask::Restart { .. }))
+        matches!(self.on_process(), OnProcess::Stops | OnProcess::Restarts)
     }
 
     /// Whether it starts a process.
     pub const fn starts(&self) -> bool {
-        matches!(self, Self::Host(HostTask::Start { .. } | HostTask::Restart { .. }))
+        matches!(self.on_process(), OnProcess::Starts | OnProcess::Restarts)
     }
 
     /// Whether it replaces a process by one with the settings of the file.
     pub(crate) const fn restarts(&self) -> bool {
-        matches!(self, Self::Host(HostTask::Restart { .. }))
+        matches!(self.on_process(), OnProcess::Restarts)
     }
 
     /// Whether it brings data to another machine.
@@ -215,17 +224,40 @@ impl Kind {
     pub fn takes_down(&self) -> bool {
         self.interrupts() || *self == Self::Member(MemberCall::Remove)
     }
+
+    /// No wildcard: a new kind of step that interrupts nobody by default would pass the quorum rules.
+    const fn on_process(&self) -> OnProcess {
+        match self {
+            Self::Host(HostTask::Start { .. }) => OnProcess::Starts,
+            Self::Host(HostTask::Stop { .. }) => OnProcess::Stops,
+            Self::Host(HostTask::Restart { .. }) => OnProcess::Restarts,
+            Self::Host(
+                HostTask::MoveData { .. }
+                | HostTask::Wipe { .. }
+                | HostTask::PutAside { .. }
+                | HostTask::Restore { .. },
+            )
+            | Self::Member(
+                MemberCall::AddLearner { .. }
+                | MemberCall::Promote
+                | MemberCall::MoveLeader { .. }
+                | MemberCall::UpdatePeerUrls { .. }
+                | MemberCall::Remove,
+            )
+            | Self::Upkeep(Upkeep::Backup { .. }) => OnProcess::Nothing,
+        }
+    }
 }
 
 impl Action {
     /// The action as a phrase for messages: `removing m2`.
     pub fn doing(&self) -> String {
-        let verb = match <&str>::from(&self.kind) {
-            "promote" => "promoting",
-            "remove" => "removing",
-            "restart" => "restarting",
-            "stop" => "stopping",
-            other => other,
+        let verb = match &self.kind {
+            Kind::Member(MemberCall::Promote) => "promoting",
+            Kind::Member(MemberCall::Remove) => "removing",
+            Kind::Host(HostTask::Restart { .. }) => "restarting",
+            Kind::Host(HostTask::Stop { .. }) => "stopping",
+            other => other.into(),
         };
         format!("{verb} {}", self.member)
     }

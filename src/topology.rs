@@ -369,12 +369,18 @@ impl Topology {
 impl Driver {
     /// The operator's program for a task, if there is one.
     pub fn program(&self, task: &HostTask) -> Option<&[String]> {
-        // The program `restore` expects data that was put aside.
-        if task.restores_in_place() {
-            return None;
+        let exec = self.exec.as_ref()?;
+        match task {
+            HostTask::Start { .. } => exec.start.as_deref(),
+            HostTask::Stop { .. } => exec.stop.as_deref(),
+            HostTask::Restart { .. } => exec.restart.as_deref(),
+            HostTask::MoveData { .. } => exec.move_data.as_deref(),
+            HostTask::Wipe { .. } => exec.wipe.as_deref(),
+            HostTask::PutAside { .. } => exec.put_aside.as_deref(),
+            // The program `restore` expects data that was put aside.
+            HostTask::Restore { .. } if task.restores_in_place() => None,
+            HostTask::Restore { .. } => exec.restore.as_deref(),
         }
-        let name: &'static str = task.into();
-        self.exec.as_ref()?.programs().into_iter().find(|(known, _)| *known == name)?.1
     }
 
     /// Refuses an action that this driver cannot perform.

@@ -5,7 +5,7 @@
 
 use std::mem;
 
-use crate::action::{Action, HostTask, Kind};
+use crate::action::{Action, HostTask, Kind, Upkeep};
 use crate::diff::ChangeKind::{Readdress, Rename, Upgrade};
 use crate::finding::Finding;
 use crate::member::{Health, Name};
@@ -77,7 +77,13 @@ impl Known<'_> {
             Kind::Member(_) | Kind::Host(HostTask::Start { .. }) => true,
             Kind::Host(HostTask::Stop { .. }) => member.is_some(),
             Kind::Host(HostTask::Restart { .. }) => is_dated,
-            Kind::Host(_) | Kind::Upkeep(_) => false,
+            Kind::Host(
+                HostTask::MoveData { .. }
+                | HostTask::Wipe { .. }
+                | HostTask::PutAside { .. }
+                | HostTask::Restore { .. },
+            )
+            | Kind::Upkeep(Upkeep::Backup { .. }) => false,
         }
     }
 
@@ -152,13 +158,20 @@ impl Known<'_> {
     /// A process that answers is not stopped (the operator may not have run the script yet), and a copy of
     /// its data is stale. Once the cluster has a leader, its id shows whether recovery steps are done.
     fn still_holds(&self, act: &Action) -> bool {
-        if let Kind::Host(HostTask::PutAside { .. } | HostTask::Restore { .. }) = act.kind {
-            let is_clean_up = !self.plan.is_recovery();
-            return is_clean_up || self.seen.leader.is_none();
-        }
         let answering = self.member(act).filter(|live| live.endpoint.is_some());
-        let is_stop = matches!(act.kind, Kind::Host(HostTask::Stop { .. }));
-        answering.is_none_or(|live| !is_stop && (!act.kind.moves_data() || self.has_moved(live)))
+        match act.kind {
+            Kind::Host(HostTask::Stop { .. }) => answering.is_none(),
+            Kind::Host(HostTask::MoveData { .. }) => answering.is_none_or(|it| self.has_moved(it)),
+            Kind::Host(HostTask::PutAside { .. } | HostTask::Restore { .. }) => {
+                let is_clean_up = !self.plan.is_recovery();
+                is_clean_up || self.seen.leader.is_none()
+            }
+            Kind::Host(
+                HostTask::Start { .. } | HostTask::Restart { .. } | HostTask::Wipe { .. },
+            )
+            | Kind::Upkeep(Upkeep::Backup { .. })
+            | Kind::Member(_) => true,
+        }
     }
 
     /// Whether a member's data must be at its new location: its process has published its URLs from there, or

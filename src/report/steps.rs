@@ -27,7 +27,6 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     let live = step.member_id.and_then(|id| plan.base.member(id));
     let runs = |version| live.is_some_and(|live| live.version == version);
     let member = member(plan, step, live);
-    let verb: &str = (&step.action.kind).into();
     let what = match &step.action.kind {
         Kind::Member(MemberCall::AddLearner { .. }) => format!("add {member} as a learner"),
         Kind::Member(MemberCall::Promote) => format!("promote {member} when it is in sync"),
@@ -38,9 +37,13 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         Kind::Member(MemberCall::Remove) if !plan.base.disturbances.is_empty() => {
             format!("remove {member}, and disarm its alarms")
         }
+        Kind::Member(MemberCall::Remove) => format!("remove {member}"),
+        Kind::Host(HostTask::Start { .. }) => format!("start {member}"),
+        Kind::Host(HostTask::Stop { .. }) => format!("stop {member}"),
         Kind::Host(HostTask::Restart { version: Some(version), .. }) if !runs(Some(*version)) => {
             format!("restart {member} with etcd {version}")
         }
+        Kind::Host(HostTask::Restart { .. }) => format!("restart {member}"),
         Kind::Host(HostTask::MoveData { to, .. }) => {
             format!("copy the data of {member} to {}", code(&to.host))
         }
@@ -50,8 +53,8 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
             format!("restore {member} from {}", code(path))
         }
         Kind::Host(task) if task.restores_in_place() => format!("make {member} the only member"),
+        Kind::Host(HostTask::Restore { from: Origin::Log, .. }) => format!("restore {member}"),
         Kind::Upkeep(Upkeep::Backup { .. }) => format!("save a backup from {member}"),
-        Kind::Member(_) | Kind::Host(_) => format!("{verb} {member}"),
     };
     let by_hand = if step.by == Performer::Hand { " (by hand)" } else { "" };
     format!("{what}{by_hand}").into()
@@ -76,7 +79,7 @@ fn sign(step: &Step) -> Sign {
         Kind::Member(MemberCall::AddLearner { .. }) => Sign::Add,
         Kind::Member(MemberCall::Promote | MemberCall::UpdatePeerUrls { .. }) => Sign::Change,
         Kind::Member(MemberCall::Remove) => Sign::Remove,
-        Kind::Member(_) | Kind::Host(_) | Kind::Upkeep(_) => Sign::Same,
+        Kind::Member(MemberCall::MoveLeader { .. }) | Kind::Host(_) | Kind::Upkeep(_) => Sign::Same,
     }
 }
 
