@@ -31,7 +31,7 @@ use schemars::schema_for;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::finding::{Finding, Severity};
+use crate::finding::{Finding, Severity, code};
 use crate::json;
 use crate::plan as plans;
 use crate::recording::Recording;
@@ -64,11 +64,11 @@ impl Exit {
     /// The exit code of a command that stops with these findings before changing anything.
     fn after(findings: &[Finding]) -> Self {
         let codes = [
-            ("E0001", Self::Usage),
-            ("E0005", Self::Usage),
-            ("E0422", Self::Stale),
-            ("E0430", Self::Interrupted),
-            ("E0431", Self::Done),
+            (code::USAGE, Self::Usage),
+            (code::CANNOT_ASK, Self::Usage),
+            (code::STALE_PLAN, Self::Stale),
+            (code::INTERRUPTED, Self::Interrupted),
+            (code::STOPPED_AS_ASKED, Self::Done),
         ];
         let has = |code| findings.iter().any(|finding| finding.code == code);
         if let Some((_, exit)) = codes.into_iter().find(|(code, _)| has(*code)) {
@@ -188,5 +188,5 @@ async fn until_interrupted<T>(
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }
-    Err(Finding::error("E0430", "interrupted").into())
+    Err(Finding::error(code::INTERRUPTED, "interrupted").into())
 }

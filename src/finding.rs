@@ -3,6 +3,8 @@
 //! The code that detects a problem builds the whole finding, so code, message, numbers and help are in one
 //! place. The program acts on a finding's code and severity, not on its text.
 
+pub(crate) mod code;
+
 use std::borrow::Cow;
 use std::fmt;
 use std::ops::Range;

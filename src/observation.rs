@@ -12,7 +12,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::amount::Size;
-use crate::finding::Finding;
+use crate::finding::{Finding, code};
 use crate::json;
 use crate::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::quorum::Standing;
@@ -287,9 +287,12 @@ impl Observation {
         let is_restored = self.raft_index < Some(last.raft_index);
         let index = planned.leader.and(planned.raft_index).filter(|_| !is_restored)?;
         (index < last.raft_index).then(|| {
-            Finding::refusal("E0422", "the cluster has been changed since this plan was made")
-                .detail(format!("{} applied plan {}", last.by.as_str(), last.plan_id.as_str()))
-                .help("plan again")
+            Finding::refusal(
+                code::STALE_PLAN,
+                "the cluster has been changed since this plan was made",
+            )
+            .detail(format!("{} applied plan {}", last.by.as_str(), last.plan_id.as_str()))
+            .help("plan again")
         })
     }
 

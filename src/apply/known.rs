@@ -7,7 +7,7 @@ use std::mem;
 
 use crate::action::{Action, HostTask, Kind, Upkeep};
 use crate::diff::ChangeKind::{Readdress, Rename, Upgrade};
-use crate::finding::Finding;
+use crate::finding::{Finding, code};
 use crate::member::{Health, Name};
 use crate::model::ClusterModel;
 use crate::observation::{LiveMember, Observation};
@@ -46,7 +46,9 @@ impl Known<'_> {
         let could_answer = Standing { healthy: running, ..cluster.standing() }.has_quorum();
         match silence {
             // Members that reject our connection may still have a quorum.
-            Some(why) if could_answer || why.iter().any(|it| it.code != "E0402") => Err(why),
+            Some(why) if could_answer || why.iter().any(|it| it.code != code::NO_ANSWER) => {
+                Err(why)
+            }
             _ => Ok(cluster),
         }
     }
@@ -102,7 +104,7 @@ impl Known<'_> {
                 && versions.is_none_or(|(runs, wanted)| runs == wanted);
             if gets_settings && live.health == Health::Healthy && !has_them {
                 let message = format!("{live} runs again, but not as the file says");
-                return Err(Finding::refusal("E0422", message)
+                return Err(Finding::refusal(code::STALE_PLAN, message)
                     .detail("its name, its client URLs or its etcd version differ")
                     .help("plan again"));
             }

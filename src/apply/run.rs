@@ -18,7 +18,7 @@ use std::time::Duration;
 use crate::action::{Action, Kind, MemberCall};
 use crate::amount::TimeSpan;
 use crate::apply::{Look, RunOptions};
-use crate::finding::{Finding, Severity, permit};
+use crate::finding::{Finding, Severity, code, permit};
 use crate::member::{Health, Name};
 use crate::model::{ClusterModel, Member};
 use crate::plan::document::Document;
@@ -182,10 +182,13 @@ impl<'p> Run<'p> {
         let is_ours = self.is_putting_back() || expected.any(|stage| stage.same_members(cluster));
         let Some(step) = self.plan.position(cluster).filter(|_| is_ours) else {
             let planned = self.plan.stages.get(self.done()).unwrap_or(cluster);
-            return Err(Finding::refusal("E0422", "the member list does not match this plan")
-                .detail(format!("now: {cluster} in cluster {}", cluster.id))
-                .detail(format!("planned: {planned} in cluster {}", planned.id))
-                .help("someone else changed the members: plan again"));
+            return Err(Finding::refusal(
+                code::STALE_PLAN,
+                "the member list does not match this plan",
+            )
+            .detail(format!("now: {cluster} in cluster {}", cluster.id))
+            .detail(format!("planned: {planned} in cluster {}", planned.id))
+            .help("someone else changed the members: plan again"));
         };
         if self.step != Some(step) && !self.is_putting_back() {
             self.check_connections(cluster)?;
@@ -200,7 +203,7 @@ impl<'p> Run<'p> {
         let Some(Step { action, member_id: Some(_), .. }) = self.current() else { return Ok(()) };
         let is_new = action.kind.starts() && self.turn.sent.as_ref() == Some(action);
         let message = format!("the other members are still connecting to {}", action.member);
-        let finding = Finding::not_yet("E0428", message);
+        let finding = Finding::not_yet(code::NO_EFFECT_YET, message);
         let has_peers = cluster.members.len() > 1;
         let waits = is_new && has_peers && self.lasts(finding.code.clone()) < ELECTION;
         if waits { Err(finding) } else { Ok(()) }
@@ -212,7 +215,8 @@ impl<'p> Run<'p> {
 
     /// Handles the pending answer to this action, if there is one.
     fn check_answer(&mut self, action: &Action, cluster: &ClusterModel) -> Result<(), Finding> {
-        let no_effect = Finding::not_yet("E0428", format!("{action} has no effect yet"));
+        let no_effect =
+            Finding::not_yet(code::NO_EFFECT_YET, format!("{action} has no effect yet"));
         let answer = self.turn.answer.take().filter(|_| self.turn.sent.as_ref() == Some(action));
         // Raft may drop a change that etcd has accepted, and leadership may move back before the next look.
         // So an API call is retried after a while, but a script is not.
@@ -266,7 +270,7 @@ impl<'p> Run<'p> {
         let Some((name, voter)) = cluster.voters().find(is_better) else { return Ok(()) };
         let message = format!("there may be a quorum: `{name}` is {}", voter.health);
         let lost = self.plan.base.cluster_id;
-        Err(Finding::refusal("E0480", message).help("look again: `etcdplan recover`").help(format!(
+        Err(Finding::refusal(code::MAY_HAVE_QUORUM, message).help("look again: `etcdplan recover`").help(format!(
             "where data was put aside: move `member` away, and rename `member.{lost}` to `member`"
         )))
     }
@@ -274,11 +278,16 @@ impl<'p> Run<'p> {
     /// Ctrl-C and `--until` end the run between two steps, and a second Ctrl-C while a step waits.
     fn request_to_stop(&self, interrupts: u32) -> Option<Finding> {
         if interrupts >= 2 || (interrupts == 1 && self.turn.sent.is_none()) {
-            return Some(Finding::error("E0430", "interrupted").help("run it again to continue"));
+            return Some(
+                Finding::error(code::INTERRUPTED, "interrupted").help("run it again to continue"),
+            );
         }
         let until = self.options.until.filter(|until| *until <= self.done())?;
         let message = format!("stopped after step {until}, as requested");
-        Some(Finding::error("E0431", message).help("run it again without --until to continue"))
+        Some(
+            Finding::error(code::STOPPED_AS_ASKED, message)
+                .help("run it again without --until to continue"),
+        )
     }
 
     /// etcd itself promotes at 90 % of the leader's log, so two looks must find a learner in sync.

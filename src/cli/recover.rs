@@ -11,7 +11,7 @@ use crate::cli::output::Results;
 use crate::cli::plan::print;
 use crate::cli::{Exit, block_on, file, until_interrupted};
 use crate::etcd::Cluster;
-use crate::finding::{Finding, Severity};
+use crate::finding::{Finding, Severity, code};
 use crate::json;
 use crate::machines::data::{Replay, inspection, read_backup};
 use crate::member::Name;
@@ -54,8 +54,9 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         settings.members = settings.members.iter().chain(listed).cloned().collect();
         // If no disk has a member list, the plan explains how to inspect the disks.
         let is_unknown = settings.lost.members.is_empty();
-        let is_silence =
-            |it: &Finding| it.severity == Severity::NotYet && (it.code != "E0480" || is_unknown);
+        let is_silence = |it: &Finding| {
+            it.severity == Severity::NotYet && (it.code != code::MAY_HAVE_QUORUM || is_unknown)
+        };
         let cluster = Cluster::new(settings)?;
         survey.live = match look_until_settled(&cluster).await {
             Ok(live) => {

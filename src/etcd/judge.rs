@@ -16,7 +16,7 @@ use super::look::{Answer, Answers};
 use super::metrics::Metrics;
 use super::obstacle::{Obstacle, Presence};
 use crate::amount::Size;
-use crate::finding::Finding;
+use crate::finding::{Finding, code};
 use crate::json::FORMAT_VERSION;
 use crate::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::observation::{LiveMember, Observation};
@@ -95,25 +95,28 @@ fn no_members(answers: &Answers) -> Vec<Finding> {
     obstacles.sort_by_key(|(is_other, _)| *is_other);
     let is_final = obstacles.iter().all(|(_, it)| is_out(it));
     // A login error is final too: the unreachable members would require the same credentials.
-    let is_login = |it: &Obstacle| ["E0406", "E0407"].contains(&&*it.finding.code);
+    let is_login =
+        |it: &Obstacle| [code::WRONG_PASSWORD, code::NOT_PERMITTED].contains(&&*it.finding.code);
     if let Some((_, first)) = obstacles.iter().find(|(_, it)| is_final || is_login(it)) {
         return vec![first.finding.clone()];
     }
-    let mut finding = Finding::not_yet("E0402", "no member of the cluster answers");
+    let mut finding = Finding::not_yet(code::NO_ANSWER, "no member of the cluster answers");
+    let mut voters_may_run = false;
     for (url, answer) in answered(answers) {
         finding = finding.detail(format!("`{url}` is a learner, which does not list the members"));
         // A learner keeps reporting its last leader forever, but its peer connections are current.
         if answer.metrics.iter().any(|page| !page.active_peers().is_empty()) {
-            finding.code = "E0480".into();
+            voters_may_run = true;
             finding = finding.detail("other members are connected to it: they may have a quorum");
         }
     }
     for (_, obstacle) in obstacles {
-        if is_out(obstacle) {
-            finding.code = "E0480".into();
-        }
+        voters_may_run |= is_out(obstacle);
         finding.details.push(obstacle.finding.message.clone());
         finding.help.extend(obstacle.finding.help.iter().cloned());
+    }
+    if voters_may_run {
+        finding.code = code::MAY_HAVE_QUORUM.into();
     }
     finding.help.sort();
     finding.help.dedup();

@@ -14,7 +14,7 @@ use tonic::Code;
 use super::connect::{Encoding, is_https};
 use super::login::is_about_users;
 use super::{Cluster, words};
-use crate::finding::Finding;
+use crate::finding::{Finding, code};
 use crate::url::{Scheme, Url};
 
 /// Why an endpoint cannot be used.
@@ -70,7 +70,8 @@ impl Cluster {
         let user = self.settings.user.as_deref().unwrap_or_default();
         let finding = if words.contains("authentication failed") {
             let problem = format!("`{endpoint}` does not accept user `{user}` with this password");
-            Finding::error("E0406", problem).help("check `--user` and ETCDPLAN_PASSWORD")
+            Finding::error(code::WRONG_PASSWORD, problem)
+                .help("check `--user` and ETCDPLAN_PASSWORD")
         } else if !is_about_users(words) {
             Finding::not_yet("E0410", format!("`{endpoint}` refuses to answer"))
         } else if self.is_logged_out(endpoint) {
@@ -78,11 +79,14 @@ impl Cluster {
             Finding::not_yet("E0435", problem)
                 .help("logins need a leader: start the members that are down")
         } else if user.is_empty() {
-            Finding::error("E0407", format!("`{endpoint}` requires a login"))
+            Finding::error(code::NOT_PERMITTED, format!("`{endpoint}` requires a login"))
                 .help("name a user and its password: `--user` and ETCDPLAN_PASSWORD")
         } else {
-            Finding::error("E0407", format!("`{endpoint}`: user `{user}` lacks permission"))
-                .help("log in as a user with the role `root`")
+            Finding::error(
+                code::NOT_PERMITTED,
+                format!("`{endpoint}`: user `{user}` lacks permission"),
+            )
+            .help("log in as a user with the role `root`")
         };
         finding.detail(words)
     }

@@ -3,7 +3,7 @@
 //! Each doubt is one function, like a rule in the rule book. Its help must make progress: a test follows the
 //! help until the cluster is back, or nothing is left to recover.
 
-use crate::finding::{Finding, permit};
+use crate::finding::{Finding, code, permit};
 use crate::member::{Health, Name, Role};
 use crate::observation::{Disturbance, LiveMember};
 use crate::recovery::election;
@@ -49,7 +49,7 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
     if let Some(member) = live.members.iter().find(serves) {
         let message = format!("the cluster has a quorum: `{member}` serves linearizable reads");
         let help = "replace members that are down by an ordinary plan: `etcdplan plan -f FILE`";
-        let finding = Finding::refusal("E0480", message).help(help);
+        let finding = Finding::refusal(code::MAY_HAVE_QUORUM, message).help(help);
         let mut entries = roster.topology.members.iter();
         let is_in_file = entries.any(|entry| entry.peer_urls.shares_any(&member.peer_urls));
         if roster.survey.backup.is_none() || is_in_file {
@@ -62,7 +62,7 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
     }
     let election = live.disturbances.get(&Disturbance::Election);
     let finding = |evidence: &Text| {
-        Finding::not_yet("E0480", "an election is going on, so there may be a quorum")
+        Finding::not_yet(code::MAY_HAVE_QUORUM, "an election is going on, so there may be a quorum")
             .detail(evidence.as_str())
             .help("run this again in a few seconds")
     };

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::action::{Action, HostTask, Kind, MemberCall};
 use crate::apply::Look;
 use crate::apply::run::{Next, PAUSES, Run};
-use crate::finding::{Finding, permit};
+use crate::finding::{Finding, code, permit};
 use crate::member::{Health, Name, Role};
 use crate::model::ClusterModel;
 use crate::plan::Plan;
@@ -117,7 +117,7 @@ impl FailedJoin {
         }
         let Some(answer) = self.removed.take() else { return Ok(Some(remove)) };
         answer?;
-        Err(Finding::not_yet("E0428", format!("{remove} has no effect yet")).into())
+        Err(Finding::not_yet(code::NO_EFFECT_YET, format!("{remove} has no effect yet")).into())
     }
 
     fn was_removed(&self, plan: &Plan) -> Finding {

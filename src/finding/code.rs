@@ -1,0 +1,22 @@
+//! The codes that the program acts on. A code that is only printed is a literal where its finding is made.
+
+/// The arguments are wrong.
+pub(crate) const USAGE: &str = "E0001";
+/// A question has to be answered, and nobody can be asked.
+pub(crate) const CANNOT_ASK: &str = "E0005";
+/// No member answers, and nothing shows that a voter runs.
+pub(crate) const NO_ANSWER: &str = "E0402";
+/// etcd rejects the password.
+pub(crate) const WRONG_PASSWORD: &str = "E0406";
+/// etcd requires a user, or one with more rights.
+pub(crate) const NOT_PERMITTED: &str = "E0407";
+/// The cluster no longer matches the plan.
+pub(crate) const STALE_PLAN: &str = "E0422";
+/// An action was sent, and its full effect is not seen yet.
+pub(crate) const NO_EFFECT_YET: &str = "E0428";
+/// Ctrl-C or SIGTERM.
+pub(crate) const INTERRUPTED: &str = "E0430";
+/// The step of `--until` is done.
+pub(crate) const STOPPED_AS_ASKED: &str = "E0431";
+/// Members may still have a quorum, so the cluster must not be taken for lost.
+pub(crate) const MAY_HAVE_QUORUM: &str = "E0480";
