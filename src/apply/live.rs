@@ -15,7 +15,7 @@ use crate::apply::data_check::DataCheck;
 use crate::apply::known::Known;
 use crate::apply::restarts::Restarts;
 use crate::apply::{Event, Look, MAX_AGE, RunOptions, World, apply_document};
-use crate::etcd::{Cluster, Lock, lock_holder, lock_machine};
+use crate::etcd::{Attempt, Cluster, Lock, lock_holder, lock_machine};
 use crate::finding::{Finding, Severity};
 use crate::journal::{Fact, Journal};
 use crate::machines::{Job, Machines};
@@ -236,24 +236,24 @@ impl<O: Operator + Send> Live<'_, O> {
             self.lock_wanted_at = self.now();
             return Ok(());
         };
-        let Some(lock) = &self.lock else {
-            let lock = Lock::take(&self.access.cluster, &self.holder, Duration::ZERO).await;
-            let least = if self.now().saturating_sub(self.lock_wanted_at) < wait {
-                Severity::NotYet
-            } else {
-                Severity::Error
-            };
-            let held = |it: Finding| Finding { severity: it.severity.max(least), ..it };
-            let Err(Finding { severity: Severity::Warning, message, .. }) = lock else {
-                self.lock = Some(lock.map_err(held)?);
-                return Ok(());
-            };
-            self.machine_lock = Some(lock_machine(self.known.seen.cluster_id).map_err(held)?);
-            self.access.lock = None;
-            self.operator.show(Event::Output(&message));
-            return Ok(());
-        };
-        lock.check(MAX_AGE)
+        if let Some(lock) = &self.lock {
+            return lock.check(MAX_AGE);
+        }
+        let attempt = Lock::attempt(&self.access.cluster, &self.holder).await;
+        let may_wait = self.now().saturating_sub(self.lock_wanted_at) < wait;
+        let least = if may_wait { Severity::NotYet } else { Severity::Error };
+        let no_lock = |it: Finding| Finding { severity: it.severity.max(least), ..it };
+        match attempt.map_err(no_lock)? {
+            Attempt::Taken(lock) => self.lock = Some(lock),
+            Attempt::Held(by_another) => return Err(no_lock(by_another)),
+            Attempt::BlockedByAlarm(warning) => {
+                self.machine_lock =
+                    Some(lock_machine(self.known.seen.cluster_id).map_err(no_lock)?);
+                self.access.lock = None;
+                self.operator.show(Event::Output(&warning.message));
+            }
+        }
+        Ok(())
     }
 
     /// Does the work of a step on a machine, or has a person do it.

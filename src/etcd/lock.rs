@@ -45,6 +45,16 @@ pub struct Lock {
     keeper: AbortHandle,
 }
 
+/// The outcome of one attempt to take the lock.
+#[derive(Debug)]
+pub(crate) enum Attempt {
+    Taken(Lock),
+    /// Another run holds it. The finding names that run.
+    Held(Finding),
+    /// An alarm keeps etcd from writing any key. The finding is a warning.
+    BlockedByAlarm(Finding),
+}
+
 impl Lock {
     /// Takes the lock for `holder`. If another run holds it for longer than `wait`, the error names that run.
     pub async fn take(
@@ -53,25 +63,29 @@ impl Lock {
         wait: Duration,
     ) -> Result<Self, Finding> {
         let began = Instant::now();
-        if cluster.known().endpoints.is_empty() {
-            // Discover the members first: a given endpoint may be down, or another host's `127.0.0.1`.
-            let refused = cluster.look().await.err().into_iter().flatten().next();
-            if let Some(finding) = refused {
+        discover_members(cluster).await?;
+        loop {
+            let finding = match Self::attempt(cluster, holder).await {
+                Ok(Attempt::Taken(lock)) => return Ok(lock),
+                Ok(Attempt::BlockedByAlarm(warning)) => return Err(warning),
+                Ok(Attempt::Held(finding)) | Err(finding) => finding,
+            };
+            if finding.severity != Severity::NotYet || began.elapsed() >= wait {
                 return Err(finding);
             }
+            sleep(RETRY.min(wait.saturating_sub(began.elapsed()))).await;
         }
-        loop {
-            let taken = match find_holder(cluster).await {
-                Ok(None) => Self::try_take(cluster, holder).await,
-                Ok(Some((other, _))) => Err(held(&other)),
-                Err(error) => Err(unavailable(&error)),
-            };
-            match taken {
-                Err(finding) if finding.severity == Severity::NotYet && began.elapsed() < wait => {
-                    sleep(RETRY.min(wait.saturating_sub(began.elapsed()))).await;
-                }
-                taken => return taken,
+    }
+
+    /// Tries once to take the lock for `holder`.
+    pub(crate) async fn attempt(cluster: &Arc<Cluster>, holder: &str) -> Result<Attempt, Finding> {
+        discover_members(cluster).await?;
+        match Self::try_take(cluster, holder).await {
+            Ok(attempt) => Ok(attempt),
+            Err(error) if is_alarm(&words(&error)) => {
+                Ok(Attempt::BlockedByAlarm(unavailable(&error)))
             }
+            Err(error) => Err(unavailable(&error)),
         }
     }
 
@@ -99,39 +113,38 @@ impl Lock {
         let _ = self.cluster.ask_any(LIMIT, revoke).await;
     }
 
-    async fn try_take(cluster: &Arc<Cluster>, holder: &str) -> Result<Self, Finding> {
+    async fn try_take(cluster: &Arc<Cluster>, holder: &str) -> Result<Attempt, Error> {
+        if let Some(other) = find_holder(cluster).await? {
+            return Ok(Attempt::Held(held(&other.name)));
+        }
         let sent = Instant::now();
         let grant =
             async |mut client: Client| client.lease_grant(TTL.as_secs().cast_signed(), None).await;
-        let granted = cluster.ask_any(LIMIT, grant).await.map_err(|error| unavailable(&error))?;
-        let lease = granted.id();
+        let lease = cluster.ask_any(LIMIT, grant).await?.id();
         let (renew, renewed) = watch::channel(sent);
         let keeper = tokio::spawn(keep(Arc::clone(cluster), lease, renew)).abort_handle();
         let lock = Self { cluster: Arc::clone(cluster), lease, renewed, keeper };
-        match lock.write(holder).await {
-            Ok(()) => Ok(lock),
-            Err(finding) => {
-                lock.release().await;
-                Err(finding)
-            }
-        }
+        let not_taken = match lock.write(holder).await {
+            Ok(Some(found)) if found.lease == lease => return Ok(Attempt::Taken(lock)),
+            Ok(Some(other)) => Ok(Attempt::Held(held(&other.name))),
+            Ok(None) => Ok(Attempt::Held(held("one that has just ended"))),
+            Err(error) => Err(error),
+        };
+        lock.release().await;
+        not_taken
     }
 
-    async fn write(&self, holder: &str) -> Result<(), Finding> {
+    /// Writes the key unless it exists, and returns who holds the lock afterwards.
+    async fn write(&self, holder: &str) -> Result<Option<Holder>, Error> {
         let put = TxnOp::put(KEY, holder, Some(PutOptions::new().with_lease(self.lease)));
         let is_free = Compare::create_revision(KEY, CompareOp::Equal, 0);
         let txn = Txn::new().when([is_free]).and_then([put]);
         let written = async |mut client: Client| client.txn(txn.clone()).await;
-        let written = self.cluster.ask_any(LIMIT, written).await;
-        if written.map_err(|error| unavailable(&error))?.succeeded() {
-            return Ok(());
+        if self.cluster.ask_any(LIMIT, written).await?.succeeded() {
+            return Ok(Some(Holder { name: holder.to_owned(), lease: self.lease }));
         }
-        // An earlier attempt may have written the key and lost the response, so check the key's lease.
-        match find_holder(&self.cluster).await.map_err(|error| unavailable(&error))? {
-            Some((_, lease)) if lease == self.lease => Ok(()),
-            Some((other, _)) => Err(held(&other)),
-            None => Err(held("one that has just ended")),
-        }
+        // An earlier attempt may have written the key and lost the response, so it may still be ours.
+        find_holder(&self.cluster).await
     }
 }
 
@@ -152,7 +165,7 @@ async fn keep(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Instant>) 
             client.lease_keep_alive(lease).await.map(drop)
         });
         let is_ours = renewed.await.is_ok()
-            && matches!(find_holder(&cluster).await, Ok(Some((_, found))) if found == lease);
+            && matches!(find_holder(&cluster).await, Ok(Some(found)) if found.lease == lease);
         if is_ours {
             renew.send_replace(sent);
         }
@@ -160,12 +173,28 @@ async fn keep(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Instant>) 
     }
 }
 
-/// The lock's current holder and lease id.
-async fn find_holder(cluster: &Cluster) -> Result<Option<(String, i64)>, Error> {
+/// A given endpoint may be down, or another host's `127.0.0.1`.
+async fn discover_members(cluster: &Cluster) -> Result<(), Finding> {
+    if !cluster.known().endpoints.is_empty() {
+        return Ok(());
+    }
+    cluster.look().await.err().into_iter().flatten().next().map_or(Ok(()), Err)
+}
+
+/// The run that holds the lock.
+struct Holder {
+    name: String,
+    lease: i64,
+}
+
+async fn find_holder(cluster: &Cluster) -> Result<Option<Holder>, Error> {
     let found =
         cluster.ask_any(LIMIT, async |mut client: Client| client.get(KEY, None).await).await?;
     let key = found.kvs().first();
-    Ok(key.map(|key| (String::from_utf8_lossy(key.value()).into_owned(), key.lease())))
+    Ok(key.map(|key| Holder {
+        name: String::from_utf8_lossy(key.value()).into_owned(),
+        lease: key.lease(),
+    }))
 }
 
 /// Identifies this run, so that other operators can find it: `alice on bastion (process 4711)`.
@@ -194,7 +223,7 @@ pub(super) fn unavailable(error: &Error) -> Finding {
         Finding::error("E0442", "the user may not take the lock")
             .help("log in as a user with the role `root`, who may also change members")
             .help("grant its role the keys: `etcdctl role grant-permission ROLE readwrite etcdplan/ --prefix`")
-    } else if words.contains("space exceeded") || words.contains("corrupt cluster") {
+    } else if is_alarm(&words) {
         Finding::warning(
             "W0441",
             "an alarm is active, so the lock only stops other applies on this machine",
@@ -203,4 +232,9 @@ pub(super) fn unavailable(error: &Error) -> Finding {
         Finding::not_yet("E0441", "the lock cannot be taken")
     };
     finding.detail(words).help("to apply without the lock: `--lock none`")
+}
+
+/// Whether etcd refuses a write because of NOSPACE or CORRUPT.
+fn is_alarm(words: &str) -> bool {
+    words.contains("space exceeded") || words.contains("corrupt cluster")
 }
