@@ -36,9 +36,11 @@ const ELECTION: Duration = Duration::from_secs(3);
 /// The interval between the two looks that must both find a learner in sync.
 const TWO_LOOKS: Duration = Duration::from_millis(100);
 
-/// The shortest and the longest pause between two looks. What etcd does by itself takes about 10 ms,
-/// and each look costs every member a few requests.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
+/// The shortest pause between two looks. What etcd does by itself takes about this long.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
+
+/// The pause between two looks of a long wait. Each look costs every member a few requests.
+const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 
 /// What a run does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,8 +80,36 @@ struct Turn {
     /// How long the step has waited.
     waited: Duration,
     /// The most recent condition, and how long it has lasted.
-    found: Cow<'static, str>,
+    condition: Option<Condition>,
     lasted: Duration,
+}
+
+/// Something that counts only once it has lasted for a while.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Condition {
+    /// The learner could be promoted.
+    InSync,
+    /// The action was sent, and its full effect is not seen yet.
+    AwaitsEffect,
+    /// Another finding blocks the step. Its words may vary from look to look, but not its code.
+    Blocked { code: Cow<'static, str> },
+}
+
+impl From<&Finding> for Condition {
+    fn from(finding: &Finding) -> Self {
+        match &*finding.code {
+            code::NO_EFFECT_YET => Self::AwaitsEffect,
+            _ => Self::Blocked { code: finding.code.clone() },
+        }
+    }
+}
+
+/// Where a run stands if nothing blocks it.
+enum Decision {
+    Perform(Action),
+    AllDone,
+    /// A member that could not be moved runs in its old place again.
+    RolledBack,
 }
 
 impl<'p> Run<'p> {
@@ -126,16 +156,21 @@ impl<'p> Run<'p> {
         self.pass(elapsed);
         let decision = self.decide(look);
         match (decision, self.request_to_stop(look.interrupts)) {
-            (Ok(None), _) => {
+            (Ok(Decision::AllDone), _) => {
                 self.try_again().map_or_else(|| Next::End(Ok(self.failures())), Next::Act)
             }
-            (Ok(Some(_)), Some(stop)) => Next::End(Err(stop.into())),
+            (Ok(Decision::Perform(_) | Decision::RolledBack), Some(stop)) => {
+                Next::End(Err(stop.into()))
+            }
             (Err(awaited), Some(stop)) => {
                 let awaited = awaited.into_iter().map(|finding| finding.message);
                 Next::End(Err(stop.details(awaited).into()))
             }
-            (Ok(Some(action)), None) if self.is_confirmed(&action) => Next::Act(action),
-            (Ok(Some(_)), None) => Next::Wait(TWO_LOOKS, Vec::new()),
+            (Ok(Decision::Perform(action)), None) if self.is_confirmed(&action) => {
+                Next::Act(action)
+            }
+            (Ok(Decision::Perform(_)), None) => Next::Wait(TWO_LOOKS, Vec::new()),
+            (Ok(Decision::RolledBack), None) => Next::End(Err(self.failures())),
             (Err(findings), None) => {
                 let next = self.wait(findings, &look.evidence);
                 self.or_remove_learner(next, look)
@@ -159,12 +194,12 @@ impl<'p> Run<'p> {
         self.taken = (self.taken + time).min(self.options.timeout.unwrap_or_default());
     }
 
-    /// The next action, `None` if all steps are done, or the findings that block it.
-    fn decide(&mut self, look: &Look) -> Result<Option<Action>, Vec<Finding>> {
+    /// `Err` has the findings that block the next action.
+    fn decide(&mut self, look: &Look) -> Result<Decision, Vec<Finding>> {
         let seen = look.cluster.as_ref().map_err(Clone::clone)?;
         let cluster = &self.without_clean_ups(seen)?;
-        let Some(step) = self.find_step(cluster)? else { return Ok(None) };
-        let wanted = self.action_for(step, cluster)?;
+        let Some(step) = self.find_step(cluster)? else { return Ok(Decision::AllDone) };
+        let Some(wanted) = self.action_for(step, cluster) else { return Ok(Decision::RolledBack) };
         let later = self.plan.steps.iter().skip(step.id).map(|later| &later.action);
         let first = self.trust.move_leader_first(cluster, &wanted, later);
         let action = first.as_ref().unwrap_or(&wanted);
@@ -172,7 +207,7 @@ impl<'p> Run<'p> {
         // Leadership is not moved for a step that would then be refused.
         let cluster = if first.is_some() { &cluster.after(action)? } else { cluster };
         self.check_safety(&wanted, cluster, step)?;
-        Ok(Some(action.clone()))
+        Ok(Decision::Perform(action.clone()))
     }
 
     /// The first step that is not done.
@@ -205,7 +240,7 @@ impl<'p> Run<'p> {
         let message = format!("the other members are still connecting to {}", action.member);
         let finding = Finding::not_yet(code::NO_EFFECT_YET, message);
         let has_peers = cluster.members.len() > 1;
-        let waits = is_new && has_peers && self.lasts(finding.code.clone()) < ELECTION;
+        let waits = is_new && has_peers && self.lasts(Condition::AwaitsEffect) < ELECTION;
         if waits { Err(finding) } else { Ok(()) }
     }
 
@@ -221,7 +256,7 @@ impl<'p> Run<'p> {
         // Raft may drop a change that etcd has accepted, and leadership may move back before the next look.
         // So an API call is retried after a while, but a script is not.
         let is_lost = matches!(action.kind, Kind::Member(_))
-            && self.turn.found == no_effect.code
+            && self.turn.condition == Some(Condition::AwaitsEffect)
             && self.turn.lasted >= ELECTION;
         match answer {
             None if is_under_way(action, cluster) => Err(no_effect),
@@ -293,13 +328,14 @@ impl<'p> Run<'p> {
     /// etcd itself promotes at 90 % of the leader's log, so two looks must find a learner in sync.
     fn is_confirmed(&mut self, action: &Action) -> bool {
         let is_promotion = action.kind == Kind::Member(MemberCall::Promote);
-        !is_promotion || self.lasts("in sync".into()) >= TWO_LOOKS
+        !is_promotion || self.lasts(Condition::InSync) >= TWO_LOOKS
     }
 
     /// How long the same condition has lasted.
-    fn lasts(&mut self, found: Cow<'static, str>) -> Duration {
-        if self.turn.found != found {
-            (self.turn.found, self.turn.lasted) = (found, Duration::ZERO);
+    fn lasts(&mut self, condition: Condition) -> Duration {
+        if self.turn.condition.as_ref() != Some(&condition) {
+            self.turn.condition = Some(condition);
+            self.turn.lasted = Duration::ZERO;
         }
         self.turn.lasted
     }
@@ -310,7 +346,8 @@ impl<'p> Run<'p> {
         if let Some(worst) = findings.first_mut() {
             worst.details.extend_from_slice(evidence);
             if self.may_pass(worst) {
-                return Next::Wait((self.turn.waited / 20).clamp(PAUSES.0, PAUSES.1), findings);
+                let pause = (self.turn.waited / 20).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+                return Next::Wait(pause, findings);
             }
             if self.go_on_without(worst) {
                 return Next::Wait(Duration::ZERO, findings);
@@ -325,7 +362,7 @@ impl<'p> Run<'p> {
     }
 
     fn may_pass(&mut self, finding: &Finding) -> bool {
-        let lasted = self.lasts(finding.code.clone());
+        let lasted = self.lasts(finding.into());
         let is_over = self.options.timeout.is_some_and(|timeout| self.taken >= timeout);
         match finding.severity {
             Severity::Error => false,

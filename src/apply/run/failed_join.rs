@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::action::{Action, HostTask, Kind, MemberCall};
 use crate::apply::Look;
-use crate::apply::run::{Next, PAUSES, Run};
+use crate::apply::run::{LONGEST_PAUSE, Next, Run};
 use crate::finding::{Finding, code, permit};
 use crate::member::{Health, Name, Role};
 use crate::model::ClusterModel;
@@ -82,7 +82,7 @@ impl FailedJoin {
         match cluster.and_then(|cluster| self.next_action(plan, cluster)) {
             Ok(None) => self.end(self.was_removed(plan)),
             Ok(Some(action)) if look.interrupts < 2 => Next::Act(action),
-            Err(obstacles) if !gives_up => Next::Wait(PAUSES.1, obstacles),
+            Err(obstacles) if !gives_up => Next::Wait(LONGEST_PAUSE, obstacles),
             Ok(Some(_)) => self.end(self.stays(plan, Vec::new())),
             Err(obstacles) => self.end(self.stays(plan, obstacles)),
         }

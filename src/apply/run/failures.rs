@@ -74,19 +74,15 @@ impl Run<'_> {
         self.current().is_some_and(|step| step.action.kind.moves_data() && has_failed(step))
     }
 
-    /// The step's action or, after a failed move, the next action of the rollback.
+    /// The step's action or, after a failed move, the next action of the rollback. `None`: that is complete.
     ///
     /// A failed copy has changed nothing, so the old process starts on its old host. Its peer URLs are
     /// reverted after that: with one or two voters, there is no quorum until it runs.
-    pub(super) fn action_for(
-        &self,
-        step: &Step,
-        cluster: &ClusterModel,
-    ) -> Result<Action, Vec<Finding>> {
+    pub(super) fn action_for(&self, step: &Step, cluster: &ClusterModel) -> Option<Action> {
         let Action { member, kind } = &step.action;
         let failed = self.is_putting_back().then_some(kind);
         let Some(Kind::Host(HostTask::MoveData { from, .. })) = failed else {
-            return Ok(step.action.clone());
+            return Some(step.action.clone());
         };
         let base = self.plan.stages.first().and_then(|base| base.members.get(member));
         let peer_urls = base.map(|base| base.peer_urls.clone()).unwrap_or_default();
@@ -96,7 +92,6 @@ impl Run<'_> {
         let runs = cluster.members.get(member).is_some_and(|it| it.health == Health::Isolated);
         let kinds = if runs { vec![update] } else { vec![start, update] };
         let mut actions = kinds.into_iter().map(|kind| Action { member: member.clone(), kind });
-        // Once the rollback is complete, the empty error ends the run with the original failure.
-        actions.find(|action| !cluster.satisfies(action)).ok_or_else(Vec::new)
+        actions.find(|action| !cluster.satisfies(action))
     }
 }
