@@ -27,7 +27,7 @@ pub struct Journal {
     path: PathBuf,
     file: File,
     /// The entries written since the last successful action.
-    unclear: Vec<String>,
+    unclear: Vec<Fact>,
 }
 
 /// A line of a journal.
@@ -41,7 +41,7 @@ pub struct JournalEntry {
 }
 
 /// What happened in a run.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Fact {
     /// An operator starts or resumes this plan.
@@ -98,14 +98,13 @@ impl Journal {
 
     /// Writes an entry and syncs it to disk. A call that is retried until etcd accepts it is recorded once.
     pub fn write(&mut self, fact: Fact) -> Result<(), Finding> {
-        let told = format!("{fact:?}");
-        if self.unclear.contains(&told) {
+        if self.unclear.contains(&fact) {
             return Ok(());
         }
         if let Fact::Answer(None) = fact {
             self.unclear.clear();
         } else {
-            self.unclear.push(told);
+            self.unclear.push(fact.clone());
         }
         self.append(&JournalEntry { at: now(), fact })
     }

@@ -13,12 +13,14 @@ use petgraph::Direction::Incoming;
 use petgraph::graph::NodeIndex;
 
 use crate::finding::{Finding, permit};
+use crate::member::{Health, Role};
 use crate::model::ClusterModel;
 use crate::plan::graph::Graph;
 use crate::plan::recipe::Sequence;
 use crate::plan::{Plan, Step};
 use crate::quorum::Standing;
 use crate::safety::{Limits, Trust, assess};
+use crate::version::Version;
 
 /// Nodes in their order, each with its steps.
 pub type Order = Vec<(NodeIndex, Vec<Step>)>;
@@ -38,15 +40,13 @@ pub(super) fn safest_with(
     // No order does better than the cluster that it ends with.
     let highest = Standing { voters, healthy: voters }.can_lose();
     let floors = (0..=highest).map(Some).filter(|floor| *floor > limits.min_can_lose);
-    let likeness = |node| likeness(node, graph, plan, trust);
-    let waiting = |node| graph.neighbors(node).map(likeness).collect();
-    let alike: Vec<_> = graph.node_indices().map(|node| (likeness(node), waiting(node))).collect();
+    let classes = classes(graph, plan, trust);
     let mut safest = None;
     for min_can_lose in [limits.min_can_lose].into_iter().chain(floors) {
         let limits = Limits { min_can_lose, ..limits };
         let (dead_ends, farthest, obstacles) = Default::default();
         let mut search =
-            Search { graph, alike: &alike, limits, trust, dead_ends, farthest, obstacles };
+            Search { graph, classes: &classes, limits, trust, dead_ends, farthest, obstacles };
         let Some(order) = search.finish(&base, &BTreeSet::new()) else {
             return safest.ok_or(search.obstacles);
         };
@@ -58,20 +58,64 @@ pub(super) fn safest_with(
 /// The search gives up beyond this. Over hundreds of clusters, no successful search hit more than 20.
 const MOST_DEAD_ENDS: usize = 200;
 
-/// A key of the properties that decide when a member's steps can run. Its name and address do not matter.
-fn likeness(node: NodeIndex, graph: &Graph<'_>, plan: &Plan, trust: &Trust) -> String {
+/// The properties that decide when a member's steps can run. Its name and address do not matter.
+#[derive(PartialEq)]
+struct Likeness {
+    live: Option<LiveLikeness>,
+    kinds: Vec<&'static str>,
+    waits_for: usize,
+}
+
+#[derive(PartialEq)]
+struct LiveLikeness {
+    role: Role,
+    health: Health,
+    version: Option<Version>,
+    leads: bool,
+    data_differs: bool,
+}
+
+/// Nodes of one class can take each other's place in an order. A [`Likeness`] is given by the index of the
+/// first node that has it.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Class {
+    own: usize,
+    /// Those of the nodes that wait for it.
+    waiting: BTreeSet<usize>,
+}
+
+/// The class of each node.
+fn classes(graph: &Graph<'_>, plan: &Plan, trust: &Trust) -> Vec<Class> {
+    let all: Vec<_> = graph.node_indices().map(|node| likeness(node, graph, plan, trust)).collect();
+    let first_like = |node: NodeIndex| {
+        let own = all.get(node.index());
+        all.iter().take_while(|other| Some(*other) != own).count()
+    };
+    let class = |node| Class {
+        own: first_like(node),
+        waiting: graph.neighbors(node).map(first_like).collect(),
+    };
+    graph.node_indices().map(class).collect()
+}
+
+fn likeness(node: NodeIndex, graph: &Graph<'_>, plan: &Plan, trust: &Trust) -> Likeness {
     let Sequence { change, live, steps, .. } = &graph[node];
-    let differs = trust.differing.contains(&change.member);
-    let live = live.map(|it| (it.role, it.health, it.version, plan.base.leads(it), differs));
-    let steps: Vec<&str> = steps.iter().map(|step| (&step.action.kind).into()).collect();
-    let waits_for = graph.neighbors_directed(node, Incoming).count();
-    format!("{live:?} {steps:?} {waits_for}")
+    Likeness {
+        live: live.map(|live| LiveLikeness {
+            role: live.role,
+            health: live.health,
+            version: live.version,
+            leads: plan.base.leads(live),
+            data_differs: trust.differing.contains(&change.member),
+        }),
+        kinds: steps.iter().map(|step| (&step.action.kind).into()).collect(),
+        waits_for: graph.neighbors_directed(node, Incoming).count(),
+    }
 }
 
 struct Search<'g> {
     graph: &'g Graph<'g>,
-    /// The `likeness` of each node, and of the nodes that wait for it.
-    alike: &'g [(String, BTreeSet<String>)],
+    classes: &'g [Class],
     limits: Limits,
     trust: &'g Trust,
     /// Sets of completed nodes from which no order exists. The leader is not part of the key: as long as
@@ -97,7 +141,7 @@ impl Search<'_> {
             let mut before = self.graph.neighbors_directed(next, Incoming);
             let is_free = before.all(|before| done.contains(&before));
             // Among equivalent nodes, trying one is enough.
-            if !is_free || !tried.insert(self.alike.get(next.index())) {
+            if !is_free || !tried.insert(self.classes.get(next.index())) {
                 continue;
             }
             match self.take(next, cluster, done) {
