@@ -130,6 +130,13 @@ fn answered(answers: &Answers) -> impl Iterator<Item = (&Url, &Answer)> {
     answers.clients.iter().filter_map(|(url, answer)| Some((url, answer.as_ref().ok()?)))
 }
 
+/// Whom a member follows.
+struct Following {
+    member: MemberId,
+    leader: MemberId,
+    term: u64,
+}
+
 /// The answers of a cluster's members.
 struct Evidence<'a> {
     answers: &'a Answers,
@@ -168,7 +175,7 @@ impl<'a> Evidence<'a> {
             listed,
             leader: None,
         };
-        let leaders: BTreeSet<_> = evidence.followed().map(|(_, leader, _)| leader).collect();
+        let leaders: BTreeSet<_> = evidence.followed().map(|it| it.leader).collect();
         evidence.leader = leaders.first().filter(|_| leaders.len() == 1).copied();
         Some(evidence)
     }
@@ -193,10 +200,14 @@ impl<'a> Evidence<'a> {
     }
 
     /// Members that serve reads, with the leader and the term that they follow.
-    fn followed(&self) -> impl Iterator<Item = (MemberId, MemberId, u64)> {
+    fn followed(&self) -> impl Iterator<Item = Following> {
         // If we lack permission for `Status`, followers report no leader. The leader still reports itself.
         let telling = self.by_member.iter().filter(|(_, it)| it.reads && it.status.leader != 0);
-        telling.map(|(id, it)| (*id, MemberId(it.status.leader), it.from.raft_term))
+        telling.map(|(id, it)| Following {
+            member: *id,
+            leader: MemberId(it.status.leader),
+            term: it.from.raft_term,
+        })
     }
 
     fn member(&self, listed: &PbMember) -> LiveMember {

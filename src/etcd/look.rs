@@ -56,6 +56,19 @@ pub(super) struct Answer {
     pub(super) metrics: Option<Metrics>,
 }
 
+/// The outcome of reading the record of the last apply from one member.
+pub(super) struct Read {
+    /// The member served it through its leader.
+    is_linearizable: bool,
+    last_apply: Option<LastApply>,
+}
+
+/// What only a voter answers.
+struct VoterAnswer {
+    read: Read,
+    list: Result<MemberListResponse, Error>,
+}
+
 impl Cluster {
     /// Observes the whole cluster once, without writing to it.
     ///
@@ -167,8 +180,9 @@ impl Cluster {
             answer.from.cluster_id = from.cluster_id.max(past.cluster_id.0);
             answer.members = past.members.iter().map(listed).collect();
         }
-        let Some((read, list)) = told else { return Ok(answer) };
-        (answer.reads, answer.last_apply) = read;
+        let Some(VoterAnswer { read, list }) = told else { return Ok(answer) };
+        answer.reads = read.is_linearizable;
+        answer.last_apply = read.last_apply;
         match list {
             // No member has id 0. A gRPC proxy lists itself with that id.
             Ok(list) if list.0.members.iter().any(|member| member.id == 0) => Err(answers(
@@ -192,11 +206,7 @@ impl Cluster {
     }
 
     /// A read and then the member list. A learner serves neither.
-    async fn ask_voter(
-        &self,
-        endpoint: &Url,
-        status: &PbStatusResponse,
-    ) -> Option<((bool, Option<LastApply>), Result<MemberListResponse, Error>)> {
+    async fn ask_voter(&self, endpoint: &Url, status: &PbStatusResponse) -> Option<VoterAnswer> {
         if status.is_learner {
             return None;
         }
@@ -204,7 +214,7 @@ impl Cluster {
         let has_leader = !status.errors.iter().any(|error| error.contains(NO_LEADER));
         let read = self.read(endpoint, has_leader).await;
         let list = async |mut client: Client| client.member_list().await;
-        Some((read, self.ask(endpoint, LIMIT, list).await))
+        Some(VoterAnswer { read, list: self.ask(endpoint, LIMIT, list).await })
     }
 
     /// Builds a status from the pages that need no login, if the user lacks permission for `Status`.
@@ -223,17 +233,20 @@ impl Cluster {
         Some(status)
     }
 
-    /// Whether a member serves linearizable reads, and its record of the last apply.
-    pub(super) async fn read(&self, endpoint: &Url, has_leader: bool) -> (bool, Option<LastApply>) {
+    /// Reads the record of the last apply: through the leader, or without one from the member's own data.
+    pub(super) async fn read(&self, endpoint: &Url, has_leader: bool) -> Read {
         let own = (!has_leader).then(|| GetOptions::new().with_serializable());
         let read = async |mut client: Client| client.get(last_apply::KEY, own.clone()).await;
         match self.ask(endpoint, LIMIT, read).await {
             Ok(found) => {
                 let note = found.kvs().first().map(|note| serde_json::from_slice(note.value()));
-                (has_leader, note.and_then(Result::ok))
+                Read { is_linearizable: has_leader, last_apply: note.and_then(Result::ok) }
             }
             // etcd checks permissions after linearizing the read, so a denial also proves a quorum.
-            Err(error) => (has_leader && is_about_users(&words(&error)), None),
+            Err(error) => Read {
+                is_linearizable: has_leader && is_about_users(&words(&error)),
+                last_apply: None,
+            },
         }
     }
 }

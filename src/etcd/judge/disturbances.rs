@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Answer, Evidence, answered, by_id, names};
+use super::{Answer, Evidence, Following, answered, by_id, names};
 use crate::etcd::alarms::named_member;
 use crate::member::{Health, MemberId};
 use crate::observation::{Disturbance, Observation};
@@ -54,9 +54,9 @@ impl Evidence<'_> {
 
     /// Detects an election: members disagree on the leader, or some have none although a quorum answers.
     fn election(&self, seen: &Observation) -> Option<String> {
-        let views: BTreeSet<_> = self.followed().map(|(_, leader, term)| (leader, term)).collect();
+        let views: BTreeSet<_> = self.followed().map(|it| (it.leader, it.term)).collect();
         if views.len() > 1 {
-            return Some(join(self.followed().map(|(member, leader, term)| {
+            return Some(join(self.followed().map(|Following { member, leader, term }| {
                 format!("{} follows {} in term {term}", name(seen, member), name(seen, leader))
             })));
         }
