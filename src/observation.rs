@@ -61,7 +61,7 @@ pub struct Observation {
 fn read_strangers<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<BTreeMap<Url, ClusterId>, D::Error> {
-    let unknown = ClusterId::default();
+    let unknown = ClusterId::UNKNOWN;
     let mut strangers = BTreeMap::new();
     for (url, id) in BTreeMap::<Url, String>::deserialize(from)? {
         let id = if id == unknown.to_string() { Ok(unknown) } else { id.parse() };
@@ -207,7 +207,7 @@ impl Observation {
     pub fn stranger(&self, url: &Url) -> String {
         let is_advertised = self.members.iter().flat_map(|it| &it.client_urls).any(|it| it == url);
         match self.strangers.get(url).copied().unwrap_or_default() {
-            ClusterId(0) => "a process that refuses our connection".to_owned(),
+            ClusterId::UNKNOWN => "a process that refuses our connection".to_owned(),
             other if other != self.cluster_id => format!("a member of another cluster: {other}"),
             _ if is_advertised => "a process other than the member that advertises it".to_owned(),
             _ => "a process that is not a member of this cluster".to_owned(),

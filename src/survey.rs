@@ -170,6 +170,15 @@ impl Log {
 }
 
 impl Disk {
+    /// The member list that is in force.
+    pub(crate) fn current_list(&self) -> &[ListedMember] {
+        &self.lists[0]
+    }
+
+    /// The member list once the rest of the log is applied.
+    pub(crate) fn list_after_log(&self) -> &[ListedMember] {
+        &self.lists[1]
+    }
     /// Whether this disk's member would win an election among `voting`, given this member list.
     pub fn is_elected(&self, list: &[ListedMember], voting: &[&Self]) -> bool {
         let voters = list.iter().filter(|member| member.role == Role::Voter);
@@ -188,7 +197,10 @@ impl Disk {
         if self.flaw.is_some() {
             return Err("its data is damaged");
         }
-        self.lists[1].iter().find(|member| member.id == self.member).ok_or("its member was removed")
+        self.list_after_log()
+            .iter()
+            .find(|member| member.id == self.member)
+            .ok_or("its member was removed")
     }
 
     /// Reads what `etcdplan inspect` printed on a member's host. None: there is no data.

@@ -60,8 +60,10 @@ pub(super) fn undecided(answers: &Answers) -> Vec<PbMember> {
 /// Selects the target cluster by id, or else by endpoints. Another cluster may run at a new member's URL.
 fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
     let mut all: BTreeMap<ClusterId, Vec<&str>> = BTreeMap::new();
-    for (url, answer) in answered(answers).filter(|(_, answer)| answer.from.cluster_id != 0) {
-        all.entry(ClusterId(answer.from.cluster_id)).or_default().push(url.as_str());
+    for (url, answer) in
+        answered(answers).filter(|(_, answer)| answer.cluster() != ClusterId::UNKNOWN)
+    {
+        all.entry(answer.cluster()).or_default().push(url.as_str());
     }
     let mut meant = all.clone();
     meant.retain(|id, urls| match answers.cluster {
@@ -152,7 +154,7 @@ struct Evidence<'a> {
 
 impl<'a> Evidence<'a> {
     fn new(answers: &'a Answers, cluster: ClusterId) -> Option<Self> {
-        let is_ours = |it: &Answer| [0, cluster.0].contains(&it.from.cluster_id);
+        let is_ours = |it: &Answer| [ClusterId::UNKNOWN, cluster].contains(&it.cluster());
         let ours = || answered(answers).filter(|(_, answer)| is_ours(answer));
         // Applied entries are committed, so the highest applied index has the latest member list. The term is
         // no guide, because any member raises it by starting an election.
@@ -181,7 +183,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// URLs where the answering process is not a member, or not the member that advertises the URL. The
-    /// cluster id is 0 if the process rejects us.
+    /// cluster id is unknown if the process rejects us.
     fn strangers(&self) -> BTreeMap<Url, ClusterId> {
         let is_expected = |url: &Url, from: &PbResponseHeader| {
             let owners = self.listed.iter().filter(|member| advertises(member, url));
@@ -192,11 +194,13 @@ impl<'a> Evidence<'a> {
         };
         let is_advertised = |url| self.listed.iter().any(|member| advertises(member, url));
         let strangers = self.answers.clients.iter().filter_map(|(url, answer)| match answer {
-            Ok(it) if !is_expected(url, &it.from) => Some((url, it.from.cluster_id)),
-            Err(it) if it.presence == Presence::Answers && !is_advertised(url) => Some((url, 0)),
+            Ok(it) if !is_expected(url, &it.from) => Some((url, it.cluster())),
+            Err(it) if it.presence == Presence::Answers && !is_advertised(url) => {
+                Some((url, ClusterId::UNKNOWN))
+            }
             _ => None,
         });
-        strangers.map(|(url, cluster)| (url.clone(), ClusterId(cluster))).collect()
+        strangers.map(|(url, cluster)| (url.clone(), cluster)).collect()
     }
 
     /// Members that serve reads, with the leader and the term that they follow.

@@ -56,6 +56,12 @@ pub(super) struct Answer {
     pub(super) metrics: Option<Metrics>,
 }
 
+impl Answer {
+    pub(super) const fn cluster(&self) -> ClusterId {
+        ClusterId(self.from.cluster_id)
+    }
+}
+
 /// The outcome of reading the record of the last apply from one member.
 pub(super) struct Read {
     /// The member served it through its leader.

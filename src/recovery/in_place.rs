@@ -17,7 +17,7 @@ pub(super) fn beginning(seed: &Old<'_>, spec: &MemberSpec) -> Result<Beginning, 
     if disk.survivor().map_err(refusal)?.peer_urls != spec.peer_urls {
         return Err(refusal("the file gives it other peer URLs"));
     }
-    let dropped = disk.lists[0].iter().find(|other| other.id != disk.member);
+    let dropped = disk.current_list().iter().find(|other| other.id != disk.member);
     let dropped = dropped.ok_or_else(|| refusal("it is the only member already"))?;
     let restore = HostTask::Restore {
         at: spec.place(),

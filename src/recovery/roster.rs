@@ -40,6 +40,16 @@ pub(super) struct Old<'a> {
     pub is_lost: bool,
 }
 
+/// Which member list has a member.
+enum Membership {
+    /// That of the lost cluster.
+    Listed(LiveMember),
+    /// Only one on an older disk.
+    Former(LiveMember),
+    /// It is only an entry of the file.
+    None,
+}
+
 impl<'a> Roster<'a> {
     pub(super) fn new(topology: &'a Topology, survey: &'a Survey) -> Result<Self, Vec<Finding>> {
         let list = list(survey);
@@ -47,18 +57,23 @@ impl<'a> Roster<'a> {
         let in_file = topology.members.iter().map(|spec| {
             let listed = kept.iter().find(|(kept, _)| kept.name == spec.name);
             let listed = listed.map(|(_, listed)| (*listed).clone());
-            Old::new(spec.name.clone(), Some(spec), [listed, None], survey)
+            Old::new(
+                spec.name.clone(),
+                Some(spec),
+                listed.map_or(Membership::None, Membership::Listed),
+                survey,
+            )
         });
-        let older = survey.disks().map(|disk| observed(&disk.lists[0]));
+        let older = survey.disks().map(|disk| observed(disk.current_list()));
         let former = outside(topology, older, &list);
         // Running members may know of members that no disk lists yet.
         let mut newer = outside(topology, survey.live.iter().cloned(), &list);
         newer.retain(|id, _| !former.contains_key(id));
         let others = surplus.into_iter().cloned().chain(newer.into_values()).map(|listed| {
-            Old::new(own_name(&listed, topology, &list), None, [Some(listed), None], survey)
+            Old::new(own_name(&listed, topology, &list), None, Membership::Listed(listed), survey)
         });
         let former = former.into_iter().map(|(id, former)| {
-            Old::new(id.to_string().into(), None, [None, Some(former)], survey)
+            Old::new(id.to_string().into(), None, Membership::Former(former), survey)
         });
         Ok(Self { topology, survey, members: in_file.chain(others).chain(former).collect() })
     }
@@ -82,14 +97,15 @@ impl<'a> Roster<'a> {
 
 /// A database without a log does not record its owner, so it is attributed to the member at its location.
 pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
-    let cluster = survey.disks().map(|disk| disk.cluster).max().unwrap_or_default();
+    let recorded = survey.disks().map(|disk| disk.cluster).filter(|id| *id != ClusterId::UNKNOWN);
+    let cluster = recorded.max().unwrap_or(ClusterId::UNRECORDED);
     let listed = list(&survey).members;
     for spec in &topology.members {
         let disk = survey.disks.get_mut(&spec.name).and_then(Option::as_mut);
         if let Some(disk) = disk.filter(|disk| disk.member == MemberId::default()) {
             let (unlisted, _) = first_member(&spec.peer_urls, "");
             disk.member = listed.iter().find(|it| fits(spec, it)).map_or(unlisted, |it| it.id);
-            disk.cluster = cluster.max(ClusterId(1));
+            disk.cluster = cluster;
         }
     }
     survey
@@ -99,7 +115,7 @@ pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
 fn list(survey: &Survey) -> Observation {
     let rank = |disk: &&Disk| (survey.is_complete(&disk.log), disk.log.end());
     let farthest = survey.disks().max_by_key(rank);
-    let in_force = farthest.map(|disk| &*disk.lists[0]).unwrap_or_default();
+    let in_force = farthest.map(Disk::current_list).unwrap_or_default();
     match (&survey.live, &survey.backup) {
         (Some(live), _) if in_force.is_empty() => live.clone(),
         (None, Some(backup)) if in_force.is_empty() => observed(&backup.members),
@@ -129,9 +145,14 @@ impl<'a> Old<'a> {
     fn new(
         name: Name,
         spec: Option<&'a MemberSpec>,
-        [listed, former]: [Option<LiveMember>; 2],
+        membership: Membership,
         survey: &'a Survey,
     ) -> Self {
+        let (listed, former) = match membership {
+            Membership::Listed(listed) => (Some(listed), None),
+            Membership::Former(former) => (None, Some(former)),
+            Membership::None => (None, None),
+        };
         let place = spec.and_then(|spec| survey.disks.get(&spec.name));
         let disk = place.and_then(Option::as_ref);
         let known = listed.as_ref().or(former.as_ref()).map(|known| known.id);
