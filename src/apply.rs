@@ -4,6 +4,7 @@
 //! without doing any I/O; [`World`] does the rest, on real servers ([`live`]) or simulated ones.
 
 mod data_check;
+mod done;
 pub mod known;
 pub mod live;
 #[doc(hidden)]

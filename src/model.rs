@@ -54,7 +54,7 @@ pub struct Member {
     pub peer_urls: Urls,
     /// Its etcd version.
     pub version: Option<Version>,
-    /// Its process predates the plan, so it is well connected and still has its old settings.
+    /// No step of the plan is known to have started its process, so a `start` or `restart` is still to do.
     pub settled: bool,
     /// Its data was moved to another host after the plan was made.
     pub data_moved: bool,
@@ -188,7 +188,8 @@ impl ClusterModel {
     /// The `moveLeader` that must come before an action that takes the leader down.
     ///
     /// It cuts the pause in writes from 1 to 2 s to about 10 ms. The preferred target is a voter that no
-    /// `later` action takes down, so that leadership moves only once, and then one that is `settled`.
+    /// `later` action takes down, so that leadership moves only once, and then one that is `settled`: its
+    /// peers are more likely to be connected to it than to one that the plan has just started.
     pub fn move_leader_first<'a>(
         &self,
         action: &Action,

@@ -402,7 +402,8 @@ impl Plan {
 
     /// The index of the first step that is not done; `None` if the cluster matches no stage of this plan.
     ///
-    /// This alone determines a run's position, so resuming and starting again are the same thing.
+    /// A run keeps no position of its own, so resuming and starting again are the same thing. It passes a
+    /// model that also has what etcd does not show (`apply/done.rs`).
     pub fn position(&self, live: &ClusterModel) -> Option<usize> {
         // Leadership can change at any time. The run moves it whenever a step requires that.
         let is_done = |step: &&Step| {

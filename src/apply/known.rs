@@ -5,12 +5,13 @@
 
 use std::mem;
 
-use crate::action::{Action, HostTask, Kind, Upkeep};
+use crate::action::Action;
+use crate::apply::restarts::Restarts;
 use crate::diff::ChangeKind::{Readdress, Rename, Upgrade};
 use crate::finding::{Finding, code};
 use crate::member::{Health, Name};
 use crate::model::ClusterModel;
-use crate::observation::{LiveMember, Observation};
+use crate::observation::Observation;
 use crate::plan::Plan;
 use crate::quorum::Standing;
 
@@ -31,6 +32,16 @@ impl Known<'_> {
         &mut self,
         look: Result<Observation, Vec<Finding>>,
     ) -> Result<ClusterModel, Vec<Finding>> {
+        self.take_with(look, &mut Restarts::default())
+    }
+
+    /// [`Self::take`], for a run that keeps evidence of its restarts. Notes those that this look shows done.
+    #[doc(hidden)]
+    pub fn take_with(
+        &mut self,
+        look: Result<Observation, Vec<Finding>>,
+        restarts: &mut Restarts,
+    ) -> Result<ClusterModel, Vec<Finding>> {
         let silence = look.map(|seen| self.seen = seen).err();
         if silence.is_some() {
             self.seen.leader = None;
@@ -41,7 +52,7 @@ impl Known<'_> {
         let done = mem::take(&mut self.done).into_iter();
         self.done = done.filter(|act| !act.kind.moves_data() || self.still_holds(act)).collect();
         self.check_starts()?;
-        let cluster = self.cluster();
+        let cluster = self.cluster(restarts);
         let running = cluster.voters().filter(|(_, voter)| voter.health.may_run()).count();
         let could_answer = Standing { healthy: running, ..cluster.standing() }.has_quorum();
         match silence {
@@ -49,7 +60,10 @@ impl Known<'_> {
             Some(why) if could_answer || why.iter().any(|it| it.code != code::NO_ANSWER) => {
                 Err(why)
             }
-            _ => Ok(cluster),
+            _ => {
+                restarts.note_done(&cluster, self);
+                Ok(cluster)
+            }
         }
     }
 
@@ -64,29 +78,9 @@ impl Known<'_> {
             |act: &&Action| if act.kind.restarts() { was_applied } else { !self.shows(act) };
         let hidden = plan.steps.iter().map(|step| &step.action).filter(is_assumed);
         self.done = hidden.cloned().collect();
-        let cluster = self.cluster();
+        let cluster = self.cluster(&Restarts::default());
         let is_done = plan.position(&cluster) == Some(plan.steps.len());
         if is_done { Ok(cluster) } else { Err(stale) }
-    }
-
-    /// Whether etcd would show that this action is done. If not, the driver or operator must confirm it.
-    pub fn shows(&self, act: &Action) -> bool {
-        let member = self.member(act);
-        // A new process has a new start time, but a busy member may not report it on every look.
-        let before = member.and_then(|live| self.plan.base.member(live.id));
-        let is_dated = before.is_some_and(|before| before.started_at.is_some());
-        match act.kind {
-            Kind::Member(_) | Kind::Host(HostTask::Start { .. }) => true,
-            Kind::Host(HostTask::Stop { .. }) => member.is_some(),
-            Kind::Host(HostTask::Restart { .. }) => is_dated,
-            Kind::Host(
-                HostTask::MoveData { .. }
-                | HostTask::Wipe { .. }
-                | HostTask::PutAside { .. }
-                | HostTask::Restore { .. },
-            )
-            | Kind::Upkeep(Upkeep::Backup { .. }) => false,
-        }
     }
 
     /// A dead member that is to start with new settings may come back with its old ones. Starting it would
@@ -112,87 +106,7 @@ impl Known<'_> {
         Ok(())
     }
 
-    fn steps_of(&self, member: &Name) -> impl Iterator<Item = &Action> {
+    pub(super) fn steps_of(&self, member: &Name) -> impl Iterator<Item = &Action> {
         self.plan.steps.iter().map(|step| &step.action).filter(move |act| act.member == *member)
-    }
-
-    /// The cluster as etcd shows it, with what was done to its machines.
-    fn cluster(&self) -> ClusterModel {
-        let mut cluster = self.plan.observed(&self.seen);
-        for live in &self.seen.members {
-            let name = self.plan.name(live);
-            let was = |is: fn(&Kind) -> bool| {
-                self.done.iter().any(|it| it.member == name && is(&it.kind))
-            };
-            let before = self.plan.base.member(live.id);
-            if let Some(member) = cluster.members.get_mut(&name) {
-                // A member given up during recovery stays lost, unless there is a sign that it is running.
-                let lost = before.filter(|it| {
-                    self.plan.is_recovery() && !it.health.may_run() && !live.connected
-                });
-                if let (Health::Unknown | Health::Dead, Some(lost)) = (member.health, lost) {
-                    member.health = lost.health;
-                }
-                member.data_moved = was(Kind::moves_data) || self.has_moved(live);
-                // A member that crashed has a new process too, with its old settings.
-                member.settled |= self.steps_of(&name).any(|act| act.kind.restarts());
-                // A restart is not visible if it happened within a second, or if there are no metrics.
-                let started_at = before.and_then(|before| before.started_at);
-                let is_same = live.started_at.is_some() && live.started_at == started_at;
-                member.settled &= is_same || !was(Kind::starts);
-                // Since 3.5, a new process does not answer without a leader. A wiped member cannot start.
-                let may_wait = !matches!(member.health, Health::Healthy | Health::Wiped);
-                if may_wait && self.seen.leader.is_none() && was(Kind::starts) {
-                    member.health = Health::Leaderless;
-                }
-            }
-        }
-        // Until more is known, assume that a removed member may still run and still has its data.
-        if let Some(stage) = self.plan.stages.iter().find(|stage| stage.same_members(&cluster)) {
-            cluster.leftover.clone_from(&stage.leftover);
-            cluster.uncleared.clone_from(&stage.uncleared);
-            cluster.has_backup = stage.has_backup;
-        }
-        let hidden = self.done.iter().filter(|act| !act.kind.starts() && self.still_holds(act));
-        hidden.fold(cluster, |cluster, act| cluster.after(act).unwrap_or(cluster))
-    }
-
-    /// A process that answers is not stopped (the operator may not have run the script yet), and a copy of
-    /// its data is stale. Once the cluster has a leader, its id shows whether recovery steps are done.
-    fn still_holds(&self, act: &Action) -> bool {
-        let answering = self.member(act).filter(|live| live.endpoint.is_some());
-        match act.kind {
-            Kind::Host(HostTask::Stop { .. }) => answering.is_none(),
-            Kind::Host(HostTask::MoveData { .. }) => answering.is_none_or(|it| self.has_moved(it)),
-            Kind::Host(HostTask::PutAside { .. } | HostTask::Restore { .. }) => {
-                let is_clean_up = !self.plan.is_recovery();
-                is_clean_up || self.seen.leader.is_none()
-            }
-            Kind::Host(
-                HostTask::Start { .. } | HostTask::Restart { .. } | HostTask::Wipe { .. },
-            )
-            | Kind::Upkeep(Upkeep::Backup { .. })
-            | Kind::Member(_) => true,
-        }
-    }
-
-    /// Whether a member's data must be at its new location: its process has published its URLs from there, or
-    /// it has the peer URLs that the plan sets only after the move.
-    fn has_moved(&self, live: &LiveMember) -> bool {
-        let name = self.plan.name(live);
-        let has_stage = |moved: bool| {
-            let mut members = self.plan.stages.iter().filter_map(|stage| stage.members.get(&name));
-            members.any(|it| it.data_moved == moved && it.peer_urls == live.peer_urls)
-        };
-        let new = self.plan.topology.member(&name).map(|entry| &entry.client_urls);
-        let old = self.plan.base.member(live.id).map(|before| &before.client_urls);
-        // A process publishes its client URLs when it starts. If the plan changes them, they show its host.
-        let is_at_new = new != old && new == Some(&live.client_urls);
-        let is_at_old = new != old && !is_at_new && live.endpoint.is_some();
-        has_stage(true) && !is_at_old && (is_at_new || !has_stage(false))
-    }
-
-    fn member(&self, act: &Action) -> Option<&LiveMember> {
-        self.seen.members.iter().find(|live| self.plan.name(live) == act.member)
     }
 }

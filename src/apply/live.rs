@@ -194,8 +194,7 @@ impl<O: Operator + Send> Live<'_, O> {
         if let (Ok(seen), Record::Unread) = (&look, &self.record) {
             self.read_intent(seen).await?;
         }
-        let mut cluster = self.known.take(look)?;
-        self.restarts.check(&mut cluster, &self.known);
+        let cluster = self.known.take_with(look, &mut self.restarts)?;
         if self.access.lock.is_some() && self.lock.is_none() && cluster.standing().has_quorum() {
             return Err(Finding::not_yet("E0441", "the cluster has a quorum again").into());
         }

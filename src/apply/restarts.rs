@@ -54,27 +54,30 @@ impl Restarts {
         }
     }
 
-    /// Corrects a look in which the process to replace may still run, and notes the restarts that are done.
-    pub fn check(&mut self, cluster: &mut ClusterModel, known: &Known<'_>) {
-        for (step, live) in
-            restarts(known.plan, &known.seen).filter(|(it, _)| known.done.contains(&it.action))
-        {
-            if let (Some(old), Some(member)) =
-                (self.0.asked.get(&live.id), cluster.members.get_mut(&step.action.member))
-            {
-                // A driver has reported success, but a person may not have run the script yet.
-                member.settled |= if step.by == Performer::Hand {
-                    may_be(Some(*old), live) || shows_old_settings(known.plan, step, live)
-                } else {
-                    live.started_at == Some(*old)
-                };
+    /// Whether a member may still run in the process that its restart was asked to replace.
+    pub(super) fn may_be_pending(&self, live: &LiveMember, known: &Known<'_>) -> bool {
+        let Some(old) = self.0.asked.get(&live.id) else { return false };
+        reported(known).filter(|(_, it)| it.id == live.id).any(|(step, _)| match step.by {
+            // A person may not have run the script yet.
+            Performer::Hand => {
+                may_be(Some(*old), live) || shows_old_settings(known.plan, step, live)
             }
-            if cluster.satisfies(&step.action) {
-                self.0.asked.remove(&live.id);
-                self.0.done.entry(live.id).or_insert(live.started_at);
-            }
+            Performer::Driver | Performer::Api => live.started_at == Some(*old),
+        })
+    }
+
+    /// Notes the new process of each restart that is done.
+    pub(super) fn note_done(&mut self, cluster: &ClusterModel, known: &Known<'_>) {
+        for (_, live) in reported(known).filter(|(step, _)| cluster.satisfies(&step.action)) {
+            self.0.asked.remove(&live.id);
+            self.0.done.entry(live.id).or_insert(live.started_at);
         }
     }
+}
+
+/// The restarts that a driver has performed, or whose script a person has.
+fn reported<'k>(known: &'k Known<'_>) -> impl Iterator<Item = (&'k Step, &'k LiveMember)> {
+    restarts(known.plan, &known.seen).filter(|(step, _)| known.done.contains(&step.action))
 }
 
 /// The restarts of a plan, each with its live member.

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use crate::action::{Action, Kind, MemberCall};
 use crate::amount::TimeSpan;
+use crate::apply::done::is_under_way;
 use crate::apply::{Look, RunOptions};
 use crate::finding::{Finding, Severity, code, permit};
 use crate::member::{Health, Name};
@@ -372,13 +373,4 @@ impl<'p> Run<'p> {
             Severity::Refusal | Severity::NotYet | Severity::Warning => lasted < ELECTION,
         }
     }
-}
-
-/// Whether the action only needs its member to become healthy. A starting process is not started again.
-fn is_under_way(action: &Action, cluster: &ClusterModel) -> bool {
-    let mut cluster = cluster.clone();
-    let Some(member) = cluster.members.get_mut(&action.member) else { return false };
-    let starts = matches!(member.health, Health::Behind | Health::Leaderless | Health::Isolated);
-    member.health = Health::Healthy;
-    starts && cluster.satisfies(action)
 }

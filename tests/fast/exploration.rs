@@ -223,9 +223,7 @@ impl<'p> State<'p> {
         if let (Some(intent), Ok(seen)) = (unread, &answer) {
             restarts.resume(&intent, seen, known);
         }
-        let mut cluster = known.take(answer)?;
-        restarts.check(&mut cluster, known);
-        Ok(cluster)
+        known.take_with(answer, restarts)
     }
 
     fn intent(&self) -> Option<Intent> {
