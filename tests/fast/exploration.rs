@@ -6,7 +6,8 @@
 //! 2. If nothing else fails, running the plan again reaches its goal.
 //! 3. If someone else has changed the membership, we do nothing.
 //! 4. A step counts as done once it has taken effect, so it is not repeated.
-//! 5. A run that succeeds has restarted its members, also one that came back by itself with its old settings.
+//! 5. A run that succeeds leaves each member that it was to restart running with its new settings. That also holds
+//!    if one came back by itself, or if apply or the host died between writing the settings and the restart.
 //! 6. Planning the same file again leaves the same work to do. Without the intent, it removes no other member.
 //!
 //! A run sees only what etcd shows, including the recorded intent.
@@ -18,7 +19,7 @@ use std::hash::Hash;
 use std::mem;
 use std::time::Duration;
 
-use etcdplan::action::{Action, Kind, MemberCall};
+use etcdplan::action::{Action, HostTask, Kind, MemberCall};
 use etcdplan::apply::known::Known;
 use etcdplan::apply::restarts::Restarts;
 use etcdplan::apply::resume::continue_or_plan;
@@ -93,8 +94,12 @@ struct State<'p> {
     dead: BTreeSet<Name>,
     /// Members that came back in a new process.
     crashed: BTreeSet<Name>,
+    /// Members whose host has the new settings, while their process does not.
+    written: BTreeSet<Name>,
     faults_left: u8,
     quorum_taken: bool,
+    /// What a run has left undone although it ended with success.
+    left_undone: Option<String>,
 }
 
 impl Display for State<'_> {
@@ -139,10 +144,21 @@ impl States for State<'_> {
             });
         }
         let mut looked = self.clone();
-        let Next::Act(action) = looked.look() else {
-            successors.push(("we wait".into(), looked));
-            return successors;
+        let action = match looked.look() {
+            Next::Act(action) => action,
+            Next::End(Ok(_)) => {
+                looked.left_undone = looked.check_settings().err();
+                successors.push(("we succeed".into(), looked));
+                return successors;
+            }
+            Next::Wait(..) | Next::End(Err(_)) => {
+                successors.push(("we wait".into(), looked));
+                return successors;
+            }
         };
+        if is_restart(&action) {
+            successors.extend(looked.restarts_cut_short(&action));
+        }
         let mut faults = vec![None];
         if self.faults_left > 0 {
             faults.extend([Fault::AnswerLost, Fault::RequestLost, Fault::Delayed].map(Some));
@@ -175,10 +191,12 @@ impl<'p> State<'p> {
             servers,
             dead,
             crashed: BTreeSet::new(),
+            written: BTreeSet::new(),
             restarts: None,
             recorded: None,
             faults_left,
             quorum_taken: false,
+            left_undone: None,
         }
     }
 
@@ -186,6 +204,26 @@ impl<'p> State<'p> {
     fn begin(&mut self, options: RunOptions) {
         (self.run, self.seen, self.done) = (Run::new(self.plan, options), None, Vec::new());
         self.restarts = None;
+    }
+
+    /// A restart writes the settings and then replaces the process. These are the states in between.
+    fn restarts_cut_short(&self, restart: &Action) -> Vec<(String, Self)> {
+        let mut written = self.clone();
+        if self.servers.cluster.members[&restart.member].settled {
+            written.written.insert(restart.member.clone());
+        }
+        let mut again = written.clone();
+        again.begin(TERMS);
+        let mut states = vec![(format!("{restart}: settings written, we crash"), again)];
+        if self.faults_left > 0 {
+            // A host that loses power may lose what was just written.
+            for (how, mut next) in [("written", written), ("lost", self.clone())] {
+                next.kill(&restart.member);
+                next.on_line(restart, Err(Finding::not_yet("E0427", "no answer")));
+                states.push((format!("{restart}: settings {how}, the host dies"), next));
+            }
+        }
+        states
     }
 
     /// Looks at the cluster and decides what to do next.
@@ -280,9 +318,22 @@ impl<'p> State<'p> {
         seen
     }
 
-    fn restarts(&self) -> impl Iterator<Item = &Name> {
-        let actions = self.plan.steps.iter().map(|step| &step.action);
-        actions.filter(|it| <&str>::from(&it.kind) == "restart").map(|it| &it.member)
+    fn restarts(&self) -> impl Iterator<Item = &'p Action> + use<'p> {
+        self.plan.steps.iter().map(|step| &step.action).filter(|it| is_restart(it))
+    }
+
+    /// On the servers, `settled` is the truth: the process has the old settings.
+    fn check_settings(&self) -> Result<(), String> {
+        for Action { member: name, .. } in self.restarts() {
+            let member = &self.servers.cluster.members[name];
+            if member.settled {
+                return Err(format!("{name} has its old settings"));
+            }
+            if !answers(member) {
+                return Err(format!("{name} does not run"));
+            }
+        }
+        Ok(())
     }
 
     fn answers(&self) -> bool {
@@ -295,6 +346,7 @@ impl<'p> State<'p> {
         // An outage that the operator allowed does not count.
         let was_allowed = self.plan.limits.allow_outage && matches!(action.kind, Kind::Host(_));
         let has_quorum = self.servers.cluster.standing().has_quorum();
+        self.written.retain(|name| self.servers.cluster.members[name].settled);
         self.quorum_taken |= had_quorum && !has_quorum && !was_allowed;
         answer
     }
@@ -312,11 +364,17 @@ impl<'p> State<'p> {
         self.servers.kill(name);
     }
 
+    /// A service manager starts the member again, with the settings that its host has.
     fn revive(&mut self, name: &Name) {
         self.dead.remove(name);
         // For any other member, this would only multiply the states.
-        if self.restarts().any(|member| member == name) {
+        if let Some(restart) = self.restarts().find(|it| it.member == *name) {
             self.crashed.insert(name.clone());
+            if self.written.remove(name) {
+                let restarted = self.servers.cluster.after(restart).unwrap().members[name].clone();
+                let member = self.servers.cluster.members.get_mut(name).unwrap();
+                *member = Member { health: member.health, ..restarted };
+            }
         }
         self.servers.revive(name);
     }
@@ -330,6 +388,9 @@ impl<'p> State<'p> {
     ) -> Option<String> {
         if self.quorum_taken {
             return Some("we took the quorum".into());
+        }
+        if let Some(undone) = &self.left_undone {
+            return Some(undone.clone());
         }
         if self.servers.cluster.members.contains_key("m9") {
             let mut again = self.clone();
@@ -367,16 +428,16 @@ impl<'p> State<'p> {
                     self.on_line(&action, answer);
                 }
                 Next::Wait(..) => {}
-                Next::End(Ok(_)) => {
-                    let skipped =
-                        self.restarts().find(|it| self.servers.cluster.members[*it].settled);
-                    return skipped.map_or(Ok(()), |it| Err(format!("{it} has its old settings")));
-                }
+                Next::End(Ok(_)) => return self.check_settings(),
                 Next::End(Err(findings)) => return Err(findings[0].to_string()),
             }
         }
         Err("the run never ends".into())
     }
+}
+
+fn is_restart(action: &Action) -> bool {
+    matches!(action.kind, Kind::Host(HostTask::Restart { .. }))
 }
 
 fn answers(member: &Member) -> bool {
