@@ -22,6 +22,7 @@ use crate::apply::{Look, RunOptions};
 use crate::finding::{Finding, Severity, code, permit};
 use crate::member::{Health, Name};
 use crate::model::{ClusterModel, Member};
+use crate::observation::Disturbance;
 use crate::plan::document::Document;
 use crate::plan::{Plan, Step};
 use crate::safety::{Trust, assess};
@@ -158,7 +159,7 @@ impl<'p> Run<'p> {
         let decision = self.decide(look);
         match (decision, self.request_to_stop(look.interrupts)) {
             (Ok(Decision::AllDone), _) => {
-                self.try_again().map_or_else(|| Next::End(Ok(self.failures())), Next::Act)
+                self.try_again().map_or_else(|| Next::End(Ok(self.left_to_do(look))), Next::Act)
             }
             (Ok(Decision::Perform(_) | Decision::RolledBack), Some(stop)) => {
                 Next::End(Err(stop.into()))
@@ -309,6 +310,21 @@ impl<'p> Run<'p> {
         Err(Finding::refusal(code::MAY_HAVE_QUORUM, message).help("look again: `etcdplan recover`").help(format!(
             "where data was put aside: move `member` away, and rename `member.{lost}` to `member`"
         )))
+    }
+
+    /// What the operator has to do although every step is done.
+    ///
+    /// A removal disarms its member's alarm by a second call, which may fail or never be sent. The step is
+    /// done all the same, and the alarm goes on blocking every write.
+    fn left_to_do(&self, look: &Look) -> Vec<Finding> {
+        let removes = |step: &Step| step.action.kind == Kind::Member(MemberCall::Remove);
+        let has_alarm =
+            |cluster: &ClusterModel| cluster.disturbances.contains(&Disturbance::Corrupt);
+        let mut left = self.failures();
+        if self.plan.steps.iter().any(removes) && look.cluster.as_ref().is_ok_and(has_alarm) {
+            left.push(Disturbance::Corrupt.finding());
+        }
+        left
     }
 
     /// Ctrl-C and `--until` end the run between two steps, and a second Ctrl-C while a step waits.
