@@ -15,7 +15,7 @@ use crate::member::{MemberId, Name};
 
 pub(crate) use certificate::Certificate;
 pub(crate) use changes::{MemberChanges, SettingChange};
-pub(crate) use drift::{DIFFERS, Drift, covers, variables};
+pub(crate) use drift::{Drift, covers, variables};
 pub(crate) use facts::{
     DataDirectory, DataState, HostFacts, Kubelet, Listener, Machine, ManifestState, Owner, Process,
     Starter, Supervisor, Unit,

@@ -35,8 +35,6 @@ use crate::quorum::Standing;
 use crate::safety::{Limits, assess, missed_floor};
 use crate::topology::{Cluster, MemberSpec, Topology};
 
-pub(crate) use warnings::OTHER_QUOTA;
-
 /// What will be done to a cluster, and everything that people need to judge it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -17,7 +17,7 @@ use crate::cli::plan::{plan_live, print};
 use crate::cli::progress::{ProgressView, in_words};
 use crate::cli::{Exit, block_on};
 use crate::etcd::{self, ApplyState, Cluster};
-use crate::finding::Finding;
+use crate::finding::{Finding, code};
 use crate::journal::{self, Journal};
 use crate::plan::{Plan, Step, Summary};
 use crate::recovery::check_disks;
@@ -81,7 +81,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             warn_of_v2_keys(&cluster, &plan.base, Some(&wanted), console).await;
         }
         confirm(&plan, args, console)?;
-        if !plan.base.standing().has_quorum() {
+        if plan.is_recovery() {
             let what = "whether the data has changed since this plan was made";
             let (disks, unchecked) = machines.disks_to_check(&plan.topology, what).await;
             console.report(unchecked.as_slice());
@@ -109,7 +109,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
 
 /// The part of a plan whose hosts are checked: all of it, unless the cluster shows that it was begun.
 async fn steps_left(plan: &Plan, cluster: &Cluster) -> Plan {
-    let may_be_begun = plan.topology.driver.kind.has_units() && plan.base.standing().has_quorum();
+    let may_be_begun = plan.topology.driver.kind.has_units() && !plan.is_recovery();
     // The run reports a cluster that does not answer.
     if may_be_begun && let Ok(now) = cluster.look().await {
         return plan.rest(&now);
@@ -233,7 +233,7 @@ fn conclude(
         ));
     };
     let ended_by = |code: &str| findings.iter().any(|finding| finding.code == code);
-    if !ended_by("E0430") && !ended_by("E0431") {
+    if !ended_by(code::INTERRUPTED) && !ended_by(code::STOPPED_AS_ASKED) {
         console.report(&findings);
     }
     if !progress.has_acted {
@@ -251,8 +251,8 @@ fn conclude(
     let left_out: &[_] = if is_replaced { &["until", "replace"] } else { &["until"] };
     console.note(format!("To continue: `{}`", command_line(&["apply"], left_out)));
     // A recovery that restarts members may be able to leave one out. A restored cluster starts with only one.
-    let is_recovery = !plan.base.standing().has_quorum() && plan.goal().id == plan.base.cluster_id;
-    let next = plan.steps.get(done).filter(|step| is_recovery && step.action.kind.starts());
+    let restarts_members = plan.is_recovery() && plan.goal().id == plan.base.cluster_id;
+    let next = plan.steps.get(done).filter(|step| restarts_members && step.action.kind.starts());
     if let Some(Step { action, .. }) = next {
         let (file, member) = (&plan.source.file, &action.member);
         let recover = ["etcdplan", "recover", "-f", file, "--lost", member, "-o", "recovery.json"];
@@ -260,5 +260,5 @@ fn conclude(
         console.note(format!("If etcd does not start on its data, do without it: `{recover}`"));
     }
     // Stopping at `--until` is a success.
-    Ok(if ended_by("E0431") { Exit::Done } else { Exit::Partial })
+    Ok(if ended_by(code::STOPPED_AS_ASKED) { Exit::Done } else { Exit::Partial })
 }

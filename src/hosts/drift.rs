@@ -6,9 +6,6 @@ use crate::settings::{Key, Stored, Values};
 use crate::topology::MemberSpec;
 use crate::url::{Url, Urls};
 
-/// The code of the warning that a member differs from the file.
-pub(crate) const DIFFERS: &str = "W0515";
-
 /// The differences of one member, each as a line for people.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Drift {

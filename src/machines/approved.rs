@@ -1,6 +1,6 @@
 //! `apply` writes the settings that were approved, and no others.
 
-use crate::finding::Finding;
+use crate::finding::{Finding, code};
 use crate::hosts::{HostFacts, SettingChange};
 use crate::machines::Job;
 use crate::machines::wanted::Wanted;
@@ -45,5 +45,5 @@ pub(super) fn still_to_write(
     let (member, host) = (&job.member, &job.place().host);
     let message =
         format!("the settings of {member} on `{host}` have changed since the plan was made");
-    Err(Finding::refusal("E0422", message).details(surprises).help("plan again"))
+    Err(Finding::refusal(code::STALE_PLAN, message).details(surprises).help("plan again"))
 }

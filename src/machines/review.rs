@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use crate::action::HostTask;
-use crate::finding::{Finding, Severity};
-use crate::hosts::{DIFFERS, Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site};
+use crate::finding::{Finding, Severity, code};
+use crate::hosts::{Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site};
 use crate::machines::Job;
 use crate::machines::approved::still_to_write;
 use crate::machines::checks::{self, Start};
@@ -111,9 +111,12 @@ impl Reviewer<'_> {
         let Some(entry) = entry else { return Vec::new() };
         let (Drift { from_file, pending }, name) = (Drift::between(entry, facts), &entry.name);
         let differs = (!from_file.is_empty() && !is_started).then(|| {
-            Finding::warning(DIFFERS, format!("the settings of {name} differ from the file"))
-                .details(from_file)
-                .help("write them, and restart one member after the other: `--sync-settings`")
+            Finding::warning(
+                code::OTHER_SETTINGS,
+                format!("the settings of {name} differ from the file"),
+            )
+            .details(from_file)
+            .help("write them, and restart one member after the other: `--sync-settings`")
         });
         let pending = (!pending.is_empty()).then(|| {
             let message = format!("the settings of {name} were changed after it started");

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use crate::diff::ChangeKind;
-use crate::finding::Finding;
+use crate::finding::{Finding, code};
 use crate::hosts::{Drift, HostSection};
 use crate::member::Name;
 use crate::plan::document::Document;
-use crate::plan::{saved, warnings};
+use crate::plan::saved;
 use crate::recording::Recording;
 use crate::topology::Topology;
 
@@ -53,7 +53,7 @@ impl Sync {
 impl Document {
     /// This plan with what was seen on the hosts, the settings that it writes, and the findings about both.
     pub(crate) fn with_hosts(mut self, section: HostSection, findings: Vec<Finding>) -> Self {
-        self.plan.findings.retain(|finding| finding.code != warnings::OTHER_QUOTA);
+        self.plan.findings.retain(|finding| finding.code != code::OTHER_QUOTA);
         self.hosts = Some(section);
         self.with_findings(findings)
     }

@@ -4,14 +4,11 @@
 
 use crate::amount::Size;
 use crate::diff::{Change, ChangeKind};
-use crate::finding::{Finding, Severity};
+use crate::finding::{Finding, Severity, code};
 use crate::member::Health;
 use crate::plan::{Plan, Step};
 use crate::safety::{troubles, unfinished_apply};
 use crate::topology::DataPolicy;
-
-/// The code of the warning that the facts of the hosts make needless.
-pub(crate) const OTHER_QUOTA: &str = "W0344";
 
 const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
 
@@ -100,7 +97,7 @@ fn other_quota(plan: &Plan) -> Option<Finding> {
     let flag =
         if plan.topology.driver.kind.has_units() { "--sync-settings" } else { "--restart all" };
     let finding = Finding::warning(
-        OTHER_QUOTA,
+        code::OTHER_QUOTA,
         "the quota differs from the file, and this plan does not change it",
     )
     .help(format!("restart the members with the file's settings: `{flag}`"));

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 
 use crate::finding::Finding;
-use crate::hosts::DIFFERS;
-use crate::plan::{OTHER_QUOTA, Plan, Summary};
+use crate::finding::code::{OTHER_QUOTA, OTHER_SETTINGS};
+use crate::plan::{Plan, Summary};
 use crate::report::members::{difference, endpoints, members};
 use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
@@ -70,7 +70,7 @@ fn notes(plan: &Plan, is_well: bool) -> Vec<Text> {
     if plan.steps.is_empty() {
         let state = if is_well { format!(", and {}", state(plan.summary)) } else { String::new() };
         let file = code(&plan.source.file);
-        let differs = |finding: &Finding| [OTHER_QUOTA, DIFFERS].contains(&&*finding.code);
+        let differs = |finding: &Finding| [OTHER_QUOTA, OTHER_SETTINGS].contains(&&*finding.code);
         let but = if plan.findings.iter().any(differs) { " except for its settings" } else { "" };
         return vec![format!("The cluster is as {file} says{but}{state}.").into()];
     }

@@ -33,7 +33,7 @@ impl Replay<'_> {
         directories.give_to(&owner).map_err(unwritten)?;
         applied?;
         let (_, after) = stopped(self.data_dir, self.wal_dir)?;
-        if let Some(other) = after.lists[1].iter().find(|member| member.id != own.id) {
+        if let Some(other) = after.list_after_log().iter().find(|member| member.id != own.id) {
             let message = format!("etcd did not remove member {} from `{place}`", other.id);
             return Err(Finding::error("E0491", message));
         }
@@ -49,7 +49,7 @@ impl Directories {
         let database = self.snapshots.join("db");
         let database = File::options().create(true).append(true).open(database)?;
         flock(&database, FlockOperation::NonBlockingLockExclusive)?;
-        let learners = disk.lists[1].iter().filter(|member| member.role == Role::Learner);
+        let learners = disk.list_after_log().iter().filter(|member| member.role == Role::Learner);
         let changes = learners.map(|ListedMember { id, .. }| {
             if *id == disk.member { ConfChange::promotion(*id) } else { ConfChange::removal(*id) }
         });
