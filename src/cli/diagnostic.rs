@@ -27,6 +27,9 @@ use crate::text::{Text, acts, without_userinfo};
 /// A file with a longer line gets no excerpt: it is not hand-written, and miette would print the whole line.
 const LONGEST_LINE: usize = 400;
 
+/// Stands for a space at which no line breaks. It is one column wide, and private: no text has it.
+const FIXED: &str = "\u{f8fe}";
+
 /// Draws a finding, for a terminal of this width.
 pub(super) fn draw(finding: &Finding, width: usize) -> String {
     let mut characters =
@@ -47,7 +50,14 @@ pub(super) fn draw(finding: &Finding, width: usize) -> String {
     let drawn = Drawn { finding, source: source(&finding.at) };
     // Writing to a `String` cannot fail.
     let _ = handler.render_report(&mut text, &drawn);
-    format!("{}\n\n", text.trim())
+    format!("{}\n\n", text.trim().replace(FIXED, " "))
+}
+
+/// Operators copy a command, so no line break may come inside one.
+fn unbroken(help: &Text) -> String {
+    let parts = help.as_str().split('`').zip([false, true].into_iter().cycle());
+    let parts = parts.map(|(part, is_code)| part.replace(' ', if is_code { FIXED } else { " " }));
+    parts.collect::<Vec<_>>().join("`")
 }
 
 /// Converts a clap usage error to a finding, so that it looks like every other error.
@@ -81,7 +91,14 @@ impl Display for Drawn<'_> {
             let place = |at: &Location| format!("{}:{}:{}", at.file, at.line, at.column);
             at.iter().try_for_each(|at| write!(f, "\n{}", Text::from(place(at)).as_str()))?;
         }
-        details.iter().try_for_each(|line| write!(f, "\n{}", line.as_str()))
+        details.iter().try_for_each(|line| {
+            let is_diff = ["+ ", "- "].iter().any(|sign| line.as_str().starts_with(sign));
+            write!(
+                f,
+                "\n{}",
+                if is_diff { line.as_str().replace(' ', FIXED) } else { line.as_str().to_owned() }
+            )
+        })
     }
 }
 
@@ -89,7 +106,7 @@ impl Error for Drawn<'_> {}
 
 impl Diagnostic for Drawn<'_> {
     fn help(&self) -> Option<Box<dyn Display + '_>> {
-        let lines = self.finding.help.iter().map(Text::as_str).collect::<Vec<_>>().join("\n");
+        let lines = self.finding.help.iter().map(unbroken).collect::<Vec<_>>().join("\n");
         if lines.is_empty() { None } else { Some(Box::new(lines)) }
     }
 
@@ -128,4 +145,21 @@ fn has_secret(line: &str) -> bool {
         // With `>` or `|`, the value is in the next line.
         name.ends_with("password") || (name.ends_with("user") && value.contains([':', '>', '|']))
     }) || without_userinfo(line) != line
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_and_lines_of_a_diff_stay_whole() {
+        let finding = Finding::refusal("E0512", "no")
+            .detail("+ - --initial-cluster=m1=https://10.0.0.1:2380")
+            .help("then confirm it there: `sudo touch /var/lib/etcd/member/x`");
+        let drawn = draw(&finding, 40);
+        assert!(
+            drawn.contains("+ - --initial-cluster") && drawn.contains("`sudo touch /var"),
+            "{drawn}"
+        );
+    }
 }
