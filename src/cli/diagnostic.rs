@@ -155,10 +155,10 @@ mod tests {
     fn commands_and_lines_of_a_diff_stay_whole() {
         let finding = Finding::refusal("E0512", "no")
             .detail("+ - --initial-cluster=m1=https://10.0.0.1:2380")
-            .help("then confirm it there: `sudo touch /var/lib/etcd/member/x`");
+            .help("on that host: `systemctl unmask a-long-name.service`");
         let drawn = draw(&finding, 40);
         assert!(
-            drawn.contains("+ - --initial-cluster") && drawn.contains("`sudo touch /var"),
+            drawn.contains("+ - --initial-cluster") && drawn.contains("`systemctl unmask a-"),
             "{drawn}"
         );
     }

@@ -52,7 +52,12 @@ const SSH: [(&str, &str, &str); 8] = [
 ];
 
 /// The same for sudo.
-const SUDO: [(&str, &str, &str); 2] = [
+const SUDO: [(&str, &str, &str); 3] = [
+    (
+        "must have a tty",
+        "sudo asks for a terminal",
+        "turn `requiretty` off for this user, or log in as root",
+    ),
     (
         "sudo: a password is required",
         "sudo asks for a password",
@@ -84,6 +89,16 @@ impl Ssh {
         config.chain(user).flatten().collect()
     }
 
+    /// What ssh's configuration has as `ProxyJump` or `ProxyCommand` for a host. This connects to nothing.
+    fn jump_host(&self, host: &str) -> Option<String> {
+        let mut command = std::process::Command::new("ssh");
+        let said = command.args(self.login()).args(["-G", "--", host]).output().ok()?.stdout;
+        String::from_utf8_lossy(&said).lines().find_map(|line| {
+            let program = || line.strip_prefix("proxycommand ")?.split(' ').next();
+            line.strip_prefix("proxyjump ").or_else(program).map(str::to_owned)
+        })
+    }
+
     /// Diagnoses an ssh or sudo failure from its stderr. `None`: the script itself failed.
     pub(super) fn obstacle(&self, host: &str, status: i32, words: &[String]) -> Option<Finding> {
         let known = if status == FAILED { SSH.as_slice() } else { SUDO.as_slice() };
@@ -94,6 +109,17 @@ impl Ssh {
                 let help = help.replace("HOST", &login);
                 return Some(Finding::error("E0510", message).detail(line).help(help));
             }
+        }
+        // A master connection discards what the ssh to a jump host says. Only the closed connection shows.
+        let signs = ["kex_exchange_identification", "UNKNOWN port 65535"];
+        if words.iter().any(|line| signs.iter().any(|sign| line.contains(sign)))
+            && let Some(jump) = self.jump_host(host)
+        {
+            let message = format!(
+                "cannot work on `{host}`: its jump host `{jump}` fails, or cannot reach it"
+            );
+            let help = format!("try it by hand: `ssh -v {login}`");
+            return Some(Finding::error("E0510", message).details(words).help(help));
         }
         // ssh prints nothing if an established connection breaks. The script may still be running.
         let lost = || Finding::not_yet("E0510", format!("lost the connection to `{host}`"));

@@ -235,6 +235,16 @@ members:
     }
 }
 
+/// Nothing listens on the jump host's port, which says nothing about the member's host.
+#[test]
+fn a_jump_host_that_fails_is_named() {
+    let folder = crate::machines::Folder::new("{ kind: ssh, ssh: { configFile: config } }");
+    std::fs::write(folder.path("config"), "Host 10.0.0.3\n  ProxyJump 127.0.0.1:1\n").unwrap();
+    let (_, findings) = crate::machines::block_on(folder.machines().disks(&folder.topology));
+    let told = findings[0].to_string();
+    assert!(told.contains("its jump host `") && told.contains("127.0.0.1"), "{told}");
+}
+
 /// The new member's host name does not resolve.
 #[test]
 fn a_host_that_cannot_be_reached_is_refused_with_evidence_and_help() {
