@@ -102,7 +102,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             journal: Journal::open(&journal::folder()?, &plan)?,
             interrupts,
         };
-        let ended = perform_document(&plan, options, access, &mut progress).await;
+        let ended = Box::pin(perform_document(&plan, options, access, &mut progress)).await;
         conclude(&plan, ended, &progress, console)
     })
 }

@@ -19,8 +19,9 @@ pub(super) fn still_to_write(
         let place = stored.place_of(key, Some(&change.place.syntax));
         if key.is_same(now, change.to.as_deref()) {
             continue;
-        } else if !key.is_same(now, change.from.as_deref()) {
-            let [now, then] = [now, change.from.as_deref()].map(|value| value.unwrap_or_default());
+        }
+        if !key.is_same(now, change.from.as_deref()) {
+            let [now, then] = [now, change.from.as_deref()].map(Option::unwrap_or_default);
             surprises.push(format!("{key} is `{now}`, and was `{then}`"));
         } else if *place != change.place {
             surprises.push(format!(

@@ -53,7 +53,7 @@ impl Facts {
                 "free" => readiness.free_kib = Some(value.parse().ok()?),
                 "time" => readiness.time = value.parse().ok()?,
                 "reach" => {
-                    drop(readiness.reach.insert(first.to_owned(), rest.parse::<Reach>().ok()?))
+                    drop(readiness.reach.insert(first.to_owned(), rest.parse::<Reach>().ok()?));
                 }
                 "certificate" => {
                     let found = Certificate::parse(rest).map(FileState::Certificate);

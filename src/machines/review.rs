@@ -91,7 +91,7 @@ impl Reviewer<'_> {
             let jobs = || self.jobs.iter().filter(|job| self.hosts.of_job(job) == Some(site));
             match site.facts() {
                 Err(why) if live.health.may_run() && jobs().next().is_some() => {
-                    findings.push(why.clone())
+                    findings.push(why.clone());
                 }
                 Err(why) => findings.push(unchecked(why.clone())),
                 Ok(facts) => {

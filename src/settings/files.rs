@@ -40,6 +40,11 @@ impl Files {
         self.matching(&Self::literal(path)).first()
     }
 
+    /// The file at this path, by whichever pattern it was fetched.
+    pub(crate) fn fetched(&self, path: &str) -> Option<&File> {
+        self.matches.values().flatten().find(|file| file.path == path)
+    }
+
     /// The files that a pattern of the shell matches. `*` does not match a leading dot.
     pub(crate) fn matching(&self, pattern: &str) -> &[File] {
         self.matches.get(pattern).map_or_else(

@@ -75,9 +75,12 @@ pub(super) fn are_valid(start: &Start<'_>) -> Vec<Finding> {
     let has_served =
         start.job.live.as_ref().is_some_and(|live| live.client_urls == entry.client_urls);
     let own = entry.client_urls.without(&start.topology.services());
-    findings.extend(is_for(start, SERVER, &own).map(|finding| match has_served {
-        true => Finding { severity: Severity::Warning, code: "W0519".into(), ..finding },
-        false => finding,
+    findings.extend(is_for(start, SERVER, &own).map(|finding| {
+        if has_served {
+            Finding { severity: Severity::Warning, code: "W0519".into(), ..finding }
+        } else {
+            finding
+        }
     }));
     findings.extend(is_for_clients(start));
     let mut told = BTreeSet::new();

@@ -35,7 +35,7 @@ impl Probed<'_> {
         };
         let mut before: Vec<_> = edits
             .iter()
-            .map(|it| inventory.files.get(&it.path).and_then(|it| it.text.clone()))
+            .map(|it| inventory.files.fetched(&it.path).and_then(|it| it.text.clone()))
             .collect();
         if let Installation::Pod { manifest, text, state, .. } = own {
             if *state == ManifestState::Absent

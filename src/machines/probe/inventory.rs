@@ -39,10 +39,10 @@ pub(super) struct Inventory<'a> {
 }
 
 impl<'a> Inventory<'a> {
-    /// Looks at a host. `named` are units that may not show that they run etcd.
+    /// Looks at a host. `given` are units that may not show that they run etcd.
     pub(super) async fn take(
         mut session: Session<'a>,
-        named: BTreeSet<&str>,
+        given: BTreeSet<&str>,
     ) -> Result<Self, Finding> {
         let questions = [
             "machine",
@@ -63,7 +63,7 @@ impl<'a> Inventory<'a> {
         );
         let mut names: BTreeSet<&str> = evidence::unit_names(&unit_files).collect();
         names.extend(processes.iter().filter_map(|process| process.unit.as_deref()));
-        names.extend(named);
+        names.extend(given);
         let units = session
             .ask(&Vec::from_iter((!names.is_empty()).then(|| question("units", names))))
             .await?;

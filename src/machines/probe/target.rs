@@ -98,13 +98,12 @@ impl Target {
         let owner =
             facts.data.owner.map(|owner| owner.member).filter(|id| self.owners.contains(id));
         let member = owner.and_then(|id| live.member(id)).cloned();
-        let job = match &self.entry {
-            Some(entry) => Job { live: member, ..Job::at_home(entry) },
-            None => {
-                let at = DataLocation { host: self.host.clone(), ..DataLocation::default() };
-                let name = self.member.as_ref().map(ToString::to_string).unwrap_or_default();
-                Job { live: self.member.clone(), ..Job::start(name.into(), at) }
-            }
+        let job = if let Some(entry) = &self.entry {
+            Job { live: member, ..Job::at_home(entry) }
+        } else {
+            let at = DataLocation { host: self.host.clone(), ..DataLocation::default() };
+            let name = self.member.as_ref().map(ToString::to_string).unwrap_or_default();
+            Job { live: self.member.clone(), ..Job::start(name.into(), at) }
         };
         Job { cluster: Some(live.cluster_id), ..job }
     }

@@ -35,7 +35,7 @@ const OF_ANY_START: [Fault; 24] = [
     |bed, at| bed.host(at).data.owner = bed.host(1).data.owner,
     |bed, at| bed.host(at).data.state = DataState::WithoutDatabase,
     |bed, at| {
-        (bed.host(at).data.path, bed.host(at).data.real_path) = ("/srv".into(), "/srv".into())
+        (bed.host(at).data.path, bed.host(at).data.real_path) = ("/srv".into(), "/srv".into());
     },
     |bed, at| bed.host(at).readiness.foreign_file = Some("/data/member/wal/0.tmp".to_owned()),
     |bed, at| bed.host(at).readiness.closed_folder = Some("/data".to_owned()),
@@ -43,7 +43,7 @@ const OF_ANY_START: [Fault; 24] = [
     |bed, at| bed.host(at).readiness.version = "3.5.16".parse().ok(),
     |bed, at| {
         bed.host(at).readiness.rejection =
-            Some("invalid value \"8G\" for flag -quota-backend-bytes".into())
+            Some("invalid value \"8G\" for flag -quota-backend-bytes".into());
     },
     |bed, at| *file(bed.host(at)) = FileState::Missing,
     |bed, at| certificate(bed.host(at)).expires = 99,
@@ -53,7 +53,7 @@ const OF_ANY_START: [Fault; 24] = [
             port: 2379,
             program: "nginx".into(),
             pid: Some(9),
-        })
+        });
     },
     |bed, at| drop(bed.host(at).readiness.reach.insert("10.0.0.1:2380".into(), Reach::Refused)),
     |bed, at| {
@@ -62,7 +62,7 @@ const OF_ANY_START: [Fault; 24] = [
                 .readiness
                 .reach
                 .insert(format!("10.0.0.{at}:2380"), Reach::Failed("timed out".into())),
-        )
+        );
     },
 ];
 
