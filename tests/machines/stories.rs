@@ -30,6 +30,7 @@ pub(crate) const ALL: &[(&str, fn())] = &[
     ),
     ("a unit of another name is disabled", supervisors::a_unit_of_another_name_is_disabled),
     ("a unit in a crash loop is disabled", supervisors::a_unit_in_a_crash_loop_is_disabled),
+    ("the wrapper of another cluster is left alone", supervisors::another_wrapper_is_left_alone),
     ("a wrapper needs a confirmation", supervisors::a_wrapper_needs_a_confirmation),
     (WITH_KUBELET, supervisors::a_static_pod_keeps_its_data),
 ];

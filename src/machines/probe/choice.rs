@@ -45,9 +45,13 @@ impl Inventory<'_> {
         });
         let installation = match &target.supervisor {
             Some(name) => self.installations.iter().find(|it| it.is_called(name)),
-            None => own
-                .and_then(|(_, data)| self.supervisor_of(data))
-                .or_else(|| self.likeliest(target, peer)),
+            None => match own {
+                // A wrapper that does not show this data may be another cluster's.
+                Some((_, data)) => self
+                    .supervisor_of(data)
+                    .or_else(|| self.likeliest(target, peer).filter(|it| it.is_understood())),
+                None => self.likeliest(target, peer),
+            },
         };
         let stored =
             installation.filter(|it| it.is_understood()).and_then(|it| it.directories().pop());
@@ -77,14 +81,33 @@ impl Inventory<'_> {
             .any(|it| installation.has(it) && Some(&it.database) != data.database.as_ref())
     }
 
+    /// Whether a unit that is not understood runs etcd on this data. A container's process is in no such unit.
+    /// So the unit must name the data, or be the only one of its kind and name no other.
+    pub(super) fn hides(&self, installation: &Installation, data: &RawDirectory) -> bool {
+        let is_wrapper = |it: &&Installation| {
+            matches!(it, Installation::Unit { .. }) && it.is_for_etcd() && !it.is_understood()
+        };
+        let names = |it: &RawDirectory| {
+            installation.names(&it.data.path) || installation.names(&it.data.real_path)
+        };
+        let others = self
+            .directories
+            .values()
+            .filter(|it| it.data.owner.is_some() && it.data.real_path != data.data.real_path);
+        let names_another = others.into_iter().any(names);
+        let is_alone = self.installations.iter().filter(is_wrapper).count() == 1;
+        is_wrapper(&installation)
+            && !self.runs_another(installation, data)
+            && !names_another
+            && (names(data) || is_alone)
+    }
+
     fn supervisor_of(&self, data: &RawDirectory) -> Option<&Installation> {
         let process = self.process_on(data);
         let has_process = |it: &Installation| process.is_some_and(|process| it.has(process));
         let may_be = |it: &&Installation| {
-            let hides_it = !it.is_understood()
-                && matches!(it, Installation::Unit { .. })
-                && !self.runs_another(it, data);
-            has_process(it) || (it.is_for_etcd() && (self.leads_to(it, data) || hides_it))
+            has_process(it)
+                || (it.is_for_etcd() && (self.leads_to(it, data) || self.hides(it, data)))
         };
         self.installations.iter().filter(may_be).min_by_key(|it| {
             // A package may have left a unit beside a static pod, and a person a backup beside its manifest.

@@ -20,7 +20,7 @@ impl Inventory<'_> {
         facts.data.is_guess = choice.is_guess;
         let (own, process) = (choice.installation.as_ref(), self.process_on(data));
         if let Some(own) = own {
-            self.add_installation(&mut facts, own, data);
+            self.add_installation(&mut facts, own, data, target.supervisor.is_some());
         }
         let others = self
             .installations
@@ -50,7 +50,13 @@ impl Inventory<'_> {
         facts
     }
 
-    fn add_installation(&self, facts: &mut HostFacts, own: &Installation, data: &RawDirectory) {
+    fn add_installation(
+        &self,
+        facts: &mut HostFacts,
+        own: &Installation,
+        data: &RawDirectory,
+        is_named: bool,
+    ) {
         let is_its_data = self.leads_to(own, data);
         // Facts spell the directory as the settings do.
         if let Some(stored) = own.directories().pop().filter(|_| is_its_data && own.is_understood())
@@ -70,8 +76,10 @@ impl Inventory<'_> {
         match &mut facts.supervisor {
             Supervisor::Unit(unit) => {
                 let has_process = self.process_on(data).is_some_and(|process| own.has(process));
-                unit.owns_data =
-                    has_process || is_its_data || (!own.is_understood() && !runs_another);
+                unit.owns_data = has_process
+                    || is_its_data
+                    || self.hides(own, data)
+                    || (is_named && !own.is_understood() && !runs_another);
             }
             Supervisor::Kubelet(kubelet) => {
                 kubelet.runs = !self.kubelets.is_empty();

@@ -100,6 +100,12 @@ impl Installation {
         (name.file == name.place.file).then_some(&name.value)
     }
 
+    /// Whether a path stands anywhere in its unit, its variables or its wrapper script.
+    pub(super) fn names(&self, path: &str) -> bool {
+        let Self::Unit { service: Some(service), .. } = self else { return false };
+        service.named_paths.iter().any(|named| Key::DATA_DIR.is_same(Some(named), Some(path)))
+    }
+
     /// Whether it starts etcd, now or at boot.
     pub(super) fn is_in_use(&self) -> bool {
         match self {
