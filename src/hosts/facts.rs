@@ -77,9 +77,11 @@ pub(crate) struct Unit {
     /// Who runs etcd.
     pub user: String,
     pub working_directory: String,
-    /// The binary that it starts, if that is not there.
+    /// The binary that it starts, if that is known.
+    pub program: Option<String>,
+    /// Whether that is not there.
     #[serde(skip_serializing_if = "is_default")]
-    pub missing_program: Option<String>,
+    pub lacks_program: bool,
     /// Whether it runs etcd on this data as it is now. Only then is it stopped for this member.
     pub owns_data: bool,
 }

@@ -48,7 +48,7 @@ fn unit_problem(start: &Start<'_>, unit: &Unit) -> Option<Finding> {
         let help = format!("on that host: `systemctl unmask {name}`");
         return Some(start.refusal(format!("`{name}` is masked")).help(help));
     }
-    if let Some(program) = &unit.missing_program {
+    if let Some(program) = unit.program.as_ref().filter(|_| unit.lacks_program) {
         let problem = format!("`{name}` starts `{program}`, which is not there");
         return Some(start.refusal(problem).help("install etcd at that path"));
     }

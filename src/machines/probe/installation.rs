@@ -20,7 +20,7 @@ pub(super) enum Installation {
         state: UnitState,
         /// `None`: it is masked.
         service: Option<Service>,
-        missing_program: Option<String>,
+        lacks_program: bool,
     },
     Pod {
         manifest: String,
@@ -36,12 +36,11 @@ impl Installation {
     pub(super) fn unit(state: &UnitState, manager: &Manager, files: &Files) -> Option<Self> {
         let service = Service::read(&state.names, manager, files);
         let etcd = service.as_ref().and_then(|service| service.etcd.as_ref().ok());
-        let missing_program =
-            etcd.map(|etcd| etcd.program.clone()).filter(|it| files.get(it).is_none());
+        let lacks_program = etcd.is_some_and(|etcd| files.get(&etcd.program).is_none());
         (service.is_some() || state.is_masked).then(|| Self::Unit {
             state: state.clone(),
             service,
-            missing_program,
+            lacks_program,
         })
     }
 
@@ -155,7 +154,7 @@ impl Installation {
     /// It as a supervisor, without what depends on the member.
     pub(super) fn supervisor(&self) -> Supervisor {
         match self {
-            Self::Unit { state, service, missing_program } => Supervisor::Unit(Unit {
+            Self::Unit { state, service, lacks_program } => Supervisor::Unit(Unit {
                 name: self.name().to_owned(),
                 is_masked: state.is_masked || service.is_none(),
                 user: service
@@ -166,7 +165,10 @@ impl Installation {
                     .as_ref()
                     .map(|it| it.working_directory.clone())
                     .unwrap_or_default(),
-                missing_program: missing_program.clone(),
+                program: service
+                    .as_ref()
+                    .and_then(|it| Some(it.etcd.as_ref().ok()?.program.clone())),
+                lacks_program: *lacks_program,
                 owns_data: false,
             }),
             Self::Pod { manifest, state, pod, .. } => Supervisor::Kubelet(Kubelet {

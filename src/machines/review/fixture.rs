@@ -169,6 +169,7 @@ fn host(number: usize, owner: Option<Owner>) -> HostFacts {
         supervisor: Supervisor::Unit(Unit {
             name: "etcd.service".to_owned(),
             user: "etcd".to_owned(),
+            program: Some("/usr/local/bin/etcd".to_owned()),
             owns_data: true,
             ..Unit::default()
         }),

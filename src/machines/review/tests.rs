@@ -17,7 +17,7 @@ type Fault = fn(&mut Bed, usize);
 const OF_ANY_START: [Fault; 24] = [
     |bed, at| bed.host(at).supervisor = Supervisor::Unknown,
     |bed, at| unit(bed.host(at)).is_masked = true,
-    |bed, at| unit(bed.host(at)).missing_program = Some("/usr/local/bin/etcd".to_owned()),
+    |bed, at| unit(bed.host(at)).lacks_program = true,
     |bed, at| bed.host(at).is_taken = true,
     |bed, at| bed.host(at).readiness.lacks_account = true,
     |bed, at| bed.host(at).other_starters.push(Starter::Unit("store.service".to_owned())),

@@ -13,6 +13,8 @@ pub(in crate::machines) struct Host {
     pub runner: Option<Runner>,
     pub data_dir: Option<String>,
     pub wal_dir: Option<String>,
+    /// Whether a probe has found nothing that names the data directory.
+    pub is_guess: bool,
     /// Where a move takes the data from.
     pub origin: Option<Origin>,
     /// What etcd is started with, for a script that compares and writes settings itself.
@@ -76,6 +78,12 @@ impl Host {
             runner: Some(runner),
             data_dir: Some(facts.data.path.clone()),
             wal_dir: facts.data.wal_dir.clone(),
+            is_guess: facts.data.is_guess,
+            etcd: if let Supervisor::Unit(unit) = &facts.supervisor {
+                unit.program.clone()
+            } else {
+                None
+            },
             other_starter: facts.other_starters.first().cloned(),
             ..Self::default()
         }

@@ -24,6 +24,7 @@ pub(super) enum Part {
     KeepDown,
     KeepUnitDown,
     // Only over ssh.
+    Path,
     KnownStarters,
     WriteFiles,
     Pod,
@@ -41,7 +42,8 @@ pub(super) enum Part {
     Find,
 }
 
-pub(super) const PROBE: [Part; 6] = [
+pub(super) const PROBE: [Part; 7] = [
+    Part::Path,
     Part::Member,
     Part::Systemd,
     Part::KeepDown,
@@ -76,6 +78,7 @@ impl Recipe {
     pub(super) fn over_ssh(job: &Job, host: &Host) -> Self {
         use Part::{KeepDown, KnownStarters, MayStart, StartEtcd, StopEtcd, Systemd, WriteFiles};
         let (mut recipe, role) = Self::of_task(job, file!("ssh/start"));
+        recipe.parts.push(Part::Path);
         let is_pod = matches!(host.runner, Some(Runner::Pod(_)));
         recipe.parts.extend::<&[Part]>(match role {
             Role::Starts if is_pod => &[MayStart, WriteFiles, StartEtcd, Part::Pod, Part::StartPod],
@@ -168,6 +171,7 @@ impl Part {
             Self::StartUnit => file!("start_unit"),
             Self::KeepDown => file!("supervisor"),
             Self::KeepUnitDown => file!("keep_unit_down"),
+            Self::Path => file!("ssh/path"),
             Self::KnownStarters => file!("ssh/starters"),
             Self::WriteFiles => file!("ssh/write"),
             Self::Pod => file!("ssh/pod"),

@@ -40,6 +40,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("STARTER", starter.map(Starter::name).unwrap_or_default()),
         ("REMEDY", starter.map(Starter::how_to_disable).unwrap_or_default()),
     ];
+    all.extend(host.is_guess.then(|| ("is_guess", yes_or_no(true))));
     all.extend(of_pod(host));
     all.extend(of_move(job, host));
     all.extend(of_recovery(job));

@@ -1,6 +1,5 @@
 # Read-only. Each function prints raw evidence as "name value" lines, and decides nothing. Whatever may hold
 # any byte is in Base64.
-PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin:/opt/bin
 export LC_ALL=C
 
 encoded() {
