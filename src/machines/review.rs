@@ -8,11 +8,13 @@ use std::collections::BTreeSet;
 
 use crate::action::HostTask;
 use crate::finding::{Finding, Severity, code};
-use crate::hosts::{Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site};
+use crate::hosts::{DataState, Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site};
 use crate::machines::Job;
 use crate::machines::approved::still_to_write;
 use crate::machines::checks::{self, Start};
 use crate::machines::wanted::{Model, Wanted};
+use crate::member::Health;
+use crate::observation::LiveMember;
 use crate::plan::Plan;
 use crate::topology::SettingsPolicy;
 
@@ -164,7 +166,12 @@ impl Reviewer<'_> {
                 Err(stale) => findings.push(stale),
             }
         }
-        let members = plan.base.members.iter().filter_map(|live| hosts.of_member(live.id));
+        // A member that is down or cut off may be the very reason for this start.
+        let is_well = |live: &&LiveMember| {
+            plan.is_recovery() || matches!(live.health, Health::Healthy | Health::Behind)
+        };
+        let members =
+            plan.base.members.iter().filter(is_well).filter_map(|live| hosts.of_member(live.id));
         let peers: Vec<_> =
             members.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect();
         let (topology, members) = (&plan.topology, &plan.base.members);
@@ -190,7 +197,9 @@ impl Reviewer<'_> {
             // No script stops or wipes another member than its own.
             let ids = target.data.owner.zip(earlier.live.as_ref());
             let is_guarded = matches!(earlier.task, HostTask::Stop { .. } | HostTask::Wipe { .. });
-            if !(is_guarded && ids.is_some_and(|(owner, live)| owner.member != live.id)) {
+            let is_foreign = target.data.state == DataState::Unreadable
+                || ids.is_some_and(|(owner, live)| owner.member != live.id);
+            if !(is_guarded && is_foreign) {
                 facts = facts.after(&earlier.task, target);
             }
         }

@@ -13,7 +13,16 @@ pub(super) fn is_where_etcd_looks(start: &Start<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let is_it = |next: &str, path: &str| Key::DATA_DIR.is_same(Some(next), Some(path));
+    let is_arriving = start.job.is_new() || start.job.recovery.is_some();
+    let is_at_root =
+        |next: &str| !start.values.contains_key(&Key::DATA_DIR) && next.rfind('/') == Some(0);
     match data_dir(start.values, &start.facts.supervisor) {
+        Some(next) if is_arriving && is_at_root(&next) => start
+            .refusal(format!(
+                "nothing names a data directory for {member}, so etcd would use `{next}`"
+            ))
+            .help("write one into the file: `host.dataDir`")
+            .into(),
         Some(next) if is_it(&next, &data.path) || is_it(&next, &data.real_path) => Vec::new(),
         Some(next) => start
             .refusal(format!("{member} would start on `{next}`, and not on `{}`", data.path))
@@ -37,7 +46,13 @@ pub(super) fn is_the_members(start: &Start<'_>) -> Vec<Finding> {
         .as_ref()
         .zip(job.cluster)
         .map(|(live, cluster)| Owner { member: live.id, cluster });
-    if let Some(owner) = data.owner.filter(|owner| Some(*owner) != own) {
+    // A recovery that goes on finds the members that have joined, whose ids its plan cannot know.
+    let has_joined = |owner: &Owner| {
+        job.is_new()
+            && job.recovery.is_some_and(|(_, restored)| owner.cluster == restored)
+            && start.members.iter().all(|lost| lost.id != owner.member)
+    };
+    if let Some(owner) = data.owner.filter(|owner| Some(*owner) != own && !has_joined(owner)) {
         let aside =
             shell_words::join(["mv", &format!("{path}/member"), &format!("{path}/member.old")]);
         return start

@@ -50,8 +50,13 @@ pub(super) fn members_reach_each_other(start: &Start<'_>) -> Vec<Finding> {
     let must_answer = |member: &LiveMember| {
         if start.job.is_new() { member.health.may_run() } else { member.health == Health::Healthy }
     };
-    let runs =
-        |to: &str| start.members.iter().any(|it| must_answer(it) && is_at(&it.peer_urls, to));
+    // A recovery stops the members that it began with, and other plans may have removed one by now.
+    let is_listed = |to: &str| {
+        start.job.recovery.is_none() && start.job.members.iter().any(|(_, urls)| is_at(urls, to))
+    };
+    let runs = |to: &str| {
+        is_listed(to) && start.members.iter().any(|it| must_answer(it) && is_at(&it.peer_urls, to))
+    };
     let is_own = |to: &str| start.job.entry.iter().any(|it| is_at(&it.peer_urls, to));
     let outward = start
         .facts

@@ -95,6 +95,10 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
     if start.values.contains_key(&Key::IMAGE) && start.facts.readiness.images.is_none() {
         gaps.push("the image: neither `ctr` nor `crictl` lists the images");
     }
+    let versions = installed_version(start).zip(start.facts.readiness.version);
+    if versions.is_some_and(|(next, tried)| tried.is_minor_before(next)) {
+        gaps.push("whether the new image takes all flags: only the program that runs was asked");
+    }
     gaps.into_iter().map(str::to_owned).collect()
 }
 

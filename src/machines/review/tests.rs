@@ -165,6 +165,32 @@ fn a_wrapper_is_started_where_its_owner_makes_the_settings() {
     ");
 }
 
+#[test]
+fn data_does_not_land_in_the_root_directory() {
+    let mut bed = Bed::replacement();
+    (1..=3).for_each(|number| bed.store(number, "ETCD_DATA_DIR", ""));
+    assert!(bed.findings().contains("etcd would use `/m4.etcd`"), "{}", bed.findings());
+    bed.topology.members[2].host.data_dir = Some("/data/m4".to_owned());
+    assert_eq!(bed.findings(), "");
+}
+
+#[test]
+fn a_member_that_is_cut_off_does_not_block_its_replacement() {
+    let mut bed = Bed::replacement();
+    bed.live.members[2].health = Health::Isolated;
+    bed.host(3).readiness.reach.insert("10.0.0.4:2380".into(), Reach::Failed("timed out".into()));
+    bed.host(4).readiness.reach.insert("10.0.0.3:2380".into(), Reach::Failed("timed out".into()));
+    assert_eq!(bed.findings(), "");
+}
+
+#[test]
+fn data_that_no_wipe_would_touch_is_refused_before_its_member_is_removed() {
+    let mut bed = Bed::new("m1 m2 m3");
+    bed.requests.replace.insert("m3".into());
+    (bed.host(3).data.state, bed.host(3).data.owner) = (DataState::Unreadable, None);
+    assert!(bed.findings().contains("has a log that cannot be read"), "{}", bed.findings());
+}
+
 fn why(why: &str) -> NotUnderstood {
     NotUnderstood { file: FILE.to_owned(), why: why.to_owned() }
 }
