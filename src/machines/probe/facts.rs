@@ -104,7 +104,9 @@ impl Inventory<'_> {
         }
         let forced =
             facts.stored.as_ref().and_then(|stored| stored.settings.get(&FORCE_NEW_CLUSTER));
-        let is_forced = |value: &str| !FORCE_NEW_CLUSTER.is_same(Some(value), Some("false"));
+        let is_forced = |value: &str| {
+            !value.is_empty() && !FORCE_NEW_CLUSTER.is_same(Some(value), Some("false"))
+        };
         facts.forced_in = forced.filter(|it| is_forced(&it.value)).map(|it| it.file.clone());
     }
 

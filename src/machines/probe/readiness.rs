@@ -164,10 +164,7 @@ fn listed(answer: &Answer, values: &Values) -> Option<Vec<String>> {
     for line in answer.0.lines() {
         match line.split_whitespace().collect::<Vec<_>>()[..] {
             ["crictl", repository, tag, digest, ..] => {
-                images.extend([
-                    format!("{repository}:{tag}"),
-                    format!("{repository}@sha256:{digest}"),
-                ]);
+                images.extend([format!("{repository}:{tag}"), format!("{repository}@{digest}")]);
             }
             [image] => drop(images.insert(image.to_owned())),
             _ => {}

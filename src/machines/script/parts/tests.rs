@@ -61,3 +61,18 @@ fn scripts_over_ssh_pass_shellcheck() {
         assert_eq!(String::from_utf8(child.wait_with_output().unwrap().stdout).unwrap(), "");
     }
 }
+
+/// Base64 may well spell `END`, and a key may follow in the same file.
+#[test]
+fn the_probe_returns_the_first_certificate_and_no_key() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let certificate = "-----BEGIN CERTIFICATE-----\nAAENDAA\nBBBB\n-----END CERTIFICATE-----\n";
+    let key = "-----BEGIN PRIVATE KEY-----\nCCCC\n-----END PRIVATE KEY-----\n";
+    std::fs::write(&file, [key, certificate, key, certificate].concat()).unwrap();
+    let script = format!(
+        "{}\naccount root ''; readable \"$0\"; files \"$0\" | grep -c ^text",
+        probe_functions()
+    );
+    let said = Command::new("sh").args(["-c", &script]).arg(file.path()).output().unwrap().stdout;
+    assert_eq!(String::from_utf8(said).unwrap(), format!("readable\n{certificate}0\n"));
+}

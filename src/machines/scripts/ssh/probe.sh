@@ -100,9 +100,9 @@ account() {
 space() {
   disk=$(existing "$1")
   df -P -k "$disk" | sed -n '2s/^/df /p'
-  [ ! -e "$1/member" ] || du -s -k "$1/member" ${2:+"$2"} | sed 's/^/du /'
+  [ ! -e "$1/member" ] || du -H -s -k "$1/member" ${2:+"$2"} | sed 's/^/du /'
   [ "$user" != root ] || return 0
-  find "$1/member" ${2:+"$2"} ! -user "$user" ! -name 'supervisor-*' -printf 'foreign %p\n' -quit
+  find -L "$1/member" ${2:+"$2"} -name lost+found -prune -o ! -user "$user" ! -name 'supervisor-*' -printf 'foreign %p\n' -quit
   folder=$(existing "$(dirname "$1")")
   as_etcd test -x "$folder" || printf 'closed %s\n' "$folder"
   [ -n "$2" ] && [ ! -e "$1/member" ] || return 0
@@ -125,7 +125,7 @@ readable() {
     echo empty
   else
     echo readable
-    sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/{ p; /END/q; }' "$1"
+    sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/{ p; /END CERTIFICATE/q; }' "$1"
   fi
 }
 
@@ -139,7 +139,7 @@ version() {
 
 images() {
   timeout 10 ctr -n k8s.io images ls -q | grep . && return
-  timeout 10 crictl images --digests | sed 's/^/crictl /'
+  timeout 10 crictl images --digests --no-trunc | sed 's/^/crictl /'
 }
 
 # Prints nothing for an address that does not answer in time.

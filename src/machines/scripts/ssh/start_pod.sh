@@ -53,6 +53,6 @@ new_process() {
 
 # The logs of the containers that have written since this script began, the newest last.
 pod_logs() {
-  find /var/log/pods -path '*etcd*' -name '*.log' -newermt "@$since" -printf '%T@ %p\n' 2>/dev/null |
+  find /var/log/pods -path '*/etcd/*.log' -newermt "@$since" -printf '%T@ %p\n' 2>/dev/null |
     sort -n | cut -d ' ' -f 2-
 }
