@@ -124,9 +124,10 @@ impl Machines {
         &self,
         topology: &Topology,
     ) -> (BTreeMap<Name, Option<Inspection>>, Vec<Finding>) {
-        let looks = topology.members.iter().map(async |entry| {
-            (entry.name.clone(), self.inspect(&self.revealed(&Job::at_home(entry))).await)
-        });
+        let looks = topology
+            .members
+            .iter()
+            .map(async |entry| (entry.name.clone(), self.inspect(&Job::at_home(entry)).await));
         let (mut disks, mut findings) = (BTreeMap::new(), Vec::new());
         for (name, look) in join_all(looks).await {
             match look {
@@ -162,6 +163,7 @@ impl Machines {
     }
 
     async fn inspect(&self, job: &Job) -> Result<Inspected, Finding> {
+        let job = &self.revealed(job);
         let found = if let Some(ssh) = &self.ssh {
             Inspection::from_json(&job.member, &self.probe(ssh, job).await?.inspect().await?)?
         } else if self.topology.driver.kind == DriverKind::Process {

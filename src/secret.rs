@@ -19,12 +19,21 @@ pub(crate) const OTHER: &str = "(secret)";
 /// Whether a variable's name or value looks secret. `ETCD_AUTH_TOKEN` only names a kind of token.
 pub(crate) fn is_secret(name: &str, value: &str) -> bool {
     let name = name.to_uppercase();
+    let words = || value.split([',', ' ']);
+    let has_flag = words()
+        .filter_map(|word| word.strip_prefix('-')?.split('=').next())
+        .any(|flag| is_secret_name(Key::from_flag(flag.trim_start_matches('-')).as_str()));
+    let has_password =
+        words().any(|word| without_userinfo(word) != word && !word.contains("@sha256:"));
+    // etcdctl takes `name:password`.
+    let is_login = name.ends_with("USER") && value.contains(':');
+    !value.is_empty() && (is_secret_name(&name) || has_flag || has_password || is_login)
+}
+
+fn is_secret_name(name: &str) -> bool {
     let has_word = ["PASS", "SECRET", "TOKEN", "CREDENTIAL"].iter().any(|word| name.contains(word));
     let is_reference = name.starts_with("ETCD_AUTH_TOKEN") || name.ends_with("_FILE");
-    let has_password = value.split([',', ' ']).any(|word| without_userinfo(word) != word);
-    let is_image = name == "IMAGE" && value.contains("@sha256:");
-    !value.is_empty()
-        && (((has_word || name.ends_with("KEY")) && !is_reference) || (has_password && !is_image))
+    (has_word || name.ends_with("KEY")) && !is_reference
 }
 
 /// Replaces each secret of the topology file by [`WITHHELD`].
@@ -136,6 +145,9 @@ mod tests {
         for name in ["ETCD_KEY_FILE", "ETCD_AUTH_TOKEN", "ETCD_AUTH_TOKEN_TTL", "PASSWORD_FILE"] {
             assert!(!is_secret(name, "value"), "{name}");
         }
+        assert!(is_secret("ETCDCTL_USER", "root:hunter2") && !is_secret("ETCDCTL_USER", "root"));
+        assert!(is_secret("ETCD_OPTS", "--debug --discovery-password hunter2"));
+        assert!(!is_secret("ETCD_OPTS", "--key-file=/pki/key"));
         assert!(!is_secret("image", "registry.k8s.io/etcd:3.5.21-0@sha256:d58c"));
     }
 }

@@ -84,6 +84,11 @@ impl Key {
         kind::boolean(value) == Some(true)
     }
 
+    /// Whether a release of etcd has this flag.
+    pub(crate) fn is_known(&self) -> bool {
+        *self == Self::CONFIG_FILE || self.kind().is_some()
+    }
+
     /// `None`: no known release of etcd has this flag.
     pub(super) fn kind(&self) -> Option<Kind> {
         Kind::of_flag(&self.flag()?)

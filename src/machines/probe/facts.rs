@@ -119,6 +119,9 @@ impl Inventory<'_> {
     ) -> Option<Values> {
         let is_wanted = |key: &Key| wanted.contains_key(key);
         let mut values = settings::of_process(&process.arguments, &process.environment, is_wanted);
+        // A variable may only carry flags or their values, such as `ETCD_OPTS`.
+        let is_stored = |key: &Key| stored.is_some_and(|stored| stored.settings.contains_key(key));
+        values.retain(|key, _| key.is_known() || is_wanted(key) || is_stored(key));
         let Some(configuration) = values.get(&Key::CONFIG_FILE) else { return Some(values) };
         let stored =
             stored.filter(|stored| stored.get(&Key::CONFIG_FILE) == Some(configuration))?;
