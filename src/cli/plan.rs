@@ -229,7 +229,7 @@ fn build(wanted: &Wanted, live: &Recording, requests: &Requests, settings: Setti
         Document::build(topology, live, options, requests.trust.as_deref())
             .with_policy(extra_policy)
     });
-    let Some(sites) = live.evidence.hosts.clone().filter(|_| plan.applyable) else { return plan };
+    let Some(sites) = live.evidence.hosts.clone() else { return plan };
     let review = review(&plan.rest(&live.live), &sites, None);
     let plan = plan.with_hosts(HostSection { sites, settings: review.settings }, review.findings);
     match sync {

@@ -77,6 +77,11 @@ impl Start<'_> {
         self.run(&READINESS)
     }
 
+    /// The checks of the files that a running etcd reads again.
+    pub(super) fn check_files(&self) -> Vec<Finding> {
+        certificates::are_readable(self)
+    }
+
     fn run(&self, checks: &[Check]) -> Vec<Finding> {
         checks.iter().flat_map(|check| check(self)).collect()
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::action::HostTask;
+use crate::action::{DataLocation, HostTask};
 use crate::finding::{Finding, Severity, code};
 use crate::hosts::{DataState, Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site};
 use crate::machines::Job;
@@ -101,6 +101,9 @@ impl Reviewer<'_> {
                     let forced = checks::forced(&site.host, &live.to_string(), facts)
                         .filter(|_| !is_started);
                     findings.extend(forced.map(|it| as_warning("W0513", it)));
+                    if !is_started {
+                        findings.extend(self.of_files(live, site, facts));
+                    }
                     findings.extend(self.of_drift(site, facts, is_started));
                 }
             }
@@ -108,11 +111,28 @@ impl Reviewer<'_> {
         findings
     }
 
+    /// etcd reads its certificate at each handshake, so this may be why a member cannot be reached.
+    fn of_files(&self, live: &LiveMember, site: &Site, facts: &HostFacts) -> Vec<Finding> {
+        let at = DataLocation { host: site.host.clone(), ..DataLocation::default() };
+        let (job, values) =
+            (&Job::start(live.to_string().into(), at), &facts.settings().unwrap_or_default());
+        let start = Start {
+            topology: &self.plan.topology,
+            members: &[],
+            job,
+            facts,
+            values,
+            changes: &[],
+            peers: &[],
+        };
+        start.check_files().into_iter().map(|finding| as_warning("W0520", finding)).collect()
+    }
+
     fn of_drift(&self, site: &Site, facts: &HostFacts, is_started: bool) -> Vec<Finding> {
         let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
         let Some(entry) = entry else { return Vec::new() };
         let (Drift { from_file, pending }, name) = (Drift::between(entry, facts), &entry.name);
-        let differs = (!from_file.is_empty() && !is_started).then(|| {
+        let differs = (!from_file.is_empty() && !is_started && self.plan.applyable).then(|| {
             Finding::warning(
                 code::OTHER_SETTINGS,
                 format!("the settings of {name} differ from the file"),

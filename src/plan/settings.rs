@@ -17,7 +17,7 @@ const REASON: &str = "its settings differ from the file";
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sync {
     pub restarts: BTreeSet<Name>,
-    /// The running members whose hosts were not seen, so that nobody knows whether they differ.
+    /// The running members whose settings were not seen, so that nobody knows whether they differ.
     refusals: Vec<Finding>,
 }
 
@@ -32,12 +32,21 @@ impl Sync {
                 continue;
             };
             match site.facts() {
-                Ok(facts) => {
-                    let is_unknown = facts.settings().is_none() && !entry.host.env.is_empty();
-                    if is_unknown || !Drift::between(entry, facts).from_file.is_empty() {
-                        sync.restarts.insert(entry.name.clone());
-                    }
+                Ok(facts) if facts.settings().is_none() && !entry.host.env.is_empty() => {
+                    let message = format!("the settings of {} were not compared", entry.name);
+                    sync.refusals.push(
+                        Finding::refusal("E0516", message)
+                            .details(
+                                facts
+                                    .not_understood
+                                    .iter()
+                                    .map(|it| format!("`{}`: {}", it.file, it.why)),
+                            )
+                            .help("make them yourself, and restart the members: `--restart all`"),
+                    );
                 }
+                Ok(facts) if Drift::between(entry, facts).from_file.is_empty() => {}
+                Ok(_) => drop(sync.restarts.insert(entry.name.clone())),
                 Err(why) => sync.refusals.push(why.clone()),
             }
         }

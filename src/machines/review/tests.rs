@@ -191,6 +191,13 @@ fn data_that_no_wipe_would_touch_is_refused_before_its_member_is_removed() {
     assert!(bed.findings().contains("has a log that cannot be read"), "{}", bed.findings());
 }
 
+#[test]
+fn a_member_that_no_step_starts_is_checked_for_its_files() {
+    let mut bed = Bed::restart();
+    *file(bed.host(1)) = FileState::Missing;
+    assert!(bed.findings().starts_with("W0520: `10.0.0.1`: `/pki/node1.pem` is not there"));
+}
+
 fn why(why: &str) -> NotUnderstood {
     NotUnderstood { file: FILE.to_owned(), why: why.to_owned() }
 }
