@@ -49,41 +49,33 @@ pub(crate) fn a_unit_in_a_crash_loop_is_disabled() {
 /// As with containers, no process is in its unit. The one with the shorter name is another cluster's.
 pub(crate) fn another_wrapper_is_left_alone() {
     join();
-    let other = "--data-dir /srv/other --listen-client-urls http://127.0.0.1:1 --advertise-client-urls http://127.0.0.1:1 \
-                 --listen-peer-urls http://127.0.0.1:2";
-    let own = format!(
-        "-p User=etcd -p EnvironmentFile=/etc/default/etcd etcd --name h5 --data-dir {DATA}"
-    );
-    for (unit, command) in [("etcd-a", format!("etcd {other}")), ("etcd-events", own)] {
-        run(5, &format!("echo 'systemd-run --wait -u run-{} {command}' >/opt/{unit}", unit.len()));
-        let service = format!(
-            "[Service]\nExecStart=/bin/sh /opt/{unit}\nExecStop=-systemctl stop run-{}",
-            unit.len()
-        );
+    let other = "--data-dir /srv/other --listen-peer-urls http://127.0.0.1:2 \
+                 --listen-client-urls http://127.0.0.1:1 --advertise-client-urls http://127.0.0.1:1";
+    let own = format!("--name h5 --data-dir {DATA}");
+    run(5, "mkdir /sys/fs/cgroup/away");
+    for (unit, flags, more) in
+        [("etcd-a", other, ""), ("etcd-events", &own, "EnvironmentFile=/etc/default/etcd")]
+    {
+        let wrapper =
+            format!("/usr/bin/etcd {flags} &\necho $! >/sys/fs/cgroup/away/cgroup.procs\nwait");
+        let service = format!("[Service]\nExecStart=/bin/sh /opt/{unit}\n{more}");
         run(
             5,
             &format!(
-                "echo '{service}' >/etc/systemd/system/{unit}.service; systemctl start {unit}"
+                "echo '{wrapper}' >/opt/{unit}; echo '{service}' >/etc/systemd/system/{unit}.service"
             ),
         );
+        run(5, &format!("systemctl start {unit}"));
     }
     until("test -s /srv/other/member/snap/db && ss -ltn | grep -q :2379");
-    // Hide the units of the processes, as a container runtime does.
-    run(
-        5,
-        "mkdir /sys/fs/cgroup/away; for pid in $(pgrep -x etcd); do echo $pid >/sys/fs/cgroup/away/cgroup.procs; done",
-    );
     let file = topology().display().to_string();
     let (status, _) = etcdplan(&["status", "-f", &file, "--hosts"], 0);
     assert!(status.contains("etcd-events.service") && !status.contains("etcd-a"), "{status}");
     run(5, &format!("touch {DATA}/member/supervisor-disabled"));
     apply(0);
     assert_eq!(
-        run(
-            5,
-            "systemctl is-active etcd-a; pgrep -af 'etcd --data-dir /srv/other' | grep -c '^[0-9]* [^ ]*etcd '"
-        ),
-        "active\n1\n"
+        run(5, "systemctl is-active etcd-a etcd-events; pgrep -xc etcd"),
+        "active\ninactive\n1\n"
     );
     run(
         5,
