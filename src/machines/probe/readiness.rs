@@ -119,7 +119,9 @@ fn version(facts: &HostFacts, own: Option<&Installation>, wanted: &Wanted) -> St
         let value = if [secret::WITHHELD, secret::OTHER].contains(&&*value) { "1" } else { &value };
         let is_tried = is_flag || (change.is_some() && wanted.asked.contains(&key));
         flags.extend(
-            key.flag().filter(|_| is_tried).map(|flag| (!is_flag, format!("--{flag}={value}"))),
+            key.flag()
+                .filter(|_| is_tried)
+                .map(|flag| (!is_flag && !key.is_known(), format!("--{flag}={value}"))),
         );
     }
     // etcd names only the first flag that it rejects, so the fatal ones come first.
