@@ -132,13 +132,19 @@ impl Reviewer<'_> {
         let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
         let Some(entry) = entry else { return Vec::new() };
         let (Drift { from_file, pending }, name) = (Drift::between(entry, facts), &entry.name);
+        let help = "write them, and restart one member after the other: `--sync-settings`";
+        let help = if facts.process.is_some() {
+            help.to_owned()
+        } else {
+            format!("start it with them: `--restart {name}`")
+        };
         let differs = (!from_file.is_empty() && !is_started && self.plan.applyable).then(|| {
             Finding::warning(
                 code::OTHER_SETTINGS,
                 format!("the settings of {name} differ from the file"),
             )
             .details(from_file)
-            .help("write them, and restart one member after the other: `--sync-settings`")
+            .help(help)
         });
         let pending = (!pending.is_empty()).then(|| {
             let message = format!("the settings of {name} were changed after it started");

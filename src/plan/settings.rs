@@ -22,15 +22,21 @@ pub(crate) struct Sync {
 }
 
 impl Sync {
-    /// Every running member that differs. A member that is down is started only on request.
+    /// Every member that differs. One that is down is started only if an unfinished apply has restarted it: its
+    /// new settings may be why it is down.
     pub(crate) fn new(topology: &Topology, recording: &Recording) -> Self {
-        let mut sync = Self::default();
+        let (mut sync, intent) = (Self::default(), recording.evidence.intent.as_ref());
+        let steps = intent.iter().flat_map(|intent| &intent.steps);
+        let begun: BTreeSet<_> =
+            steps.filter(|step| step.kind.restarts()).map(|step| &step.member).collect();
         for site in recording.evidence.hosts.iter().flat_map(|hosts| &hosts.0) {
             let entry = site.entry.as_ref().and_then(|name| topology.member(name));
             let live = site.member_id.and_then(|id| recording.live.member(id));
-            let Some((entry, _)) = entry.zip(live).filter(|(_, live)| live.health.may_run()) else {
+            let (Some(entry), Some(live)) = (entry, live) else { continue };
+            let was_restarted = begun.contains(&entry.name) && site.facts().is_ok();
+            if !live.health.may_run() && !was_restarted {
                 continue;
-            };
+            }
             match site.facts() {
                 Ok(facts) if facts.settings().is_none() && !entry.host.env.is_empty() => {
                     let message = format!("the settings of {} were not compared", entry.name);
@@ -50,11 +56,10 @@ impl Sync {
                 Err(why) => sync.refusals.push(why.clone()),
             }
         }
-        // The same command continues the same change, also for a member that its restart has left down.
-        let intent = recording.evidence.intent.iter();
-        let intent = intent.filter(|it| it.topology_digest == saved::digest_unnamed(topology));
-        let restarts = intent.flat_map(|it| &it.steps).filter(|step| step.kind.restarts());
-        sync.restarts.extend(restarts.map(|step| step.member.clone()));
+        // The same command continues the same change, also where the settings are written by now.
+        if intent.is_some_and(|it| it.topology_digest == saved::digest_unnamed(topology)) {
+            sync.restarts.extend(begun.into_iter().cloned());
+        }
         sync
     }
 }

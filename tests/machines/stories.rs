@@ -28,6 +28,7 @@ pub(crate) const ALL: &[(&str, fn())] = &[
         "a restart without its settings is no success",
         evidence::a_restart_without_its_settings_is_no_success,
     ),
+    ("a setting that stops etcd is corrected", evidence::a_setting_that_stops_etcd_is_corrected),
     ("a unit of another name is disabled", supervisors::a_unit_of_another_name_is_disabled),
     ("a unit in a crash loop is disabled", supervisors::a_unit_in_a_crash_loop_is_disabled),
     ("the wrapper of another cluster is left alone", supervisors::another_wrapper_is_left_alone),

@@ -66,6 +66,18 @@ pub(super) fn a_restart_without_its_settings_is_no_success() {
     run(3, &format!("rm {drop_in}; systemctl daemon-reload"));
 }
 
+/// etcd takes each value, and then finds the election timeout too short for the heartbeat.
+pub(super) fn a_setting_that_stops_etcd_is_corrected() {
+    let sync = |value: &str, status| {
+        let file = variant(&format!("host: {{ env: {{ ETCD_HEARTBEAT_INTERVAL: '{value}' }} }}"));
+        let (said, told) = etcdplan(&["apply", "-f", &file, "--sync-settings", "--yes"], status);
+        said + &told
+    };
+    assert!(sync("fast", 3).contains("invalid value"));
+    assert!(sync("500", 5).contains("at least as 5 times"));
+    assert!(sync("", 0).contains("0 added, 1 changed"));
+}
+
 /// The path of a copy of the topology file with one more line.
 fn variant(line: &str) -> String {
     let file = folder().join("variant.yaml");
