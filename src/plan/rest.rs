@@ -6,15 +6,15 @@ use crate::plan::{Plan, Step};
 
 impl Plan {
     /// The steps after the last change of members that the cluster shows, for checking hosts. In the whole
-    /// plan, a new member's own data would be in its way, and a removed member would have to be reachable.
+    /// plan, a new member's own data would be in its way, and a member that is gone or down would have to answer.
     pub(crate) fn rest(&self, now: &Observation) -> Self {
         let (cluster, mut rest) = (self.observed(now), self.clone());
         let done = self.stages.iter().position(|stage| stage.same_members(&cluster));
         let Some(done) = done.filter(|_| now.cluster_id == self.base.cluster_id) else {
             return rest;
         };
-        for removed in rest.base.members.iter_mut().filter(|it| now.member(it.id).is_none()) {
-            removed.health = Health::Stopped;
+        for member in &mut rest.base.members {
+            member.health = now.member(member.id).map_or(Health::Stopped, |now| now.health);
         }
         let joined = || now.members.iter().filter(|it| self.base.member(it.id).is_none());
         rest.base.members.extend(joined().cloned());
