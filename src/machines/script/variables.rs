@@ -65,7 +65,6 @@ fn of_pod(host: &Host) -> Variables {
         ("START_WITH", "start_pod".into()),
         ("MANIFEST", pod.manifest.clone()),
         ("COPIES", pod.copies.join("\n")),
-        ("HAS_NEW_MANIFEST", yes_or_no(host.files.iter().any(|file| file.path == pod.manifest))),
         ("IS_FIRST_POD", yes_or_no(pod.state == ManifestState::Absent)),
     ]
 }

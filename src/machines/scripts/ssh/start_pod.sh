@@ -6,7 +6,7 @@ start_pod() {
   since=$(date +%s)
   if [ ! -e "$MANIFEST" ]; then
     put_back
-  elif [ "$HAS_NEW_MANIFEST" = no ]; then
+  elif [ "$last_written" != "$MANIFEST" ]; then
     if [ -n "$before" ]; then
       # shellcheck disable=SC2086 # there may be several
       kill $before || true

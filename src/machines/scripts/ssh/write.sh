@@ -1,5 +1,6 @@
 # Writes the files of `each_file`, unless one is neither what the probe read nor what it is to become.
 write_files() {
+  last_written=
   each_file is_unchanged
   each_file write_file
 }
@@ -31,6 +32,8 @@ write_file() {
   sync "$hidden.new"
   mv -f "$hidden.new" "$file"
   sync "$folder"
+  # shellcheck disable=SC2034 # only the start of a pod asks
+  last_written=$1
 }
 
 digest() {
