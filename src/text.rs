@@ -38,7 +38,8 @@ impl<T: Display> From<T> for Text {
     }
 }
 
-fn escaped(words: String) -> String {
+/// The words without control characters, and otherwise whole: a script must run as it is printed.
+pub(crate) fn escaped(words: String) -> String {
     if !words.chars().any(acts) {
         return words;
     }

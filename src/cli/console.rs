@@ -15,7 +15,7 @@ use terminal_size::{Width, terminal_size_of};
 use crate::cli::{Exit, diagnostic};
 use crate::finding::Finding;
 use crate::report::diagnostics;
-use crate::text::{Style, Text, acts};
+use crate::text::{Style, Text, acts, escaped};
 
 /// Wider lines are hard to read.
 const WIDTH: usize = 100;
@@ -92,7 +92,7 @@ impl Console {
     pub(super) fn quote(self, lines: &str) {
         self.redraw("");
         for line in lines.lines() {
-            write_stderr(&format!("{}\n", Text::from(line).as_str()));
+            write_stderr(&format!("{}\n", escaped(line.to_owned())));
         }
     }
 

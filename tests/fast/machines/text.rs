@@ -69,6 +69,16 @@ fn scripts_pass_shellcheck() {
     }
 }
 
+/// `show` prints a journal's scripts as text, in which whatever looks like `user:password@` is redacted.
+#[test]
+fn a_script_is_shown_as_it_is() {
+    for script in scripts() {
+        for line in script.to_string().lines() {
+            assert_eq!(etcdplan::text::Text::from(line).as_str(), line);
+        }
+    }
+}
+
 /// The connection may drop while a script is being sent.
 #[test]
 fn half_a_script_does_nothing() {

@@ -47,7 +47,7 @@ with_named_files() {
 
 # shellcheck disable=SC2086 # EnvironmentFile= may have wildcards
 named_files() {
-  grep -v '^[[:space:]]*[#;]' | grep -oE '/[[:alnum:]_.@+/-]+([*][[:alnum:].]*)?' |
+  grep -v '^[[:space:]]*[#;]' | grep -oE '/[@[:alnum:]_.+/-]+([*][[:alnum:].]*)?' |
     while read -r path; do printf '%s\n' $path; done
 }
 
