@@ -6,21 +6,25 @@ mod changes;
 mod drift;
 mod facts;
 mod readiness;
+mod supervisor;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::finding::Finding;
+use crate::finding::{Finding, Severity};
 use crate::member::{MemberId, Name};
 
 pub(crate) use certificate::Certificate;
 pub(crate) use changes::{MemberChanges, SettingChange};
 pub(crate) use drift::{Drift, covers, variables};
-pub(crate) use facts::{
-    DataDirectory, DataState, HostFacts, Kubelet, Listener, Machine, ManifestState, Owner, Process,
-    Starter, Supervisor, Unit,
-};
-pub(crate) use readiness::{FileState, Reach, Readiness, image_version};
+pub(crate) use facts::{DataDirectory, DataState, HostFacts, HostIdentity, Owner, RunningEtcd};
+pub(crate) use readiness::{FileState, Listener, Reach, Readiness, image_version};
+pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};
+
+/// The warning for a host that was not seen, where nothing depends on it.
+pub(crate) fn unchecked(why: &Finding) -> Finding {
+    Finding { severity: Severity::Warning, code: "W0510".into(), ..why.clone() }
+}
 
 /// Every place at which a member runs, or is to run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]

@@ -48,7 +48,7 @@ use crate::v2::Inspection;
 use exec::Stopped;
 use probe::Gathered;
 use program::{OnLine, Pipe};
-use script::{Host, Origin, Runner};
+use script::{Host, MoveSource, Runner};
 use ssh::Ssh;
 
 pub use job::Job;
@@ -253,7 +253,7 @@ impl Machines {
             ..Host::default()
         };
         if let HostTask::MoveData { from, to } = &job.task {
-            host.origin = Some(Origin {
+            host.origin = Some(MoveSource {
                 host: (from.host != to.host).then(|| from.host.clone()),
                 data_dir: from.data_dir.clone(),
                 wal_dir: from.wal_dir.clone(),

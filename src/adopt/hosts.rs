@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::adopt::{File, scalar};
-use crate::finding::{Finding, Severity};
-use crate::hosts::{HostFacts, Hosts, Supervisor};
+use crate::hosts::{HostFacts, Hosts, Supervisor, unchecked};
 use crate::observation::LiveMember;
 use crate::settings::Key;
 use crate::text::Text;
@@ -53,13 +52,7 @@ impl File {
                 }
                 self.comment("    ", description(facts));
             }
-            Some(Err(why)) => {
-                self.warnings.push(Finding {
-                    severity: Severity::Warning,
-                    code: "W0510".into(),
-                    ..why.clone()
-                });
-            }
+            Some(Err(why)) => self.warnings.push(unchecked(why)),
             None => {}
         }
     }

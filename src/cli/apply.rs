@@ -46,7 +46,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
     block_on(async {
         let plan = match saved {
             Some(plan) => plan,
-            None => plan_live(&wanted, &cluster, &args.requests, args.settings).await?,
+            None => plan_live(&wanted, &cluster, &args.requests, args.hosts).await?,
         };
         print(&plan, Format::Text, args.verbose, console)?;
         // A freshly built plan already has these warnings among its findings.

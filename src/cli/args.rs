@@ -21,7 +21,7 @@ use crate::amount::TimeSpan;
 use crate::cli::connection::Connection;
 
 pub(super) use backup::{Backup, BackupCommand};
-pub(super) use hosts::{Login, Settings};
+pub(super) use hosts::{HostFlags, Login};
 pub(super) use output::{Format, Output, OutputFile};
 pub(super) use recovery::{DataDir, Recover, Salvage};
 pub(super) use sandbox::Sandbox;
@@ -208,7 +208,7 @@ pub(super) struct Plan {
     pub(super) live: Option<PathBuf>,
 
     #[command(flatten)]
-    pub(super) settings: Settings,
+    pub(super) hosts: HostFlags,
     #[command(flatten)]
     pub(super) requests: Requests,
     #[command(flatten)]
@@ -284,7 +284,7 @@ pub(super) struct Apply {
     pub(super) lock_timeout: TimeSpan,
 
     #[command(flatten)]
-    pub(super) settings: Settings,
+    pub(super) hosts: HostFlags,
     #[command(flatten)]
     pub(super) requests: Requests,
     #[command(flatten)]

@@ -8,7 +8,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 
 use crate::apply::resume::continue_or_plan;
-use crate::cli::args::{self, Format, Requests, Settings, command_line};
+use crate::cli::args::{self, Format, HostFlags, Requests, command_line};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::live::look_for;
@@ -21,7 +21,7 @@ use crate::hosts::HostSection;
 use crate::machines::review;
 use crate::plan::PlanOptions;
 use crate::plan::document::Document;
-use crate::plan::settings::Sync;
+use crate::plan::settings::SettingsSync;
 use crate::recording::Recording;
 use crate::report::{PlanView, failure, github, html, markdown};
 
@@ -94,17 +94,17 @@ impl Task<'_> {
         let wanted = file::topology(self.file)?;
         let Some(recording) = &args.live else {
             let cluster = args.connection.cluster(Some(&wanted))?;
-            return plan_live(&wanted, &cluster, &args.requests, args.settings).await;
+            return plan_live(&wanted, &cluster, &args.requests, args.hosts).await;
         };
         let recording = self.own(recording, "json");
         let live = file::observation(&recording)?;
-        if args.settings.need_hosts() && live.evidence.hosts.is_none() {
+        if args.hosts.need_hosts() && live.evidence.hosts.is_none() {
             let message = format!("`{}` has nothing about the hosts", recording.display());
             return Err(Finding::error("E0001", message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
                 .into());
         }
-        Ok(build(&wanted, &live, &args.requests, args.settings))
+        Ok(build(&wanted, &live, &args.requests, args.hosts))
     }
 
     /// Prints and saves the plan, and suggests the next command.
@@ -165,18 +165,18 @@ pub(super) async fn plan_live(
     wanted: &Wanted,
     cluster: &Cluster,
     requests: &Requests,
-    settings: Settings,
+    flags: HostFlags,
 ) -> Result<Document, Vec<Finding>> {
     let has_ssh = wanted.topology.driver.kind.has_units();
-    if settings.sync_settings && !has_ssh {
+    if flags.sync_settings && !has_ssh {
         return Err(hosts::needs_ssh("--sync-settings").into());
     }
     let mut live = look_for(Some(wanted), cluster).await?;
-    if settings.need_hosts() {
+    if flags.need_hosts() {
         live.evidence.hosts = hosts::for_plan(wanted, &live).await?;
     }
-    let plan = build(wanted, &live, requests, settings);
-    if !settings.need_hosts() || !plan.applyable {
+    let plan = build(wanted, &live, requests, flags);
+    if !flags.need_hosts() || !plan.applyable {
         return Ok(plan);
     }
     let (Ok(mut findings) | Err(mut findings)) =
@@ -209,7 +209,7 @@ pub(super) fn fail(
 }
 
 /// Plans the steps from the live cluster to the topology file.
-fn build(wanted: &Wanted, live: &Recording, requests: &Requests, settings: Settings) -> Document {
+fn build(wanted: &Wanted, live: &Recording, requests: &Requests, flags: HostFlags) -> Document {
     let Wanted { source, topology, extra_policy, warnings, .. } = wanted;
     let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
     let asked: BTreeSet<_> = if requests.restart == ["all"] {
@@ -217,7 +217,7 @@ fn build(wanted: &Wanted, live: &Recording, requests: &Requests, settings: Setti
     } else {
         named(&requests.restart)
     };
-    let sync = settings.sync_settings.then(|| Sync::new(topology, live));
+    let sync = flags.sync_settings.then(|| SettingsSync::new(topology, live));
     let restart = sync.iter().flat_map(|sync| &sync.restarts).chain(&asked).cloned().collect();
     let options = PlanOptions {
         source: source.clone(),

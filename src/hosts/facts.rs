@@ -6,16 +6,16 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::action::HostTask;
-use crate::hosts::Readiness;
+use crate::hosts::{Readiness, Starter, Supervisor};
 use crate::json::is_default;
 use crate::member::{ClusterId, MemberId};
-use crate::settings::{Mount, NotUnderstood, Stored, Values};
+use crate::settings::{NotUnderstood, Stored, Values};
 
 /// What a probe found for one member on one host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct HostFacts {
-    pub machine: Machine,
+    pub machine: HostIdentity,
     pub supervisor: Supervisor,
     /// Whether the supervisor runs etcd on other data.
     #[serde(skip_serializing_if = "is_default")]
@@ -34,7 +34,7 @@ pub(crate) struct HostFacts {
     pub forced_in: Option<String>,
     /// The process that has the data open.
     #[serde(skip_serializing_if = "is_default")]
-    pub process: Option<Process>,
+    pub process: Option<RunningEtcd>,
     pub data: DataDirectory,
     /// What starts etcd on the same data, besides the supervisor.
     #[serde(skip_serializing_if = "is_default")]
@@ -48,100 +48,22 @@ pub(crate) struct HostFacts {
 /// The host itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
-pub(crate) struct Machine {
+pub(crate) struct HostIdentity {
     /// Its own name for itself.
     pub name: String,
     /// Its addresses by interface. Empty: unknown.
     pub addresses: BTreeMap<String, Vec<String>>,
 }
 
-/// What starts etcd.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum Supervisor {
-    /// Nothing that was found.
-    #[default]
-    Unknown,
-    /// A systemd unit.
-    Unit(Unit),
-    /// The kubelet, from the manifest of a static pod.
-    Kubelet(Kubelet),
-}
-
-/// A systemd unit.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct Unit {
-    pub name: String,
-    pub is_masked: bool,
-    /// Who runs etcd.
-    pub user: String,
-    pub working_directory: String,
-    /// The binary that it starts, if that is known.
-    pub program: Option<String>,
-    /// Whether that is not there.
-    #[serde(skip_serializing_if = "is_default")]
-    pub lacks_program: bool,
-    /// Whether it runs etcd on this data as it is now. Only then is it stopped for this member.
-    pub owns_data: bool,
-}
-
-/// A static pod.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Kubelet {
-    /// Whether the kubelet runs.
-    pub runs: bool,
-    /// Where the kubelet reads the manifest.
-    pub manifest: String,
-    pub state: ManifestState,
-    /// Further manifests for the same data, such as a backup beside it.
-    pub copies: Vec<String>,
-    pub mounts: Vec<Mount>,
-    /// Whether the manifest is on the host, and leads to this data.
-    pub owns_data: bool,
-}
-
-/// Whether the kubelet sees a manifest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum ManifestState {
-    /// It does.
-    Active,
-    /// The member was stopped: its manifest has a name that the kubelet ignores.
-    Parked,
-    /// The host gets a peer's manifest.
-    Absent,
-}
-
-/// Something that is certain to start etcd.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum Starter {
-    /// A unit that runs or is enabled.
-    Unit(String),
-    /// A manifest that a kubelet reads.
-    Manifest(String),
-}
-
 /// A running etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Process {
+pub(crate) struct RunningEtcd {
     pub pid: u32,
     /// What it was started with. Absent: its configuration file has changed since.
     pub settings: Option<Values>,
     /// Whether the supervisor started it.
     pub is_supervised: bool,
-}
-
-/// A socket that listens.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Listener {
-    pub address: String,
-    pub port: u16,
-    pub program: String,
-    pub pid: Option<u32>,
 }
 
 /// Where a member's data is, or will be. Paths are the host's.
@@ -276,37 +198,7 @@ impl HostFacts {
     }
 }
 
-impl Supervisor {
-    /// Where a path in etcd's settings is on the host. `None`: it exists only inside a container.
-    pub(crate) fn host_path(&self, path: &str) -> Option<String> {
-        match self {
-            Self::Kubelet(kubelet) => Mount::on_host(&kubelet.mounts, path),
-            Self::Unit(unit) if !path.starts_with('/') => {
-                Some(format!("{}/{path}", unit.working_directory.trim_end_matches('/')))
-            }
-            Self::Unit(_) | Self::Unknown => Some(path.to_owned()),
-        }
-    }
-
-    /// Its unit or its manifest.
-    pub(crate) fn name(&self) -> Option<&str> {
-        match self {
-            Self::Unit(unit) => Some(&unit.name),
-            Self::Kubelet(kubelet) => Some(&kubelet.manifest),
-            Self::Unknown => None,
-        }
-    }
-
-    /// Who runs etcd.
-    pub(crate) fn user(&self) -> &str {
-        match self {
-            Self::Unit(unit) => &unit.user,
-            Self::Kubelet(_) | Self::Unknown => "root",
-        }
-    }
-}
-
-impl Machine {
+impl HostIdentity {
     /// Whether a process here can listen on an address. Names and unknown addresses pass.
     pub(crate) fn has_address(&self, host: &str) -> bool {
         let Ok(address) = host.parse::<std::net::IpAddr>() else { return true };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::hosts::{Certificate, Listener};
+use crate::hosts::Certificate;
 use crate::json::is_default;
 use crate::version::Version;
 
@@ -60,6 +60,15 @@ pub(crate) enum FileState {
     Readable,
     /// It can be read, and begins with this certificate.
     Certificate(Certificate),
+}
+
+/// A socket that listens.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Listener {
+    pub address: String,
+    pub port: u16,
+    pub program: String,
+    pub pid: Option<u32>,
 }
 
 /// The result of opening a connection.

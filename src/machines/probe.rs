@@ -27,7 +27,7 @@ use futures_util::future::join_all;
 use crate::finding::Finding;
 use crate::hosts::{HostFacts, Hosts, Supervisor};
 use crate::machines::ssh::Ssh;
-use crate::machines::wanted::{Model, Wanted, data_dir, wal_dir};
+use crate::machines::wanted::{ModelPeer, Wanted, data_dir, wal_dir};
 use crate::member::Name;
 use crate::observation::Observation;
 use crate::topology::Topology;
@@ -180,7 +180,7 @@ impl Members<'_> {
         let model = target
             .entry
             .as_ref()
-            .and_then(|it| Model::choose(it, self.topology, self.live, &self.hosts));
+            .and_then(|it| ModelPeer::choose(it, self.topology, self.live, &self.hosts));
         if let Some((entry, template)) =
             target.entry.as_ref().zip(model.as_ref().and_then(|it| self.template(it, inventory)))
         {
@@ -214,7 +214,7 @@ impl Members<'_> {
     }
 
     /// The peer's manifest as it would be on this host, if the peer is a static pod.
-    fn template(&self, model: &Model<'_>, inventory: &Inventory<'_>) -> Option<Template> {
+    fn template(&self, model: &ModelPeer<'_>, inventory: &Inventory<'_>) -> Option<Template> {
         let Supervisor::Kubelet(peer) = &model.facts.supervisor else { return None };
         let text = self.manifests.get(&(model.host.to_owned(), peer.manifest.clone()))?;
         let (peers_folder, name) = peer.manifest.rsplit_once('/')?;

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use crate::action::HostTask;
 use crate::finding::Finding;
-use crate::machines::script::{Host, Origin, Runner, Script};
+use crate::machines::script::{Host, MoveSource, Runner, Script};
 use crate::machines::{Job, Machines, SCRIPT_TIMEOUT, program_path};
 use crate::url::Urls;
 
@@ -22,7 +22,7 @@ impl Machines {
         (host.runner, host.wal_dir, host.is_disabled) = (Some(Runner::Process), None, true);
         let is_move = matches!(job.task, HostTask::MoveData { .. });
         let from = Some(text(found.clone().unwrap_or_default()));
-        host.origin = is_move.then_some(Origin { host: None, data_dir: from, wal_dir: None });
+        host.origin = is_move.then_some(MoveSource { host: None, data_dir: from, wal_dir: None });
         host.data_dir = Some(text(found.filter(|_| !is_move).unwrap_or(home)));
         host.etcd = Some(program_path(&self.folder, &process.etcd).display().to_string());
         host.etcdplan = env::current_exe().ok().map(|path| path.display().to_string());

@@ -8,11 +8,13 @@ use std::collections::BTreeSet;
 
 use crate::action::{DataLocation, HostTask};
 use crate::finding::{Finding, Severity, code};
-use crate::hosts::{DataState, Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site};
+use crate::hosts::{
+    DataState, Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site, unchecked,
+};
 use crate::machines::Job;
 use crate::machines::approved::still_to_write;
 use crate::machines::checks::{self, Start};
-use crate::machines::wanted::{Model, Wanted};
+use crate::machines::wanted::{ModelPeer, Wanted};
 use crate::member::Health;
 use crate::observation::LiveMember;
 use crate::plan::Plan;
@@ -95,7 +97,7 @@ impl Reviewer<'_> {
                 Err(why) if live.health.may_run() && jobs().next().is_some() => {
                     findings.push(why.clone());
                 }
-                Err(why) => findings.push(unchecked(why.clone())),
+                Err(why) => findings.push(unchecked(why)),
                 Ok(facts) => {
                     let is_started = jobs().any(Job::starts);
                     let forced = checks::forced(&site.host, &live.to_string(), facts)
@@ -165,7 +167,7 @@ impl Reviewer<'_> {
             self.jobs.iter().rev().filter(|job| job.keeps_down() && members.insert(&job.member));
         let findings = last.filter_map(|job| match self.facts(job) {
             Ok(facts) => checks::stays_down(job, facts),
-            Err(why) => Some(unchecked(why)),
+            Err(why) => Some(unchecked(&why)),
         });
         findings.collect()
     }
@@ -179,7 +181,8 @@ impl Reviewer<'_> {
     ) -> Vec<SettingChange> {
         let Self { plan, hosts, .. } = self;
         let entry = job.entry.as_ref().filter(|_| job.is_new());
-        let model = entry.and_then(|entry| Model::choose(entry, &plan.topology, &plan.base, hosts));
+        let model =
+            entry.and_then(|entry| ModelPeer::choose(entry, &plan.topology, &plan.base, hosts));
         let wanted = Wanted::new(job, facts, model.as_ref());
         let (mut values, mut changes) = (wanted.effective(facts), wanted.changes(facts));
         if let Some(approved) =
@@ -240,11 +243,6 @@ impl Reviewer<'_> {
         };
         site.facts().map_err(Clone::clone)
     }
-}
-
-/// The warning for a check that could not run.
-fn unchecked(why: Finding) -> Finding {
-    as_warning("W0510", why)
 }
 
 fn as_warning(code: &'static str, finding: Finding) -> Finding {

@@ -15,7 +15,7 @@ use crate::machines::job::Job;
 
 use parts::{Part, Recipe};
 
-pub(super) use host::{FileWrite, Host, Origin, Runner};
+pub(super) use host::{FileWrite, Host, MoveSource, Runner};
 
 /// What runs on a host, as root.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +57,8 @@ impl Script {
 
     /// The script that a move runs on its source host, so that etcd does not start there again.
     fn at_source(job: &Job, host: &Host) -> Option<Self> {
-        let Origin { data_dir, wal_dir, .. } = host.origin.clone().filter(|_| !host.is_disabled)?;
+        let MoveSource { data_dir, wal_dir, .. } =
+            host.origin.clone().filter(|_| !host.is_disabled)?;
         let stop = job.stop_before().filter(|_| matches!(job.task, HostTask::MoveData { .. }))?;
         let source = Host { data_dir, wal_dir, ..host.clone() };
         Some(Self::assemble(&Recipe::leave_source(&source), &stop, &source))

@@ -16,7 +16,7 @@ use crate::settings::{Key, Mount, Syntax, Values};
 use crate::version::Version;
 
 pub(super) use listeners::{LISTENERS, urls};
-pub(super) use model::Model;
+pub(super) use model::ModelPeer;
 use renaming::Renaming;
 
 /// etcd reads these only at a member's first start, unlike `ETCD_INITIAL_ELECTION_TICK_ADVANCE`.
@@ -38,7 +38,7 @@ pub(super) struct Wanted {
 }
 
 impl Wanted {
-    pub(super) fn new(job: &Job, facts: &HostFacts, model: Option<&Model<'_>>) -> Self {
+    pub(super) fn new(job: &Job, facts: &HostFacts, model: Option<&ModelPeer<'_>>) -> Self {
         let settings = job.settings().into_iter();
         let mut values: Values =
             settings.map(|(name, value)| (Key::from_variable(&name), value)).collect();
@@ -52,7 +52,7 @@ impl Wanted {
             values.entry(key).or_insert(value);
         }
         let asked = job.entry.iter().flat_map(variables).map(|(key, _)| key).collect();
-        let mut wanted = Self { values, asked, like: model.and_then(Model::syntax) };
+        let mut wanted = Self { values, asked, like: model.and_then(ModelPeer::syntax) };
         if matches!(facts.supervisor, Supervisor::Kubelet(_)) {
             wanted.add_pod_settings(job, facts);
         }

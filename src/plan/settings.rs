@@ -15,13 +15,13 @@ const REASON: &str = "its settings differ from the file";
 
 /// What `--sync-settings` asks for. A change of settings is a restart whose diff is in the section `hosts`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Sync {
+pub(crate) struct SettingsSync {
     pub restarts: BTreeSet<Name>,
     /// The running members whose settings were not seen, so that nobody knows whether they differ.
     refusals: Vec<Finding>,
 }
 
-impl Sync {
+impl SettingsSync {
     /// Every member that differs. One that is down is started only if an unfinished apply has restarted it: its
     /// new settings may be why it is down.
     pub(crate) fn new(topology: &Topology, recording: &Recording) -> Self {
@@ -73,7 +73,7 @@ impl Document {
     }
 
     /// This plan as one of `--sync-settings`. `asked` are the members that `--restart` names.
-    pub(crate) fn with_sync(mut self, sync: Sync, asked: &BTreeSet<Name>) -> Self {
+    pub(crate) fn with_sync(mut self, sync: SettingsSync, asked: &BTreeSet<Name>) -> Self {
         let restarts = self.plan.changes.iter_mut().filter(|it| it.kind == ChangeKind::Restart);
         for change in restarts.filter(|change| !asked.contains(&change.member)) {
             change.reason = REASON.into();

@@ -4,7 +4,7 @@ use clap::Args;
 
 #[derive(Clone, Copy, Debug, Default, Args)]
 #[command(next_help_heading = "Machines")]
-pub(in crate::cli) struct Settings {
+pub(in crate::cli) struct HostFlags {
     /// Also check the machines, and compare their settings with the file
     #[arg(long)]
     pub check_hosts: bool,
@@ -13,7 +13,7 @@ pub(in crate::cli) struct Settings {
     pub sync_settings: bool,
 }
 
-impl Settings {
+impl HostFlags {
     pub(in crate::cli) const fn need_hosts(self) -> bool {
         self.check_hosts || self.sync_settings
     }

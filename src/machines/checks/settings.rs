@@ -3,7 +3,7 @@
 use crate::finding::Finding;
 use crate::hosts::{HostFacts, SettingChange};
 use crate::machines::checks::Start;
-use crate::machines::wanted::{LISTENERS, Model};
+use crate::machines::wanted::{LISTENERS, ModelPeer};
 use crate::settings::Key;
 use crate::topology::SettingsPolicy;
 
@@ -92,7 +92,7 @@ pub(in crate::machines) fn changes_warning(
 /// A new member keeps what its host has set. Paths and listeners may well differ between hosts.
 pub(in crate::machines) fn unlike_its_peer(
     start: &Start<'_>,
-    model: &Model<'_>,
+    model: &ModelPeer<'_>,
 ) -> Option<Finding> {
     let asked = start.job.entry.as_ref().map(|entry| &entry.host.env)?;
     let peers = model.rewritten(start.facts);

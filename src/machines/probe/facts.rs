@@ -1,6 +1,6 @@
 //! Turns the raw evidence about a member into facts, which hold no secret.
 
-use crate::hosts::{HostFacts, ManifestState, Process, Supervisor, variables};
+use crate::hosts::{HostFacts, ManifestState, RunningEtcd, Supervisor, variables};
 use crate::machines::probe::Target;
 use crate::machines::probe::choice::Choice;
 use crate::machines::probe::evidence::{RawDirectory, RawProcess};
@@ -41,7 +41,7 @@ impl Inventory<'_> {
             }
         }
         let wanted = target.entry.as_ref().map(variables).unwrap_or_default();
-        facts.process = process.map(|process| Process {
+        facts.process = process.map(|process| RunningEtcd {
             pid: process.pid,
             settings: self.running(process, facts.stored.as_ref(), &wanted),
             is_supervised: own.is_some_and(|own| supervises(own, process)),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::Finding;
-use crate::hosts::{Listener, Machine};
+use crate::hosts::{HostIdentity, Listener};
 use crate::machines::probe::evidence::{self, RawDirectory, RawProcess, UnitState};
 use crate::machines::probe::installation::{Installation, Template};
 use crate::machines::probe::kubelet;
@@ -23,7 +23,7 @@ pub(in crate::machines) struct Directories {
 
 pub(super) struct Inventory<'a> {
     pub session: Session<'a>,
-    pub machine: Machine,
+    pub machine: HostIdentity,
     /// The host's clock, in seconds since 1970.
     pub time: i64,
     pub manager: Manager,
@@ -69,7 +69,7 @@ impl<'a> Inventory<'a> {
             .await?;
         let mut inventory = Self {
             session,
-            machine: Machine {
+            machine: HostIdentity {
                 name: get("name").to_owned(),
                 addresses: evidence::addresses(&addresses),
             },

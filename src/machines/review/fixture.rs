@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::{Review, review};
 use crate::diff::Requests;
 use crate::hosts::{
-    Certificate, DataDirectory, DataState, FileState, HostFacts, Hosts, Kubelet, Machine,
-    ManifestState, Owner, Process, Readiness, Seen, Site, Supervisor, Unit,
+    Certificate, DataDirectory, DataState, FileState, HostFacts, HostIdentity, Hosts, Kubelet,
+    ManifestState, Owner, Readiness, RunningEtcd, Seen, Site, Supervisor, Unit,
 };
 use crate::observation::Observation;
 use crate::plan::{self, Plan, PlanOptions};
@@ -159,7 +159,7 @@ fn host(number: usize, owner: Option<Owner>) -> HostFacts {
         Certificate { begins: 0, expires: 200, names: vec![address.clone()], is_for_clients: true };
     let path = format!("/data/m{number}");
     HostFacts {
-        machine: Machine {
+        machine: HostIdentity {
             name: format!("node{number}"),
             addresses: BTreeMap::from([
                 ("eth0".to_owned(), vec![address]),
@@ -173,7 +173,7 @@ fn host(number: usize, owner: Option<Owner>) -> HostFacts {
             owns_data: true,
             ..Unit::default()
         }),
-        process: owner.map(|_| Process {
+        process: owner.map(|_| RunningEtcd {
             pid: 7,
             settings: Some(stored.values()),
             is_supervised: true,

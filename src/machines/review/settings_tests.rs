@@ -2,7 +2,7 @@
 
 use super::fixture::Bed;
 use super::review;
-use crate::plan::settings::Sync;
+use crate::plan::settings::SettingsSync;
 use crate::recording::Recording;
 use crate::settings::Key;
 
@@ -97,7 +97,7 @@ fn sync_restarts_each_member_that_differs_now_or_at_its_next_start() {
     let restarts = |bed: &Bed| {
         let mut recording = Recording::from(bed.live.clone());
         recording.evidence.hosts = Some(bed.hosts.clone());
-        Sync::new(&bed.topology, &recording)
+        SettingsSync::new(&bed.topology, &recording)
             .restarts
             .iter()
             .map(ToString::to_string)

@@ -16,7 +16,7 @@ pub(in crate::machines) struct Host {
     /// Whether a probe has found nothing that names the data directory.
     pub is_guess: bool,
     /// Where a move takes the data from.
-    pub origin: Option<Origin>,
+    pub origin: Option<MoveSource>,
     /// What etcd is started with, for a script that compares and writes settings itself.
     pub settings: BTreeMap<String, String>,
     /// Whether it may write them.
@@ -43,7 +43,7 @@ pub(in crate::machines) enum Runner {
 
 /// The place that data is moved from.
 #[derive(Clone, Debug, Default)]
-pub(in crate::machines) struct Origin {
+pub(in crate::machines) struct MoveSource {
     /// `None`: the same host.
     pub host: Option<String>,
     pub data_dir: Option<String>,

@@ -1,6 +1,6 @@
 //! The URLs that a member listens on: those of the topology file, and the further ones that it or its peer has.
 
-use crate::hosts::{HostFacts, Machine, covers};
+use crate::hosts::{HostFacts, HostIdentity, covers};
 use crate::machines::Job;
 use crate::member::Health;
 use crate::settings::{Key, Values};
@@ -67,7 +67,7 @@ struct Side<'a> {
 }
 
 impl Side<'_> {
-    fn merge(&self, present: &Urls, is_default: bool, machine: &Machine) -> Urls {
+    fn merge(&self, present: &Urls, is_default: bool, machine: &HostIdentity) -> Urls {
         let is_given_up = |url: &Url| {
             self.before.is_some_and(|before| before.contains(url)) && !self.wanted.contains(url)
         };

@@ -1,7 +1,7 @@
 //! The peer that a new member takes after.
 
 use crate::diff::pair::fits;
-use crate::hosts::{HostFacts, Hosts, Machine, Owner};
+use crate::hosts::{HostFacts, HostIdentity, Hosts, Owner};
 use crate::machines::wanted::{LISTENERS, Renaming, urls};
 use crate::observation::{LiveMember, Observation};
 use crate::secret;
@@ -11,7 +11,7 @@ use crate::url::{Url, Urls};
 
 /// A live member whose settings an entry inherits.
 #[derive(Clone, Debug)]
-pub(in crate::machines) struct Model<'a> {
+pub(in crate::machines) struct ModelPeer<'a> {
     pub member: &'a LiveMember,
     pub host: &'a str,
     pub facts: &'a HostFacts,
@@ -20,7 +20,7 @@ pub(in crate::machines) struct Model<'a> {
     others: Vec<Values>,
 }
 
-impl<'a> Model<'a> {
+impl<'a> ModelPeer<'a> {
     /// The member that the entry replaces, else one that leaves, else the leader, else any. The choice does
     /// not depend on the plan, so that a probe can look for the files that the entry will need.
     pub(in crate::machines) fn choose(
@@ -85,7 +85,7 @@ impl<'a> Model<'a> {
     }
 
     /// Turns this peer's names and addresses into those of the entry and its host.
-    pub(in crate::machines) fn renaming(&self, to: &Machine) -> Renaming {
+    pub(in crate::machines) fn renaming(&self, to: &HostIdentity) -> Renaming {
         let from = &self.facts.machine;
         let short = |name: &'_ str| name.split('.').next().unwrap_or(name).to_owned();
         let mut renaming = Renaming::default();

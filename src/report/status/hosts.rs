@@ -3,8 +3,8 @@
 use serde::Serialize;
 
 use crate::amount::Size;
-use crate::finding::{Finding, Severity};
-use crate::hosts::{FileState, HostFacts, Hosts, Site};
+use crate::finding::Finding;
+use crate::hosts::{FileState, HostFacts, Hosts, Site, unchecked};
 use crate::member::MemberId;
 use crate::observation::Observation;
 use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
@@ -56,11 +56,7 @@ impl HostStatus {
                 certificate_days: certificate_days(facts),
                 ..unseen
             },
-            Err(why) => {
-                let warning =
-                    Finding { severity: Severity::Warning, code: "W0510".into(), ..why.clone() };
-                Self { failure: Some(warning), ..unseen }
-            }
+            Err(why) => Self { failure: Some(unchecked(why)), ..unseen },
         }
     }
 }
