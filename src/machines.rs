@@ -220,7 +220,19 @@ impl Machines {
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        let job = &self.revealed(job);
+        let mut say = |line: Text| say(self.secrets.hide(&line));
+        self.perform_revealed(&self.revealed(job), &mut say).await.map_err(|failed| Finding {
+            message: self.secrets.hide(&failed.message),
+            details: failed.details.iter().map(|line| self.secrets.hide(line)).collect(),
+            ..failed
+        })
+    }
+
+    async fn perform_revealed(
+        &self,
+        job: &Job,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
         if let Some(ssh) = &self.ssh {
             return Box::pin(self.perform_over_ssh(ssh, job, say)).await;
         }

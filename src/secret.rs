@@ -7,7 +7,7 @@ use std::fmt;
 
 use crate::member::Name;
 use crate::settings::{Key, Values};
-use crate::text::without_userinfo;
+use crate::text::{Text, without_userinfo};
 use crate::topology::{MemberSpec, Topology};
 
 /// What stands for the value that the topology file has.
@@ -86,6 +86,16 @@ impl Secrets {
         entry
     }
 
+    /// A line from a host or a program, which may quote its settings, without these values.
+    pub(crate) fn hide(&self, line: &Text) -> Text {
+        let all = self.members.values().chain([&self.defaults]);
+        let values =
+            all.flat_map(|variables| variables.env.values().chain(variables.vars.values()));
+        // A very short value is in every line.
+        let values = values.filter(|value| value.len() >= 4);
+        values.fold(line.as_str().to_owned(), |line, value| line.replace(value, WITHHELD)).into()
+    }
+
     /// The topology with its values.
     pub(crate) fn reveal_all(&self, topology: &Topology) -> Topology {
         let members = topology.members.iter().map(|entry| self.reveal(entry)).collect();
@@ -134,6 +144,17 @@ impl fmt::Debug for Secrets {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_value_goes_to_its_member_and_nowhere_else() {
+        let mut topology: Topology = "m1".parse().unwrap();
+        topology.members[0].host.env.insert("S3_PASSWORD".into(), "hunter2".into());
+        let whole = topology.clone();
+        let secrets = Secrets::withhold(&mut topology);
+        assert_eq!(first_withheld(&topology), Some("S3_PASSWORD"));
+        assert_eq!(secrets.reveal_all(&topology), whole);
+        assert_eq!(secrets.hide(&"bad value hunter2".into()).as_str(), "bad value (withheld)");
+    }
 
     #[test]
     fn names_and_urls_give_a_secret_away() {
