@@ -38,6 +38,9 @@ pub(crate) struct Readiness {
     /// A folder above the data or the log that is closed to the unit's user.
     #[serde(skip_serializing_if = "is_default")]
     pub closed_folder: Option<String>,
+    /// The folder above the data or the log, if it is not there.
+    #[serde(skip_serializing_if = "is_default")]
+    pub missing_folder: Option<String>,
     /// The files that etcd reads, by their paths on the host.
     pub files: BTreeMap<String, FileState>,
     /// The sockets on the ports that etcd listens on.

@@ -29,6 +29,10 @@ pub(crate) const ALL: &[(&str, fn())] = &[
         evidence::a_restart_without_its_settings_is_no_success,
     ),
     ("a setting that stops etcd is corrected", evidence::a_setting_that_stops_etcd_is_corrected),
+    (
+        "a member with only its log left is replaced",
+        evidence::a_member_with_only_its_log_is_replaced,
+    ),
     ("a unit of another name is disabled", supervisors::a_unit_of_another_name_is_disabled),
     ("a unit in a crash loop is disabled", supervisors::a_unit_in_a_crash_loop_is_disabled),
     ("the wrapper of another cluster is left alone", supervisors::another_wrapper_is_left_alone),

@@ -94,7 +94,14 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
         let problem = format!("{user} cannot use `{folder}`, which leads to the data or the log");
         start.refusal(problem).help("give it the owner and mode that it has on the other members")
     });
-    foreign.chain(closed).collect()
+    let missing = readiness.missing_folder.iter().filter(|_| start.job.is_new()).map(|folder| {
+        Finding::warning(
+            "W0521",
+            format!("`{}`: `{folder}` is not there, and will be made", start.host()),
+        )
+        .detail("if it is to be a disk of its own, that is not mounted")
+    });
+    foreign.chain(closed).chain(missing).collect()
 }
 
 /// The leader sends its whole database, which takes extra space until the member has applied it.

@@ -70,6 +70,7 @@ impl Inventory<'_> {
             used_kib: space.all("du").filter_map(|line| number(line, 0)).sum(),
             free_kib: space.get("df").and_then(|line| number(line, 3)),
             foreign_file: space.get("foreign").map(str::to_owned),
+            missing_folder: space.get("missing").map(str::to_owned),
             closed_folder: space.get("closed").map(str::to_owned),
             files: paths
                 .into_iter()

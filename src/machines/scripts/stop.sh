@@ -10,6 +10,9 @@ if [ "$IS_DISABLED" = no ]; then
   [ -z "$doubt" ] || (supervisor_is_known) 2>&1 || true
   disable_supervisor
   if [ -z "$doubt" ]; then note=$CONFIRMED; else note=$DOUBTED; fi
+  # Only a separate log may be left, and the note needs its folder.
+  [ -e "$DATA_DIR/member" ] || [ "$(data)" = "no data" ] ||
+    { mkdir -p "$DATA_DIR/member" && chown --reference="$DATA_DIR" "$DATA_DIR/member"; } || true
   # A full or broken disk must not keep etcd running.
   [ ! -e "$DATA_DIR/member" ] || printf %s "$doubt" >"$DATA_DIR/$note" || echo "cannot write $DATA_DIR/$note"
 fi

@@ -78,6 +78,19 @@ pub(super) fn a_setting_that_stops_etcd_is_corrected() {
     assert!(sync("", 0).contains("0 added, 1 changed"));
 }
 
+/// The log has a disk of its own, which is not there at first. Then the other disk is lost.
+pub(super) fn a_member_with_only_its_log_is_replaced() {
+    let file = variant("");
+    let text = fs::read_to_string(&file).unwrap();
+    let replace = ["apply", "-f", &file, "--replace", "h4", "--yes"];
+    fs::write(&file, text.replace("name: h4\n", "name: h4\n    host: { walDir: /fast/wal }\n"))
+        .unwrap();
+    assert!(etcdplan(&replace, 0).1.contains("`/fast` is not there"));
+    run(4, "systemctl stop etcd; rm -r /var/lib/etcd/default/member; ls /fast/wal/*.wal");
+    let (_, told) = etcdplan(&replace, 0);
+    assert!(!told.contains("W0514"), "{told}");
+}
+
 /// The path of a copy of the topology file with one more line.
 fn variant(line: &str) -> String {
     let file = folder().join("variant.yaml");

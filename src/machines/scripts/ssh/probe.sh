@@ -101,6 +101,9 @@ space() {
   disk=$(existing "$1")
   df -P -k "$disk" | sed -n '2s/^/df /p'
   [ ! -e "$1/member" ] || du -H -s -k "$1/member" ${2:+"$2"} | sed 's/^/du /'
+  for folder in "${1%/}" ${2:+"${2%/}"}; do
+    [ -e "${folder%/*}/" ] || [ "${folder%/*}" = "${1%/}" ] || printf 'missing %s\n' "${folder%/*}"
+  done
   [ "$user" != root ] || return 0
   find -L "$1/member" ${2:+"$2"} -name lost+found -prune -o ! -user "$user" ! -name 'supervisor-*' -printf 'foreign %p\n' -quit
   folder=$(existing "$(dirname "$1")")
