@@ -230,12 +230,19 @@ impl Survey {
 
 /// Detects a second cluster bootstrapped by members that lost their disks: etcd generates the same ids again.
 pub fn second_cluster(disks: &BTreeMap<Name, Option<Disk>>) -> Result<(), Finding> {
+    let disks = disks.iter().filter_map(|(name, disk)| Some((name, disk.as_ref()?)));
+    same_beginning(disks.filter_map(|(name, disk)| {
+        Some((disk.cluster, disk.log.beginning?, format!("`{name}` up to {}", disk.log.end())))
+    }))
+}
+
+/// [`second_cluster`], for the cluster id, the [`Log::beginning`] and a description of each log.
+pub(crate) fn same_beginning(
+    logs: impl Iterator<Item = (ClusterId, (u64, u32), String)>,
+) -> Result<(), Finding> {
     let mut clusters = BTreeMap::<_, Vec<String>>::new();
-    for (name, disk) in disks.iter().filter_map(|(name, disk)| Some((name, disk.as_ref()?))) {
-        if let Some(first) = disk.log.beginning {
-            let reach = format!("`{name}` up to {}", disk.log.end());
-            clusters.entry((disk.cluster, first)).or_default().push(reach);
-        }
+    for (cluster, beginning, described) in logs {
+        clusters.entry((cluster, beginning)).or_default().push(described);
     }
     let ids: BTreeSet<_> = clusters.keys().map(|(id, _)| id).collect();
     if ids.len() == clusters.len() {

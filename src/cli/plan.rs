@@ -176,15 +176,13 @@ pub(super) async fn plan_live(
         live.evidence.hosts = hosts::for_plan(wanted, &live).await?;
     }
     let plan = build(wanted, &live, requests, flags);
-    if !flags.need_hosts() || !plan.applyable {
+    if has_ssh || !flags.check_hosts || !plan.applyable {
         return Ok(plan);
     }
     let (Ok(mut findings) | Err(mut findings)) =
-        wanted.machines()?.check_disks(&plan.rest(&live.live)).await;
-    if !has_ssh {
-        let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
-        findings.push(Finding::warning("W0510", message));
-    }
+        wanted.machines()?.check(&plan.rest(&live.live)).await;
+    let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
+    findings.push(Finding::warning("W0510", message));
     Ok(plan.with_findings(findings))
 }
 

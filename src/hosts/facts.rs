@@ -82,6 +82,9 @@ pub(crate) struct DataDirectory {
     /// Whose log is there.
     #[serde(skip_serializing_if = "is_default")]
     pub owner: Option<Owner>,
+    /// The index and checksum of the log's first request, which tell two clusters with one id apart.
+    #[serde(skip_serializing_if = "is_default")]
+    pub beginning: Option<(u64, u32)>,
 }
 
 /// What a data directory holds.

@@ -21,7 +21,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use crate::finding::Finding;
-use crate::hosts::Owner;
+use crate::hosts::{DataDirectory, Owner};
 use crate::member::ClusterId;
 use crate::survey::{Disk, DiskState, Flaw, ListedMember, Log};
 use crate::v2::{Inspection, V2Keys};
@@ -49,9 +49,11 @@ pub(crate) fn inspection(
     Ok(Directories::find(data_dir, wal_dir)?.map(|(_, found)| found))
 }
 
-/// Whose log begins with these bytes.
-pub(super) fn log_owner(beginning: &[u8]) -> Option<Owner> {
-    Wal::owner_in(beginning).map(|(member, cluster)| Owner { member, cluster })
+/// A data directory with what the first bytes of its log show.
+pub(super) fn with_log(directory: DataDirectory, head: &[u8]) -> DataDirectory {
+    let wal = Wal::read_head(head);
+    let owner = wal.owner.map(|(member, cluster)| Owner { member, cluster });
+    DataDirectory { owner, beginning: wal.log.beginning, ..directory }
 }
 
 /// The name that a recovery gives to the `member` directory and to a separate WAL directory (`put_aside.sh`).

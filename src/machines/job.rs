@@ -6,7 +6,7 @@ use prost::encoding::encode_varint;
 
 use crate::action::{Action, DataLocation, HostTask, Kind};
 use crate::hosts::variables;
-use crate::member::{ClusterId, Name};
+use crate::member::{ClusterId, Health, Name};
 use crate::observation::{LiveMember, Observation};
 use crate::plan::{Plan, Step};
 use crate::topology::MemberSpec;
@@ -152,6 +152,11 @@ impl Job {
     /// forgotten its votes.
     pub fn is_new(&self) -> bool {
         self.live.as_ref().is_none_or(|live| live.name.is_none())
+    }
+
+    /// Whether its member is listed, and known to be down.
+    pub(super) fn is_for_the_dead(&self) -> bool {
+        self.live.as_ref().is_some_and(|live| live.health == Health::Dead)
     }
 
     /// Whether the job starts or restarts etcd.

@@ -10,7 +10,7 @@ use crate::hosts::{HostFacts, Hosts, MemberChanges};
 use crate::machines::checks::Start;
 use crate::machines::facts::{Check, Facts};
 use crate::machines::{Job, Machines, probe, review};
-use crate::member::{Health, MemberId};
+use crate::member::MemberId;
 use crate::observation::Observation;
 use crate::plan::{Plan, Step};
 use crate::settings::{Key, Values};
@@ -32,16 +32,12 @@ impl Machines {
         plan: &Plan,
         approved: Option<&[MemberChanges]>,
     ) -> Result<Vec<Finding>, Vec<Finding>> {
-        let (disks, gathered) =
-            tokio::join!(self.check_disks(plan), self.probe_all(&plan.topology, &plan.base));
-        let mut findings = disks?;
-        let Some(gathered) = gathered else { return permit(findings) };
+        let Some(gathered) = self.probe_all(&plan.topology, &plan.base).await else {
+            return self.check_without_ssh(plan).await;
+        };
         let review = review(plan, &gathered.hosts, approved);
-        findings.extend(if approved.is_some() {
-            review.findings.clone()
-        } else {
-            review.with_diffs()
-        });
+        let findings =
+            if approved.is_some() { review.findings.clone() } else { review.with_diffs() };
         self.approved = Some(approved.map_or(review.settings, <[_]>::to_vec));
         self.gathered = gathered;
         permit(findings)
@@ -52,26 +48,22 @@ impl Machines {
         Some(self.probe_all(&self.topology, live).await?.hosts)
     }
 
-    /// The checks that read data directories, and all those of the drivers that see no hosts.
-    pub(crate) async fn check_disks(&self, plan: &Plan) -> Result<Vec<Finding>, Vec<Finding>> {
-        let jobs = Job::all(plan);
-        let is_dead =
-            |job: &&Job| job.live.as_ref().is_some_and(|live| live.health == Health::Dead);
-        let mut findings = Vec::new();
+    /// What the other drivers can check: data directories, and what this machine passes on to etcd.
+    async fn check_without_ssh(&self, plan: &Plan) -> Result<Vec<Finding>, Vec<Finding>> {
+        let (jobs, mut findings) = (Job::all(plan), Vec::new());
         // A dead member's disk may be the last copy of the original cluster, if a second one replaced it.
-        if jobs.iter().any(|job| is_dead(&job)) {
+        if jobs.iter().any(Job::is_for_the_dead) {
             let what = "whether all data is from the same cluster";
             let (disks, unchecked) = self.disks_to_check(&plan.topology, what).await;
             second_cluster(&disks)?;
             findings.extend(unchecked);
         }
-        if self.ssh.is_none() {
-            // Check only dead members: a running member evidently has its data.
-            let looks = join_all(jobs.iter().filter(is_dead).map(|job| self.check_data(job))).await;
-            let forced = join_all(jobs.iter().map(|job| self.check_not_forced(job))).await;
-            findings.extend(looks.into_iter().chain(forced).filter_map(Result::err));
-        }
-        Ok(findings)
+        // Check only dead members: a running member evidently has its data.
+        let dead = jobs.iter().filter(|job| job.is_for_the_dead());
+        let looks = join_all(dead.map(|job| self.check_data(job))).await;
+        let forced = join_all(jobs.iter().map(|job| self.check_not_forced(job))).await;
+        findings.extend(looks.into_iter().chain(forced).filter_map(Result::err));
+        permit(findings)
     }
 
     async fn probe_all(&self, topology: &Topology, live: &Observation) -> Option<probe::Gathered> {

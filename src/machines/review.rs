@@ -18,6 +18,7 @@ use crate::machines::wanted::{ModelPeer, Wanted};
 use crate::member::Health;
 use crate::observation::LiveMember;
 use crate::plan::Plan;
+use crate::survey::same_beginning;
 use crate::topology::SettingsPolicy;
 
 /// What the hosts mean for a plan.
@@ -33,6 +34,7 @@ pub(crate) fn review(plan: &Plan, hosts: &Hosts, approved: Option<&[MemberChange
     let reviewer = Reviewer { plan, hosts, jobs: Job::all(plan) };
     let mut review = Review { findings: reviewer.of_members(), settings: Vec::new() };
     review.findings.extend(reviewer.of_stops());
+    review.findings.extend(reviewer.of_logs().err());
     for job in reviewer.jobs.iter().filter(|job| job.starts()) {
         let changes = match reviewer.facts_before(job) {
             Ok(facts) => reviewer.of_start(job, &facts, approved, &mut review.findings),
@@ -158,6 +160,19 @@ impl Reviewer<'_> {
                 .detail("neither stored settings nor a process of it were found")
         });
         [differs, pending, unknown].into_iter().flatten().collect()
+    }
+
+    /// A dead member's disk may be the last copy of the original cluster, if a second one has replaced it.
+    fn of_logs(&self) -> Result<(), Finding> {
+        let sites = self.hosts.0.iter().filter(|_| self.jobs.iter().any(Job::is_for_the_dead));
+        same_beginning(sites.filter_map(|site| {
+            let data = &site.facts().ok()?.data;
+            Some((
+                data.owner?.cluster,
+                data.beginning?,
+                format!("`{}` on `{}`", data.path, site.host),
+            ))
+        }))
     }
 
     /// A member's last job decides, because its data is taken after it is stopped.

@@ -48,11 +48,11 @@ impl Wal {
         Self::read_records(dir, &mut |_, _| ())
     }
 
-    /// The member and cluster that the first bytes of a segment name.
-    pub(super) fn owner_in(beginning: &[u8]) -> Option<(MemberId, ClusterId)> {
+    /// Reads as much of a log as its first bytes have.
+    pub(super) fn read_head(head: &[u8]) -> Self {
         let mut wal = Self::default();
-        wal.read_segment(beginning, &mut |_, _| ());
-        wal.owner
+        wal.read_segment(head, &mut |_, _| ());
+        wal
     }
 
     /// Like `read`, but also passes each record's kind and data to `pass_on`.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::hosts::{DataDirectory, DataState, Listener};
-use crate::machines::data::log_owner;
+use crate::machines::data::with_log;
 use crate::machines::probe::session::Answer;
 use crate::machines::probe::text::decode;
 use crate::settings::File;
@@ -128,11 +128,10 @@ pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> R
         path: path.to_owned(),
         real_path: answer.get("real").unwrap_or(path).to_owned(),
         wal_dir: wal_dir.map(str::to_owned),
-        is_guess: false,
         state: answer.get("state").and_then(|it| it.parse().ok()).unwrap_or(DataState::Unreadable),
-        owner: log_owner(&log),
+        ..DataDirectory::default()
     };
-    RawDirectory { data, database: answer.get("file").map(str::to_owned) }
+    RawDirectory { data: with_log(data, &log), database: answer.get("file").map(str::to_owned) }
 }
 
 /// The lines of `ip -o address`: `2: eth0    inet 10.0.0.1/24 …`.

@@ -198,6 +198,16 @@ fn a_member_that_no_step_starts_is_checked_for_its_files() {
     assert!(bed.findings().starts_with("W0520: `10.0.0.1`: `/pki/node1.pem` is not there"));
 }
 
+#[test]
+fn the_last_disk_of_the_original_cluster_is_not_given_up() {
+    let mut bed = Bed::replacement();
+    bed.live.members[2].health = Health::Dead;
+    (1..=3).for_each(|number| bed.host(number).data.beginning = Some((5, 1)));
+    assert_eq!(bed.findings(), "");
+    bed.host(3).data.beginning = Some((5, 2));
+    assert!(bed.findings().starts_with("E0487"), "{}", bed.findings());
+}
+
 fn why(why: &str) -> NotUnderstood {
     NotUnderstood { file: FILE.to_owned(), why: why.to_owned() }
 }

@@ -75,7 +75,7 @@ directory() (
   DATA_DIR=$1 WAL_DIR=$2 IDS=
   printf 'real %s\nstate ' "$(readlink -m "$1")"
   data
-  printf 'log %.256s\n' "${begin:-}"
+  printf 'log %s\n' "${begin:-}"
   stat -L -c 'file %d:%i' "$1/member/snap/db"
 )
 
