@@ -15,6 +15,9 @@ pub(crate) struct MemberChanges {
     pub member: Name,
     /// Its host.
     pub host: String,
+    /// For a new static pod: its data directory on the host. Its settings have the container's path.
+    #[serde(rename = "dataDir", default, skip_serializing_if = "Option::is_none")]
+    pub data_dir: Option<String>,
     pub changes: Vec<SettingChange>,
 }
 

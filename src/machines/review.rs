@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use crate::action::{DataLocation, HostTask};
 use crate::finding::{Finding, Severity, code};
 use crate::hosts::{
-    DataState, Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site, unchecked,
+    DataState, Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site, Supervisor, unchecked,
 };
 use crate::machines::Job;
 use crate::machines::approved::still_to_write;
@@ -49,8 +49,13 @@ pub(crate) fn review(plan: &Plan, hosts: &Hosts, approved: Option<&[MemberChange
             }
         };
         if !changes.is_empty() && plan.topology.host.settings == SettingsPolicy::Write {
+            let pod = reviewer
+                .facts(job)
+                .ok()
+                .filter(|it| matches!(it.supervisor, Supervisor::Kubelet(_)));
+            let data_dir = pod.filter(|_| job.is_new()).map(|facts| facts.data.path.clone());
             let (member, host) = (job.member.clone(), job.place().host.clone());
-            review.settings.push(MemberChanges { member, host, changes });
+            review.settings.push(MemberChanges { member, host, data_dir, changes });
         }
     }
     // A host that cannot be reached is reported once, as the worst that it means.

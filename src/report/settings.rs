@@ -10,7 +10,7 @@ pub(super) const TITLE: &str = "Settings";
 
 pub(super) fn section(plan: &Document) -> Option<Section> {
     let mut rows = Vec::new();
-    for MemberChanges { member, host, changes } in plan.settings()? {
+    for MemberChanges { member, host, data_dir, changes } in plan.settings()? {
         for (file, changes) in SettingChange::by_file(changes) {
             rows.push(Row::new(
                 Sign::Same,
@@ -21,6 +21,9 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
                 rows.extend(change.new_line().map(|line| Row::new(Sign::Add, [code(line)])));
             }
         }
+        let volume =
+            data_dir.iter().map(|path| format!("with its data in {} on the host", code(path)));
+        rows.extend(volume.map(|words| Row::new(Sign::Same, [words])));
     }
     let columns = vec![Column::Text("")];
     (!rows.is_empty()).then_some(Section { title: TITLE, depth: Depth::Normal, columns, rows })
