@@ -202,6 +202,7 @@ fn a_member_that_no_step_starts_is_checked_for_its_files() {
 fn the_last_disk_of_the_original_cluster_is_not_given_up() {
     let mut bed = Bed::replacement();
     bed.live.members[2].health = Health::Dead;
+    bed.topology.policy.wipe_removed = true;
     (1..=3).for_each(|number| bed.host(number).data.beginning = Some((5, 1)));
     assert_eq!(bed.findings(), "");
     bed.host(3).data.beginning = Some((5, 2));
