@@ -77,9 +77,9 @@ impl Start<'_> {
         self.run(&READINESS)
     }
 
-    /// The checks of the files that a running etcd reads again.
-    pub(super) fn check_files(&self) -> Vec<Finding> {
-        certificates::are_readable(self)
+    /// What would keep a member that runs from coming back after a reboot.
+    pub(super) fn check_return(&self) -> Vec<Finding> {
+        self.run(&[supervisor::can_start, data::is_the_members, certificates::are_readable])
     }
 
     fn run(&self, checks: &[Check]) -> Vec<Finding> {

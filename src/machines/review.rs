@@ -110,8 +110,8 @@ impl Reviewer<'_> {
                     let forced = checks::forced(&site.host, &live.to_string(), facts)
                         .filter(|_| !is_started);
                     findings.extend(forced.map(|it| as_warning("W0513", it)));
-                    if !is_started {
-                        findings.extend(self.of_files(live, site, facts));
+                    if jobs().next().is_none() && site.entry.is_some() && live.health.may_run() {
+                        findings.extend(self.of_bystander(live, site, facts));
                     }
                     findings.extend(self.of_drift(site, facts, is_started));
                 }
@@ -120,11 +120,14 @@ impl Reviewer<'_> {
         findings
     }
 
-    /// etcd reads its certificate at each handshake, so this may be why a member cannot be reached.
-    fn of_files(&self, live: &LiveMember, site: &Site, facts: &HostFacts) -> Vec<Finding> {
+    /// A member that stays as it is. etcd reads its certificate at each handshake, so this may also show why one
+    /// cannot be reached.
+    fn of_bystander(&self, live: &LiveMember, site: &Site, facts: &HostFacts) -> Vec<Finding> {
         let at = DataLocation { host: site.host.clone(), ..DataLocation::default() };
-        let (job, values) =
-            (&Job::start(live.to_string().into(), at), &facts.settings().unwrap_or_default());
+        let cluster = Some(self.plan.base.cluster_id);
+        let job =
+            &Job { live: Some(live.clone()), cluster, ..Job::start(live.to_string().into(), at) };
+        let values = &facts.settings().unwrap_or_default();
         let start = Start {
             topology: &self.plan.topology,
             members: &[],
@@ -134,7 +137,7 @@ impl Reviewer<'_> {
             changes: &[],
             peers: &[],
         };
-        start.check_files().into_iter().map(|finding| as_warning("W0520", finding)).collect()
+        start.check_return().into_iter().map(|finding| as_warning("W0520", finding)).collect()
     }
 
     fn of_drift(&self, site: &Site, facts: &HostFacts, is_started: bool) -> Vec<Finding> {

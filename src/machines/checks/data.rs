@@ -4,6 +4,7 @@ use crate::finding::Finding;
 use crate::hosts::{DataState, Owner};
 use crate::machines::checks::Start;
 use crate::machines::wanted::data_dir;
+use crate::member::Health;
 use crate::settings::Key;
 
 /// The other checks, and the script's guards, are about the directory that was probed.
@@ -66,6 +67,14 @@ pub(super) fn is_the_members(start: &Start<'_>) -> Vec<Finding> {
         DataState::Whole => Vec::new(),
         DataState::Empty | DataState::EmptyLog | DataState::WithoutLog if job.is_new() => {
             Vec::new()
+        }
+        DataState::Empty
+            if job.live.as_ref().is_some_and(|live| live.health == Health::Healthy) =>
+        {
+            start
+                .refusal(format!("{member} runs, and `{path}` does not have its data"))
+                .help("write where its data is: `host.dataDir`")
+                .into()
         }
         state if job.is_new() => start
             .refusal(format!("`{path}` has {state}"))
