@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::json::is_default;
 use crate::settings::Mount;
+use crate::url::Urls;
 
 /// What starts etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -49,6 +50,9 @@ pub(crate) struct Kubelet {
     /// Further manifests for the same data, such as a backup beside it.
     pub copies: Vec<String>,
     pub mounts: Vec<Mount>,
+    /// The URLs that the kubelet asks whether etcd is well.
+    #[serde(default)]
+    pub probes: Urls,
     /// Whether the manifest is on the host, and leads to this data.
     pub owns_data: bool,
 }

@@ -40,7 +40,7 @@ type Check = fn(&Start<'_>) -> Vec<Finding>;
 /// Without these, the other checks would only repeat the cause in other words.
 const FIRST: [Check; 2] = [supervisor::can_start, settings::are_understood];
 
-const INSTALLATION: [Check; 9] = [
+const INSTALLATION: [Check; 10] = [
     settings::allow_a_start,
     settings::may_be_written,
     data::is_where_etcd_looks,
@@ -50,6 +50,7 @@ const INSTALLATION: [Check; 9] = [
     program::takes_its_flags,
     certificates::are_configured,
     network::can_listen,
+    network::answers_its_probes,
 ];
 
 const READINESS: [Check; 6] = [

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::finding::Finding;
-use crate::hosts::{Listener, Reach};
+use crate::hosts::{Listener, Reach, Supervisor, covers};
 use crate::machines::checks::Start;
 use crate::machines::wanted::{LISTENERS, urls};
 use crate::member::Health;
@@ -32,6 +32,37 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// The kubelet kills an etcd that does not answer its probes, minutes after a start that looked fine.
+pub(super) fn answers_its_probes(start: &Start<'_>) -> Vec<Finding> {
+    let Supervisor::Kubelet(kubelet) = &start.facts.supervisor else { return Vec::new() };
+    let listeners: Vec<_> =
+        LISTENERS.iter().flat_map(|key| urls(start.values, key).to_vec()).collect();
+    let serves = |listener: &Url, probe: &Url| {
+        let is_same_port = (listener.scheme(), listener.port()) == (probe.scheme(), probe.port());
+        let is_there = if probe.is_wildcard() {
+            !listener.is_localhost()
+        } else {
+            probe.is_localhost() && listener.is_localhost()
+        };
+        covers(listener, probe) || (is_same_port && is_there)
+    };
+    let is_changed = start.changes.iter().any(|change| LISTENERS.contains(&change.key));
+    let lost = kubelet
+        .probes
+        .iter()
+        .filter(|probe| is_changed && !listeners.iter().any(|it| serves(it, probe)));
+    let findings = lost.map(|probe| {
+        start
+            .refusal(format!(
+                "the kubelet would kill {}: nothing would listen on `{probe}`",
+                start.job.member
+            ))
+            .detail(format!("the probes in `{}` ask there", kubelet.manifest))
+            .help(format!("keep `{probe}` among the URLs, or change the probes first"))
+    });
+    findings.collect()
 }
 
 fn is_in_the_way(listener: &Listener, url: &Url) -> bool {

@@ -3,6 +3,7 @@
 use crate::hosts::{Kubelet, ManifestState, Starter, Supervisor, Unit};
 use crate::machines::probe::evidence::{RawProcess, UnitState};
 use crate::machines::probe::inventory::Directories;
+use crate::machines::probe::kubelet;
 use crate::machines::wanted::{data_dir, wal_dir};
 use crate::settings::{FileEdit, Files, Key, Manager, NotUnderstood, Pod, Service, Stored, Write};
 
@@ -171,12 +172,13 @@ impl Installation {
                 lacks_program: *lacks_program,
                 owns_data: false,
             }),
-            Self::Pod { manifest, state, pod, .. } => Supervisor::Kubelet(Kubelet {
+            Self::Pod { manifest, text, state, pod, .. } => Supervisor::Kubelet(Kubelet {
                 runs: false,
                 manifest: manifest.clone(),
                 state: *state,
                 copies: Vec::new(),
                 mounts: pod.mounts.clone(),
+                probes: kubelet::probes(text),
                 owns_data: false,
             }),
         }

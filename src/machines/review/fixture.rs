@@ -79,6 +79,7 @@ impl Bed {
                 manifest,
                 state,
                 copies: Vec::new(),
+                probes: Urls::default(),
                 mounts,
                 owns_data: number < 4,
             });

@@ -10,6 +10,7 @@ use crate::hosts::{
 use crate::member::Health;
 use crate::settings::NotUnderstood;
 use crate::topology::SettingsPolicy;
+use crate::url::Urls;
 
 /// A fault of the host with this number.
 type Fault = fn(&mut Bed, usize);
@@ -214,6 +215,21 @@ fn the_last_disk_of_the_original_cluster_is_not_given_up() {
     assert_eq!(bed.findings(), "");
     bed.host(3).data.beginning = Some((5, 2));
     assert!(bed.findings().starts_with("E0487"), "{}", bed.findings());
+}
+
+#[test]
+fn a_pod_keeps_listening_where_its_probes_ask() {
+    let mut bed = Bed::restart().with_pods();
+    pod(bed.host(3)).probes = Urls::observed(&["http://127.0.0.1:2381"]);
+    for (urls, is_refused) in [
+        ("http://${address}:2381", true),
+        ("http://127.0.0.1:2382", true),
+        ("http://${address}:2381,http://127.0.0.1:2381", false),
+        ("http://0.0.0.0:2381", false),
+    ] {
+        bed.ask_for("ETCD_LISTEN_METRICS_URLS", urls);
+        assert_eq!(bed.findings().contains("the kubelet would kill m3"), is_refused, "{urls}");
+    }
 }
 
 fn why(why: &str) -> NotUnderstood {

@@ -6,6 +6,7 @@ use crate::action::DataLocation;
 use crate::hosts::{Kubelet, ManifestState};
 use crate::machines::script::{FileWrite, Script, probe_functions};
 use crate::member::ClusterId;
+use crate::url::Urls;
 
 /// Every job that runs over ssh, with a unit and with a static pod.
 fn over_ssh() -> Vec<(Job, Host)> {
@@ -22,6 +23,7 @@ fn over_ssh() -> Vec<(Job, Host)> {
         manifest: "/pods/it's.yaml".to_owned(),
         state: ManifestState::Active,
         copies: Vec::new(),
+        probes: Urls::default(),
         mounts: Vec::new(),
         owns_data: true,
     };
