@@ -40,7 +40,7 @@ type Check = fn(&Start<'_>) -> Vec<Finding>;
 /// Without these, the other checks would only repeat the cause in other words.
 const FIRST: [Check; 2] = [supervisor::can_start, settings::are_understood];
 
-const INSTALLATION: [Check; 10] = [
+const INSTALLATION: [Check; 11] = [
     settings::allow_a_start,
     settings::may_be_written,
     data::is_where_etcd_looks,
@@ -49,6 +49,7 @@ const INSTALLATION: [Check; 10] = [
     program::image_is_there,
     program::takes_its_flags,
     certificates::are_configured,
+    certificates::are_mounted,
     network::can_listen,
     network::answers_its_probes,
 ];

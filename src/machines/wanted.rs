@@ -167,12 +167,13 @@ pub(super) fn files<'a>(
     values: &'a Values,
     supervisor: &'a Supervisor,
 ) -> impl Iterator<Item = (&'a Key, String)> {
-    let endings = ["CERT_FILE", "KEY_FILE", "CA_FILE", "CRL_FILE"];
-    let is_file = move |key: &Key| {
-        key.flag().is_some() && endings.iter().any(|it| key.as_str().ends_with(it))
-    };
-    let files = values.iter().filter(move |(key, _)| is_file(key));
+    let files = values.iter().filter(|(key, _)| names_a_file(key));
     files.filter_map(|(key, path)| Some((key, supervisor.host_path(path)?)))
+}
+
+pub(super) fn names_a_file(key: &Key) -> bool {
+    let endings = ["CERT_FILE", "KEY_FILE", "CA_FILE", "CRL_FILE"];
+    key.flag().is_some() && endings.iter().any(|ending| key.as_str().ends_with(ending))
 }
 
 /// Whether etcd gets a setting as a flag. It exits on one that it does not know, and ignores such a variable.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::hosts::{Certificate, FileState};
 use crate::machines::checks::Start;
-use crate::machines::wanted::{files, urls};
+use crate::machines::wanted::{files, names_a_file, urls};
 use crate::settings::Key;
 use crate::url::{Scheme, Url, Urls};
 
@@ -33,6 +33,26 @@ pub(super) fn are_configured(start: &Start<'_>) -> Vec<Finding> {
                 start.job.member
             ))
             .help("write the paths of its certificate, its key and the CA into `host.env`")
+    });
+    findings.collect()
+}
+
+/// An image of etcd has no certificates of its own, so a new path must lead into a volume.
+pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
+    let files = start
+        .changes
+        .iter()
+        .filter(|change| names_a_file(&change.key))
+        .filter_map(|it| it.to.as_ref());
+    let outside: BTreeSet<_> =
+        files.filter(|path| start.facts.supervisor.host_path(path).is_none()).collect();
+    let findings = outside.into_iter().map(|path| {
+        start
+            .refusal(format!(
+                "`{path}` is in no `hostPath` volume of the pod of {}",
+                start.job.member
+            ))
+            .help("put the file beside the other certificates, and write its path in the container")
     });
     findings.collect()
 }

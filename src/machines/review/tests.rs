@@ -232,6 +232,19 @@ fn a_pod_keeps_listening_where_its_probes_ask() {
     }
 }
 
+#[test]
+fn a_pod_gets_no_certificate_from_outside_its_volumes() {
+    let mut bed = Bed::restart().with_pods();
+    bed.ask_for("ETCD_CERT_FILE", "/etc/ssl/node3.pem");
+    assert!(
+        bed.findings().starts_with("E0512: `10.0.0.3`: `/etc/ssl/node3.pem` is in no"),
+        "{}",
+        bed.findings()
+    );
+    bed.ask_for("ETCD_CERT_FILE", "/pki/node3.pem");
+    assert!(!bed.findings().contains("E0512"));
+}
+
 fn why(why: &str) -> NotUnderstood {
     NotUnderstood { file: FILE.to_owned(), why: why.to_owned() }
 }
