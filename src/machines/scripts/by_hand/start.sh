@@ -2,8 +2,12 @@ lock_host
 may_start
 is_not_forced
 manifest=$(own_manifests | sed -n 1p)
-[ -z "$manifest" ] || fail "the kubelet runs $MEMBER from $manifest, and this script does not edit it. It needs:
-$SETTINGS" "make these settings there and restart the pod, or let etcdplan do it: driver: { kind: ssh }"
+if [ -n "$manifest" ]; then
+  needed=$(echo "$SETTINGS" | awk -F = '/^ETCD_/ {
+    flag = tolower(substr($1, 6)); gsub(/_/, "-", flag); $0 = "--" flag substr($0, length($1) + 1) } 1')
+  fail "the kubelet runs $MEMBER from $manifest, and this script does not edit that. It must have:
+$needed" "see to that, keep its other listeners, and restart the pod; or let etcdplan do it: driver: { kind: ssh }"
+fi
 if [ "$UNIT" != none ]; then
   for pid in $(processes); do
     grep -q "/$UNIT" "/proc/$pid/cgroup" ||
