@@ -1,8 +1,8 @@
 //! Tests on machines that etcdplan manages over ssh, as a user with sudo. Run as root:
-//! `cargo test --test machines`.
+//! `cargo test --test machines [NAME]`.
 //!
-//! The test boots five machines, then runs itself again on their network. The first run takes a few minutes.
-//! `KEEP=1` leaves the machines running.
+//! Each trial boots a bed of five machines, then runs this program again on their network. `tests/README.md`
+//! lists the trials.
 
 #![expect(
     clippy::unwrap_used,
@@ -12,48 +12,136 @@
     reason = "a test may panic, and says what happened"
 )]
 
+mod apiserver;
 mod bed;
+mod cluster;
+mod cuts;
 mod interruptions;
+mod layouts;
+mod lifecycle;
+mod operator;
+mod pods;
+mod refusals;
+mod settings;
 mod stories;
 mod supervisors;
+mod writers;
 
 use std::env;
-use std::process::{Command, exit};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::Command;
 
-use libtest_mimic::{Arguments, Trial};
+use libtest_mimic::{Arguments, Failed, Trial};
+use tokio::time::Instant;
 
 use bed::Bed;
+use layouts::{AUTOBASE, CONFIG_FILE, DEBIAN, HARD_WAY, KUBESPRAY, Layout, RPM, STATIC_PODS};
 
-/// The number of stories that have passed. Each one builds on the previous one.
-static DONE: AtomicUsize = AtomicUsize::new(0);
+/// A story, and the layouts on which it is told. Each pair is a trial named `story::layout`.
+struct Story {
+    name: &'static str,
+    run: fn(&'static Layout),
+    by_default: &'static [Layout],
+    by_name: &'static [Layout],
+}
+
+/// The slowest come first, so that the others run beside them.
+const STORIES: &[Story] = &[
+    Story {
+        name: "lifecycle",
+        run: lifecycle::run,
+        by_default: &[STATIC_PODS, KUBESPRAY, CONFIG_FILE],
+        by_name: &[DEBIAN, HARD_WAY, RPM, AUTOBASE],
+    },
+    Story { name: "tasks", run: tasks, by_default: &[DEBIAN], by_name: &[] },
+    Story { name: "pods", run: pods::run, by_default: &[], by_name: &[STATIC_PODS] },
+    Story { name: "apiserver", run: apiserver::run, by_default: &[], by_name: &[STATIC_PODS] },
+    Story {
+        name: "cut-edit",
+        run: cuts::of_an_edit,
+        by_default: &[HARD_WAY],
+        by_name: &[KUBESPRAY, CONFIG_FILE, STATIC_PODS],
+    },
+    Story {
+        name: "cut-replacement",
+        run: cuts::of_a_replacement,
+        by_default: &[],
+        by_name: &[KUBESPRAY, HARD_WAY, CONFIG_FILE, STATIC_PODS],
+    },
+    Story {
+        name: "refusals",
+        run: refusals::run,
+        by_default: &[RPM],
+        by_name: &[HARD_WAY, CONFIG_FILE, STATIC_PODS],
+    },
+    Story {
+        name: "settings",
+        run: settings::run,
+        by_default: &[AUTOBASE],
+        by_name: &[HARD_WAY, CONFIG_FILE, STATIC_PODS],
+    },
+];
+
+/// Names the trial in the process that runs on the hosts' network.
+const TRIAL: &str = "ETCDPLAN_TEST_TRIAL";
 
 fn main() {
-    let is_inside = env::var_os("INSIDE").is_some();
-    let has_kubelet = cfg!(target_arch = "x86_64")
-        && Command::new("micromamba").arg("--version").output().is_ok();
-    if is_inside {
-        let mut arguments = Arguments::from_args();
-        arguments.test_threads = Some(1);
-        let trials = stories::ALL.iter().enumerate().map(|(number, (name, story))| {
-            Trial::test(*name, move || {
-                if DONE.load(Ordering::Relaxed) != number {
-                    return Err("the story before it failed".into());
-                }
-                story();
-                DONE.store(number + 1, Ordering::Relaxed);
-                Ok(())
-            })
-            .with_ignored_flag(*name == stories::WITH_KUBELET && !has_kubelet)
-        });
-        libtest_mimic::run(&arguments, trials.collect()).exit();
+    let mut arguments = Arguments::from_args();
+    // A bed mostly waits, so run more of them than there are cores.
+    arguments.test_threads.get_or_insert(3);
+    let (inside, has_kubelet) = (env::var(TRIAL).ok(), has_kubelet());
+    let (is_chosen, shows_output) = (arguments.filter.is_some(), arguments.nocapture);
+    let mut trials = Vec::new();
+    for story in STORIES {
+        for layout in story.by_default.iter().chain(story.by_name) {
+            let name = format!("{}::{}", story.name, layout.name);
+            if inside.as_ref() == Some(&name) {
+                return (story.run)(layout);
+            }
+            let is_wanted = is_chosen || story.by_default.contains(layout);
+            let can_run = has_kubelet || *layout != STATIC_PODS;
+            let trial = Trial::test(name.clone(), move || run(&name, layout, shows_output));
+            trials.push(trial.with_ignored_flag(!is_wanted || !can_run));
+        }
     }
-    let bed = Bed::boot(5, 3);
-    if has_kubelet {
-        bed::static_pods(&["download"]);
+    if !has_kubelet {
+        println!("Static pods are ignored: they need micromamba and x86-64.");
+        trials.push(Trial::test(stories::WITH_KUBELET, || Ok(())).with_ignored_flag(true));
     }
-    let program = env::current_exe().unwrap();
-    let status = bed::lan(&program, env::args_os().skip(1)).env("INSIDE", "1").status().unwrap();
-    drop(bed);
-    exit(status.code().unwrap_or(1));
+    libtest_mimic::run(&arguments, trials).exit();
+}
+
+fn has_kubelet() -> bool {
+    cfg!(target_arch = "x86_64") && Command::new("micromamba").arg("--version").output().is_ok()
+}
+
+/// Runs a trial on a bed of its own. The output goes to a log beside the bed's folder.
+fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
+    let (began, folder) = (Instant::now(), name.replace("::", "."));
+    let log = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{folder}.log"));
+    let file = File::create(&log)?;
+    let bed = Bed::boot(&folder, layout.name);
+    let mut inside = bed.enter();
+    if !shows_output {
+        inside.stdout(file.try_clone()?).stderr(file);
+    }
+    if inside.env(TRIAL, name).status()?.success() {
+        println!("{name} took {} s", began.elapsed().as_secs());
+        return Ok(());
+    }
+    let output = fs::read_to_string(&log)?;
+    let lines: Vec<_> = output.lines().collect();
+    let last = lines[lines.len().saturating_sub(60)..].join("\n");
+    Err(format!("{last}\n\nThe whole output is in {}", log.display()).into())
+}
+
+/// An operator's tasks on Debian's layout. Each one builds on the previous one.
+fn tasks(_: &Layout) {
+    for (name, story) in stories::ALL {
+        if *name != stories::WITH_KUBELET || has_kubelet() {
+            println!("== {name}");
+            story();
+        }
+    }
 }

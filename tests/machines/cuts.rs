@@ -1,0 +1,158 @@
+//! Each change of a host is cut in the middle, and the same command is run again.
+//!
+//! The script `trap` holds up the host's calls one after another, so a cut never depends on timing.
+
+use crate::bed::{self, run, wait_for, write};
+use crate::cluster::{await_health, process, processes, quota, voters};
+use crate::layouts::{HostFile, Layout, QUOTA, Syntax};
+use crate::lifecycle::assert_is_like_its_peers;
+use crate::operator::{self, Run, TOPOLOGY, assert_no_changes};
+use crate::writers::Writers;
+
+#[derive(Clone, Copy, Debug)]
+enum Cut {
+    /// The ssh connection breaks. etcdplan and the script on the host both run on.
+    Connection,
+    /// The host loses its power and boots again, and etcdplan is killed.
+    Power,
+}
+
+/// A state in which a host was cut.
+struct Interrupted {
+    host: usize,
+    file: HostFile,
+}
+
+/// The quota of h3 is raised again and again, until every call of that change has been cut.
+pub(crate) fn of_an_edit(layout: &Layout) {
+    let writers = Writers::start();
+    operator::adopt();
+    let mut wanted = QUOTA;
+    for cut in [Cut::Connection, Cut::Power] {
+        set_traps(3);
+        for round in 0.. {
+            let old = layout.settings(3);
+            let text = old.text.replace(&wanted.to_string(), &(wanted + 1).to_string());
+            let new = HostFile { text, access: old.access.clone() };
+            wanted += 1;
+            operator::edit_member(3, |member| {
+                member["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = wanted.to_string().into();
+            });
+            let cuts = apply_with_cuts(layout, "--sync-settings", &[3], cut);
+            assert_eq!((quota(3), &layout.settings(3)), (wanted, &new));
+            assert_one_process(3);
+            for Interrupted { file, .. } in &cuts {
+                assert_is_whole(layout, file, [&old, &new]);
+            }
+            if cuts.is_empty() {
+                assert!(round > 0, "no call was trapped");
+                break;
+            }
+        }
+    }
+    assert_no_changes();
+    writers.verify(&[1, 2, 3]);
+}
+
+/// Both the host that leaves and the spare one are cut.
+pub(crate) fn of_a_replacement(layout: &Layout) {
+    let writers = Writers::start();
+    operator::adopt();
+    for (old, new, cut) in [(3, 4, Cut::Connection), (4, 5, Cut::Power)] {
+        let (leaving, spare) = (layout.settings(old), layout.settings(new));
+        set_traps(old);
+        set_traps(new);
+        operator::replace(old, new);
+        let cuts = apply_with_cuts(layout, "", &[old, new], cut);
+        assert_eq!(voters(new), [1, 2, new]);
+        assert_is_like_its_peers(layout, new);
+        assert_one_process(new);
+        assert_eq!(processes(old), [0; 0]);
+        assert!([old, new].iter().all(|&host| cuts.iter().any(|cut| cut.host == host)));
+        for Interrupted { host, file } in &cuts {
+            let before = if *host == old { &leaving } else { &spare };
+            assert_is_whole(layout, file, [before, &layout.settings(*host)]);
+        }
+    }
+    assert_no_changes();
+    writers.verify(&[1, 2, 5]);
+}
+
+fn set_traps(host: usize) {
+    write(host, "/usr/local/sbin/trap", include_str!("trap"));
+    let links = "for name in base64 sync mv systemctl; do ln -sf trap $name; done";
+    run(host, &format!("cd /usr/local/sbin; chmod +x trap; {links}; rm -f /var/lib/trapped"));
+}
+
+/// Cuts at every trapped call, and repeats the command until a run finishes without one.
+fn apply_with_cuts(layout: &Layout, more: &str, hosts: &[usize], cut: Cut) -> Vec<Interrupted> {
+    // A killed run would hold the cluster's lock for 15 s.
+    let line = format!("apply -f {TOPOLOGY} --yes --lock none {more}");
+    let mut cuts = Vec::new();
+    loop {
+        let (mut apply, earlier) = (Run::start(&line), cuts.len());
+        while let Some((host, session)) = next_trap(&mut apply, hosts) {
+            cuts.push(Interrupted { host, file: layout.settings(host) });
+            assert!(processes(host).len() <= 1, "h{host} runs two processes");
+            match cut {
+                Cut::Connection => cut_connection(&mut apply, host, session, hosts),
+                Cut::Power => {
+                    apply.kill();
+                    bed::cut(host);
+                    bed::power_on(host);
+                    await_health(1);
+                }
+            }
+        }
+        let output = apply.finish();
+        if cuts.len() == earlier {
+            output.expect(0);
+            return cuts;
+        }
+        assert!(matches!(output.code, None | Some(0 | 5)), "exit code {:?}", output.code);
+    }
+}
+
+/// The host on which a call is trapped, and the process of its ssh session. `None`: the run has ended.
+fn next_trap(apply: &mut Run, hosts: &[usize]) -> Option<(usize, u32)> {
+    wait_for("a trapped call", || {
+        for &host in hosts {
+            if let Some((session, call)) = trapped(host) {
+                println!("== h{host} is cut before `{call}`");
+                return Some(Some((host, session)));
+            }
+        }
+        apply.has_ended().then_some(None)
+    })
+}
+
+fn trapped(host: usize) -> Option<(u32, String)> {
+    let line = run(host, "cat /run/trapped || true");
+    let (session, call) = line.trim().split_once(' ')?;
+    Some((session.parse().unwrap(), call.to_owned()))
+}
+
+/// The old script stays trapped while etcdplan goes on: until that ends, waits for the host's lock, or is
+/// trapped on another host.
+fn cut_connection(apply: &mut Run, host: usize, session: u32, hosts: &[usize]) {
+    run(host, &format!("kill -KILL {session}"));
+    let waits = || {
+        let is_elsewhere = hosts.iter().any(|&other| other != host && trapped(other).is_some());
+        is_elsewhere || !run(host, "pgrep -x flock || true").is_empty()
+    };
+    wait_for("etcdplan to notice the cut", || (apply.has_ended() || waits()).then_some(()));
+    run(host, "rm /run/trapped");
+}
+
+/// A static pod has no manifest while it is stopped.
+fn assert_is_whole(layout: &Layout, file: &HostFile, versions: [&HostFile; 2]) {
+    let is_stopped = layout.syntax == Syntax::Manifest && file.access.is_empty();
+    assert!(is_stopped || versions.contains(&file), "neither old nor new: {file:?}\n{versions:?}");
+}
+
+/// A second etcd of a member fails at once on the first one's ports, so only its log can show it.
+fn assert_one_process(host: usize) {
+    process(host);
+    let logs = "{ journalctl -q; cat /var/log/pods/*/etcd/*.log; } 2>/dev/null";
+    assert_eq!(run(host, &format!("{logs} | grep '23[78].: bind: address already' || true")), "");
+}

@@ -1,0 +1,156 @@
+//! Where each layout of the script `layout` keeps a member's settings, data and certificates.
+
+use std::path::PathBuf;
+
+use crate::bed::{run, write};
+
+/// One way to install etcd.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Layout {
+    pub name: &'static str,
+    /// The file with a member's settings.
+    pub file: &'static str,
+    pub syntax: Syntax,
+    pub data_dir: &'static str,
+    /// The user who runs etcd.
+    pub user: &'static str,
+    /// The private key for clients. `HOST` stands for the host's name.
+    key: &'static str,
+}
+
+/// How a file spells a setting.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Syntax {
+    Variables,
+    ExecStart,
+    Yaml,
+    Manifest,
+}
+
+pub(crate) const DEBIAN: Layout = Layout {
+    name: "debian",
+    file: "/etc/default/etcd",
+    syntax: Syntax::Variables,
+    data_dir: "/var/lib/etcd/default",
+    user: "etcd",
+    key: "/etc/etcd/server.key",
+};
+
+pub(crate) const KUBESPRAY: Layout = Layout {
+    name: "kubespray",
+    file: "/etc/etcd.env",
+    syntax: Syntax::Variables,
+    data_dir: "/var/lib/etcd",
+    user: "root",
+    key: "/etc/ssl/etcd/ssl/member-HOST-key.pem",
+};
+
+pub(crate) const HARD_WAY: Layout = Layout {
+    name: "hard-way",
+    file: "/etc/systemd/system/etcd.service",
+    syntax: Syntax::ExecStart,
+    data_dir: "/var/lib/etcd",
+    user: "root",
+    key: "/etc/etcd/kubernetes-key.pem",
+};
+
+pub(crate) const CONFIG_FILE: Layout = Layout {
+    name: "config-file",
+    file: "/etc/etcd/etcd.conf",
+    syntax: Syntax::Yaml,
+    data_dir: "/data/etcd",
+    user: "etcd",
+    key: "/etc/etcd/server.key",
+};
+
+pub(crate) const RPM: Layout =
+    Layout { name: "rpm", data_dir: "/var/lib/etcd/default.etcd", ..AUTOBASE };
+
+pub(crate) const AUTOBASE: Layout = Layout {
+    name: "autobase",
+    file: "/etc/etcd/etcd.conf",
+    syntax: Syntax::Variables,
+    data_dir: "/var/lib/etcd",
+    user: "etcd",
+    key: "/etc/etcd/tls/server.key",
+};
+
+pub(crate) const STATIC_PODS: Layout = Layout {
+    name: "static-pods",
+    file: "/etc/kubernetes/manifests/etcd.yaml",
+    syntax: Syntax::Manifest,
+    data_dir: "/var/lib/etcd",
+    user: "root",
+    key: "/etc/kubernetes/pki/etcd/server.key",
+};
+
+/// The quota with which every layout begins, and a larger one.
+pub(crate) const QUOTA: u64 = 4 << 30;
+pub(crate) const RAISED_QUOTA: u64 = 6 << 30;
+
+/// A file as it is on a host. Both parts are empty if it does not exist.
+#[derive(Debug, PartialEq)]
+pub(crate) struct HostFile {
+    /// Owner, group and mode.
+    pub access: String,
+    pub text: String,
+}
+
+impl Layout {
+    pub(crate) fn key(&self, host: usize) -> String {
+        self.key.replace("HOST", &format!("h{host}"))
+    }
+
+    pub(crate) fn certificate(&self, host: usize) -> String {
+        self.key(host).replace("-key.pem", ".pem").replace(".key", ".crt")
+    }
+
+    pub(crate) fn authority(&self) -> String {
+        let beside = PathBuf::from(self.certificate(1));
+        beside
+            .with_file_name("ca")
+            .with_extension(beside.extension().unwrap())
+            .display()
+            .to_string()
+    }
+
+    pub(crate) fn settings(&self, host: usize) -> HostFile {
+        let both = run(host, &format!("stat -c '%U:%G %a' {0} && cat {0} || true", self.file));
+        let (access, text) = both.split_once('\n').unwrap_or_default();
+        HostFile { access: access.to_owned(), text: text.to_owned() }
+    }
+
+    /// Edits a host's settings behind etcdplan's back. Only a static pod restarts.
+    pub(crate) fn edit(&self, host: usize, change: impl FnOnce(&str) -> String) {
+        let text = change(&self.settings(host).text);
+        if self.syntax == Syntax::Manifest {
+            // The kubelet must never see half a manifest.
+            write(host, "/etc/kubernetes/edited", &text);
+            run(host, &format!("cd /etc/kubernetes; chmod 600 edited; mv edited {}", self.file));
+        } else {
+            write(host, self.file, &text);
+            run(host, "systemctl daemon-reload");
+        }
+    }
+}
+
+impl Syntax {
+    /// The name of a setting as this syntax has it, up to the value.
+    pub(crate) fn spell(self, flag: &str) -> String {
+        match self {
+            Self::Variables => format!("ETCD_{}=", flag.to_uppercase().replace('-', "_")),
+            Self::ExecStart | Self::Manifest => format!("--{flag}"),
+            Self::Yaml => format!("{flag}: "),
+        }
+    }
+
+    /// The text of a file, with one more setting.
+    pub(crate) fn add(self, text: &str, flag: &str, value: &str) -> String {
+        let name = self.spell(flag);
+        match self {
+            Self::Variables | Self::Yaml => format!("{text}{name}{value}\n"),
+            Self::ExecStart => text.replace("bin/etcd", &format!("bin/etcd {name}={value}")),
+            Self::Manifest => text.replace("- etcd\n", &format!("- etcd\n    - {name}={value}\n")),
+        }
+    }
+}

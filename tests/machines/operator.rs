@@ -1,0 +1,190 @@
+//! The user of etcdplan, who edits the topology file, runs the program, and does nothing else.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+
+use serde_yaml::Value;
+
+use crate::bed::{address, folder, wait_for};
+use crate::cluster::{endpoint, with_certificates};
+
+/// The topology file, in the operator's folder.
+pub(crate) const TOPOLOGY: &str = "bed.yaml";
+
+/// Where etcdplan runs, and where its plans, journals and output are.
+pub(crate) fn desk() -> PathBuf {
+    folder().join("operator")
+}
+
+/// Writes the topology file from the cluster and its hosts.
+pub(crate) fn adopt() {
+    fs::create_dir(desk()).unwrap();
+    let line = format!("adopt --hosts --name bed -o {TOPOLOGY} --endpoints {}", endpoint(1));
+    let start = || {
+        let mut command = command(&line);
+        with_certificates(command.arg("--ssh-config").arg(folder().join("ssh/config")));
+        Run::spawn(&line, command)
+    };
+    patiently(start).expect(0);
+}
+
+/// Runs etcdplan with these words as its arguments, and checks its exit code.
+pub(crate) fn etcdplan(line: &str, code: i32) -> Output {
+    patiently(|| Run::start(line)).expect(code)
+}
+
+/// etcdplan gives a member one second to answer, and the cluster five to confirm its lock. A busy machine may miss
+/// either, and then the run is repeated, as its error advises.
+fn patiently(start: impl Fn() -> Run) -> Output {
+    for _ in 0..10 {
+        let output = start().finish();
+        let is_late = ["no answer within", "unreachable"].iter().any(|it| output.all.contains(it));
+        let has_lost_lock = output.all.contains("E0432");
+        if !(has_lost_lock || is_late && matches!(output.code, Some(1..=3))) {
+            return output;
+        }
+    }
+    start().finish()
+}
+
+/// Runs `plan -f` with more arguments.
+pub(crate) fn plan(more: &str, code: i32) -> Output {
+    etcdplan(&format!("plan -f {TOPOLOGY} {more}"), code)
+}
+
+/// Runs `apply -f` with more arguments.
+pub(crate) fn apply(more: &str, code: i32) -> Output {
+    etcdplan(&format!("apply -f {TOPOLOGY} --yes {more}"), code)
+}
+
+/// The cluster and the settings on its hosts are as the file says.
+pub(crate) fn assert_no_changes() {
+    plan("--sync-settings --detailed-exitcode", 0).mentions(&["No changes."]);
+}
+
+/// The hosts that a saved plan restarts, in order.
+pub(crate) fn restarts(plan: &str) -> Vec<usize> {
+    let plan = etcdplan(&format!("show {plan} --format json"), 0).stdout;
+    let plan: serde_json::Value = serde_json::from_str(&plan).unwrap();
+    let restarts =
+        plan["steps"].as_array().unwrap().iter().filter(|step| step["kind"] == "restart");
+    restarts.map(|step| step["member"].as_str().unwrap()[1..].parse().unwrap()).collect()
+}
+
+pub(crate) fn topology() -> Value {
+    serde_yaml::from_slice(&fs::read(desk().join(TOPOLOGY)).unwrap()).unwrap()
+}
+
+/// The hosts of the members in the file, in order.
+pub(crate) fn hosts() -> Vec<usize> {
+    let topology = topology();
+    let names = topology["members"].as_sequence().unwrap().iter().map(|member| &member["name"]);
+    let mut hosts: Vec<_> =
+        names.map(|name| name.as_str().unwrap()[1..].parse().unwrap()).collect();
+    hosts.sort_unstable();
+    hosts
+}
+
+pub(crate) fn edit(change: impl FnOnce(&mut Value)) {
+    let mut topology = topology();
+    change(&mut topology);
+    fs::write(desk().join(TOPOLOGY), serde_yaml::to_string(&topology).unwrap()).unwrap();
+}
+
+/// Edits the entry of one member.
+pub(crate) fn edit_member(host: usize, change: impl FnOnce(&mut Value)) {
+    edit(|topology| {
+        let mut members = topology["members"].as_sequence_mut().unwrap().iter_mut();
+        change(members.find(|member| member["name"] == format!("h{host}")).unwrap());
+    });
+}
+
+/// Puts a new member in the place of an old one: a name and two URLs, and nothing about its host.
+pub(crate) fn replace(old: usize, new: usize) {
+    let (peer, client) = (format!("https://{}:2380", address(new)), endpoint(new));
+    let entry = format!("{{ name: h{new}, peerURLs: ['{peer}'], clientURLs: ['{client}'] }}");
+    edit_member(old, |member| *member = serde_yaml::from_str(&entry).unwrap());
+}
+
+/// Sets a variable in `host.env`, for all members.
+pub(crate) fn set_variable(name: &str, value: &str) {
+    edit(|topology| topology["host"]["env"][name] = value.into());
+}
+
+/// etcdplan while it runs. It is killed on drop.
+pub(crate) struct Run {
+    line: String,
+    child: Child,
+}
+
+impl Run {
+    pub(crate) fn start(line: &str) -> Self {
+        Self::spawn(line, command(line))
+    }
+
+    /// The output goes to files, because ssh's shared connections would keep a pipe open.
+    fn spawn(line: &str, mut command: Command) -> Self {
+        println!("$ etcdplan {line}");
+        let file = |name| File::create(desk().join(name)).unwrap();
+        command.stdin(Stdio::null()).stdout(file("stdout")).stderr(file("stderr"));
+        Self { line: line.to_owned(), child: command.spawn().unwrap() }
+    }
+
+    pub(crate) fn has_ended(&mut self) -> bool {
+        self.child.try_wait().unwrap().is_some()
+    }
+
+    pub(crate) fn kill(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+
+    pub(crate) fn finish(mut self) -> Output {
+        let code = wait_for(&self.line, || self.child.try_wait().unwrap()).code();
+        let read = |name| fs::read_to_string(desk().join(name)).unwrap();
+        let stdout = read("stdout");
+        Output { line: self.line.clone(), code, all: stdout.clone() + &read("stderr"), stdout }
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        self.kill();
+        for name in ["stdout", "stderr"] {
+            print!("{}", fs::read_to_string(desk().join(name)).unwrap_or_default());
+        }
+    }
+}
+
+/// What a run of etcdplan left.
+pub(crate) struct Output {
+    line: String,
+    pub code: Option<i32>,
+    pub stdout: String,
+    /// Standard output and standard error.
+    pub all: String,
+}
+
+impl Output {
+    pub(crate) fn expect(self, code: i32) -> Self {
+        assert_eq!(self.code, Some(code), "the exit code of `{}`", self.line);
+        self
+    }
+
+    /// Checks for key words, in any case and wherever lines are wrapped.
+    #[track_caller]
+    pub(crate) fn mentions(&self, words: &[&str]) {
+        let squeeze = |text: &str| text.replace([' ', '\n', '│'], "").to_lowercase();
+        for word in words {
+            assert!(squeeze(&self.all).contains(&squeeze(word)), "`{}` lacks `{word}`", self.line);
+        }
+    }
+}
+
+fn command(line: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+    command.args(line.split_whitespace()).current_dir(desk());
+    command.env("XDG_STATE_HOME", desk().join("state"));
+    command
+}

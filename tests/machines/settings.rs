@@ -1,0 +1,63 @@
+//! Saved plans that change settings: what makes them stale, and what they keep secret.
+
+use std::process::Command;
+
+use crate::bed::{self, wait_for};
+use crate::cluster::{await_health, process, quota};
+use crate::layouts::{Layout, QUOTA, RAISED_QUOTA, Syntax};
+use crate::operator::{self, TOPOLOGY, assert_no_changes, desk, etcdplan, plan};
+use crate::writers::Writers;
+
+const SECRET: &str = "correct-horse-battery-staple";
+
+pub(crate) fn run(layout: &Layout) {
+    let writers = Writers::start();
+    operator::adopt();
+    a_secret_reaches_only_the_hosts();
+    an_edit_on_a_host_makes_a_plan_stale(layout);
+    writers.verify(&[1, 2, 3]);
+}
+
+fn a_secret_reaches_only_the_hosts() {
+    operator::set_variable("BACKUP_PASSWORD", SECRET);
+    let mut outputs = vec![plan("--sync-settings -v -o secret.json", 0), plan("--check-hosts", 0)];
+    outputs[0].mentions(&["BACKUP_PASSWORD"]);
+    for format in ["json", "markdown", "html", "dot", "github", "gitlab"] {
+        outputs.push(etcdplan(&format!("show secret.json --format {format}"), 0));
+    }
+    outputs.push(etcdplan("apply secret.json --yes -v", 0));
+    // Now the secret is also in what the hosts answer.
+    outputs.push(etcdplan(&format!("observe -f {TOPOLOGY} --check-hosts"), 0));
+    outputs.push(etcdplan(&format!("status -f {TOPOLOGY} --hosts"), 0));
+    outputs.push(plan("--sync-settings --restart all -v -o restart.json", 0));
+    assert_no_changes();
+    assert!(outputs.iter().all(|output| !output.all.contains(SECRET)));
+
+    let mut grep = Command::new("grep");
+    grep.args(["-rlF", SECRET, "."]).current_dir(desk());
+    assert_eq!(bed::succeed(&mut grep), format!("./{TOPOLOGY}\n"));
+    assert!(desk().join("state/etcdplan").is_dir(), "the journals are somewhere else");
+    for host in 1..=3 {
+        let variables = bed::run(host, &format!("cat /proc/{}/environ", process(host)));
+        assert!(variables.split('\0').any(|it| it == format!("BACKUP_PASSWORD={SECRET}")));
+        // sudo logs its command line.
+        assert!(!bed::run(host, "journalctl -q -t sudo; ps -eww -o args").contains(SECRET));
+    }
+}
+
+/// The edit is on the host that the plan comes to last, and still no host changes.
+fn an_edit_on_a_host_makes_a_plan_stale(layout: &Layout) {
+    let other = QUOTA + 1;
+    operator::set_variable("ETCD_QUOTA_BACKEND_BYTES", &RAISED_QUOTA.to_string());
+    plan("--sync-settings -o quota.json", 0);
+    let last = *operator::restarts("quota.json").last().unwrap();
+    layout.edit(last, |text| text.replace(&QUOTA.to_string(), &other.to_string()));
+    if layout.syntax == Syntax::Manifest {
+        wait_for("the kubelet to restart etcd", || (quota(last) == other).then_some(()));
+        await_health(last);
+    }
+    let state = || [1, 2, 3].map(|host| (process(host), layout.settings(host)));
+    let before = state();
+    etcdplan("apply quota.json --yes", 4).mentions(&[&format!("h{last}"), "quota"]);
+    assert_eq!(state(), before);
+}
