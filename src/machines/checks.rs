@@ -40,8 +40,9 @@ type Check = fn(&Start<'_>) -> Vec<Finding>;
 /// Without these, the other checks would only repeat the cause in other words.
 const FIRST: [Check; 2] = [supervisor::can_start, settings::are_understood];
 
-const INSTALLATION: [Check; 11] = [
+const INSTALLATION: [Check; 12] = [
     settings::allow_a_start,
+    settings::timers_fit,
     settings::may_be_written,
     data::is_where_etcd_looks,
     data::is_the_members,

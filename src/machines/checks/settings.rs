@@ -56,6 +56,22 @@ pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {
     findings
 }
 
+/// `etcd --version` tries each value alone. These two are often tuned, and must fit each other.
+pub(super) fn timers_fit(start: &Start<'_>) -> Vec<Finding> {
+    let get =
+        |name, default| start.get(name).map_or(Some(default), |value| value.parse::<u64>().ok());
+    let timers = get("ETCD_HEARTBEAT_INTERVAL", 100).zip(get("ETCD_ELECTION_TIMEOUT", 1000));
+    let unfit = timers
+        .filter(|(heartbeat, election)| !(heartbeat.saturating_mul(5)..=50_000).contains(election));
+    let Some((heartbeat, election)) = unfit else { return Vec::new() };
+    start
+        .refusal(format!(
+            "etcd rejects an election timeout of {election} ms with a heartbeat of {heartbeat} ms"
+        ))
+        .help("make `ETCD_ELECTION_TIMEOUT` at least 5 times the heartbeat, and at most 50000")
+        .into()
+}
+
 /// With `force-new-cluster`, etcd drops all other members and goes on alone.
 pub(in crate::machines) fn forced(host: &str, member: &str, facts: &HostFacts) -> Option<Finding> {
     let message = format!("`{host}`: force-new-cluster is set in `{}`", facts.forced_in.as_ref()?);

@@ -245,6 +245,16 @@ fn a_pod_gets_no_certificate_from_outside_its_volumes() {
     assert!(!bed.findings().contains("E0512"));
 }
 
+#[test]
+fn the_election_timeout_fits_the_heartbeat() {
+    let mut bed = Bed::restart();
+    for (timeout, is_refused) in [("499", true), ("500", false), ("50000", false), ("50001", true)]
+    {
+        bed.ask_for("ETCD_ELECTION_TIMEOUT", timeout);
+        assert_eq!(bed.findings().contains("E0512"), is_refused, "{timeout}");
+    }
+}
+
 fn why(why: &str) -> NotUnderstood {
     NotUnderstood { file: FILE.to_owned(), why: why.to_owned() }
 }

@@ -66,16 +66,16 @@ pub(super) fn a_restart_without_its_settings_is_no_success() {
     run(3, &format!("rm {drop_in}; systemctl daemon-reload"));
 }
 
-/// etcd takes each value, and then finds the election timeout too short for the heartbeat.
+/// etcd takes any text for this flag, and only then finds that it has no such mode.
 pub(super) fn a_setting_that_stops_etcd_is_corrected() {
-    let sync = |value: &str, status| {
-        let file = variant(&format!("host: {{ env: {{ ETCD_HEARTBEAT_INTERVAL: '{value}' }} }}"));
+    let sync = |setting: &str, status| {
+        let file = variant(&format!("host: {{ env: {{ {setting} }} }}"));
         let (said, told) = etcdplan(&["apply", "-f", &file, "--sync-settings", "--yes"], status);
         said + &told
     };
-    assert!(sync("fast", 3).contains("invalid value"));
-    assert!(sync("500", 5).contains("at least as 5 times"));
-    assert!(sync("", 0).contains("0 added, 1 changed"));
+    assert!(sync("ETCD_SNAPSHOT_COUNT: many", 3).contains("invalid value"));
+    assert!(sync("ETCD_AUTO_COMPACTION_MODE: daily", 5).contains("auto-compaction-mode"));
+    assert!(sync("ETCD_AUTO_COMPACTION_MODE: ''", 0).contains("0 added, 1 changed"));
 }
 
 /// The log has a disk of its own, which is not there at first. Then the other disk is lost.
