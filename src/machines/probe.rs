@@ -33,8 +33,9 @@ use crate::observation::Observation;
 use crate::topology::Topology;
 
 use choice::Choice;
+use evidence::Directories;
 use installation::Installation;
-use inventory::{Directories, Inventory};
+use inventory::Inventory;
 use session::{Session, question};
 
 pub(super) use installation::Template;

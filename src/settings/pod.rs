@@ -2,17 +2,21 @@
 
 mod container;
 mod edit;
+mod probes;
 
 use crate::settings::disk::Disk;
 use crate::settings::pod::container::Container;
 use crate::settings::yaml::Document;
 use crate::settings::{FileEdit, Files, Mount, NotUnderstood, Stored, Write, program};
+use crate::url::Urls;
 
 /// A static pod with a container that runs etcd.
 #[derive(Clone, Debug)]
 pub(crate) struct Pod {
     /// Paths in the settings are the container's.
     pub mounts: Vec<Mount>,
+    /// The URLs that the kubelet asks whether etcd is well.
+    pub probes: Urls,
     pub stored: Result<Stored, NotUnderstood>,
 }
 
@@ -23,11 +27,19 @@ impl Pod {
             Ok(document) => document,
             Err(error) => {
                 let stored = Err(NotUnderstood::new(path, error.why()));
-                return looks_like_etcd(text).then_some(Self { mounts: Vec::new(), stored });
+                return looks_like_etcd(text).then_some(Self {
+                    mounts: Vec::new(),
+                    probes: Urls::default(),
+                    stored,
+                });
             }
         };
         let (mounts, container) = Container::find(path, &document, &Disk::new(files))?;
-        Some(Self { mounts, stored: container.map(|container| container.stored) })
+        Some(Self {
+            mounts,
+            probes: probes::urls(text),
+            stored: container.map(|container| container.stored),
+        })
     }
 
     /// The files with these settings. The manifest comes last, and only if it changes.

@@ -2,9 +2,9 @@
 
 use crate::hosts::{DataState, ManifestState, Supervisor};
 use crate::machines::probe::Target;
-use crate::machines::probe::evidence::RawDirectory;
+use crate::machines::probe::evidence::{Directories, RawDirectory};
 use crate::machines::probe::installation::Installation;
-use crate::machines::probe::inventory::{Directories, Inventory};
+use crate::machines::probe::inventory::Inventory;
 use crate::settings::{self, Key};
 
 /// Where most installations have their data, for a member whose settings cannot be read.

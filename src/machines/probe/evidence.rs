@@ -35,6 +35,13 @@ pub(super) struct UnitState {
     pub main_pid: Option<u32>,
 }
 
+/// A data directory, and its WAL directory if that is apart.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Directories {
+    pub data: String,
+    pub wal: Option<String>,
+}
+
 /// A data directory, and the device and inode of its database.
 #[derive(Clone)]
 pub(super) struct RawDirectory {

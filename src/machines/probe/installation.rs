@@ -1,9 +1,7 @@
 //! A unit or a static pod that may run etcd, behind one face.
 
 use crate::hosts::{Kubelet, ManifestState, Starter, Supervisor, Unit};
-use crate::machines::probe::evidence::{RawProcess, UnitState};
-use crate::machines::probe::inventory::Directories;
-use crate::machines::probe::kubelet;
+use crate::machines::probe::evidence::{Directories, RawProcess, UnitState};
 use crate::machines::wanted::{data_dir, wal_dir};
 use crate::settings::{FileEdit, Files, Key, Manager, NotUnderstood, Pod, Service, Stored, Write};
 
@@ -172,13 +170,13 @@ impl Installation {
                 lacks_program: *lacks_program,
                 owns_data: false,
             }),
-            Self::Pod { manifest, text, state, pod, .. } => Supervisor::Kubelet(Kubelet {
+            Self::Pod { manifest, state, pod, .. } => Supervisor::Kubelet(Kubelet {
                 runs: false,
                 manifest: manifest.clone(),
                 state: *state,
                 copies: Vec::new(),
                 mounts: pod.mounts.clone(),
-                probes: kubelet::probes(text),
+                probes: pod.probes.clone(),
                 owns_data: false,
             }),
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::Finding;
 use crate::hosts::{HostIdentity, Listener};
-use crate::machines::probe::evidence::{self, RawDirectory, RawProcess, UnitState};
+use crate::machines::probe::evidence::{self, Directories, RawDirectory, RawProcess, UnitState};
 use crate::machines::probe::installation::{Installation, Template};
 use crate::machines::probe::kubelet;
 use crate::machines::probe::session::{Session, question};
@@ -13,13 +13,6 @@ use crate::settings::{Files, Manager};
 
 /// Each file names others, but no chain of them is longer.
 const MOST_ROUNDS: usize = 10;
-
-/// A data directory, and its WAL directory if that is apart.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::machines) struct Directories {
-    pub data: String,
-    pub wal: Option<String>,
-}
 
 pub(super) struct Inventory<'a> {
     pub session: Session<'a>,

@@ -5,7 +5,7 @@ use crate::diff::pair::fits;
 use crate::finding::Finding;
 use crate::hosts::{HostFacts, Site};
 use crate::machines::Job;
-use crate::machines::probe::inventory::Directories;
+use crate::machines::probe::evidence::Directories;
 use crate::member::MemberId;
 use crate::observation::{LiveMember, Observation};
 use crate::topology::{MemberSpec, Topology};
