@@ -48,20 +48,20 @@ struct Story {
 
 /// The slowest come first, so that the others run beside them.
 const STORIES: &[Story] = &[
+    Story { name: "tasks", run: tasks, by_default: &[DEBIAN], by_name: &[] },
     Story {
         name: "lifecycle",
         run: lifecycle::run,
         by_default: &[STATIC_PODS, KUBESPRAY, CONFIG_FILE],
         by_name: &[DEBIAN, HARD_WAY, RPM, AUTOBASE],
     },
-    Story { name: "tasks", run: tasks, by_default: &[DEBIAN], by_name: &[] },
     Story { name: "pods", run: pods::run, by_default: &[], by_name: &[STATIC_PODS] },
     Story { name: "apiserver", run: apiserver::run, by_default: &[], by_name: &[STATIC_PODS] },
     Story {
         name: "cut-edit",
         run: cuts::of_an_edit,
-        by_default: &[HARD_WAY],
-        by_name: &[KUBESPRAY, CONFIG_FILE, STATIC_PODS],
+        by_default: &[],
+        by_name: &[KUBESPRAY, HARD_WAY, CONFIG_FILE, STATIC_PODS],
     },
     Story {
         name: "cut-replacement",
