@@ -104,7 +104,7 @@ fn may_run_etcd(command: &str, directory: &str, disk: &Disk) -> bool {
         Program::Tool if !command.contains(['&', ';', '|']) => false,
         Program::Etcd => !is_proxy,
         _ => {
-            let script = file.as_ref().and_then(program::script);
+            let script = file.as_ref().and_then(|file| file.text.as_deref());
             !is_proxy && script.into_iter().chain([command]).any(program::mentions_etcd)
         }
     }
@@ -132,7 +132,8 @@ fn named_paths(
     texts.extend(unit.directives().map(|it| unit.specifiers.expand(&it.value).text()));
     let variables = environment.variables.iter().filter(|(name, _)| *name != "PATH");
     texts.extend(variables.map(|(_, variable)| variable.value.text()));
-    texts.extend(programs.iter().filter_map(program::script).map(str::to_owned));
+    // A script that a shell is given needs no `#!`.
+    texts.extend(programs.iter().filter_map(|file| file.text.clone()));
     texts.extend(etcd.into_iter().flat_map(|etcd| etcd.stored.values().into_values()));
 
     let words = texts.iter().flat_map(|text| program::rough_words(text));

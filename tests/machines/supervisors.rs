@@ -124,6 +124,8 @@ pub(crate) fn a_static_pod_keeps_its_data() {
     fs::write(topology(), format!("{file}host: {{ dataDir: /srv/pod }}\n")).unwrap();
     is_refused("no systemd unit is known to run etcd on /srv/pod");
     fs::write(topology(), file).unwrap();
+    // The printed `stop` has noted its doubt.
+    run(5, "rm /srv/pod/member/supervisor-unknown");
     run(5, "cp /root/store.old /etc/pods; cp /root/store.old /etc/pods/store.older");
     apply(0);
     assert_eq!(run(5, "ls -A /etc/pods"), ".store.old.stopped\n.store.older.stopped\n");
