@@ -140,13 +140,19 @@ impl Connector {
         path: &str,
         encoding: Encoding,
     ) -> Result<String, BoxError> {
-        let url = format!("{}{path}", endpoint.as_str().trim_end_matches('/'));
-        let request = Request::get(url).header(ACCEPT_ENCODING, encoding.as_ref());
-        timeout(LIMIT, self.read_page(request.body(Empty::new())?)).await?
+        timeout(LIMIT, self.read_page(endpoint, path, encoding)).await?
     }
 
-    async fn read_page(&self, request: Request<NoBody>) -> Result<String, BoxError> {
-        let page = self.pages.request(request).await?;
+    /// [`page`](Self::page), without its time limit.
+    pub(super) async fn read_page(
+        &self,
+        endpoint: &Url,
+        path: &str,
+        encoding: Encoding,
+    ) -> Result<String, BoxError> {
+        let url = format!("{}{path}", endpoint.as_str().trim_end_matches('/'));
+        let request = Request::get(url).header(ACCEPT_ENCODING, encoding.as_ref());
+        let page = self.pages.request(request.body(Empty::new())?).await?;
         let is_compressed = page.headers().get(CONTENT_ENCODING).is_some_and(|it| it == "gzip");
         let sent = Limited::new(page.into_body(), PAGE_LIMIT).collect().await?.to_bytes();
         let mut text = Vec::new();

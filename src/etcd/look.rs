@@ -13,7 +13,7 @@ use super::connect::Encoding;
 use super::login::is_about_users;
 use super::metrics::Metrics;
 use super::obstacle::{Obstacle, answers, not_etcd};
-use super::{Cluster, Settings, judge, last_apply, words};
+use super::{Cluster, Settings, judge, last_apply, within, words};
 use crate::amount::now;
 use crate::finding::Finding;
 use crate::member::{ClusterId, Health, MemberId, Role};
@@ -161,7 +161,15 @@ impl Cluster {
             Ok((self.ask_voter(endpoint, &status).await, status))
         };
         // Fetch the metrics concurrently: they take longer than all other requests together.
-        let (metrics, told) = join(self.metrics(endpoint, encoding), told).await;
+        let (mut metrics, told) = join(self.metrics(endpoint, encoding), told).await;
+        if metrics.is_none() && told.as_ref().is_err_and(|error| is_about_users(&words(error))) {
+            // The page can stand in for the status. If it is only late, no permission is lacking.
+            let again = within(LIMIT, async { Ok(self.read_metrics(endpoint, encoding).await) });
+            match again.await {
+                Ok(page) => metrics = page,
+                Err(late) => return Err(self.explain(endpoint, &late).await),
+            }
+        }
         let (told, status) = match told {
             Ok(told) => told,
             Err(error) => match self.public_status(endpoint, metrics.as_ref(), &error).await {

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use etcd_client::proto::{PbResponseHeader, PbStatusResponse};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::Cluster;
 use super::connect::Encoding;
-use super::look::NO_LEADER;
+use super::look::{LIMIT, NO_LEADER};
 use crate::amount::Size;
 use crate::member::MemberId;
 use crate::url::Url;
@@ -46,8 +46,13 @@ impl Cluster {
         if let Some((_, metrics)) = cached.filter(|(read_at, _)| read_at.elapsed() < max_age) {
             return Some(metrics);
         }
+        timeout(LIMIT, self.read_metrics(endpoint, encoding)).await.ok()?
+    }
+
+    /// Reads a member's metrics, however long that takes.
+    pub(super) async fn read_metrics(&self, endpoint: &Url, encoding: Encoding) -> Option<Metrics> {
         let read_at = Instant::now();
-        let page = self.connector.page(endpoint, "/metrics", encoding).await.ok()?;
+        let page = self.connector.read_page(endpoint, "/metrics", encoding).await.ok()?;
         let metrics = Metrics::read(&page)?;
         self.known().pages.insert(endpoint.clone(), (read_at, metrics.clone()));
         Some(metrics)
