@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use tempfile::TempDir;
 use tokio::process::Command;
 
@@ -20,9 +22,9 @@ pub(super) struct Ssh {
     pub connections: TempDir,
 }
 
-/// The remote command: a root shell that reads the script from standard input.
+/// The remote command: a root shell, with the arguments that follow.
 const AS_ROOT: &str =
-    r#"sh -c 'if [ "$(id -u)" = 0 ]; then exec sh -s; else exec sudo -n sh -s; fi'"#;
+    r#"sh -c 'if [ "$(id -u)" = 0 ]; then exec sh "$@"; else exec sudo -n sh "$@"; fi' sh"#;
 
 /// The exit status of ssh for its own errors.
 pub(super) const FAILED: i32 = 255;
@@ -69,6 +71,17 @@ const SUDO: [(&str, &str, &str); 3] = [
 impl Ssh {
     /// The command that runs its standard input as a script on a host.
     pub(super) fn command(&self, host: &str) -> Command {
+        self.root_shell(host, "-s")
+    }
+
+    /// The command that runs a script on a host, and leaves standard input to it. Whoever lists the processes
+    /// there sees the script. In Base64, no login shell takes it apart.
+    pub(super) fn filter(&self, host: &str, script: &str) -> Command {
+        let script = BASE64_STANDARD.encode(script);
+        self.root_shell(host, &format!(r#"-c 'eval "$(echo {script} | base64 -d)"'"#))
+    }
+
+    fn root_shell(&self, host: &str, arguments: &str) -> Command {
         let mut command = Command::new("ssh");
         command.args(self.login()).args([
             "-oBatchMode=yes",
@@ -79,7 +92,8 @@ impl Ssh {
             "-oControlMaster=auto",
             "-oControlPersist=60",
         ]);
-        command.arg("-S").arg(self.connections.path().join("%C")).args(["-T", "--", host, AS_ROOT]);
+        command.arg("-S").arg(self.connections.path().join("%C")).args(["-T", "--", host]);
+        command.arg(format!("{AS_ROOT} {arguments}"));
         command
     }
 
