@@ -14,7 +14,7 @@ start_with() {
 # Prints the last error messages in a log without their metadata, or else its last lines.
 last_words() {
   log=$(cat)
-  grave='"level":"(error|fatal|panic)"|failed to verify flags|^flag provided|^panic: | [CE] \| '
+  grave='"level":"(error|fatal|panic)"|failed to verify flags|error verifying flags|^flag provided|^panic: | [CE] \| '
   { echo "$log" | grep -E "$grave" || echo "$log"; } | tail -n 2 |
     sed 's/\\"/`/g; s/.*"msg":"\([^"]*\)"/\1/; s/,.*"error":"\([^"]*\)".*/: \1/; s/,"[a-z-]*":.*//'
 }

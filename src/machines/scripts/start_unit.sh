@@ -11,15 +11,13 @@ start_unit() {
   systemctl enable --quiet "$UNIT"
   systemctl reset-failed "$UNIT" 2>/dev/null || true
   systemctl "$HOW" --no-block "$UNIT"
-  # The systemd job ends when etcd is ready or has failed once. Without a quorum etcd is never ready, so a
-  # WAL that stays open also counts: etcd makes its last checks right after it has opened that.
-  open_for=0
-  for _ in $(seq 300); do
+  # The systemd job ends when etcd is ready or has failed once. Without a quorum etcd is never ready, so an
+  # open WAL also counts: it shows that etcd has passed its startup checks.
+  for round in $(seq 300); do
     invocation=$(property InvocationID)
     [ -n "$(property Job)" ] || break
     opened=$(find "/proc/$(property MainPID)/fd" -lname '*.wal' 2>/dev/null || true)
-    if [ -n "$opened" ]; then open_for=$((open_for + 1)); else open_for=0; fi
-    [ "$open_for" -lt 20 ] || break
+    [ "$round" -lt 20 ] || [ -z "$opened" ] || break
     sleep 0.1
   done
   case $(property Job)/$(property ActiveState)/$(property SubState) in
