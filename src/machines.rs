@@ -25,6 +25,7 @@ mod remote;
 mod review;
 pub mod script;
 mod ssh;
+mod unpack;
 mod wanted;
 
 use std::collections::BTreeMap;
@@ -236,6 +237,7 @@ impl Machines {
         if let Some(ssh) = &self.ssh {
             return Box::pin(self.perform_over_ssh(ssh, job, say)).await;
         }
+        let (job, _backup) = &unpack::backup(job).await?;
         match self.topology.driver.kind {
             DriverKind::Exec => return self.run_program(job, say).await,
             DriverKind::Process if job.starts() => self.bring_home(job).await?,

@@ -400,6 +400,12 @@ impl Driver {
             DriverKind::Ssh | DriverKind::Process => false,
         }
     }
+
+    /// [`is_by_hand`](Self::is_by_hand) for the restore of a backup, before there is such a task.
+    pub(crate) fn restores_by_hand(&self) -> bool {
+        let has_program = self.exec.as_ref().is_some_and(|exec| exec.restore.is_some());
+        self.kind == DriverKind::Manual || (self.kind == DriverKind::Exec && !has_program)
+    }
 }
 
 impl Exec {

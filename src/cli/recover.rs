@@ -10,13 +10,14 @@ use crate::cli::live::look_until_settled;
 use crate::cli::output::Results;
 use crate::cli::plan::print;
 use crate::cli::{Exit, block_on, file, until_interrupted};
-use crate::etcd::Cluster;
+use crate::etcd::{Cluster, Settings};
 use crate::finding::{Finding, Severity, code};
 use crate::json;
-use crate::machines::data::{Replay, inspection, read_backup};
+use crate::machines::data::{Replay, Unpacked, contents, inspection};
 use crate::member::Name;
 use crate::recovery::{self, RecoveryOptions};
 use crate::survey::{Backup, Survey};
+use crate::topology::Driver;
 use crate::v2::{self, Inspection, Witness};
 
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
@@ -24,9 +25,10 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     let wanted = file::topology(&args.file)?;
     let mut settings = args.connection.settings(Some(&wanted))?;
     let machines = wanted.machines()?;
+    let (backup, about_backup) = backup(args, &wanted.topology.driver, &settings)?.unzip();
     let mut survey = Survey {
         observed_at: now(),
-        backup: backup(args)?,
+        backup,
         lost: args.lost.iter().map(|name| name.as_str().into()).collect(),
         ..Survey::default()
     };
@@ -70,7 +72,8 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         Ok(())
     })?;
     let plan = recovery::document(&wanted.topology, &survey, &wanted.source, &options)
-        .with_policy(&wanted.extra_policy);
+        .with_policy(&wanted.extra_policy)
+        .with_findings(about_backup.unwrap_or_default());
     Results::from(&plan).write(&args.output)?;
     print(&plan, args.output.format, args.output.verbose, console)?;
     // Other formats go to a program or a file, so repeat the reasons on standard error.
@@ -86,19 +89,28 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     Ok(Exit::after(&plan.findings))
 }
 
-/// The backup to restore, verified.
-fn backup(args: &Recover) -> Result<Option<Backup>, Vec<Finding>> {
+/// The backup to restore, verified, and warnings about what it holds.
+fn backup(
+    args: &Recover,
+    driver: &Driver,
+    login: &Settings,
+) -> Result<Option<(Backup, Vec<Finding>)>, Vec<Finding>> {
     let Some(path) = &args.backup else { return Ok(None) };
+    if driver.restores_by_hand() {
+        Unpacked::refuse_packed(path)?;
+    }
     // Make the path absolute: scripts and programs that run elsewhere use it too.
-    let mut backup = read_backup(&absolute(path).unwrap_or(path.clone()))?;
+    let file = Unpacked::open(&absolute(path).unwrap_or(path.clone()))?;
+    let mut backup = file.read()?;
     if let Some(program) = &args.etcdutl {
         let refusal = |finding| Finding { severity: Severity::Refusal, ..finding };
-        block_on(async { Ok(read_back(path, program).await.map_err(refusal)?) })?;
+        block_on(async { Ok(read_back(&file, program).await.map_err(refusal)?) })?;
     }
     if args.foreign_backup {
         backup.members.clear();
     }
-    Ok(Some(backup))
+    let password = login.password.as_ref().map(|password| password.0.as_str());
+    Ok(Some((backup, contents(file.path())?.warnings(login.user.as_deref(), password))))
 }
 
 /// `etcdplan inspect`: what a data directory holds, as JSON for people and for `recover --disk`.

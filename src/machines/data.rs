@@ -4,11 +4,14 @@
 //! and a damaged file is reported as a [`Flaw`].
 
 mod backup;
+mod contents;
 mod database;
 mod in_place;
 mod members;
 mod message;
+mod packing;
 mod salvage;
+mod unpacked;
 mod v2;
 mod wal;
 
@@ -30,10 +33,12 @@ use database::Database;
 use members::{Members, Snapshot};
 use wal::Wal;
 
+pub(crate) use backup::ends_with_digest;
 pub use backup::read_backup;
-pub(crate) use backup::{ends_with_digest, verify_snapshot};
+pub(crate) use contents::contents;
 pub(crate) use salvage::Replay;
 pub use salvage::salvage;
+pub(crate) use unpacked::Unpacked;
 
 /// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery has put aside. `None`: it has no
 /// data. `wal_dir` is etcd's `--wal-dir`, if set.

@@ -81,7 +81,7 @@ fn describe(disk: &Disk) -> String {
     format!("  {:?}{flaw}: {last}, {proven} committed\n  {now}{next}", disk.state)
 }
 
-fn copy(version: &str) -> TempDir {
+pub(crate) fn copy(version: &str) -> TempDir {
     let folder = TempDir::new().unwrap();
     let from = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fast/data").join(version);
     for part in ["member/snap", "member/wal"] {
@@ -95,7 +95,7 @@ fn copy(version: &str) -> TempDir {
 }
 
 /// The file whose name ends with `db`, `snap` or `wal`.
-fn part(folder: &Path, ending: &str) -> PathBuf {
+pub(crate) fn part(folder: &Path, ending: &str) -> PathBuf {
     let folders = ["member/snap", "member/wal"].map(|part| fs::read_dir(folder.join(part)));
     let mut files = folders.into_iter().flatten().flatten().map(|file| file.unwrap().path());
     files.find(|path| path.to_str().unwrap().ends_with(ending)).unwrap()

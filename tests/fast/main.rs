@@ -27,6 +27,7 @@ mod laws;
 mod machines;
 mod manual;
 mod oracle;
+mod packed;
 mod plans;
 mod raft;
 mod read_back;

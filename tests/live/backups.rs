@@ -4,10 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, ConnectOptions};
 use etcdplan::etcd::Cluster;
 use etcdplan::url::Urls;
 use serde_json::{Value, json};
-use support::{Fault, Program, Relay, Servers};
+use support::{Fault, PASSWORD, Program, Relay, Servers};
 
 use crate::changes::Stage;
 use crate::{connect, settings, until};
@@ -99,5 +100,56 @@ fn backups_are_rotated_and_verified() {
         let told = run(&format!("verify changed cut {good} empty test.yaml missing"), 1);
         let codes: Vec<_> = told["bad"].as_array().unwrap().iter().map(|it| &it["code"]).collect();
         assert_eq!(codes, ["E0474", "E0475", "E0476", "E0479", "E0130"]);
+    }
+}
+
+/// The last revision is a deletion that was compacted, so no key has it.
+#[tokio::test]
+async fn a_packed_backup_is_restored_with_what_it_holds() {
+    for program in Program::all() {
+        let mut servers = Servers::start(&program, 1, None, &[]);
+        for line in ["put key value", "put gone value", "del gone", "compact 4 --physical"] {
+            servers.etcdctl(&line.split(' ').collect::<Vec<_>>());
+        }
+        servers.enable_users();
+        let login = ConnectOptions::new().with_user("root", PASSWORD);
+        let mut client = Client::connect([servers.client_url(1)], Some(login)).await.unwrap();
+        for kind in [AlarmType::Nospace, AlarmType::Corrupt] {
+            let mut alarm = AlarmOptions::new();
+            alarm.with_member(7);
+            client.alarm(AlarmAction::Activate, kind, Some(alarm)).await.unwrap();
+        }
+        let mut stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
+        let saved = stage.folder.path().join("saved");
+        stage.servers.etcdctl(&["snapshot", "save", saved.to_str().unwrap()]);
+        assert!(Command::new("gzip").arg(&saved).status().unwrap().success());
+        stage.servers.kill(1);
+        stage.write("m1");
+        let run = |line: &str, password: &str, code| {
+            let output = stage.command(line).env("ETCDPLAN_PASSWORD", password).output().unwrap();
+            assert_eq!(output.status.code(), Some(code), "{output:?}");
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+        };
+        let recover = |user: &str, password| {
+            let line =
+                "recover -f test.yaml --backup saved.gz --lost m1 -o plan.json --format json";
+            run(&format!("{line} --user {user}"), password, 0)
+        };
+        assert!(recover("newer", PASSWORD).contains("it has no user `newer`"));
+        assert!(recover("root", "newer").contains("user `root` has another password in it"));
+        let told = recover("root", PASSWORD);
+        for words in ["a NOSPACE alarm", "a CORRUPT alarm", "W0493", "at revision 4\"", "saved.gz"]
+        {
+            assert!(told.contains(words), "{words}: {told}");
+        }
+        assert!(!told.contains("another password"), "{told}");
+
+        run("apply plan.json --yes --confirm-lost m1 --user root", PASSWORD, 0);
+        assert!(stage.servers.try_etcdctl(&["put", "new", "write"]).is_err());
+        stage.servers.etcdctl(&["alarm", "disarm"]);
+        stage.servers.etcdctl(&["put", "new", "write"]);
+        assert_eq!(stage.servers.etcdctl(&["get", "key", "--print-value-only"]), "value\n");
+        let mut files = fs::read_dir(stage.folder.path()).unwrap().flatten();
+        assert!(!files.any(|file| file.file_name().to_string_lossy().starts_with(".etcdplan-")));
     }
 }

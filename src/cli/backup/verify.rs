@@ -14,8 +14,8 @@ use crate::cli::Exit;
 use crate::cli::args::{Backup, TextOrJson};
 use crate::cli::console::Console;
 use crate::cli::file::unreadable;
-use crate::finding::Finding;
-use crate::machines::data::verify_snapshot;
+use crate::finding::{Finding, Severity};
+use crate::machines::data::Unpacked;
 use crate::report::{OUTPUT_VERSION, counted};
 use crate::text::Text;
 use crate::version::Version;
@@ -25,6 +25,9 @@ use crate::version::Version;
 #[serde(rename_all = "camelCase")]
 pub(super) struct Verified {
     path: String,
+    /// The format of the file, if it is packed. Size and digest are those of the database inside.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    packed: Option<String>,
     bytes: u64,
     sha256: String,
     /// Whether etcd's own program has read it, and found the following numbers.
@@ -70,15 +73,17 @@ pub(super) async fn run(
 
 /// Checks a backup, and has `etcdutl` read it, or else the one on `PATH`.
 pub(super) async fn verify(path: &Path, etcdutl: Option<&Path>) -> Result<Verified, Finding> {
-    let backup = verify_snapshot(path)?;
+    let file = Unpacked::open(path).map_err(|it| Finding { severity: Severity::Error, ..it })?;
+    let backup = file.verify_snapshot()?;
     let program = if let Some(given) = etcdutl { Some(given.to_owned()) } else { reader().await };
     let status = match program {
-        Some(program) => Some(read_back(path, &program).await?),
+        Some(program) => Some(read_back(&file, &program).await?),
         None => None,
     };
     Ok(Verified {
         path: backup.path,
-        bytes: path.metadata().map_err(|error| unreadable(path, &error))?.len(),
+        packed: file.format(),
+        bytes: file.path().metadata().map_err(|error| unreadable(path, &error))?.len(),
         sha256: backup.sha256,
         read_back: status.is_some(),
         revision: status.map(|status| status.revision),
@@ -88,15 +93,15 @@ pub(super) async fn verify(path: &Path, etcdutl: Option<&Path>) -> Result<Verifi
 
 /// Has the program that would restore a backup open it.
 pub(in crate::cli) async fn read_back(
-    path: &Path,
+    file: &Unpacked,
     program: &Path,
 ) -> Result<SnapshotStatus, Finding> {
     let failed = |reason: &dyn Display| {
-        let message = format!("`{}` cannot read `{}`", program.display(), path.display());
+        let message = format!("`{}` cannot read `{}`", program.display(), file.source().display());
         Finding::error("E0477", message).detail(reason)
     };
     let mut status = command(program);
-    status.args(["snapshot", "status", "--write-out", "json", "--"]).arg(path);
+    status.args(["snapshot", "status", "--write-out", "json", "--"]).arg(file.path());
     let output = status.output().await.map_err(|error| failed(&error))?;
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stderr);
@@ -135,7 +140,8 @@ impl Verified {
         };
         let size = row("size", format!("{} ({} bytes)", Size(self.bytes), self.bytes));
         let path = Text::from(&self.path);
-        format!("{}\n{size}{content}{}", path.as_str(), row("sha256", &self.sha256))
+        let packed = self.packed.as_ref().map(|it| row("packed", it)).unwrap_or_default();
+        format!("{}\n{packed}{size}{content}{}", path.as_str(), row("sha256", &self.sha256))
     }
 }
 

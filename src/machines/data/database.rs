@@ -32,6 +32,19 @@ struct BoltPage {
     bytes: Vec<u8>,
 }
 
+/// Which leaf of a tree is wanted.
+#[derive(Clone, Copy, Debug)]
+enum Seek<'a> {
+    /// The one that would hold this key.
+    Key(&'a [u8]),
+    Last,
+}
+
+impl Seek<'_> {
+    /// The only leaf of a small bucket.
+    const FIRST: Self = Self::Key(b"");
+}
+
 /// The size of a page header, and of the bucket header before an inline page.
 const HEAD: usize = 16;
 
@@ -43,7 +56,12 @@ impl Database {
     pub(super) fn has_magic(path: &Path) -> io::Result<bool> {
         let mut start = Vec::new();
         File::open(path)?.take(64).read_to_end(&mut start)?;
-        Ok(start.get(HEAD..).is_some_and(|meta| meta.starts_with(&MAGIC.to_le_bytes())))
+        Ok(Self::begins(&start))
+    }
+
+    /// Whether these are the first bytes of a database.
+    pub(super) fn begins(start: &[u8]) -> bool {
+        start.get(HEAD..).is_some_and(|meta| meta.starts_with(&MAGIC.to_le_bytes()))
     }
 
     /// Opens a database. Fails if it is truncated or both meta pages are damaged.
@@ -103,29 +121,42 @@ impl Database {
     }
 
     pub(super) fn members(&self) -> Vec<ListedMember> {
-        let Some(page) = self.bucket(b"members") else { return Vec::new() };
+        let Some(page) = self.bucket(b"members", Seek::FIRST) else { return Vec::new() };
         let values = page.entries().filter_map(|(_, value)| page.bytes.get(value));
         values.filter_map(members::in_database).collect()
     }
 
     /// Clears all alarms: the members that raised them will not be in the restored cluster.
     pub(super) fn clear_alarms(path: &Path) -> io::Result<()> {
-        let Some(page) = Self::open(path)?.bucket(b"alarm") else { return Ok(()) };
+        let Some(page) = Self::open(path)?.bucket(b"alarm", Seek::FIRST) else { return Ok(()) };
         let file = File::options().write(true).open(path)?;
         // The number of entries becomes 0.
         file.write_all_at(&[0, 0], page.offset + 10)?;
         file.sync_all()
     }
 
-    fn number(&self, key: &[u8]) -> Option<u64> {
-        let page = self.bucket(b"meta")?;
-        let value = page.bytes.get(page.value(key)?)?;
-        value.try_into().map(u64::from_be_bytes).ok()
+    pub(super) fn get(&self, bucket: &[u8], key: &[u8]) -> Option<Vec<u8>> {
+        let page = self.bucket(bucket, Seek::Key(key))?;
+        page.bytes.get(page.value(key)?).map(<[u8]>::to_vec)
     }
 
-    /// The entries of a small bucket.
-    fn bucket(&self, name: &[u8]) -> Option<BoltPage> {
-        let page = self.leaf(self.root, name)?;
+    /// The keys of a small bucket.
+    pub(super) fn keys(&self, bucket: &[u8]) -> Vec<Vec<u8>> {
+        let page = self.bucket(bucket, Seek::FIRST);
+        page.iter().flat_map(BoltPage::entries).map(|(key, _)| key.to_vec()).collect()
+    }
+
+    pub(super) fn last_key(&self, bucket: &[u8]) -> Option<Vec<u8>> {
+        self.bucket(bucket, Seek::Last)?.entries().last().map(|(key, _)| key.to_vec())
+    }
+
+    fn number(&self, key: &[u8]) -> Option<u64> {
+        self.get(b"meta", key)?.try_into().map(u64::from_be_bytes).ok()
+    }
+
+    /// A leaf of a bucket.
+    fn bucket(&self, name: &[u8], seek: Seek<'_>) -> Option<BoltPage> {
+        let page = self.leaf(self.root, Seek::Key(name))?;
         let value = page.value(name)?;
         let inner = value.start + HEAD..value.end;
         match page.number(value.start, 8)? {
@@ -133,19 +164,21 @@ impl Database {
                 offset: page.offset + u64::try_from(inner.start).ok()?,
                 bytes: page.bytes.get(inner)?.to_vec(),
             }),
-            root => self.leaf(root, b""),
+            root => self.leaf(root, seek),
         }
     }
 
-    /// The leaf page that would hold `key`.
-    fn leaf(&self, root: u64, key: &[u8]) -> Option<BoltPage> {
+    fn leaf(&self, root: u64, seek: Seek<'_>) -> Option<BoltPage> {
         let mut page = self.page(root)?;
         // Limit the depth: no valid tree is deeper, and a damaged one may have cycles.
         for _ in 0..32 {
             if page.is_leaf() {
                 return Some(page);
             }
-            let below = page.entries().take_while(|(first, _)| *first <= key).last();
+            let below = match seek {
+                Seek::Key(key) => page.entries().take_while(|(first, _)| *first <= key).last(),
+                Seek::Last => page.entries().last(),
+            };
             let (_, child) = below.or_else(|| page.entries().next())?;
             page = self.page(page.number(child.start, 8)?)?;
         }
