@@ -20,6 +20,7 @@ use crate::plan::order::Order;
 use crate::plan::recipe::{Sequence, sequences};
 use crate::plan::{Dependency, Plan, Step};
 use crate::topology::Topology;
+use crate::url::Url;
 
 /// The steps of each member, and what must come first.
 pub type Graph<'a> = DiGraph<Sequence<'a>, &'static str>;
@@ -61,6 +62,7 @@ pub fn required(plan: &Plan) -> Result<Graph<'_>, Finding> {
     }
     free_places_first(&mut graph, &plan.topology);
     vote_before_the_old_one_leaves(&mut graph);
+    correct_addresses_first(&mut graph, plan);
     if is_cyclic_directed(&graph) {
         return Err(Finding::refusal("E0350", "members take over each other's places")
             .help("give one of them another host or other ports first, then plan again"));
@@ -117,6 +119,38 @@ fn vote_before_the_old_one_leaves(graph: &mut Graph<'_>) {
             graph.add_edge(joining, leaving, "the new member votes before the old one leaves");
         }
     }
+}
+
+/// A new member connects to the peer URLs in the member list, and never joins if the leader is not there.
+/// Adds no edge if the correction itself waits for the new member.
+fn correct_addresses_first(graph: &mut Graph<'_>, plan: &Plan) {
+    let is_unstarted = |it: &LiveMember| it.role == Role::Learner && it.health == Health::Unstarted;
+    for corrected in graph.node_indices() {
+        if !may_be_listed_wrongly(&graph[corrected], plan) {
+            continue;
+        }
+        for joining in graph.node_indices() {
+            let joins =
+                graph[joining].wanted.is_some() && graph[joining].live.is_none_or(is_unstarted);
+            if joins && !has_path_connecting(&*graph, joining, corrected, None) {
+                graph.add_edge(corrected, joining, "a peer URL is corrected before anybody joins");
+            }
+        }
+    }
+}
+
+/// Whether a voter that stays on its machine gets other peer URLs, and those of today may lead nowhere. If
+/// they work, the change waits: its restart costs less in a larger cluster.
+fn may_be_listed_wrongly(sequence: &Sequence<'_>, plan: &Plan) -> bool {
+    let Some((new, old)) = sequence.wanted.zip(sequence.live) else { return false };
+    let stays = sequence.change.kind != ChangeKind::Move && old.role == Role::Voter;
+    let seen_at = old.endpoint.as_ref().or(old.client_urls.first()).map(Url::canonical_host);
+    let is_at_old_host = old.peer_urls.iter().any(|url| Some(url.canonical_host()) == seen_at);
+    let is_renumbered = !is_at_old_host && !new.peer_urls.shares_host(&old.peer_urls);
+    // No peer has ever tried the URLs of an only voter. Its restart is an outage, which must be allowed.
+    let is_untried = plan.base.voters().count() == 1 && plan.limits.allow_outage;
+    let is_doubtful = old.health == Health::Isolated || is_renumbered || is_untried;
+    stays && new.peer_urls != old.peer_urls && is_doubtful
 }
 
 /// The steps in the chosen order, each with its dependencies and their reasons.

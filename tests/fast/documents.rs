@@ -352,6 +352,16 @@ fn a_member_at_localhost_is_corrected_first() {
     assert!(steps.starts_with("updatePeerURLs m1, restart m1, addLearner m2"), "{steps}");
 }
 
+/// m1 answers at its new address. Growing first would be safer by the numbers, but nobody could join.
+#[test]
+fn a_renumbered_member_is_corrected_first() {
+    let (told, steps) = told_of_m4(|wanted, live| {
+        live.members[0].peer_urls = Urls::observed(&["http://10.9.9.9:2380"]);
+        wanted.members[0].data = DataPolicy::InPlace;
+    });
+    assert!(steps.starts_with("updatePeerURLs m1, "), "{told}{steps}");
+}
+
 #[test]
 fn a_quota_that_would_stop_all_writes() {
     const GIB: u64 = 1 << 30;
