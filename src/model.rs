@@ -292,8 +292,13 @@ impl ClusterModel {
                 .help("if their data is lost for good: `etcdplan recover`")
         } else if most(could_work) {
             kept_apart()
-        } else {
+        } else if self.leader.is_some() {
             look_elsewhere(Finding::not_yet("E0303", "too few voters can be reached from here"))
+        } else {
+            let message = "quorum may be lost: too few voters answer, and no leader was seen";
+            look_elsewhere(Finding::not_yet("E0303", message))
+                .help("start the members that are down: a majority brings the cluster back")
+                .help("if a majority is lost for good: `etcdplan recover`")
         };
         Some(finding.detail(standing))
     }

@@ -104,6 +104,7 @@ fn no_members(answers: &Answers) -> Vec<Finding> {
     }
     let mut finding = Finding::not_yet(code::NO_ANSWER, "no member of the cluster answers");
     let mut voters_may_run = false;
+    let is_silent = obstacles.iter().any(|(_, it)| it.presence == Presence::Unknown);
     for (url, answer) in answered(answers) {
         finding = finding.detail(format!("`{url}` is a learner, which does not list the members"));
         // A learner keeps reporting its last leader forever, but its peer connections are current.
@@ -119,6 +120,10 @@ fn no_members(answers: &Answers) -> Vec<Finding> {
     }
     if voters_may_run {
         finding.code = code::MAY_HAVE_QUORUM.into();
+    } else if is_silent {
+        finding = finding.detail(
+            "quorum may be lost: an etcd that starts without one is as silent as a firewall",
+        );
     }
     finding.help.sort();
     finding.help.dedup();

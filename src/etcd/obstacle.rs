@@ -29,6 +29,8 @@ pub(super) struct Obstacle {
 pub(super) enum Presence {
     /// There was no response.
     Unknown,
+    /// The request never left this machine.
+    Unasked,
     /// The host refused the connection: nothing listens there.
     Refused,
     /// A process answers but rejects us. A member there is not dead, whatever its peers report.
@@ -142,16 +144,19 @@ pub(super) fn answers(finding: Finding) -> Obstacle {
 }
 
 fn unreachable(endpoint: &Url, words: &str) -> Obstacle {
-    let is_refused = words.contains("refused");
-    let help = if words.contains("failed to lookup") {
-        "check the host name, and this machine's DNS"
+    let (presence, help) = if words.contains("failed to lookup") {
+        (Presence::Unasked, "check the host name, and this machine's DNS")
     } else if words.contains("unsupported scheme") {
-        "https is set (see ETCDCTL_ENDPOINTS too): to use http, name the URL and use no password"
+        (
+            Presence::Unasked,
+            "https is set (see ETCDCTL_ENDPOINTS too): to use http, name the URL and use no password",
+        )
     } else {
-        "check that etcd runs there, its --listen-client-urls, and firewalls on the way"
+        let presence =
+            if words.contains("refused") { Presence::Refused } else { Presence::Unknown };
+        (presence, "check that etcd runs there, its --listen-client-urls, and firewalls on the way")
     };
     let problem = format!("cannot reach `{endpoint}`: {words}");
-    let presence = if is_refused { Presence::Refused } else { Presence::Unknown };
     Obstacle { presence, finding: Finding::not_yet("E0410", problem).help(help) }
 }
 

@@ -70,3 +70,23 @@ async fn programs_read_the_status() {
     assert!(watch.wait().unwrap().success());
     assert_eq!(status(&stage, 1)["diagnostics"][0]["code"], "E0402");
 }
+
+/// A frozen process is as silent as a host that is off.
+#[test]
+fn silence_may_be_a_lost_quorum() {
+    let servers = Servers::start(&Program::all()[0], 3, None, &[]);
+    let mut stage = Stage { servers, folder: TempDir::new().unwrap() };
+    stage.write("m1 m2 m3");
+    [2, 3].into_iter().for_each(|i| stage.servers.freeze(i));
+    let says_so = |stage: &Stage, command: &str| {
+        let output = stage.command(&format!("{command} -f test.yaml")).output().unwrap();
+        let told = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(told.contains("quorum may be lost") && told.contains("etcdplan recover"), "{told}");
+    };
+    says_so(&stage, "status");
+    says_so(&stage, "plan");
+    // Now the survivor hangs.
+    stage.servers.restart(1);
+    says_so(&stage, "status");
+    says_so(&stage, "plan");
+}
