@@ -1,4 +1,4 @@
-//! `etcdplan backup`: saves one member's database to a file, atomically.
+//! `etcdplan backup`: saves one member's database to a file, atomically, or streams it.
 
 mod names;
 pub(super) mod verify;
@@ -46,6 +46,9 @@ struct Saved {
 pub(super) fn run(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     match &args.command {
         Some(BackupCommand::Verify { files }) => block_on(verify::run(files, args, console)),
+        None if [&args.dir, &args.out].into_iter().flatten().any(|it| it == "-") => {
+            block_on(stream(args, console))
+        }
         None => block_on(until_interrupted(save(args, console))),
     }
 }
@@ -53,23 +56,8 @@ pub(super) fn run(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>>
 async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
-    let mut live = look(&cluster).await?;
-    let data = cluster.compare(&live).await;
-    console.report(data.warning().as_slice());
-    if let Some(divergence) = data.divergence(&live, args.trust.as_deref())? {
-        let evidence = divergence.evidence(&live);
-        live = divergence.backup_sources(&live);
-        let (source, _) = backup_source(&live)?;
-        let message = format!("members hold different data: the backup has that of {source}");
-        let help = "to save the data of another member: `--trust NAME`";
-        console.report(&[Finding::warning("W0338", message).details(evidence).help(help)]);
-    }
+    let live = sources(&cluster, args, wanted.as_ref(), console).await?;
     let (source, endpoint) = backup_source(&live)?;
-    if source.health != Health::Healthy {
-        let message = format!("the backup may lack the last writes: {source} is {}", source.health);
-        console.report(&[Finding::warning("W0470", message)]);
-    }
-    warn_of_v2_keys(&cluster, &live, wanted.as_ref(), console).await;
     let revision = cluster.revision(endpoint).await?;
     let name = wanted.as_ref().map(|wanted| wanted.topology.cluster.name.as_str());
     let names = Names::new(name, live.cluster_id);
@@ -110,6 +98,51 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     }
     pruned.transpose()?;
     Ok(Exit::Done)
+}
+
+/// `backup -`, for a program that uploads its standard input.
+async fn stream(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
+    let refused = |reason| {
+        Finding::error("E0494", format!("cannot stream the backup: {reason}"))
+            .help("pipe `etcdplan backup -` into a program, or name a folder instead of `-`")
+    };
+    if args.keep.is_some() || args.etcdutl.is_some() || args.format != TextOrJson::Text {
+        return Err(refused("`--keep`, `--etcdutl` and `--format` are for files").into());
+    }
+    let out = console.binary_output()?.ok_or_else(|| refused("standard output is a terminal"))?;
+    let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
+    let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
+    let live = sources(&cluster, args, wanted.as_ref(), console).await?;
+    let size = cluster.stream_backup(&live, out.into()).await?;
+    console.note(format!("{} written", Size(size)));
+    Ok(Exit::Done)
+}
+
+/// The members that a backup may come from. Warns of what it may lack.
+async fn sources(
+    cluster: &Cluster,
+    args: &Backup,
+    wanted: Option<&Wanted>,
+    console: Console,
+) -> Result<Observation, Vec<Finding>> {
+    let mut live = look(cluster).await?;
+    let data = cluster.compare(&live).await;
+    console.report(data.warning().as_slice());
+    if let Some(divergence) = data.divergence(&live, args.trust.as_deref())? {
+        let evidence = divergence.evidence(&live);
+        live = divergence.backup_sources(&live);
+        let (source, _) = backup_source(&live)?;
+        let message = format!("members hold different data: the backup has that of {source}");
+        let help = "to save the data of another member: `--trust NAME`";
+        console.report(&[Finding::warning("W0338", message).details(evidence).help(help)]);
+    }
+    let (source, _) = backup_source(&live)?;
+    if source.health != Health::Healthy {
+        let message = format!("the backup may lack the last writes: {source} is {}", source.health);
+        console.report(&[Finding::warning("W0470", message)]);
+    }
+    warn_of_v2_keys(cluster, &live, wanted, console).await;
+    Ok(live)
 }
 
 /// Says before a backup if the cluster has keys that no backup holds.

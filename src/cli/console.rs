@@ -5,7 +5,9 @@
 //! it for `CLICOLOR_FORCE`.
 
 use std::env;
+use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
+use std::os::fd::AsFd as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anstyle::AnsiColor;
@@ -63,6 +65,15 @@ impl Console {
             }
             Ok(()) => Ok(Exit::Done),
         }
+    }
+
+    /// Standard output, for a result that is not text. `None`: it is a terminal.
+    pub(super) fn binary_output(self) -> Result<Option<File>, Finding> {
+        self.redraw("");
+        let stdout = io::stdout().as_fd().try_clone_to_owned();
+        let stdout = stdout
+            .map_err(|error| Finding::error("E0002", "cannot write the result").detail(error))?;
+        Ok((!stdout.is_terminal()).then(|| stdout.into()))
     }
 
     /// Prints JSON. Control characters are escaped, which does not change any value.

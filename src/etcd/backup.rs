@@ -1,4 +1,4 @@
-//! Backups: saves one member's database to a file that appears only once it is complete.
+//! Backups: saves one member's database to a file that appears only once it is complete, or to a pipe.
 
 use std::error::Error;
 use std::fs;
@@ -6,7 +6,8 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use etcd_client::Client;
+use etcd_client::{Client, SnapshotResponse, SnapshotStreaming};
+use sha2::{Digest as _, Sha256};
 use tokio::fs::File;
 use tokio::io::{AsyncWriteExt as _, BufWriter};
 use tokio::task::spawn_blocking;
@@ -67,16 +68,77 @@ impl Cluster {
     }
 
     async fn receive(&self, endpoint: &Url, file: &mut File) -> Result<()> {
-        let snapshot = async |mut client: Client| client.snapshot().await;
-        let stream = self.ask(endpoint, SILENCE, snapshot).await;
-        let mut stream = stream.map_err(|error| words(&error))?;
+        let mut snapshot = self.snapshot(endpoint).await?;
         let mut file = BufWriter::with_capacity(1 << 20, file);
-        while let Some(message) =
-            within(SILENCE, stream.message()).await.map_err(|error| words(&error))?
-        {
+        while let Some(message) = next(&mut snapshot).await? {
             file.write_all(message.blob()).await?;
         }
         Ok(file.flush().await?)
+    }
+
+    /// Writes the database to a pipe, and returns its size in bytes. After an error, what was written is no
+    /// valid backup.
+    pub(crate) async fn stream_backup(
+        &self,
+        live: &Observation,
+        out: File,
+    ) -> Result<u64, Finding> {
+        let (member, endpoint) = backup_source(live)?;
+        self.stream(endpoint, out).await.map_err(|error| {
+            failed(&format!("cannot back up {member} to standard output"), &error.to_string())
+                .detail("what was written is no valid backup")
+        })
+    }
+
+    async fn stream(&self, endpoint: &Url, out: File) -> Result<u64> {
+        let mut snapshot = self.snapshot(endpoint).await?;
+        let (mut out, mut end) = (BufWriter::with_capacity(1 << 20, out), HeldBack::default());
+        while let Some(message) = next(&mut snapshot).await? {
+            out.write_all(&end.pass(message.blob())).await?;
+        }
+        let size = end.size;
+        let wrong = || format!("the SHA-256 digest does not match, after {size} bytes");
+        out.write_all(&end.verified().ok_or_else(wrong)?).await?;
+        out.flush().await?;
+        Ok(size)
+    }
+
+    async fn snapshot(&self, endpoint: &Url) -> Result<SnapshotStreaming> {
+        let snapshot = async |mut client: Client| client.snapshot().await;
+        Ok(self.ask(endpoint, SILENCE, snapshot).await.map_err(|error| words(&error))?)
+    }
+}
+
+async fn next(snapshot: &mut SnapshotStreaming) -> Result<Option<SnapshotResponse>> {
+    Ok(within(SILENCE, snapshot.message()).await.map_err(|error| words(&error))?)
+}
+
+/// The end of a stream, which is passed on only once the digest matches.
+#[derive(Default)]
+struct HeldBack {
+    bytes: Vec<u8>,
+    /// Of what was passed on.
+    digest: Sha256,
+    /// Of the whole stream so far.
+    size: u64,
+}
+
+impl HeldBack {
+    /// The digest, and as much of the database: that alone could be restored, as what `salvage` writes is.
+    const LENGTH: usize = 64;
+
+    /// Takes the next bytes, and returns those that can be written.
+    fn pass(&mut self, next: &[u8]) -> Vec<u8> {
+        self.size += u64::try_from(next.len()).unwrap_or_default();
+        let mut passed = [&self.bytes, next].concat();
+        self.bytes = passed.split_off(passed.len().saturating_sub(Self::LENGTH));
+        self.digest.update(&passed);
+        passed
+    }
+
+    fn verified(self) -> Option<Vec<u8>> {
+        let (content, told) = self.bytes.split_last_chunk::<32>()?;
+        (*self.digest.chain_update(content).finalize() == *told).then_some(self.bytes)
     }
 }
 
@@ -98,4 +160,25 @@ pub(crate) fn backup_source(live: &Observation) -> Result<(&LiveMember, &Url), F
     best.ok_or_else(|| {
         Finding::not_yet("E0470", "no healthy voter answers, so there is nothing to back up")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_end_of_a_stream_is_written_only_if_its_digest_matches() {
+        let database: Vec<u8> = (0..=255).cycle().take(1024).collect();
+        let mut whole = [database.as_slice(), &Sha256::digest(&database)].concat();
+        let written = |stream: &[u8], size| {
+            let mut end = HeldBack::default();
+            let passed: Vec<u8> = stream.chunks(size).flat_map(|it| end.pass(it)).collect();
+            [passed, end.verified().unwrap_or_default()].concat()
+        };
+        for size in [1, 50, 1024, 2000] {
+            assert_eq!(written(&whole, size), whole);
+        }
+        whole.swap(1, 2);
+        assert!(written(&whole, 512).len() < database.len());
+    }
 }

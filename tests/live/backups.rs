@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, ConnectOptions};
 use etcdplan::etcd::Cluster;
@@ -151,5 +151,29 @@ async fn a_packed_backup_is_restored_with_what_it_holds() {
         assert_eq!(stage.servers.etcdctl(&["get", "key", "--print-value-only"]), "value\n");
         let mut files = fs::read_dir(stage.folder.path()).unwrap().flatten();
         assert!(!files.any(|file| file.file_name().to_string_lossy().starts_with(".etcdplan-")));
+    }
+}
+
+#[test]
+fn a_streamed_backup_is_whole_or_fails() {
+    for program in Program::all() {
+        let servers = Servers::start(&program, 1, None, &[]);
+        // More than a pipe holds.
+        for i in 0..20 {
+            servers.etcdctl(&["put", &format!("key/{i}"), &"x".repeat(100_000)]);
+        }
+        let stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
+        stage.write("m1");
+        let output = stage.command("backup -f test.yaml -").output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        assert_eq!(fs::read_dir(stage.folder.path()).unwrap().count(), 1, "a file was written");
+        fs::write(stage.folder.path().join("streamed"), output.stdout).unwrap();
+        stage.run("backup verify streamed", 0);
+
+        let mut unread = stage.command("backup -f test.yaml -");
+        let mut unread = unread.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        drop(unread.stdout.take());
+        assert_eq!(unread.wait().unwrap().code(), Some(1));
+        assert!(stage.run("backup -f test.yaml - --keep 2", 1).contains("E0494"));
     }
 }

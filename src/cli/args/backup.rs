@@ -11,11 +11,12 @@ use crate::cli::args::{Cluster, TextOrJson};
 #[command(args_conflicts_with_subcommands = true, after_help = cstr!("\
 <bold,green>Examples:</>
   etcdplan backup -f prod.yaml --out /var/backups --keep 14
+  etcdplan backup -f prod.yaml - | gzip > prod.db.gz
   etcdplan backup verify /var/backups/*.db"))]
 pub(in crate::cli) struct Backup {
     #[command(subcommand)]
     pub command: Option<BackupCommand>,
-    /// Folder for the backup; only the new file's name is printed
+    /// Folder for the backup; only the new file's name is printed. `-`: standard output
     #[arg(conflicts_with = "out")]
     pub dir: Option<PathBuf>,
     /// Folder for the backup [default: `policy.backupDir`, or .]
