@@ -123,16 +123,15 @@ pub(super) fn inspect_disk(args: &DataDir, console: Console) -> Result<Exit, Vec
 pub(super) fn salvage_disk(args: &Salvage, console: Console) -> Result<Exit, Vec<Finding>> {
     let DataDir { dir, wal_dir } = &args.data;
     let (wal_dir, quota) = (wal_dir.as_deref(), args.quota_backend_bytes);
-    if args.out.is_some()
-        && let Some(found) = inspection(dir, wal_dir)?
-    {
-        let disk = Witness { name: "this disk".to_owned(), keys: found.v2_keys };
-        console.report(v2::warning("the database file", &[disk], None).as_slice());
-    }
     let replay = Replay { data_dir: dir, wal_dir, etcd: &args.etcd, quota };
     let disk = block_on(until_interrupted(async {
         Ok(match &args.out {
-            Some(file) => replay.to_file(file).await?,
+            Some(file) => {
+                let found = replay.to_file(file).await?;
+                let disk = Witness { name: "this disk".to_owned(), keys: found.v2_keys };
+                console.report(v2::warning("the database file", &[disk], None).as_slice());
+                found.disk
+            }
             None => replay.in_place().await?,
         })
     }))?;

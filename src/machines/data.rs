@@ -64,7 +64,7 @@ pub(super) fn with_log(directory: DataDirectory, head: &[u8]) -> DataDirectory {
 /// The name that a recovery gives to the `member` directory and to a separate WAL directory (`put_aside.sh`).
 /// Both are renamed in place, because the data directory may be a mount point.
 pub fn aside(name: &str, cluster: ClusterId) -> String {
-    format!("{name}.{cluster}")
+    format!("{}.{cluster}", name.trim_end_matches('/'))
 }
 
 /// Where the parts of a member's data are.
@@ -96,6 +96,8 @@ impl Directories {
         let beside = entries(&data_dir.with_file_name(".")).unwrap_or_default().into_iter();
         let beside = beside.filter_map(|path| Some((ending(&path, own)?, path.join("member"))));
         let beside = beside.filter(|(ending, _)| !ending.is_empty());
+        // Without a trailing slash, which would put the ending inside the folder.
+        let wal_dir = wal_dir.map(|wal| wal.components().as_path());
         let directories = within.chain(beside).map(|(ending, member)| {
             let wal = wal_dir.map(|wal| PathBuf::from(format!("{}{ending}", wal.display())));
             let wal = wal.unwrap_or_else(|| member.join("wal"));

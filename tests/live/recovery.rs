@@ -51,7 +51,7 @@ async fn whatever_is_left_is_restored_with_all_that_it_has() {
         alarm.with_member(disk(&servers, 1).unwrap().member.0);
         client.alarm(AlarmAction::Activate, AlarmType::Nospace, Some(alarm)).await.unwrap();
         let last = |i| disk(&servers, i).unwrap().log.end();
-        while last(2) < last(1) {
+        while last(2).min(last(4)) < last(1) {
             sleep(Duration::from_millis(100)).await;
         }
         for left in [1, 2, 4] {
@@ -168,4 +168,45 @@ async fn restore(servers: &Servers, left: usize) {
     assert_eq!((restored.flaw, restored.lists[0].len()), (None, 1));
     fs::remove_dir_all(servers.data_dir(left)).unwrap();
     fs::rename(data, servers.data_dir(left)).unwrap();
+}
+
+/// etcd refuses to run on some architectures without this variable.
+#[test]
+fn salvage_passes_on_what_etcd_needs() {
+    let mut servers = Servers::start(&Program::all()[0], 1, None, &[]);
+    servers.kill(1);
+    let (etcd, real) = (servers.file("etcd"), servers.program.path("etcd"));
+    let script =
+        format!("#!/bin/sh\n[ \"$ETCD_UNSUPPORTED_ARCH\" ] && exec {} \"$@\"\n", real.display());
+    fs::write(&etcd, script).unwrap();
+    fs::set_permissions(&etcd, Permissions::from_mode(0o755)).unwrap();
+    fs::rename(servers.file("m1/member"), servers.file("m1/member.00000000000000c1")).unwrap();
+    let log = servers.file("m1/member.00000000000000c1/wal");
+    fs::rename(log, servers.file("log.00000000000000c1")).unwrap();
+    let mut salvage = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+    salvage.args("salvage m1 --wal-dir log/ --etcd ./etcd -o saved.db".split(' '));
+    salvage.current_dir(servers.file("")).env("ETCD_UNSUPPORTED_ARCH", std::env::consts::ARCH);
+    let output = salvage.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+/// etcd dies if it is stopped before it handles signals, and its last writes are then not in the database.
+#[test]
+fn a_replay_that_was_killed_is_repeated() {
+    let mut servers = Servers::start(&Program::all()[0], 1, None, &[]);
+    servers.etcdctl(&["put", "last", "acknowledged"]);
+    servers.kill(1);
+    fs::remove_file(servers.data_dir(1).join("member/snap/db")).unwrap();
+    let (etcd, file) = (servers.file("etcd"), servers.file("saved.db"));
+    let script = format!(
+        "#!/bin/sh\n[ -e \"$0.ran\" ] && exec {real} \"$@\"\n: >\"$0.ran\"\n\
+         trap 'kill -KILL $!; wait' TERM\n{real} --backend-batch-interval 1h \"$@\" &\nwait\n",
+        real = servers.program.path("etcd").display()
+    );
+    fs::write(&etcd, script).unwrap();
+    fs::set_permissions(&etcd, Permissions::from_mode(0o755)).unwrap();
+    let mut salvage = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+    salvage.args("salvage m1 --etcd ./etcd -o saved.db".split(' ')).current_dir(servers.file(""));
+    assert!(salvage.status().unwrap().success());
+    assert!(fs::read(file).unwrap().windows(12).any(|bytes| bytes == b"acknowledged"));
 }

@@ -6,6 +6,7 @@
 
 use std::fs::File;
 use std::io::{self, Read as _};
+use std::mem;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -96,18 +97,30 @@ impl Database {
         Ok(is_whole.then_some(Self { file, page_size, pages, root, change }))
     }
 
-    /// Whether every reachable page has the expected page id. etcd panics on a page that does not.
+    /// Whether every reachable page can be read, and has the expected page id. etcd panics on one that does not.
+    ///
+    /// The trees are read level by level, and each level in the order of the file, so a disk can read ahead.
     pub(super) fn is_whole(&self) -> bool {
-        let mut pages = vec![(self.root, true)];
-        for _ in 0..=self.pages {
-            let Some((number, has_buckets)) = pages.pop() else { return true };
-            let page = self.page(number).filter(|page| page.number(0, 8) == Some(number));
-            let Some(page) = page else { return false };
-            let below = page.entries().filter_map(|(_, value)| page.number(value.start, 8));
-            let below = below.filter(|below| *below > 0 && (has_buckets || !page.is_leaf()));
-            pages.extend(below.map(|below| (below, has_buckets && !page.is_leaf())));
+        let mut level = vec![(self.root, true)];
+        // A damaged tree may have cycles.
+        let mut left = usize::try_from(self.pages).unwrap_or(usize::MAX);
+        while !level.is_empty() {
+            left = left.saturating_sub(level.len());
+            level.sort_unstable();
+            for (number, has_buckets) in mem::take(&mut level) {
+                let page = self.page(number).filter(|page| page.number(0, 8) == Some(number));
+                let Some(page) = page else { return false };
+                if has_buckets || !page.is_leaf() {
+                    let below = page.entries().filter_map(|(_, value)| page.number(value.start, 8));
+                    let below = below.filter(|below| *below > 0);
+                    level.extend(below.map(|below| (below, has_buckets && !page.is_leaf())));
+                }
+                if level.len() > left {
+                    return false;
+                }
+            }
         }
-        false
+        true
     }
 
     /// The index of the last log entry applied to the database.
@@ -185,17 +198,20 @@ impl Database {
         None
     }
 
+    /// Reads a page and its overflow pages.
     fn page(&self, number: u64) -> Option<BoltPage> {
         let offset = number.checked_mul(self.page_size)?;
-        let mut head = BoltPage { offset, bytes: vec![0; HEAD] };
-        self.file.read_exact_at(&mut head.bytes, offset).ok()?;
-        let pages = 1 + head.number(12, 4)?;
-        if number.checked_add(pages)? > self.pages {
-            return None;
+        let read = |pages: u64| {
+            number.checked_add(pages).filter(|end| *end <= self.pages)?;
+            let mut bytes = vec![0; usize::try_from(pages * self.page_size).ok()?];
+            self.file.read_exact_at(&mut bytes, offset).ok()?;
+            Some(BoltPage { offset, bytes })
+        };
+        let first = read(1)?;
+        match first.number(12, 4)? {
+            0 => Some(first),
+            overflow => read(1 + overflow),
         }
-        let mut bytes = vec![0; usize::try_from(pages * self.page_size).ok()?];
-        self.file.read_exact_at(&mut bytes, offset).ok()?;
-        Some(BoltPage { offset, bytes })
     }
 }
 

@@ -17,11 +17,12 @@ use super::{Directories, entries, unreadable};
 use crate::finding::Finding;
 use crate::member::Role;
 use crate::survey::{Disk, ListedMember};
+use crate::v2::Inspection;
 
 impl Replay<'_> {
     /// Drops all other members, and returns what the directory held before.
     pub(crate) async fn in_place(&self) -> Result<Disk, Finding> {
-        let (directories, disk) = stopped(self.data_dir, self.wal_dir)?;
+        let (directories, Inspection { disk, .. }) = stopped(self.data_dir, self.wal_dir)?;
         let place = self.data_dir.display();
         let own = disk.survivor().map_err(|reason| {
             Finding::refusal("E0490", format!("`{place}` cannot be recovered in place: {reason}"))
@@ -33,7 +34,7 @@ impl Replay<'_> {
         directories.give_to(&owner).map_err(unwritten)?;
         applied?;
         let (_, after) = stopped(self.data_dir, self.wal_dir)?;
-        if let Some(other) = after.list_after_log().iter().find(|member| member.id != own.id) {
+        if let Some(other) = after.disk.list_after_log().iter().find(|member| member.id != own.id) {
             let message = format!("etcd did not remove member {} from `{place}`", other.id);
             return Err(Finding::error("E0491", message));
         }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use tempfile::{NamedTempFile, TempDir};
 use tokio::process::Command;
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::database::Database;
@@ -31,6 +32,12 @@ const ALONE: [&str; 3] = [
     "--listen-peer-urls=http://127.0.0.1:0",
     "--listen-client-urls=http://127.0.0.1:0",
 ];
+
+/// Alone, there is no leader to wait for. With the defaults, etcd waits for one for up to two seconds.
+const HURRY: [&str; 2] = ["--heartbeat-interval=10", "--election-timeout=50"];
+
+/// What etcd needs of our environment. The rest may hold settings that conflict with the flags.
+const PASSED_ON: [&str; 2] = ["PATH", "ETCD_UNSUPPORTED_ARCH"];
 
 /// A data directory, and the etcd that replays its log.
 #[derive(Clone, Copy, Debug)]
@@ -52,32 +59,33 @@ pub async fn salvage(
     etcd: &Path,
     file: &Path,
 ) -> Result<Disk, Finding> {
-    Replay { data_dir, wal_dir, etcd, quota: None }.to_file(file).await
+    Replay { data_dir, wal_dir, etcd, quota: None }.to_file(file).await.map(|found| found.disk)
 }
 
 /// Reads a data directory that no etcd uses, and of which something can be saved.
 pub(super) fn stopped(
     data_dir: &Path,
     wal_dir: Option<&Path>,
-) -> Result<(Directories, Disk), Finding> {
+) -> Result<(Directories, Inspection), Finding> {
     let place = data_dir.display();
     let found = Directories::find(data_dir, wal_dir)?;
-    let (directories, Inspection { disk, .. }) =
+    let (directories, found) =
         found.ok_or_else(|| Finding::refusal("E0485", format!("`{place}` has no etcd data")))?;
-    if disk.state == DiskState::Runs {
+    if found.disk.state == DiskState::Runs {
         return Err(Finding::refusal("E0341", format!("etcd runs on `{place}`")).help("stop it"));
     }
-    if disk.flaw == Some(Flaw::LostData) {
+    if found.disk.flaw == Some(Flaw::LostData) {
         let message = format!("`{place}` has neither an intact database nor a complete log");
         return Err(Finding::refusal("E0485", message).help("take the data of another member"));
     }
-    Ok((directories, disk))
+    Ok((directories, found))
 }
 
 impl Replay<'_> {
     /// See [`salvage`].
-    pub(crate) async fn to_file(self, file: &Path) -> Result<Disk, Finding> {
-        let (directories, disk) = stopped(self.data_dir, self.wal_dir)?;
+    pub(crate) async fn to_file(self, file: &Path) -> Result<Inspection, Finding> {
+        let (directories, found) = stopped(self.data_dir, self.wal_dir)?;
+        let disk = &found.disk;
         if file.exists() {
             let message = format!("`{}` already exists", file.display());
             return Err(Finding::refusal("E0004", message).help("name a new file"));
@@ -88,6 +96,9 @@ impl Replay<'_> {
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
         let work = TempDir::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritten)?;
         let copy = directories.copy(work.path(), disk.flaw).map_err(unwritten)?;
+        // The disk writes the copy while the log is prepared and etcd starts.
+        let database = copy.snapshots.join("db");
+        let early = File::open(&database).map(|it| spawn_blocking(move || it.sync_all()));
         // Skip the replay for a removed member: it could not elect itself leader.
         let own = disk.lists.iter().flatten().rfind(|member| member.id == disk.member);
         if let Some(own) = own.filter(|_| disk.flaw != Some(Flaw::LostLog)) {
@@ -95,15 +106,34 @@ impl Replay<'_> {
             Wal::commit_all(&directories.wal, &copy.wal, learner).map_err(unwritten)?;
             Replay { data_dir: work.path(), wal_dir: None, ..self }.apply_log(own).await?;
         }
-        let database = copy.snapshots.join("db");
+        // A failed write may be reported only once.
+        if let Ok(early) = early {
+            early.await.map_err(io::Error::other).and_then(|synced| synced).map_err(unwritten)?;
+        }
         Database::clear_alarms(&database).map_err(unwritten)?;
         File::open(&database).and_then(|it| it.sync_all()).map_err(unwritten)?;
         fs::rename(&database, file).map_err(unwritten)?;
-        Ok(disk)
+        Ok(found)
     }
 
-    /// Runs etcd on a data directory until it serves: then it has applied its log.
+    /// Has etcd apply the log of a data directory to its database.
+    ///
+    /// The last entries reach the file only when etcd shuts down in order. It says that it serves a moment
+    /// before it handles signals, so it may die instead. The next run then applies them again.
     pub(super) async fn apply_log(&self, own: &ListedMember) -> Result<(), Finding> {
+        for pause in [0, 200, 2000].map(Duration::from_millis) {
+            if self.run_etcd(own, pause).await?.contains("shutting down") {
+                return Ok(());
+            }
+        }
+        let message =
+            format!("`{}` applied the log, but did not shut down in order", self.etcd.display());
+        Err(Finding::error("E0491", message)
+            .help("name the etcd that wrote the data: `--etcd PROGRAM`"))
+    }
+
+    /// Runs etcd until it serves, stops it after a pause, and returns what it has logged.
+    async fn run_etcd(&self, own: &ListedMember, pause: Duration) -> Result<String, Finding> {
         let Self { etcd, data_dir, .. } = self;
         let failed = |error: io::Error| {
             Finding::error("E0491", format!("cannot run `{}`: {error}", etcd.display()))
@@ -114,12 +144,13 @@ impl Replay<'_> {
             .args(["-c", UNTIL_CLOSED, "sh"])
             .arg(etcd)
             .args(ALONE)
+            .args(HURRY)
             .args(self.flags(own))
             .args(self.wal_dir.into_iter().flat_map(|dir| [Path::new("--wal-dir"), dir]))
             .arg("--data-dir")
             .arg(data_dir)
             .env_clear()
-            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
+            .envs(PASSED_ON.iter().filter_map(|name| Some((name, std::env::var_os(name)?))))
             .stdin(Stdio::piped())
             .stdout(output.try_clone().map_err(failed)?)
             .stderr(output)
@@ -143,8 +174,10 @@ impl Replay<'_> {
             }
             sleep(Duration::from_millis(20)).await;
         }
+        sleep(pause).await;
         drop(input);
-        shell.wait().await.map_err(failed).map(drop)
+        shell.wait().await.map_err(failed)?;
+        Ok(String::from_utf8_lossy(&fs::read(&log).map_err(failed)?).into_owned())
     }
 
     /// etcd writes its name and client URLs into the member list, so it gets the member's own.

@@ -3,14 +3,16 @@
 //! The log is a series of segments, each a series of records. Checksums are chained from record to record
 //! across all segments, so nothing after a damaged record can be trusted.
 
+mod commit;
+
 use std::collections::BTreeMap;
-use std::io::Write as _;
+use std::fs::File;
+use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use super::entries;
 use super::members::ConfChange;
-use super::message::{encode, number, part};
+use super::message::{number, part};
 use super::v2::V2Write;
 use crate::member::{ClusterId, MemberId};
 use crate::survey::{Log, LogPosition};
@@ -35,6 +37,12 @@ pub(super) struct Wal {
     checksum: u32,
 }
 
+/// Takes the kind and data of a record.
+type PassOn<'a> = dyn FnMut(u64, &[u8]) -> io::Result<()> + 'a;
+
+/// A segment has 64 MB, so it is read and written in parts.
+const BUFFER: usize = 1 << 16;
+
 /// The kinds of records (`wal.go`).
 const METADATA: u64 = 1;
 const ENTRY: u64 = 2;
@@ -45,21 +53,25 @@ const SNAPSHOT: u64 = 5;
 impl Wal {
     /// Reads all segments of a log. Returns an empty log if there are none.
     pub(super) fn read(dir: &Path) -> io::Result<Self> {
-        Self::read_records(dir, &mut |_, _| ())
+        Self::read_records(dir, &mut |_, _| Ok(()))
     }
 
     /// Reads as much of a log as its first bytes have.
     pub(super) fn read_head(head: &[u8]) -> Self {
         let mut wal = Self::default();
-        wal.read_segment(head, &mut |_, _| ());
+        // Memory can always be read.
+        drop(wal.read_segment(head, head.len(), &mut |_, _| Ok(())));
         wal
     }
 
-    /// Like `read`, but also passes each record's kind and data to `pass_on`.
-    fn read_records(dir: &Path, pass_on: &mut dyn FnMut(u64, &[u8])) -> io::Result<Self> {
+    /// Like `read`, but also passes each record on.
+    fn read_records(dir: &Path, pass_on: &mut PassOn<'_>) -> io::Result<Self> {
         let mut wal = Self::default();
         for segment in segments(dir)? {
-            wal.is_damaged = !wal.read_segment(&fs::read(&segment)?, pass_on);
+            let file = File::open(segment)?;
+            let size = file.metadata()?.len().try_into().map_err(io::Error::other)?;
+            wal.is_damaged =
+                !wal.read_segment(BufReader::with_capacity(BUFFER, file), size, pass_on)?;
             if wal.is_damaged {
                 break;
             }
@@ -68,26 +80,36 @@ impl Wal {
     }
 
     /// Whether the segment is intact. A write torn by a power failure is harmless: it was never acknowledged.
-    fn read_segment(&mut self, segment: &[u8], pass_on: &mut dyn FnMut(u64, &[u8])) -> bool {
+    fn read_segment(
+        &mut self,
+        mut segment: impl Read,
+        size: usize,
+        pass_on: &mut PassOn<'_>,
+    ) -> io::Result<bool> {
         self.end = 0;
         loop {
-            let rest = segment.get(self.end..).unwrap_or_default();
-            let Some((head, rest)) = rest.split_first_chunk::<8>() else { return true };
-            let (length, padding) = lengths(*head);
+            let mut head = [0; 8];
+            if !fill(&mut segment, &mut head)? {
+                return Ok(true);
+            }
+            let (length, padding) = lengths(head);
             // Segments are preallocated, so a zero length marks the end.
             if length == 0 {
-                return true;
+                return Ok(true);
             }
             // etcd from 3.5 on drops whatever follows, as if it had been cut off.
-            if length > segment.len() {
-                return false;
+            if length > size {
+                return Ok(false);
             }
-            let Some(frame) = rest.get(..length + padding) else { return true };
-            let (begin, record) = (self.end + head.len(), frame.get(..length).unwrap_or_default());
+            let (begin, mut frame) = (self.end + head.len(), vec![0; length + padding]);
+            if !fill(&mut segment, &mut frame)? {
+                return Ok(true);
+            }
+            let record = frame.get(..length).unwrap_or_default();
             if !self.take(record) {
-                return is_torn(frame, begin);
+                return Ok(is_torn(&frame, begin));
             }
-            pass_on(number(record, 1), part(record, 3));
+            pass_on(number(record, 1), part(record, 3))?;
             self.end = begin + frame.len();
         }
     }
@@ -147,68 +169,14 @@ impl Wal {
         let change = ConfChange::read(kind, data);
         self.changes.extend(change.map(|change| (index, change)));
     }
-
-    /// Copies the readable records into a new log, and marks every entry as committed. `learner`, if given,
-    /// is promoted to a voter. If the copy has no database, etcd rebuilds one from the whole log.
-    ///
-    /// This is needed because `--force-new-cluster` drops entries that are not known to be committed
-    /// (`bootstrapRaftFromWAL` in etcd), and a follower learns of a commit only from the leader's next
-    /// message.
-    pub(super) fn commit_all(dir: &Path, new: &Path, learner: Option<MemberId>) -> io::Result<()> {
-        let has_database = new.with_file_name("snap").join("db").exists();
-        let mut checksum = 0;
-        let mut records = record(&mut checksum, CHECKSUM, &[]);
-        let wal = Self::read_records(dir, &mut |kind, data| {
-            let is_left_out = kind == SNAPSHOT && number(data, 1) > 0 && !has_database;
-            if kind != CHECKSUM && !is_left_out {
-                records.extend(record(&mut checksum, kind, data));
-            }
-        })?;
-        records.extend(wal.commit_records(checksum, learner.map(ConfChange::promotion)));
-        fs::write(new.join("0000000000000000-0000000000000000.wal"), records)
-    }
-
-    /// Appends changes of the member list to an intact log, and marks every entry as committed.
-    pub(super) fn commit_in_place(
-        dir: &Path,
-        changes: impl IntoIterator<Item = Vec<u8>>,
-    ) -> io::Result<()> {
-        let wal = Self::read(dir)?;
-        let last = segments(dir)?.pop().filter(|_| !wal.is_damaged);
-        let mut file =
-            fs::File::options().append(true).open(last.ok_or(io::ErrorKind::InvalidData)?)?;
-        // What follows is preallocated space, or a torn write.
-        file.set_len(wal.end.try_into().map_err(io::Error::other)?)?;
-        file.write_all(&wal.commit_records(wal.checksum, changes))?;
-        file.sync_all()
-    }
-
-    fn commit_records(
-        &self,
-        mut checksum: u32,
-        changes: impl IntoIterator<Item = Vec<u8>>,
-    ) -> Vec<u8> {
-        let (term, mut last) = (self.term.max(self.log.end().term), self.log.last);
-        let mut records = Vec::new();
-        for change in changes {
-            last += 1;
-            let entry = encode(&[ConfChange::KIND, term, last], &change);
-            records.extend(record(&mut checksum, ENTRY, &entry));
-        }
-        records.extend(record(&mut checksum, STATE, &encode(&[term, self.vote, last], &[])));
-        records
-    }
 }
 
-/// Encodes the next record, prefixed with its length and padded to a multiple of eight bytes.
-fn record(checksum: &mut u32, kind: u64, data: &[u8]) -> Vec<u8> {
-    *checksum = crc32c::crc32c_append(*checksum, data);
-    let mut record = encode(&[kind, (*checksum).into()], data);
-    let length = u64::try_from(record.len()).unwrap_or_default();
-    let padding = length.wrapping_neg() % 8;
-    let filled = if padding > 0 { (0x80 | padding) << 56 } else { 0 };
-    record.resize(record.len().next_multiple_of(8), 0);
-    [&(length | filled).to_le_bytes()[..], &record].concat()
+/// Whether there were enough bytes left to fill the buffer.
+fn fill(segment: &mut impl Read, buffer: &mut [u8]) -> io::Result<bool> {
+    match segment.read_exact(buffer) {
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
+        read => read.map(|()| true),
+    }
 }
 
 /// The segments of a log, in order. Their names are fixed-width numbers, so they sort correctly.
