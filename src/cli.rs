@@ -6,6 +6,7 @@
 mod apply;
 mod args;
 mod backup;
+mod bootstrap;
 mod connection;
 mod console;
 mod diagnostic;

@@ -42,7 +42,7 @@
 //! | [`apply`] [`sandbox`] | performing a plan, and a local cluster to try it on |
 //! | [`etcd`] [`machines`] [`journal`] | input and output: the live cluster, its hosts, the audit log |
 //! | [`sim`] | a cluster in memory, for tests and the model check |
-//! | [`recovery`] [`plan`] [`diff`] | from differences to steps in a safe order |
+//! | [`bootstrap`] [`recovery`] [`plan`] [`diff`] | from differences to steps in a safe order |
 //! | [`safety`] [`model`] | the rule book, and the cluster as it judges it |
 //! | [`recording`] [`intent`] [`comparison`] | evidence beside an observation: what an apply began, whose data differs |
 //! | `v2` | whether a cluster has keys of the v2 API, which backups lack |
@@ -70,6 +70,8 @@ pub mod adopt;
 pub mod amount;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod apply;
+#[doc(hidden)]
+pub mod bootstrap;
 pub mod cli;
 #[doc(hidden)]
 pub mod comparison;

@@ -13,40 +13,43 @@
 mod approved;
 mod checks;
 pub mod data;
+mod disks;
+mod emptiness;
 mod exec;
 pub mod facts;
 mod force_new_cluster;
+mod host_program;
 pub mod job;
 pub mod preflight;
 mod probe;
 mod process;
 mod program;
 mod remote;
+mod restore;
 mod review;
 pub mod script;
 mod ssh;
 mod unpack;
+mod upload;
 mod wanted;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tempfile::TempDir;
 use tokio::process::Command;
 
 use crate::action::HostTask;
 use crate::finding::Finding;
 use crate::hosts::MemberChanges;
-use crate::member::Name;
 use crate::secret::Secrets;
 use crate::survey::{Disk, DiskState};
 use crate::text::Text;
 use crate::topology::{DriverKind, SettingsPolicy, Topology};
-use crate::v2::Inspection;
 
+use disks::Inspected;
 use exec::Stopped;
+use host_program::Uploads;
 use probe::Gathered;
 use program::{OnLine, Pipe};
 use script::{Host, MoveSource, Runner};
@@ -70,14 +73,7 @@ pub struct Machines {
     /// The settings that it has shown, or found in the plan. `None`: there was no such check.
     approved: Option<Vec<MemberChanges>>,
     stopped: Stopped,
-}
-
-/// What a driver finds in a data directory.
-enum Inspected {
-    /// This driver cannot look there.
-    NotPossible,
-    Empty,
-    Found(Box<Inspection>),
+    uploads: Uploads,
 }
 
 /// The overall timeout of a script. The waits inside it have their own limits.
@@ -105,6 +101,7 @@ impl Machines {
             gathered: Gathered::default(),
             approved: None,
             stopped: Stopped::default(),
+            uploads: Uploads::default(),
         })
     }
 
@@ -113,68 +110,15 @@ impl Machines {
         Self { topology: secrets.reveal_all(&self.topology), secrets: secrets.clone(), ..self }
     }
 
-    /// Inspects the data directory of each member in the file, and returns a finding for each failure.
-    /// `None`: the directory has no data. The map is empty if the driver cannot inspect disks.
-    pub async fn disks(&self, topology: &Topology) -> (BTreeMap<Name, Option<Disk>>, Vec<Finding>) {
-        let (found, findings) = self.inspections(topology).await;
-        (found.into_iter().map(|(name, it)| (name, it.map(|it| it.disk))).collect(), findings)
+    /// These machines, which bring this etcdplan to a host where they have to read data.
+    pub(crate) fn with_host_program(mut self, program: Option<PathBuf>) -> Self {
+        self.uploads.program = program;
+        self
     }
 
-    /// [`disks`](Self::disks), with all that `inspect` prints.
-    pub(crate) async fn inspections(
-        &self,
-        topology: &Topology,
-    ) -> (BTreeMap<Name, Option<Inspection>>, Vec<Finding>) {
-        let looks = topology
-            .members
-            .iter()
-            .map(async |entry| (entry.name.clone(), self.inspect(&Job::at_home(entry)).await));
-        let (mut disks, mut findings) = (BTreeMap::new(), Vec::new());
-        for (name, look) in join_all(looks).await {
-            match look {
-                Ok(Inspected::NotPossible) => {}
-                Ok(Inspected::Empty) => drop(disks.insert(name, None)),
-                Ok(Inspected::Found(disk)) => drop(disks.insert(name, Some(*disk))),
-                Err(finding) => findings.push(finding),
-            }
-        }
-        (disks, findings)
-    }
-
-    /// The disks for a check of `what`, and a warning if the check has to do without some of them.
-    pub(crate) async fn disks_to_check(
-        &self,
-        topology: &Topology,
-        what: &str,
-    ) -> (BTreeMap<Name, Option<Disk>>, Option<Finding>) {
-        let (disks, failures) = self.disks(topology).await;
-        let unseen = topology.members.iter().filter(|entry| !disks.contains_key(&entry.name));
-        let unseen: Vec<_> = unseen.map(|entry| entry.name.to_string()).collect();
-        let reasons = failures.iter().map(|failure| {
-            let lines = [&failure.message].into_iter().chain(failure.details.first());
-            lines.map(Text::as_str).collect::<Vec<_>>().join(": ")
-        });
-        let warning =
-            Finding::warning("W0514", format!("not checked on {}: {what}", unseen.join(", ")))
-                .details(reasons)
-                .details(
-                    failures.is_empty().then_some("this driver does not read data directories"),
-                );
-        (disks, (!unseen.is_empty()).then_some(warning))
-    }
-
-    async fn inspect(&self, job: &Job) -> Result<Inspected, Finding> {
-        let job = &self.revealed(job);
-        let found = if let Some(ssh) = &self.ssh {
-            Inspection::from_json(&job.member, &self.probe(ssh, job).await?.inspect().await?)?
-        } else if self.topology.driver.kind == DriverKind::Process {
-            data::inspection(self.host(job).data_dir.unwrap_or_default().as_ref(), None)?
-        } else if let Some(output) = self.run_check(job).await? {
-            Inspection::from_json(&job.member, &output)?
-        } else {
-            return Ok(Inspected::NotPossible);
-        };
-        Ok(found.map_or(Inspected::Empty, |disk| Inspected::Found(disk.into())))
+    /// What was brought to the hosts since the last call.
+    pub(crate) fn take_news(&self) -> Vec<Text> {
+        self.uploads.take_news()
     }
 
     /// Checks that an existing member has its data before it starts. Without data it would forget its votes.

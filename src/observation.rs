@@ -20,6 +20,9 @@ use crate::text::Text;
 use crate::url::{Url, Urls, is_localhost};
 use crate::version::Version;
 
+/// How the `--initial-cluster-token` of a bootstrap begins.
+pub(crate) const BOOTSTRAP_TOKEN: &str = "etcdplan-";
+
 /// How many members a cluster may have, in any file: etcd's manual advises against more than seven.
 pub const MEMBER_LIMIT: usize = 100;
 
@@ -294,6 +297,11 @@ impl Observation {
             .detail(format!("{} applied plan {}", last.by.as_str(), last.plan_id.as_str()))
             .help("plan again")
         })
+    }
+
+    /// The token of a cluster that begins after this observation, so that no earlier one had its ids.
+    pub(crate) fn bootstrap_token(&self) -> String {
+        format!("{BOOTSTRAP_TOKEN}{}", self.observed_at.replace(['-', ':'], ""))
     }
 
     /// Reads a recorded observation, with its members in any order.

@@ -9,6 +9,7 @@ mod failed_joins;
 pub mod graph;
 mod in_place;
 pub mod order;
+mod purpose;
 pub mod recipe;
 mod rest;
 pub mod saved;
@@ -34,6 +35,8 @@ use crate::observation::{LiveMember, Observation};
 use crate::quorum::Standing;
 use crate::safety::{Limits, assess, missed_floor};
 use crate::topology::{Cluster, MemberSpec, Topology};
+
+pub(crate) use purpose::Purpose;
 
 /// What will be done to a cluster, and everything that people need to judge it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -180,7 +183,11 @@ pub fn build(topology: &Topology, live: &Observation, options: &PlanOptions) -> 
 }
 
 impl Plan {
-    fn without_steps(topology: &Topology, live: &Observation, options: &PlanOptions) -> Self {
+    pub(crate) fn without_steps(
+        topology: &Topology,
+        live: &Observation,
+        options: &PlanOptions,
+    ) -> Self {
         Self {
             source: options.source.clone(),
             topology: topology.clone(),
@@ -208,8 +215,10 @@ impl Plan {
         &mut self,
         steps: impl IntoIterator<Item = Step>,
     ) -> Result<(), Vec<Finding>> {
-        (self.steps, self.stages) = (Vec::new(), vec![self.first_stage()]);
-        steps.into_iter().try_for_each(|step| self.push(step))?;
+        // The steps say whether the cluster is given up, which the first stage shows.
+        self.steps = steps.into_iter().collect();
+        self.stages = vec![self.first_stage()];
+        std::mem::take(&mut self.steps).into_iter().try_for_each(|step| self.push(step))?;
         let found = missed_floor(&self.first_stage(), self.goal(), &self.limits);
         let quotas = self.changes.iter().filter_map(|it| warnings::quota_is_small(self, it));
         let driver = self.steps.iter().filter_map(|it| self.topology.driver.refusal(&it.action));
@@ -329,6 +338,9 @@ impl Plan {
                 Kind::Member(_) | Kind::Host(_) => drop(change.insert(&step.action.member)),
             }
         }
+        if self.purpose() == Purpose::Bootstrap {
+            come.extend(self.steps.first().map(|start| &start.action.member));
+        }
         change.retain(|name| !come.contains(name) && !leave.contains(name));
         [come, change, leave]
     }
@@ -347,11 +359,6 @@ impl Plan {
     pub fn goal(&self) -> &ClusterModel {
         static NOTHING: LazyLock<ClusterModel> = LazyLock::new(ClusterModel::default);
         self.stages.last().unwrap_or(&NOTHING)
-    }
-
-    /// Whether `recover` made this plan, or it otherwise begins without a quorum.
-    pub(crate) fn is_recovery(&self) -> bool {
-        !self.base.standing().has_quorum()
     }
 
     /// The cluster before the first step.
@@ -395,6 +402,7 @@ impl Plan {
                 .is_some_and(|before| is_same_process(before, member) || has_old_settings(before));
         }
         self.mark_restored_in_place(live, &mut cluster);
+        self.mark_given_up(&mut cluster);
         cluster
     }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::member::Name;
+use crate::observation::BOOTSTRAP_TOKEN;
 use crate::settings::{Key, Values};
 use crate::text::{Text, without_userinfo};
 use crate::topology::{MemberSpec, Topology};
@@ -27,6 +28,9 @@ pub(crate) fn is_secret(name: &str, value: &str) -> bool {
         words().any(|word| without_userinfo(word) != word && !word.contains("@sha256:"));
     // etcdctl takes `name:password`.
     let is_login = name.ends_with("USER") && value.contains(':');
+    if name == "ETCD_INITIAL_CLUSTER_TOKEN" && value.starts_with(BOOTSTRAP_TOKEN) {
+        return false;
+    }
     !value.is_empty() && (is_secret_name(&name) || has_flag || has_password || is_login)
 }
 

@@ -31,6 +31,17 @@ pub struct Survey {
     pub lost: BTreeSet<Name>,
 }
 
+/// What the hosts of the file's members show besides their disks. Only the driver `ssh` sees it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HostStates {
+    /// Their hosts do not answer.
+    pub unreachable: BTreeSet<Name>,
+    /// A unit or a kubelet may start their etcd at any moment.
+    pub supervised: BTreeSet<Name>,
+    /// Their etcd runs, and their hosts can connect to none of the peers that their disks list.
+    pub cut_off: BTreeSet<Name>,
+}
+
 /// What a data directory holds, as `etcdplan inspect DIR` prints it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

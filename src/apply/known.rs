@@ -54,7 +54,9 @@ impl Known<'_> {
         self.check_starts()?;
         let cluster = self.cluster(restarts);
         let running = cluster.voters().filter(|(_, voter)| voter.health.may_run()).count();
-        let could_answer = Standing { healthy: running, ..cluster.standing() }.has_quorum();
+        // A roll-back stops its members whatever they do, and an earlier run may have stopped them.
+        let could_answer = Standing { healthy: running, ..cluster.standing() }.has_quorum()
+            && !self.plan.gives_up(cluster.id);
         match silence {
             // Members that reject our connection may still have a quorum.
             Some(why) if could_answer || why.iter().any(|it| it.code != code::NO_ANSWER) => {

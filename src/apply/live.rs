@@ -2,6 +2,7 @@
 
 mod record;
 
+use std::collections::BTreeSet;
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use crate::etcd::{Attempt, Cluster, Lock, lock_holder, lock_machine};
 use crate::finding::{Finding, Severity};
 use crate::journal::{Fact, Journal};
 use crate::machines::{Job, Machines};
+use crate::member::{Health, Name};
 use crate::model::{ClusterModel, evidence};
 use crate::observation::LiveMember;
 use crate::plan::Plan;
@@ -64,20 +66,30 @@ pub async fn perform(
     access: Access,
     operator: &mut (impl Operator + Send),
 ) -> Result<(), Vec<Finding>> {
-    perform_document(&plan.clone().into(), options, access, operator).await
+    perform_document(&plan.clone().into(), options, access, &BTreeSet::new(), operator).await
 }
 
-/// [`perform`], for a plan with its requirements.
+/// [`perform`], for a plan with its requirements. The hosts have shown that the members in `down` serve nobody,
+/// so it is no surprise if nobody answers.
 pub(crate) async fn perform_document(
     document: &Document,
     options: RunOptions,
     mut access: Access,
+    down: &BTreeSet<Name>,
     operator: &mut (impl Operator + Send),
 ) -> Result<(), Vec<Finding>> {
     let plan: &Plan = document;
     let holder = lock_holder();
     access.journal.begin(&holder, document)?;
-    let known = Known { plan, seen: plan.base.clone(), done: Vec::new() };
+    let mut known = Known { plan, seen: plan.base.clone(), done: Vec::new() };
+    for member in known.seen.members.iter_mut().filter(|member| member.health.may_run()) {
+        if down.contains(&plan.name(member)) {
+            member.health = Health::Dead;
+        } else if plan.gives_up(plan.base.cluster_id) {
+            // An earlier run may have ended the quorum, so the lock waits for a look.
+            member.health = Health::Unknown;
+        }
+    }
     let (began, lock, machine_lock) = (Instant::now(), None, None);
     let mut live = Live {
         access,
@@ -134,6 +146,12 @@ impl<O: Operator + Send> World for Live<'_, O> {
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
         self.record_intent().await?;
+        // The lock has shown that no other apply is at work. It would not outlast its cluster.
+        if self.is_given_up()
+            && let Some(lock) = self.lock.take()
+        {
+            lock.release().await;
+        }
         let (plan, seen) = (self.known.plan, &self.known.seen);
         match &action.kind {
             Kind::Member(call) => {
@@ -185,6 +203,25 @@ impl<O: Operator + Send> World for Live<'_, O> {
 impl<O: Operator + Send> Live<'_, O> {
     /// Looks at the cluster, while the lock is ours.
     async fn see(&mut self) -> Result<ClusterModel, Vec<Finding>> {
+        let mut cluster = self.lock_and_look().await?;
+        if self.lacks_lock(&cluster) {
+            cluster = self.lock_and_look().await?;
+        }
+        if self.lacks_lock(&cluster) {
+            return Err(Finding::not_yet(
+                "E0441",
+                "the quorum is back, and the lock is not taken yet",
+            )
+            .into());
+        }
+        let cluster = self.known.check_age(cluster)?;
+        if !self.is_given_up() {
+            self.compare_data().await;
+        }
+        Ok(cluster)
+    }
+
+    async fn lock_and_look(&mut self) -> Result<ClusterModel, Vec<Finding>> {
         if let Err(no_lock) = self.hold_lock().await
             && !self.continues_outage().await
         {
@@ -194,13 +231,24 @@ impl<O: Operator + Send> Live<'_, O> {
         if let (Ok(seen), Record::Unread) = (&look, &self.record) {
             self.read_intent(seen).await?;
         }
-        let cluster = self.known.take_with(look, &mut self.restarts)?;
-        if self.access.lock.is_some() && self.lock.is_none() && cluster.standing().has_quorum() {
-            return Err(Finding::not_yet("E0441", "the cluster has a quorum again").into());
-        }
-        let cluster = self.known.check_age(cluster)?;
-        self.compare_data().await;
-        Ok(cluster)
+        self.known.take_with(look, &mut self.restarts)
+    }
+
+    /// Whether this look has found a quorum, which the one before did not.
+    fn lacks_lock(&self, cluster: &ClusterModel) -> bool {
+        let has_quorum =
+            if self.is_given_up() { self.can_lock() } else { cluster.standing().has_quorum() };
+        self.access.lock.is_some() && self.lock.is_none() && has_quorum
+    }
+
+    fn can_lock(&self) -> bool {
+        let is_ending = self.is_given_up() && !self.known.done.is_empty();
+        self.known.seen.standing().has_quorum() && !is_ending
+    }
+
+    /// Whether the last look has seen the cluster that a roll-back ends.
+    fn is_given_up(&self) -> bool {
+        self.known.plan.gives_up(self.known.seen.cluster_id)
     }
 
     /// Keeps the comparison of the members' data current, and says once what it could not check.
@@ -230,8 +278,7 @@ impl<O: Operator + Send> Live<'_, O> {
 
     /// Takes the lock as soon as there is a quorum, or checks that this run still holds it.
     async fn hold_lock(&mut self) -> Result<(), Finding> {
-        let has_quorum = self.known.seen.standing().has_quorum();
-        let Some(wait) = self.access.lock.filter(|_| has_quorum) else {
+        let Some(wait) = self.access.lock.filter(|_| self.can_lock()) else {
             self.lock_wanted_at = self.now();
             return Ok(());
         };

@@ -25,6 +25,7 @@ use crate::model::{ClusterModel, Member};
 use crate::observation::Disturbance;
 use crate::plan::document::Document;
 use crate::plan::{Plan, Step};
+use crate::recovery::another_recovery;
 use crate::safety::{Trust, assess};
 use crate::text::Text;
 
@@ -219,6 +220,10 @@ impl<'p> Run<'p> {
         let is_ours = self.is_putting_back() || expected.any(|stage| stage.same_members(cluster));
         let Some(step) = self.plan.position(cluster).filter(|_| is_ours) else {
             let planned = self.plan.stages.get(self.done()).unwrap_or(cluster);
+            let is_known = self.plan.stages.iter().any(|stage| stage.id == cluster.id);
+            if self.plan.is_recovery() && !is_known {
+                return Err(another_recovery(format!("its id is {}", cluster.id)));
+            }
             return Err(Finding::refusal(
                 code::STALE_PLAN,
                 "the member list does not match this plan",

@@ -1,5 +1,6 @@
 //! `etcdplan apply`: show the plan, ask, perform it, and say how it ended.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +20,9 @@ use crate::cli::{Exit, block_on};
 use crate::etcd::{self, ApplyState, Cluster};
 use crate::finding::{Finding, code};
 use crate::journal::{self, Journal};
-use crate::plan::{Plan, Step, Summary};
+use crate::machines::Machines;
+use crate::member::Name;
+use crate::plan::{Plan, Purpose, Step, Summary};
 use crate::recovery::check_disks;
 use crate::report::status;
 
@@ -42,7 +45,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
     };
     let mut settings = args.connection.settings(Some(&wanted))?;
     let mut cluster = Cluster::new(settings.clone())?;
-    let mut machines = wanted.machines()?;
+    let mut machines = wanted.machines()?.with_host_program(args.host_program.path());
     block_on(async {
         let plan = match saved {
             Some(plan) => plan,
@@ -69,6 +72,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
                     why.message.as_str()
                 ));
             }
+            name_new_cluster(&plan, args, console);
             return Ok(if is_healthy { Exit::Done } else { Exit::Refused });
         }
         console.report(&plan.check_safe_now()?);
@@ -81,11 +85,9 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             warn_of_v2_keys(&cluster, &plan.base, Some(&wanted), console).await;
         }
         confirm(&plan, args, console)?;
+        let mut down = BTreeSet::new();
         if plan.is_recovery() {
-            let what = "whether the data has changed since this plan was made";
-            let (disks, unchecked) = machines.disks_to_check(&plan.topology, what).await;
-            console.report(unchecked.as_slice());
-            check_disks(&plan, disks)?;
+            down = prepare_recovery(&plan, &machines, console).await?;
             // Surviving members may be unable to return the member list, so take it from the plan.
             settings.lost = plan.base.clone();
             cluster = Cluster::new(settings)?;
@@ -102,14 +104,46 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             journal: Journal::open(&journal::folder()?, &plan)?,
             interrupts,
         };
-        let ended = Box::pin(perform_document(&plan, options, access, &mut progress)).await;
-        conclude(&plan, ended, &progress, console)
+        let ended = Box::pin(perform_document(&plan, options, access, &down, &mut progress)).await;
+        let is_over = ended.is_ok();
+        let exit = conclude(&plan, ended, &progress, console)?;
+        if is_over {
+            name_new_cluster(&plan, args, console);
+        }
+        Ok(exit)
     })
+}
+
+/// Checks the disks once more, and brings what the restore needs. Returns the members that are down.
+async fn prepare_recovery(
+    plan: &Plan,
+    machines: &Machines,
+    console: Console,
+) -> Result<BTreeSet<Name>, Finding> {
+    let remains = machines.remains(&plan.topology).await;
+    machines.take_news().into_iter().for_each(|line| console.note(line));
+    let what = "whether the data has changed since this plan was made";
+    console.report(remains.unchecked(&plan.topology, what).as_slice());
+    check_disks(plan, remains.disks())?;
+    machines.prepare_restore(plan, &mut |line| console.note(line)).await?;
+    Ok(remains.down().collect())
+}
+
+/// Says the id of a cluster that the file does not name yet.
+fn name_new_cluster(plan: &Plan, args: &Apply, console: Console) {
+    let is_unnamed = args.requests.bootstrap && plan.topology.cluster.id.is_none();
+    if let Some(id) = plan.new_cluster().or(is_unnamed.then_some(plan.base.cluster_id)) {
+        console.note(format!("Write its id into the file: `cluster.id: \"{id}\"`"));
+    }
 }
 
 /// The part of a plan whose hosts are checked: all of it, unless the cluster shows that it was begun.
 async fn steps_left(plan: &Plan, cluster: &Cluster) -> Plan {
-    let may_be_begun = plan.topology.driver.kind.has_units() && !plan.is_recovery();
+    let may_be_begun = match plan.purpose() {
+        Purpose::Change => plan.topology.driver.kind.has_units(),
+        Purpose::Bootstrap => true,
+        Purpose::Recovery | Purpose::RollBack => false,
+    };
     // The run reports a cluster that does not answer.
     if may_be_begun && let Ok(now) = cluster.look().await {
         return plan.rest(&now);
@@ -162,7 +196,14 @@ fn confirm(plan: &Plan, args: &Apply, console: Console) -> Result<(), Finding> {
     let mut removed: Vec<_> = voters.map(ToString::to_string).collect();
     removed.sort();
     let (now, least) = (plan.base.standing().can_lose(), plan.summary.min_can_lose);
-    if !removed.is_empty() {
+    if plan.purpose() == Purpose::RollBack {
+        let question = format!(
+            "This stops `{cluster}`, and gives up all writes after the backup. To continue,"
+        );
+        ask(&question, cluster, console)
+    } else if plan.purpose() == Purpose::Bootstrap {
+        ask(&format!("This creates `{cluster}`. To continue,"), "yes", console)
+    } else if !removed.is_empty() {
         let question =
             format!("This removes {} from `{cluster}`. To continue,", removed.join(" and "));
         ask(&question, cluster, console)

@@ -204,7 +204,7 @@ pub(super) struct Plan {
     #[arg(long)]
     pub(super) detailed_exitcode: bool,
     /// Plan for a recorded cluster (see `observe`), offline
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", conflicts_with = "bootstrap")]
     pub(super) live: Option<PathBuf>,
 
     #[command(flatten)]
@@ -231,6 +231,9 @@ pub(super) struct Requests {
     /// Allow steps that stop writes (one or two voters)
     #[arg(long)]
     pub(super) allow_outage: bool,
+    /// Create the cluster, if all hosts are empty and nothing answers
+    #[arg(long, conflicts_with_all = ["restart", "replace", "trust"])]
+    pub(super) bootstrap: bool,
 }
 
 #[derive(Debug, Args)]
@@ -246,7 +249,7 @@ Exit codes: 0 done, 1 error, 3 refused, 4 the plan is stale, 5 stopped part-way"
 pub(super) struct Apply {
     /// Saved plan (see `plan -o`)
     #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
-    #[arg(conflicts_with_all = ["check_hosts", "sync_settings"])]
+    #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap"])]
     pub(super) plan: Option<PathBuf>,
     /// Topology file: plan now, and apply that
     #[arg(short, long, group = "what")]
@@ -264,6 +267,8 @@ pub(super) struct Apply {
     /// Confirm without a prompt that this member is gone for good
     #[arg(long, value_name = "NAME", help_heading = "Recovery")]
     pub(super) confirm_lost: Vec<String>,
+    #[command(flatten)]
+    pub(super) host_program: recovery::HostProgram,
     /// Stop after this step, for example s3
     #[arg(long, value_name = "STEP", value_parser = step_number)]
     pub(super) until: Option<usize>,

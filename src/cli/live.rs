@@ -30,18 +30,21 @@ use crate::url::Url;
 const ELECTION: Duration = Duration::from_secs(12);
 
 /// How long a member may take to start, and the others to connect to it.
-const START: Duration = Duration::from_secs(3);
+pub(super) const START: Duration = Duration::from_secs(3);
 
 /// Looks at a cluster for a read-only command. The caller does not retry, so every finding is an error.
 pub(super) async fn look(cluster: &Cluster) -> Result<Observation, Vec<Finding>> {
     let as_error = |finding| Finding { severity: Severity::Error, ..finding };
-    let live = look_until_settled(cluster).await;
+    let live = look_until_settled(cluster, Instant::now()).await;
     live.map_err(|findings| findings.into_iter().map(as_error).collect())
 }
 
-/// Repeats the look, for a limited time, while members are starting, connecting or electing a leader.
-pub(super) async fn look_until_settled(cluster: &Cluster) -> Result<Observation, Vec<Finding>> {
-    let began = Instant::now();
+/// Repeats the look, for a limited time, while members are starting, connecting or electing a leader. That
+/// time counts from when the command `began`.
+pub(super) async fn look_until_settled(
+    cluster: &Cluster,
+    began: Instant,
+) -> Result<Observation, Vec<Finding>> {
     loop {
         let mut look = cluster.look().await;
         if look.as_ref().is_err_and(|why| why.iter().any(|it| it.severity == Severity::NotYet)) {

@@ -13,10 +13,10 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::live::look_for;
 use crate::cli::output::Results;
-use crate::cli::{Exit, block_on, hosts};
+use crate::cli::{Exit, block_on, bootstrap, hosts};
 use crate::diff;
 use crate::etcd::Cluster;
-use crate::finding::Finding;
+use crate::finding::{Finding, code};
 use crate::hosts::HostSection;
 use crate::machines::review;
 use crate::plan::PlanOptions;
@@ -138,6 +138,7 @@ impl Task<'_> {
                         "replace",
                         "trust",
                         "allow_outage",
+                        "bootstrap",
                         "check_hosts",
                         "sync_settings",
                     ];
@@ -171,7 +172,12 @@ pub(super) async fn plan_live(
     if flags.sync_settings && !has_ssh {
         return Err(hosts::needs_ssh("--sync-settings").into());
     }
-    let mut live = look_for(Some(wanted), cluster).await?;
+    let mut live = match look_for(Some(wanted), cluster).await {
+        Err(why) if requests.bootstrap && why.iter().all(|it| it.code == code::NO_ANSWER) => {
+            return bootstrap::plan(wanted).await;
+        }
+        look => look?,
+    };
     if flags.need_hosts() {
         live.evidence.hosts = hosts::for_plan(wanted, &live).await?;
     }
@@ -256,6 +262,7 @@ fn several_files(args: &args::Plan) -> Result<Vec<PathBuf>, Finding> {
         (!args.requests.restart.is_empty(), "--restart"),
         (args.requests.trust.is_some(), "--trust"),
         (args.requests.allow_outage, "--allow-outage"),
+        (args.requests.bootstrap, "--bootstrap"),
     ];
     if let Some((_, flag)) = for_one.iter().find(|(is_given, _)| *is_given) {
         let message = format!("`{flag}` is for one cluster, and there are several files");

@@ -42,6 +42,9 @@ pub(crate) struct HostFacts {
     /// Why something unknown may start etcd on this data.
     #[serde(skip_serializing_if = "is_default")]
     pub doubt: Option<String>,
+    /// The settings of a member that has no peer to take after.
+    #[serde(skip_serializing_if = "is_default")]
+    pub defaults: Values,
     pub readiness: Readiness,
 }
 
@@ -85,6 +88,9 @@ pub(crate) struct DataDirectory {
     /// The index and checksum of the log's first request, which tell two clusters with one id apart.
     #[serde(skip_serializing_if = "is_default")]
     pub beginning: Option<(u64, u32)>,
+    /// The folders in it whose data was put aside.
+    #[serde(skip_serializing_if = "is_default")]
+    pub aside: Vec<String>,
 }
 
 /// What a data directory holds.
@@ -141,6 +147,8 @@ impl HostFacts {
         }
         let is_same_data = self.data.real_path == target.data.real_path;
         match task {
+            HostTask::PutAside { cluster, .. }
+                if self.data.owner.is_some_and(|it| it.cluster != *cluster) => {}
             HostTask::Stop { .. } => after.stop(target, is_same_data),
             HostTask::Wipe { .. } | HostTask::PutAside { .. } if is_same_data => {
                 if matches!(task, HostTask::Wipe { .. }) {

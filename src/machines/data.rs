@@ -35,7 +35,7 @@ use wal::Wal;
 
 pub(crate) use backup::ends_with_digest;
 pub use backup::read_backup;
-pub(crate) use contents::contents;
+pub(crate) use contents::{Contents, contents};
 pub(crate) use salvage::Replay;
 pub use salvage::salvage;
 pub(crate) use unpacked::Unpacked;

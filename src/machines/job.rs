@@ -57,7 +57,7 @@ impl Job {
             member: member.clone(),
             task: task.clone(),
             live: listed.cloned(),
-            entry: entry.cloned(),
+            entry: entry.cloned().map(|entry| with_token(entry, plan, step)),
             members: members.map(|(name, member)| (name, member.peer_urls)).collect(),
             cluster: Some(live.cluster_id),
             recovery: match plan.survivor() {
@@ -154,6 +154,11 @@ impl Job {
         self.live.as_ref().is_none_or(|live| live.name.is_none())
     }
 
+    /// Whether its member is the first one of a restored cluster. Its host may never have had a member.
+    pub(super) fn is_restored(&self) -> bool {
+        !self.is_new() && self.recovery.is_some_and(|(lost, new)| lost != new)
+    }
+
     /// Whether its member is listed, and known to be down.
     pub(super) fn is_for_the_dead(&self) -> bool {
         self.live.as_ref().is_some_and(|live| live.health == Health::Dead)
@@ -242,7 +247,8 @@ impl Job {
             let cluster: Vec<_> = urls.map(|(name, url)| format!("{name}={url}")).collect();
             set("ETCD_INITIAL_CLUSTER", cluster.join(","));
             // With `new`, etcd itself refuses to start a member that has lost its data.
-            let joins = self.cluster.is_some() && self.is_new();
+            let is_first = matches!(self.members.as_slice(), [(only, _)] if *only == self.member);
+            let joins = self.cluster.is_some() && self.is_new() && !is_first;
             set("ETCD_INITIAL_CLUSTER_STATE", if joins { "existing" } else { "new" }.to_owned());
         }
         for (name, value) in [("ETCD_DATA_DIR", &place.data_dir), ("ETCD_WAL_DIR", &place.wal_dir)]
@@ -253,4 +259,11 @@ impl Job {
         }
         settings
     }
+}
+
+/// The first member of a bootstrap gets the token that its ids are derived from.
+fn with_token(mut entry: MemberSpec, plan: &Plan, step: &Step) -> MemberSpec {
+    let token = plan.bootstrap_token().filter(|_| step.member_id.is_some());
+    entry.host.env.extend(token.map(|token| ("ETCD_INITIAL_CLUSTER_TOKEN".to_owned(), token)));
+    entry
 }

@@ -9,10 +9,10 @@ use crate::finding::{Finding, permit};
 use crate::hosts::{HostFacts, Hosts, MemberChanges};
 use crate::machines::checks::Start;
 use crate::machines::facts::{Check, Facts};
-use crate::machines::{Job, Machines, probe, review};
-use crate::member::MemberId;
+use crate::machines::{Job, Machines, emptiness, probe, review};
+use crate::member::{MemberId, Name};
 use crate::observation::Observation;
-use crate::plan::{Plan, Step};
+use crate::plan::{Plan, Purpose, Step};
 use crate::settings::{Key, Values};
 use crate::survey::second_cluster;
 use crate::topology::Topology;
@@ -32,7 +32,8 @@ impl Machines {
         plan: &Plan,
         approved: Option<&[MemberChanges]>,
     ) -> Result<Vec<Finding>, Vec<Finding>> {
-        let Some(gathered) = self.probe_all(&plan.topology, &plan.base).await else {
+        let (topology, live) = within_reach(plan);
+        let Some(gathered) = self.probe_all(&topology, &live).await else {
             return self.check_without_ssh(plan).await;
         };
         let review = review(plan, &gathered.hosts, approved);
@@ -54,9 +55,12 @@ impl Machines {
         // A dead member's disk may be the last copy of the original cluster, if a second one replaced it.
         if jobs.iter().any(Job::is_for_the_dead) {
             let what = "whether all data is from the same cluster";
-            let (disks, unchecked) = self.disks_to_check(&plan.topology, what).await;
-            second_cluster(&disks)?;
-            findings.extend(unchecked);
+            let remains = self.remains(&plan.topology).await;
+            second_cluster(&remains.disks())?;
+            findings.extend(remains.unchecked(&plan.topology, what));
+        }
+        if plan.purpose() == Purpose::Bootstrap {
+            findings.extend(emptiness::of_disks(plan, &self.remains(&plan.topology).await));
         }
         // Check only dead members: a running member evidently has its data.
         let dead = jobs.iter().filter(|job| job.is_for_the_dead());
@@ -69,6 +73,19 @@ impl Machines {
     async fn probe_all(&self, topology: &Topology, live: &Observation) -> Option<probe::Gathered> {
         Some(probe::gather(self.ssh.as_ref()?, &self.secrets.reveal_all(topology), live).await)
     }
+}
+
+/// The entries and members whose hosts are probed. A recovery does not wait for hosts that it has given up,
+/// unless only they can show how members are set up.
+fn within_reach(plan: &Plan) -> (Topology, Observation) {
+    let (mut topology, mut live) = (plan.topology.clone(), plan.base.clone());
+    let has_step = |name: &Name| plan.steps.iter().any(|step| step.action.member == *name);
+    let is_gone = |name: &Name| plan.confirm_lost.contains(name) && !has_step(name);
+    topology.members.retain(|entry| !is_gone(&entry.name));
+    if live.members.iter().any(|member| !plan.confirm_lost.contains(&plan.name(member))) {
+        live.members.retain(|member| !is_gone(&plan.name(member)));
+    }
+    (topology, live)
 }
 
 /// What was found on the hosts of the members.

@@ -11,6 +11,7 @@ mod choice;
 mod edits;
 mod evidence;
 mod facts;
+mod first_pod;
 mod installation;
 mod inventory;
 mod kubelet;
@@ -18,6 +19,7 @@ mod readiness;
 mod session;
 mod target;
 mod text;
+mod tools;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -36,10 +38,11 @@ use choice::Choice;
 use evidence::Directories;
 use installation::Installation;
 use inventory::Inventory;
-use session::{Session, question};
+use session::Session;
 
 pub(super) use installation::Template;
 pub(super) use target::Target;
+pub(super) use tools::Tool;
 
 /// The facts of all hosts, and what `apply` needs besides.
 #[derive(Clone, Default)]
@@ -113,29 +116,9 @@ impl<'a> Probed<'a> {
         self.inventory.add_readiness(&mut self.facts, own, wanted, &BTreeSet::new()).await
     }
 
-    /// What `etcdplan inspect` prints there.
-    pub(super) async fn inspect(&mut self) -> Result<String, Finding> {
-        let (data, host) = (&self.facts.data, &self.target.host);
-        let cannot = Finding::error("E0511", format!("cannot inspect the data on `{host}`"));
-        // The operator must not be advised to restore a backup while all disks are intact.
-        if data.is_guess && data.state == crate::hosts::DataState::Empty {
-            return Err(cannot
-                .detail("cannot find the member's data directory")
-                .help("write the name of its unit into the file, or its directory: `host.unit`, `host.dataDir`"));
-        }
-        let wal = data.wal_dir.iter().flat_map(|wal| ["--wal-dir", wal]);
-        let [answer] = self
-            .inventory
-            .session
-            .ask_each([question("inspect", [&*data.path].into_iter().chain(wal))])
-            .await?;
-        match answer.0.rsplit_once('\n').unwrap_or(("", &answer.0)) {
-            (output, "0") => Ok(output.to_owned()),
-            (_, "127") => Err(cannot
-                .detail("etcdplan is not installed there")
-                .help("copy it there: it reads what etcd has written")),
-            (output, _) => Err(cannot.details(output.lines())),
-        }
+    /// Whether the host has a kubelet and no trace of a member.
+    pub(super) fn is_bare(&self) -> bool {
+        self.target.supervisor.is_none() && self.inventory.awaits_a_pod()
     }
 }
 
@@ -151,7 +134,7 @@ async fn read<'a>(ssh: &'a Ssh, host: &str, targets: &[Target]) -> Result<Invent
     Ok(inventory)
 }
 
-/// The installations of the live members, which new members take after.
+/// The installations on all hosts, which new members take after.
 struct Members<'a> {
     topology: &'a Topology,
     live: &'a Observation,
@@ -162,7 +145,7 @@ struct Members<'a> {
 
 impl Members<'_> {
     fn add(&mut self, inventory: &Inventory<'_>, targets: &[Target]) {
-        for target in targets.iter().filter(|target| target.member.is_some()) {
+        for target in targets {
             let choice = inventory.choose(target, None);
             self.hosts.0.push(target.site(Ok(inventory.facts(target, &choice))));
             if let Some(Installation::Pod { manifest, text, .. }) = choice.installation {
@@ -182,9 +165,13 @@ impl Members<'_> {
             .entry
             .as_ref()
             .and_then(|it| ModelPeer::choose(it, self.topology, self.live, &self.hosts));
-        if let Some((entry, template)) =
-            target.entry.as_ref().zip(model.as_ref().and_then(|it| self.template(it, inventory)))
-        {
+        let is_first_pod = model.is_none() && target.entry.is_some() && inventory.awaits_a_pod();
+        let template = match &model {
+            Some(model) => self.template(model, inventory),
+            None if is_first_pod => inventory.first_pod(self.topology.cluster.version).await?,
+            None => None,
+        };
+        if let Some((entry, template)) = target.entry.as_ref().zip(template) {
             inventory.add_template(template.clone()).await?;
             templates.insert(entry.name.clone(), template);
         }
@@ -192,6 +179,9 @@ impl Members<'_> {
             inventory.choose(target, model.as_ref().map(|model| &model.facts.supervisor));
         inventory.look_into([choice.directories.clone()]).await?;
         let mut facts = inventory.facts(target, &choice);
+        let own = choice.installation.as_ref().filter(|_| is_first_pod);
+        let defaults = own.and_then(|it| Some(it.stored()?.ok()?.values())).unwrap_or_default();
+        facts.defaults.clone_from(&defaults);
         let job = target.job(&facts, self.live);
         let wanted = Wanted::new(&job, &facts, model.as_ref());
         let values = wanted.effective(&facts);
@@ -201,7 +191,7 @@ impl Members<'_> {
             choice.directories = Directories { data, wal: wal_dir(&values, &facts.supervisor) };
             choice.is_guess = false;
             inventory.look_into([choice.directories.clone()]).await?;
-            facts = inventory.facts(target, &choice);
+            facts = HostFacts { defaults, ..inventory.facts(target, &choice) };
         }
         inventory
             .add_readiness(
@@ -229,10 +219,12 @@ impl Members<'_> {
     /// The `host:port` of the other members. Behind NAT, a host may be unable to reach its own.
     fn peers_of(&self, target: &Target) -> BTreeSet<&str> {
         let running = self.live.members.iter().filter(|member| member.health.may_run());
+        // Without a quorum, the entries of members that are down are about to start.
         let is_down = |entry: &&crate::topology::MemberSpec| {
-            self.live.members.iter().any(|it| {
-                !it.health.may_run() && it.name.is_some() && it.peer_urls == entry.peer_urls
-            })
+            self.live.standing().has_quorum()
+                && self.live.members.iter().any(|it| {
+                    !it.health.may_run() && it.name.is_some() && it.peer_urls == entry.peer_urls
+                })
         };
         let entries = self.topology.members.iter().filter(|entry| !is_down(entry));
         let urls = running.map(|it| &it.peer_urls).chain(entries.map(|it| &it.peer_urls));

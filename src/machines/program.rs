@@ -1,5 +1,6 @@
 //! Runs a program to completion, and streams its output to the caller.
 
+use std::fs::File;
 use std::io;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -39,7 +40,26 @@ pub(super) async fn run(
     on_line: &mut OnLine<'_>,
 ) -> io::Result<Option<ExitStatus>> {
     let stdin = if input.is_empty() { Stdio::null() } else { Stdio::piped() };
-    let command = command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
+    run_on(command.stdin(stdin), input, limit, on_line).await
+}
+
+/// [`run`], with a file as the program's input.
+pub(super) async fn feed(
+    command: &mut Command,
+    input: File,
+    limit: Duration,
+    on_line: &mut OnLine<'_>,
+) -> io::Result<Option<ExitStatus>> {
+    run_on(command.stdin(input).kill_on_drop(true), "", limit, on_line).await
+}
+
+async fn run_on(
+    command: &mut Command,
+    input: &str,
+    limit: Duration,
+    on_line: &mut OnLine<'_>,
+) -> io::Result<Option<ExitStatus>> {
+    let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = without_password(command).process_group(0).spawn()?;
     let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
     if let Some(mut stdin) = child.stdin.take() {

@@ -27,7 +27,8 @@ impl Machines {
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
         let mut probed = self.probe(ssh, job).await?;
-        let mut host = Host::probed(job, &probed.facts);
+        let equipment = self.equip(ssh, job, &mut probed, say).await?;
+        let mut host = Host::probed(job, &probed.facts).with(equipment);
         if job.starts() {
             let changes = self.check_start(job, &mut probed).await?;
             host.files = probed.files_with(&changes).map_err(|why| {

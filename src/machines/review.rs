@@ -11,13 +11,14 @@ use crate::finding::{Finding, Severity, code};
 use crate::hosts::{
     DataState, Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site, Supervisor, unchecked,
 };
-use crate::machines::Job;
 use crate::machines::approved::still_to_write;
 use crate::machines::checks::{self, Start};
 use crate::machines::wanted::{ModelPeer, Wanted};
+use crate::machines::{Job, emptiness};
 use crate::member::Health;
 use crate::observation::LiveMember;
-use crate::plan::Plan;
+use crate::plan::{Plan, Purpose};
+use crate::recovery::another_recovery;
 use crate::survey::same_beginning;
 use crate::topology::SettingsPolicy;
 
@@ -32,6 +33,10 @@ pub(crate) struct Review {
 /// Reviews the steps that are left of a plan. With `approved`, exactly those settings must do.
 pub(crate) fn review(plan: &Plan, hosts: &Hosts, approved: Option<&[MemberChanges]>) -> Review {
     let reviewer = Reviewer { plan, hosts, jobs: Job::all(plan) };
+    let obstacles = reviewer.of_new_cluster();
+    if !obstacles.is_empty() {
+        return Review { findings: obstacles, settings: Vec::new() };
+    }
     let mut review = Review { findings: reviewer.of_members(), settings: Vec::new() };
     review.findings.extend(reviewer.of_stops());
     review.findings.extend(reviewer.of_logs().err());
@@ -93,6 +98,21 @@ struct Reviewer<'a> {
 }
 
 impl Reviewer<'_> {
+    /// Data that a new cluster must not replace. Any other advice about these hosts would mislead.
+    fn of_new_cluster(&self) -> Vec<Finding> {
+        let Self { plan, hosts, .. } = self;
+        let Some(new) = plan.new_cluster() else { return Vec::new() };
+        if plan.purpose() == Purpose::Bootstrap {
+            return emptiness::of_hosts(plan, hosts);
+        }
+        let third = hosts.0.iter().filter(|site| site.entry.is_some()).find_map(|site| {
+            let cluster = site.facts().ok()?.data.owner?.cluster;
+            let evidence = format!("`{}` has data of cluster {cluster}", site.host);
+            (![plan.base.cluster_id, new].contains(&cluster)).then_some(evidence)
+        });
+        third.map(another_recovery).into_iter().collect()
+    }
+
     /// What the hosts of the live members show, apart from the steps. A host that is off and only has a dead
     /// member to clean up never blocks the repair of the cluster.
     fn of_members(&self) -> Vec<Finding> {
@@ -203,7 +223,7 @@ impl Reviewer<'_> {
         findings: &mut Vec<Finding>,
     ) -> Vec<SettingChange> {
         let Self { plan, hosts, .. } = self;
-        let entry = job.entry.as_ref().filter(|_| job.is_new());
+        let entry = job.entry.as_ref().filter(|_| job.is_new() || job.is_restored());
         let model =
             entry.and_then(|entry| ModelPeer::choose(entry, &plan.topology, &plan.base, hosts));
         let wanted = Wanted::new(job, facts, model.as_ref());
@@ -219,13 +239,15 @@ impl Reviewer<'_> {
             }
         }
         // A member that is down or cut off may be the very reason for this start.
-        let is_well = |live: &&LiveMember| {
-            plan.is_recovery() || matches!(live.health, Health::Healthy | Health::Behind)
+        let is_well = |site: &&Site| match plan.purpose() {
+            Purpose::Change => site
+                .member_id
+                .and_then(|id| plan.base.member(id))
+                .is_some_and(|live| matches!(live.health, Health::Healthy | Health::Behind)),
+            Purpose::Recovery | Purpose::RollBack | Purpose::Bootstrap => site.entry.is_some(),
         };
-        let members =
-            plan.base.members.iter().filter(is_well).filter_map(|live| hosts.of_member(live.id));
-        let peers: Vec<_> =
-            members.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect();
+        let sites = hosts.0.iter().filter(is_well);
+        let peers: Vec<_> = sites.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect();
         let (topology, members) = (&plan.topology, &plan.base.members);
         let start = Start {
             topology,

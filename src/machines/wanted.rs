@@ -42,11 +42,17 @@ impl Wanted {
         let settings = job.settings().into_iter();
         let mut values: Values =
             settings.map(|(name, value)| (Key::from_variable(&name), value)).collect();
-        values.retain(|key, _| job.is_new() || !FIRST_START.contains(&key.as_str()));
+        if job.is_restored() && !has_been_a_member(&values, facts) {
+            // If it loses its data, it must not begin an empty cluster.
+            values.insert(Key::named("ETCD_INITIAL_CLUSTER_STATE"), "existing".to_owned());
+        } else if !job.is_new() {
+            values.retain(|key, _| !FIRST_START.contains(&key.as_str()));
+        }
         secret::withhold(&mut values);
         place_directories(&mut values, facts);
-        let model = model.filter(|_| job.is_new());
-        let inherited = model.map(|model| model.inherited(facts)).unwrap_or_default();
+        let model = model.filter(|_| job.is_new() || job.is_restored());
+        let inherited =
+            model.map_or_else(|| facts.defaults.clone(), |model| model.inherited(facts));
         values.extend(listeners::merged(job, facts, &inherited));
         for (key, value) in inherited {
             values.entry(key).or_insert(value);
@@ -104,6 +110,13 @@ impl Wanted {
             self.values.insert(Key::IMAGE, image_for(image, *version, present));
         }
     }
+}
+
+/// Whether a host has the peer URLs of these settings already.
+fn has_been_a_member(values: &Values, facts: &HostFacts) -> bool {
+    let (key, own) =
+        (Key::named("ETCD_INITIAL_ADVERTISE_PEER_URLS"), facts.settings().unwrap_or_default());
+    key.is_same(own.get(&key).map(String::as_str), values.get(&key).map(String::as_str))
 }
 
 /// The data directory on the host that these settings lead to. `None`: it is in no volume of its pod.

@@ -44,6 +44,12 @@ pub struct Requirements {
     /// The step `restore` works in place, by one isolated start with etcd's `--force-new-cluster`.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) force_new_cluster: bool,
+    /// The cluster has a quorum, and is stopped so that a backup takes its place.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) roll_back: bool,
+    /// The first step starts a new cluster, and only if all hosts are still empty.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) bootstrap: bool,
     /// The restarts are for the settings in `hosts`: exactly those are written.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) exact_settings: bool,

@@ -6,6 +6,7 @@
 use crate::finding::{Finding, code, permit};
 use crate::member::{Health, Name, Role};
 use crate::observation::{Disturbance, LiveMember};
+use crate::quorum::Standing;
 use crate::recovery::election;
 use crate::recovery::roster::{Old, Roster};
 use crate::survey::{Disk, DiskState};
@@ -52,8 +53,13 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
         let finding = Finding::refusal(code::MAY_HAVE_QUORUM, message).help(help);
         let mut entries = roster.topology.members.iter();
         let is_in_file = entries.any(|entry| entry.peer_urls.shares_any(&member.peer_urls));
-        if roster.survey.backup.is_none() || is_in_file {
+        if roster.survey.backup.is_none() {
             return vec![finding];
+        }
+        if is_in_file {
+            let help =
+                "to stop it, and give up all that was written after the backup: `--allow-outage`";
+            return Finding { help: Vec::new(), ..finding }.help(help).into();
         }
         return finding
             .detail(format!("its peer URL is not in the file: `{}`", member.peer_urls))
@@ -151,7 +157,7 @@ fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
 }
 
 /// A member whose data was not found counts as lost only when the operator says so.
-fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
+pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
     let is_unseen = |old: &&Old<'_>| old.listed.is_some() && old.data().is_none() && !old.is_lost;
     each(roster, is_unseen, |old| {
         let name = &old.name;
@@ -175,13 +181,21 @@ fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
     })
 }
 
-/// Such a member may form a quorum with members that are unreachable from here.
+/// Such a member is stopped, unless it may form a quorum with members that are unreachable from here.
 fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
-    let runs = |old: &Old<'_>| old.disk.is_some_and(|disk| disk.state == DiskState::Runs);
-    let is_silent = |old: &&Old<'_>| old.votes() && runs(old) && !old.answers();
+    let voters = || roster.members.iter().filter(|old| old.votes());
+    let may_vote = || voters().filter(|old| old.health().may_run());
+    let standing = Standing { voters: voters().count(), healthy: may_vote().count() };
+    let are_apart =
+        standing.voters > 1 && may_vote().all(|old| roster.hosts.cut_off.contains(&old.name));
+    if !standing.has_quorum() || are_apart {
+        return Vec::new();
+    }
+    let is_silent = |old: &&Old<'_>| old.votes() && old.runs() && !old.answers();
     each(roster, is_silent, |old| {
         let message = format!("`{}` runs, but did not answer the quorum check", old.name);
         Finding::refusal("E0482", message)
+            .detail("enough voters may be running for a quorum")
             .help("run this from where it can be reached, or name an address: `--endpoints`")
             .help("if it hangs: stop it, and run this again")
     })

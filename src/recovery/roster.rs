@@ -7,7 +7,7 @@ use crate::diff::pair::{Pairing, fits, pair};
 use crate::finding::Finding;
 use crate::member::{ClusterId, Health, MemberId, Name, Role, first_member};
 use crate::observation::{LiveMember, Observation};
-use crate::survey::{Disk, DiskState, ListedMember, Survey};
+use crate::survey::{Disk, DiskState, HostStates, ListedMember, Survey};
 use crate::topology::{MemberSpec, Topology};
 use crate::url::Urls;
 
@@ -16,6 +16,7 @@ use crate::url::Urls;
 pub(super) struct Roster<'a> {
     pub topology: &'a Topology,
     pub survey: &'a Survey,
+    pub hosts: &'a HostStates,
     pub members: Vec<Old<'a>>,
 }
 
@@ -33,7 +34,7 @@ pub(super) struct Old<'a> {
     /// The data at its location in the file, which may belong to another member.
     pub disk: Option<&'a Disk>,
     /// Whether that location was inspected.
-    is_looked_at: bool,
+    pub is_looked_at: bool,
     /// Its state according to the members that answer.
     live: Option<&'a LiveMember>,
     /// Whether the operator has declared it lost.
@@ -51,7 +52,11 @@ enum Membership {
 }
 
 impl<'a> Roster<'a> {
-    pub(super) fn new(topology: &'a Topology, survey: &'a Survey) -> Result<Self, Vec<Finding>> {
+    pub(super) fn new(
+        topology: &'a Topology,
+        survey: &'a Survey,
+        hosts: &'a HostStates,
+    ) -> Result<Self, Vec<Finding>> {
         let list = list(survey);
         let Pairing { kept, surplus, .. } = pair(topology, &list)?;
         let in_file = topology.members.iter().map(|spec| {
@@ -75,7 +80,7 @@ impl<'a> Roster<'a> {
         let former = former.into_iter().map(|(id, former)| {
             Old::new(id.to_string().into(), None, Membership::Former(former), survey)
         });
-        Ok(Self { topology, survey, members: in_file.chain(others).chain(former).collect() })
+        Ok(Self { topology, survey, hosts, members: in_file.chain(others).chain(former).collect() })
     }
 
     /// The lost cluster before the first step. With `all`, it includes non-members that have data.
@@ -97,6 +102,7 @@ impl<'a> Roster<'a> {
 
 /// A database without a log does not record its owner, so it is attributed to the member at its location.
 pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
+    forget_earlier_clusters(topology, &mut survey);
     let recorded = survey.disks().map(|disk| disk.cluster).filter(|id| *id != ClusterId::UNKNOWN);
     let cluster = recorded.max().unwrap_or(ClusterId::UNRECORDED);
     let listed = list(&survey).members;
@@ -109,6 +115,27 @@ pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
         }
     }
     survey
+}
+
+/// A host whose member has lost its data may still have what an earlier recovery put aside.
+fn forget_earlier_clusters(topology: &Topology, survey: &mut Survey) {
+    let is_of_the_file = |disk: &&Disk| {
+        let is_entry =
+            |it: &ListedMember| topology.members.iter().any(|spec| fits(spec, &it.into()));
+        disk.state != DiskState::PutAside && disk.current_list().iter().any(is_entry)
+    };
+    let in_place = survey.disks().find(is_of_the_file).map(|disk| disk.cluster);
+    let Some(current) = in_place.or(topology.cluster.id) else { return };
+    if survey.disks().all(|disk| disk.cluster != current) && survey.backup.is_none() {
+        return;
+    }
+    let recorded = current != ClusterId::UNKNOWN;
+    for disk in survey.disks.values_mut().filter(|_| recorded) {
+        disk.take_if(|disk| {
+            disk.state == DiskState::PutAside
+                && ![current, ClusterId::UNKNOWN].contains(&disk.cluster)
+        });
+    }
 }
 
 /// The member list from the most up-to-date log, or else from the answering members, or from the backup.
@@ -182,6 +209,11 @@ impl<'a> Old<'a> {
             None if self.is_seen() || self.is_lost => Health::Wiped,
             None => self.live.map(|live| live.health).unwrap_or_default(),
         }
+    }
+
+    /// Whether a process works on the data at its location.
+    pub(super) fn runs(&self) -> bool {
+        self.disk.is_some_and(|disk| disk.state == DiskState::Runs)
     }
 
     /// Whether the member itself reports that it is running.

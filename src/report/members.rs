@@ -2,9 +2,10 @@
 
 use similar::{ChangeTag, TextDiff};
 
+use crate::diff::ChangeKind;
 use crate::member::{Health, Name, Role};
 use crate::observation::{LiveMember, Observation};
-use crate::plan::Plan;
+use crate::plan::{Plan, Purpose};
 use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
 use crate::text::Text;
 use crate::url::Urls;
@@ -12,7 +13,8 @@ use crate::url::Urls;
 /// The members before and after the plan.
 pub(super) fn members(plan: &Plan) -> Section {
     let [come, change, leave] = plan.turnover();
-    let there = plan.base.members.iter().map(|live| {
+    let exist = plan.purpose() != Purpose::Bootstrap;
+    let there = plan.base.members.iter().filter(|_| exist).map(|live| {
         let name = plan.name(live);
         let sign = if leave.contains(&name) {
             Sign::Remove
@@ -66,7 +68,7 @@ pub(super) fn endpoints(plan: &Plan) -> Option<Section> {
 
 /// The lines of the file that differ, for members that stay.
 pub(super) fn difference(plan: &Plan) -> Option<Section> {
-    let stay = plan.changes.iter().filter(|change| !change.kind.removes());
+    let stay = plan.changes.iter().filter(|it| !it.kind.removes() && it.kind != ChangeKind::Add);
     let both = stay.filter_map(|change| {
         let (live, new) = (plan.live(change)?, plan.wanted(change)?);
         let before = written(live.name.as_ref(), &live.peer_urls, &live.client_urls, live.role);

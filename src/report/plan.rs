@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use crate::finding::Finding;
 use crate::finding::code::{OTHER_QUOTA, OTHER_SETTINGS};
-use crate::plan::{Plan, Summary};
+use crate::plan::{Plan, Purpose, Summary};
 use crate::report::members::{difference, endpoints, members};
 use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
@@ -74,7 +74,13 @@ fn notes(plan: &Plan, is_well: bool) -> Vec<Text> {
         let but = if plan.findings.iter().any(differs) { " except for its settings" } else { "" };
         return vec![format!("The cluster is as {file} says{but}{state}.").into()];
     }
-    let notes = [Some(outlook(plan.summary)), departure(plan), given_up(plan)];
+    let outlook = match plan.purpose() {
+        Purpose::Bootstrap => {
+            format!("{}. They create a new, empty cluster.", counted(plan.steps.len(), "step"))
+        }
+        _ => outlook(plan.summary),
+    };
+    let notes = [Some(outlook), departure(plan), given_up(plan)];
     notes.into_iter().flatten().map(Text::from).collect()
 }
 

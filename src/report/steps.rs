@@ -2,7 +2,7 @@
 
 use crate::action::{HostTask, Kind, MemberCall, Origin, Upkeep};
 use crate::observation::LiveMember;
-use crate::plan::{Performer, Plan, Step};
+use crate::plan::{Performer, Plan, Purpose, Step};
 use crate::report::{Column, Depth, Row, Section, Sign, code};
 use crate::text::Text;
 
@@ -10,7 +10,11 @@ use crate::text::Text;
 pub(super) fn steps(plan: &Plan) -> Option<Section> {
     let (first, last) = (plan.steps.first()?, plan.steps.last()?);
     let moment = |when: &str| Row::new(Sign::Same, ["", when]);
-    let mut rows = vec![moment("now").at(first.before)];
+    let mut rows = match plan.purpose() {
+        Purpose::Change | Purpose::Recovery => vec![moment("now").at(first.before)],
+        Purpose::RollBack => vec![moment("now").at(plan.base.standing())],
+        Purpose::Bootstrap => Vec::new(),
+    };
     rows.extend(plan.steps.iter().map(|step| {
         let cells = [step.id.into(), title(plan, step)];
         Row { reasons: reasons(plan, step), ..Row::new(sign(step), cells).at(step.lowest) }
@@ -50,7 +54,7 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         Kind::Host(HostTask::Wipe { .. }) => format!("delete the data of {member}"),
         Kind::Host(HostTask::PutAside { .. }) => format!("rename the data directory of {member}"),
         Kind::Host(HostTask::Restore { from: Origin::Backup { path, .. }, .. }) => {
-            format!("restore {member} from {}", code(path))
+            format!("restore {member} from {}", code(path.rsplit('/').next().unwrap_or(path)))
         }
         Kind::Host(task) if task.restores_in_place() => format!("make {member} the only member"),
         Kind::Host(HostTask::Restore { from: Origin::Log, .. }) => format!("restore {member}"),

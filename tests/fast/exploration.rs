@@ -39,6 +39,7 @@ use etcdplan::sim::{Fault, Servers};
 use etcdplan::survey::Survey;
 
 use crate::action;
+use crate::new_clusters::{bootstrapped, roll_back};
 use crate::plans::{Inputs, LONG_AGO, inputs};
 
 /// The time between looks, long enough for any debounce to expire.
@@ -573,6 +574,24 @@ fn a_lost_cluster_is_recovered() {
         let states = explore_plan(&plan.into(), None, 1).unwrap_or_else(|story| panic!("{story}"));
         println!("{left}: {states} states");
     }
+}
+
+#[test]
+fn a_cluster_is_rolled_back() {
+    let plan = roll_back("voters=(m1*@15 m2@15 m3@15)", &[], true);
+    let mut start = State::new(&plan, 1);
+    // The plan counts the cluster as one without a quorum. It still serves.
+    start.servers.settle();
+    assert!(start.servers.cluster.lost_quorum().is_none());
+    let mut finished = HashSet::new();
+    let states = explore(start, |state| state.violation(None, &mut finished));
+    println!("{} states", states.unwrap_or_else(|story| panic!("{story}")));
+}
+
+#[test]
+fn a_cluster_is_bootstrapped() {
+    let plan = bootstrapped(&"m1 m2 m3".parse().unwrap());
+    println!("{} states", explore_plan(&plan, None, 1).unwrap_or_else(|story| panic!("{story}")));
 }
 
 #[test]

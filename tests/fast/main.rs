@@ -26,6 +26,7 @@ mod host_settings;
 mod laws;
 mod machines;
 mod manual;
+mod new_clusters;
 mod oracle;
 mod packed;
 mod plans;

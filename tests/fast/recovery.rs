@@ -115,6 +115,8 @@ fn of_two_recoveries_at_once_one_stops() {
         let (end, world) = run((act, |world| drop(carry_out(&restore(THEIRS), world))));
         assert_eq!(world.servers.cluster.voters().count(), 3);
         assert_eq!(end.is_ok(), world.servers.cluster.id == mine.goal().id, "{end:?}");
+        let told = end.err().map(|why| why[0].to_string());
+        assert!(told.as_ref().is_none_or(|it| it.contains("leave it alone")), "{told:?}");
     }
 }
 
@@ -162,21 +164,33 @@ fn data_that_does_not_belong_here_is_told() {
     assert!(wrong_file.contains("\n  cluster 0000000000000007: `cluster.id` in the file\n"));
 }
 
-/// The process may have quorum with members that we cannot see.
+/// A process that hangs is stopped, unless it may have a quorum with others that do not answer.
 #[test]
 fn a_process_that_nobody_could_ask_is_not_given_up() {
-    let told = |left: &str, is_asked: bool| {
+    let planned = |left: &str, is_asked: bool, lost: &[&str]| {
         let mut survey: Survey = left.parse().unwrap();
         survey.live.take_if(|_| !is_asked);
-        survey.lost = ["m2", "m3"].map(Into::into).into();
-        let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
-        plan.findings[0].to_string()
+        survey.lost = lost.iter().map(|name| (*name).into()).collect();
+        recover(&"m1@11 m2@12 m3@13".parse().unwrap(), &survey, &Source::default())
     };
-    let silent = told("voters=(m1^@15 m2-- m3--)", false);
+    let alone = planned("voters=(m1^@15 m2-- m3--)", false, &["m2", "m3"]);
+    assert_eq!(alone.steps[0].action.to_string(), "stop m1");
+    let silent = planned("voters=(m1^@15 m2^@15 m3--)", false, &["m3"]).findings[0].to_string();
     assert!(silent.starts_with("E0482: `m1` runs, but did not answer"), "{silent}");
-    // Recovery can proceed once m1 answers or is stopped.
-    assert!(told("voters=(m1^@15 m2-- m3--)", true).starts_with("W0481"));
-    assert!(told("voters=(m1-@15 m2-- m3--)", false).starts_with("W0481"));
+    // Recovery can proceed once they answer or one is stopped.
+    assert!(planned("voters=(m1^@15 m2^@15 m3--)", true, &["m3"]).applyable);
+    assert!(planned("voters=(m1-@15 m2^@15 m3--)", false, &["m3"]).applyable);
+}
+
+/// The hosts that have lost their data still have what the first recovery put aside.
+#[test]
+fn a_second_recovery_overlooks_the_data_of_the_first() {
+    let mut survey: Survey = "voters=(m1-@15 m2--@20 m3--@20)".parse().unwrap();
+    survey.disks.get_mut("m1").unwrap().as_mut().unwrap().cluster = ClusterId(7);
+    survey.lost = ["m2", "m3"].map(Into::into).into();
+    let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
+    assert_eq!(plan.steps[1].action.to_string(), "restore m1");
+    assert_eq!(check_disks(&plan, survey.disks), Ok(()));
 }
 
 /// A single-member cluster loses quorum if a voter is added by hand and never starts.

@@ -1,4 +1,4 @@
-//! A real kube-apiserver is the client, while the leader's static pod is replaced.
+//! A real kube-apiserver is the client, while the leader's static pod is replaced, and after a recovery.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::bed::{address, folder, static_pods, wait_for};
+use crate::bed::{self, address, folder, static_pods, wait_for};
 use crate::cluster::{endpoint, leader, voters};
 use crate::layouts::Layout;
 use crate::operator::{self, Run, TOPOLOGY};
@@ -46,6 +46,31 @@ pub(crate) fn run(_: &Layout) {
     let names: BTreeSet<_> = seen.into_iter().map(|object| object.name).collect();
     assert!(!acknowledged.is_empty() && acknowledged.is_subset(&names));
     println!("the watch saw all {} objects; {failed} writes failed", names.len());
+}
+
+/// The same process has its objects, takes new ones, and shows them to a watch.
+pub(crate) fn continues_after_a_recovery(_: &Layout) {
+    operator::adopt();
+    static_pods(&["apiserver", "5", &[1, 2, 3].map(endpoint).join(",")]);
+    wait_for("the apiserver", || create("before").then_some(()));
+    let process = || bed::run(5, "pgrep -x kube-apiserver");
+    let before = process();
+    bed::cut(2);
+    bed::cut(3);
+    operator::replace(2, 4);
+    operator::replace(3, 5);
+    operator::etcdplan(&format!("recover -f {TOPOLOGY} --lost h2 --lost h3 -o lost.json"), 0);
+    operator::etcdplan("apply lost.json --yes --confirm-lost h2 --confirm-lost h3", 0);
+    assert_eq!(voters(1), [1, 4, 5]);
+    wait_for("a write", || create("after").then_some(()));
+    // The apiserver ends its watches once, when it finds that revisions have jumped.
+    let seen = wait_for("a watch", || {
+        let events = curl(&format!("{MAPS}?watch=true&timeoutSeconds=2")).output().ok()?.stdout;
+        Some(String::from_utf8(events).unwrap()).filter(|events| events.contains("\"after\""))
+    });
+    assert!(seen.contains("\"before\""), "{seen}");
+    assert_eq!(process(), before);
+    println!("the same kube-apiserver has its old object and a new one");
 }
 
 /// Creates objects without retries. Returns the acknowledged names, and the number of failures.

@@ -4,6 +4,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{env, thread};
 
@@ -13,6 +14,8 @@ const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines");
 
 /// Only ends a test that hangs.
 const PATIENCE: Duration = Duration::from_secs(600);
+
+static IS_RENUMBERED: AtomicBool = AtomicBool::new(false);
 
 /// Booted hosts. They are shut down on drop, unless `KEEP` is set.
 #[derive(Debug)]
@@ -46,7 +49,20 @@ impl Drop for Bed {
 
 /// The address of a host.
 pub(crate) fn address(i: usize) -> String {
-    format!("10.77.0.1{i}")
+    format!("10.77.0.{}{i}", if IS_RENUMBERED.load(Ordering::Relaxed) { 2 } else { 1 })
+}
+
+/// Gives the hosts that run other addresses, for the rest of this trial.
+pub(crate) fn renumber(all: &[usize]) {
+    for i in all {
+        run(
+            *i,
+            &format!(
+                "ip addr del 10.77.0.1{i}/24 dev eth0 && ip addr add 10.77.0.2{i}/24 dev eth0"
+            ),
+        );
+    }
+    IS_RENUMBERED.store(true, Ordering::Relaxed);
 }
 
 /// The folder with the hosts' files, including `ssh/config`, `ca.crt`, `client.crt` and `client.key`.

@@ -84,7 +84,7 @@ pub(crate) fn started(host: usize) -> u64 {
     run(host, &format!("cut -d ' ' -f 22 /proc/{}/stat", process(host))).trim().parse().unwrap()
 }
 
-fn etcdctl(host: usize, arguments: &[&str]) -> Option<Value> {
+pub(crate) fn etcdctl(host: usize, arguments: &[&str]) -> Option<Value> {
     let mut etcdctl = Command::new(folder().join("etcdctl"));
     etcdctl.args(["--endpoints", &endpoint(host), "--write-out", "json"]).args(arguments);
     let output = with_certificates(&mut etcdctl).output().unwrap();

@@ -78,7 +78,7 @@ pub(crate) fn of_a_replacement(layout: &Layout) {
     writers.verify(&[1, 2, 5]);
 }
 
-fn set_traps(host: usize) {
+pub(crate) fn set_traps(host: usize) {
     write(host, "/usr/local/sbin/trap", include_str!("trap"));
     let links = "for name in base64 sync mv systemctl; do ln -sf trap $name; done";
     run(host, &format!("cd /usr/local/sbin; chmod +x trap; {links}; rm -f /var/lib/trapped"));
@@ -114,7 +114,7 @@ fn apply_with_cuts(layout: &Layout, more: &str, hosts: &[usize], cut: Cut) -> Ve
 }
 
 /// The host on which a call is trapped, and the process of its ssh session. `None`: the run has ended.
-fn next_trap(apply: &mut Run, hosts: &[usize]) -> Option<(usize, u32)> {
+pub(crate) fn next_trap(apply: &mut Run, hosts: &[usize]) -> Option<(usize, u32)> {
     wait_for("a trapped call", || {
         for &host in hosts {
             if let Some((session, call)) = trapped(host) {

@@ -16,11 +16,14 @@ mod apiserver;
 mod bed;
 mod cluster;
 mod cuts;
+mod hard_recoveries;
 mod interruptions;
 mod layouts;
 mod lifecycle;
 mod operator;
+mod pace;
 mod pods;
+mod recovery;
 mod refusals;
 mod settings;
 mod stories;
@@ -49,6 +52,36 @@ struct Story {
 /// The slowest come first, so that the others run beside them.
 const STORIES: &[Story] = &[
     Story { name: "tasks", run: tasks, by_default: &[DEBIAN], by_name: &[] },
+    Story {
+        name: "recovery",
+        run: recovery::at_once,
+        by_default: &[DEBIAN],
+        by_name: &[CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
+    },
+    Story {
+        name: "hard-recoveries",
+        run: hard_recoveries::story,
+        by_default: &[],
+        by_name: &[DEBIAN, CONFIG_FILE],
+    },
+    Story {
+        name: "apiserver-recovery",
+        run: apiserver::continues_after_a_recovery,
+        by_default: &[],
+        by_name: &[STATIC_PODS],
+    },
+    Story {
+        name: "stopped-recoveries",
+        run: recovery::step_by_step,
+        by_default: &[],
+        by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
+    },
+    Story {
+        name: "killed-recoveries",
+        run: recovery::killed,
+        by_default: &[],
+        by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
+    },
     Story {
         name: "lifecycle",
         run: lifecycle::run,

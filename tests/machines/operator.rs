@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use serde_yaml::Value;
+use tokio::time::Instant;
 
-use crate::bed::{address, folder, wait_for};
+use crate::bed::{address, folder, succeed, wait_for};
 use crate::cluster::{endpoint, with_certificates};
 
 /// The topology file, in the operator's folder.
@@ -20,32 +21,36 @@ pub(crate) fn desk() -> PathBuf {
 /// Writes the topology file from the cluster and its hosts.
 pub(crate) fn adopt() {
     fs::create_dir(desk()).unwrap();
+    // A recovery copies the program to the hosts, and debug information is most of it.
+    succeed(Command::new("strip").arg("-o").arg(program()).arg(env!("CARGO_BIN_EXE_etcdplan")));
     let line = format!("adopt --hosts --name bed -o {TOPOLOGY} --endpoints {}", endpoint(1));
     let start = || {
         let mut command = command(&line);
         with_certificates(command.arg("--ssh-config").arg(folder().join("ssh/config")));
         Run::spawn(&line, command)
     };
-    patiently(start).expect(0);
+    patiently(start, 0);
 }
 
 /// Runs etcdplan with these words as its arguments, and checks its exit code.
 pub(crate) fn etcdplan(line: &str, code: i32) -> Output {
-    patiently(|| Run::start(line)).expect(code)
+    patiently(|| Run::start(line), code)
 }
 
 /// etcdplan gives a member one second to answer, and the cluster five to confirm its lock. A busy machine may miss
 /// either, and then the run is repeated, as its error advises.
-fn patiently(start: impl Fn() -> Run) -> Output {
+fn patiently(start: impl Fn() -> Run, code: i32) -> Output {
     for _ in 0..10 {
         let output = start().finish();
         let is_late = ["no answer within", "unreachable"].iter().any(|it| output.all.contains(it));
         let has_lost_lock = output.all.contains("E0432");
-        if !(has_lost_lock || is_late && matches!(output.code, Some(1..=3))) {
-            return output;
+        let is_repeated = has_lost_lock || is_late && matches!(output.code, Some(1..=3));
+        // A refusal may have come only for the silence, unless members are off.
+        if !is_repeated || (output.code == Some(code) && output.all.contains("--lost")) {
+            return output.expect(code);
         }
     }
-    start().finish()
+    start().finish().expect(code)
 }
 
 /// Runs `plan -f` with more arguments.
@@ -116,6 +121,7 @@ pub(crate) fn set_variable(name: &str, value: &str) {
 pub(crate) struct Run {
     line: String,
     child: Child,
+    began: Instant,
 }
 
 impl Run {
@@ -128,7 +134,7 @@ impl Run {
         println!("$ etcdplan {line}");
         let file = |name| File::create(desk().join(name)).unwrap();
         command.stdin(Stdio::null()).stdout(file("stdout")).stderr(file("stderr"));
-        Self { line: line.to_owned(), child: command.spawn().unwrap() }
+        Self { line: line.to_owned(), child: command.spawn().unwrap(), began: Instant::now() }
     }
 
     pub(crate) fn has_ended(&mut self) -> bool {
@@ -154,6 +160,7 @@ impl Drop for Run {
         for name in ["stdout", "stderr"] {
             print!("{}", fs::read_to_string(desk().join(name)).unwrap_or_default());
         }
+        println!("(took {:.1?})", self.began.elapsed());
     }
 }
 
@@ -175,15 +182,19 @@ impl Output {
     /// Checks for key words, in any case and wherever lines are wrapped.
     #[track_caller]
     pub(crate) fn mentions(&self, words: &[&str]) {
-        let squeeze = |text: &str| text.replace([' ', '\n', '│'], "").to_lowercase();
+        let squeeze = |text: &str| text.replace([' ', '\n', '│', '`'], "").to_lowercase();
         for word in words {
             assert!(squeeze(&self.all).contains(&squeeze(word)), "`{}` lacks `{word}`", self.line);
         }
     }
 }
 
+fn program() -> PathBuf {
+    folder().join("etcdplan")
+}
+
 fn command(line: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+    let mut command = Command::new(program());
     command.args(line.split_whitespace()).current_dir(desk());
     command.env("XDG_STATE_HOME", desk().join("state"));
     command

@@ -41,7 +41,7 @@ impl<O: Operator + Send> Live<'_, O> {
     /// Records this change before it is acted on. Without a leader, the write would fail.
     pub(super) async fn record_intent(&mut self) -> Result<(), Finding> {
         let written = Record::Written(self.restarts.done());
-        if self.record == written || self.known.seen.leader.is_none() {
+        if self.record == written || self.known.seen.leader.is_none() || self.is_given_up() {
             return Ok(());
         }
         let intent = self.document.intent(self.restarts.done());

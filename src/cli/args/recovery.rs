@@ -1,5 +1,6 @@
 //! The arguments of `recover`, `inspect` and `salvage`.
 
+use std::env;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -12,6 +13,7 @@ use crate::cli::connection::Connection;
 #[command(after_help = cstr!("\
 <bold,green>Examples:</>
   etcdplan recover -f prod.yaml --lost infra1 --lost infra2 -o recovery.json
+  etcdplan recover -f prod.yaml --backup night.db --allow-outage -o recovery.json
   etcdplan apply recovery.json"))]
 pub(in crate::cli) struct Recover {
     /// Topology file
@@ -26,6 +28,11 @@ pub(in crate::cli) struct Recover {
     /// Restore this backup instead of the newest surviving data
     #[arg(long, value_name = "FILE")]
     pub backup: Option<PathBuf>,
+    /// With `--backup`: stop a cluster that has a quorum, and roll it back
+    #[arg(long, requires = "backup")]
+    pub allow_outage: bool,
+    #[command(flatten)]
+    pub host_program: HostProgram,
     /// The backup is another cluster's: ignore the members that it lists
     #[arg(long, hide = true, requires = "backup")]
     pub foreign_backup: bool,
@@ -42,6 +49,20 @@ pub(in crate::cli) struct Recover {
     pub output: Output,
     #[command(flatten)]
     pub connection: Connection,
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct HostProgram {
+    /// The etcdplan to bring to hosts on which this one cannot run
+    #[arg(long, value_name = "FILE", env = "ETCDPLAN_HOST_PROGRAM", hide_env_values = true)]
+    #[arg(help_heading = "Recovery")]
+    host_program: Option<PathBuf>,
+}
+
+impl HostProgram {
+    pub(in crate::cli) fn path(&self) -> Option<PathBuf> {
+        self.host_program.clone().or_else(|| env::current_exe().ok())
+    }
 }
 
 /// Reads `infra0=infra0.json`.

@@ -5,6 +5,7 @@ use crate::hosts::{DataState, Owner};
 use crate::machines::checks::Start;
 use crate::machines::wanted::data_dir;
 use crate::member::Health;
+use crate::recovery::another_recovery;
 use crate::settings::Key;
 
 /// The other checks, and the script's guards, are about the directory that was probed.
@@ -54,6 +55,14 @@ pub(super) fn is_the_members(start: &Start<'_>) -> Vec<Finding> {
             && start.members.iter().all(|lost| lost.id != owner.member)
     };
     if let Some(owner) = data.owner.filter(|owner| Some(*owner) != own && !has_joined(owner)) {
+        if job.recovery.is_some_and(|(lost, new)| ![lost, new].contains(&owner.cluster)) {
+            return another_recovery(format!(
+                "`{}` has data of cluster {}",
+                start.host(),
+                owner.cluster
+            ))
+            .into();
+        }
         let aside =
             shell_words::join(["mv", &format!("{path}/member"), &format!("{path}/member.old")]);
         return start

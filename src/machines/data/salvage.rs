@@ -151,6 +151,8 @@ impl Replay<'_> {
             .arg(data_dir)
             .env_clear()
             .envs(PASSED_ON.iter().filter_map(|name| Some((name, std::env::var_os(name)?))))
+            // From 3.6 on, a log with more learners is fatal. Earlier versions ignore the variable.
+            .env("ETCD_MAX_LEARNERS", "100")
             .stdin(Stdio::piped())
             .stdout(output.try_clone().map_err(failed)?)
             .stderr(output)

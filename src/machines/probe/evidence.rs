@@ -136,6 +136,7 @@ pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> R
         real_path: answer.get("real").unwrap_or(path).to_owned(),
         wal_dir: wal_dir.map(str::to_owned),
         state: answer.get("state").and_then(|it| it.parse().ok()).unwrap_or(DataState::Unreadable),
+        aside: answer.all("aside").map(str::to_owned).collect(),
         ..DataDirectory::default()
     };
     RawDirectory { data: with_log(data, &log), database: answer.get("file").map(str::to_owned) }

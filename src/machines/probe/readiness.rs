@@ -159,7 +159,7 @@ fn is_rejection(line: &str) -> bool {
 }
 
 /// The images that may be etcd's. `crictl` prints a table: repository, tag, digest.
-fn listed(answer: &Answer, values: &Values) -> Option<Vec<String>> {
+pub(super) fn listed(answer: &Answer, values: &Values) -> Option<Vec<String>> {
     let own = values
         .get(&Key::IMAGE)
         .and_then(|image| image.rsplit('/').next()?.split([':', '@']).next());
@@ -193,7 +193,7 @@ fn file(answer: &Answer, account: &Answer) -> Option<FileState> {
     })
 }
 
-fn reached(answer: &Answer, peers: &BTreeSet<&str>) -> BTreeMap<String, Reach> {
+pub(super) fn reached(answer: &Answer, peers: &BTreeSet<&str>) -> BTreeMap<String, Reach> {
     let tried = peers.iter().filter(|_| answer.get("tried").is_some());
     let results = tried.map(|peer| {
         let how = match answer.get(peer) {

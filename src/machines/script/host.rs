@@ -6,6 +6,7 @@ use std::fmt;
 use crate::action::HostTask;
 use crate::hosts::{HostFacts, Kubelet, Starter, Supervisor};
 use crate::machines::Job;
+use crate::machines::restore::Equipment;
 
 /// The inputs of a script. Where a directory or the unit is `None`, a script for a person finds it there.
 #[derive(Clone, Debug, Default)]
@@ -30,6 +31,11 @@ pub(in crate::machines) struct Host {
     /// The paths of `etcd` and `etcdplan`; by default they are looked up there.
     pub etcd: Option<String>,
     pub etcdplan: Option<String>,
+    pub etcdutl: Option<String>,
+    /// The backup, if it was brought to the host.
+    pub backup: Option<String>,
+    /// The user who gets restored data; by default, the owner of the data directory.
+    pub owner: Option<String>,
 }
 
 /// What runs etcd.
@@ -84,9 +90,16 @@ impl Host {
             } else {
                 None
             },
+            owner: facts.stored.as_ref().map(|_| facts.supervisor.user().to_owned()),
             other_starter: facts.other_starters.first().cloned(),
             ..Self::default()
         }
+    }
+
+    /// This host with what a restore needs.
+    pub(in crate::machines) fn with(self, equipment: Equipment) -> Self {
+        let Equipment { etcdplan, etcd, etcdutl, backup } = equipment;
+        Self { etcd: etcd.or(self.etcd), etcdplan, etcdutl, backup, ..self }
     }
 
     /// Whether a process that runs is replaced. One from an earlier attempt lacks what is written now.

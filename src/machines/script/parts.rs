@@ -30,6 +30,7 @@ pub(super) enum Part {
     Pod,
     StartPod,
     Probe,
+    Tools,
     // Never over ssh: these read settings in the shell.
     ReadUnit,
     Manifests,
@@ -42,7 +43,7 @@ pub(super) enum Part {
     Find,
 }
 
-pub(super) const PROBE: [Part; 7] = [
+pub(super) const PROBE: [Part; 8] = [
     Part::Path,
     Part::Member,
     Part::Systemd,
@@ -50,6 +51,7 @@ pub(super) const PROBE: [Part; 7] = [
     Part::KeepUnitDown,
     Part::KnownStarters,
     Part::Probe,
+    Part::Tools,
 ];
 
 /// What a script does, and what it needs for that.
@@ -177,6 +179,7 @@ impl Part {
             Self::Pod => file!("ssh/pod"),
             Self::StartPod => file!("ssh/start_pod"),
             Self::Probe => file!("ssh/probe"),
+            Self::Tools => file!("ssh/tools"),
             Self::ReadUnit => file!("by_hand/read_unit"),
             Self::Manifests => file!("by_hand/manifests"),
             Self::Starters => file!("by_hand/starters"),

@@ -30,7 +30,8 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("IS_RESTORED", yes_or_no(job.recovery.is_some() && !job.is_new())),
         ("UNIT", unit.to_owned()),
         ("DATA_DIR", host.data_dir.clone().unwrap_or_default()),
-        ("WAL_DIR", host.wal_dir.clone().unwrap_or_default()),
+        // Scripts append to this name.
+        ("WAL_DIR", host.wal_dir.as_deref().unwrap_or_default().trim_end_matches('/').to_owned()),
         ("HOW", if host.restarts(job) { "restart" } else { "start" }.to_owned()),
         ("SETTINGS", settings.collect::<Vec<_>>().join("\n")),
         ("WRITES", yes_or_no(host.writes)),
@@ -43,7 +44,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
     all.extend(host.is_guess.then(|| ("is_guess", yes_or_no(true))));
     all.extend(of_pod(host));
     all.extend(of_move(job, host));
-    all.extend(of_recovery(job));
+    all.extend(of_recovery(job, host));
     all
 }
 
@@ -80,7 +81,7 @@ fn of_move(job: &Job, host: &Host) -> Variables {
     ]
 }
 
-fn of_recovery(job: &Job) -> Variables {
+fn of_recovery(job: &Job, host: &Host) -> Variables {
     if let HostTask::PutAside { cluster, .. } = &job.task {
         return vec![
             ("CLUSTER", cluster.to_string()),
@@ -97,6 +98,9 @@ fn of_recovery(job: &Job) -> Variables {
     vec![
         ("BACKUP", backup),
         ("SHA256", sha256),
+        ("BROUGHT", host.backup.clone().unwrap_or_default()),
+        ("ETCDUTL", host.etcdutl.clone().unwrap_or_default()),
+        ("OWNER", host.owner.clone().unwrap_or_default()),
         ("NAME", job.name().to_string()),
         ("PEER_URLS", peer_urls.to_string()),
         ("TOKEN", token.clone()),

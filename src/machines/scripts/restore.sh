@@ -1,27 +1,38 @@
 lock_host
 case $(data) in
-"its data") exit ;; # an earlier run has restored it
+"its data") # an earlier run has restored it
+  rm -rf "$DATA_DIR/restored" ${BROUGHT:+"$BROUGHT"}
+  exit
+  ;;
 "no data") ;;
 "a log without a database") # an earlier run was interrupted
   [ ! -e "$DATA_DIR/member" ] || fail "$DATA_DIR has lost the database" "put it elsewhere"
   rm -r "$WAL_DIR"
+  ;;
+"the data of another member")
+  fail "$DATA_DIR has the data of another member" \
+    "if another recovery has restored it, leave it alone; if it is the old data, put it aside with the script before this one"
   ;;
 *) fail "$DATA_DIR has $(data)" "put it aside first, with the script before this one; if that was done: etcdplan recover" ;;
 esac
 
 # etcdctl restores up to 3.5, and etcdutl from 3.5 on.
 case $ETCD in */*) PATH=$(dirname "$ETCD"):$PATH ;; esac
-tool=$(command -v etcdutl || command -v etcdctl) || fail "there is no etcdutl" "install etcd's client programs"
+tool=${ETCDUTL:-$(command -v etcdutl || command -v etcdctl)} || fail "there is no etcdutl" "install etcd's client programs"
 export ETCDCTL_API=3
-new=$DATA_DIR/restored
-rm -rf "$new" "$new.db"
-mkdir -p "$DATA_DIR"
+work=$DATA_DIR/restored
+new=$work/new
+rm -rf "$work"
+mkdir -p "$work"
 
-if [ -z "$BACKUP" ]; then
-  set -- salvage "$DATA_DIR" --etcd "$ETCD" -o "$new.db"
+if [ -n "$BROUGHT" ]; then
+  # Its digest was checked when it arrived.
+  BACKUP=$BROUGHT
+elif [ -z "$BACKUP" ]; then
+  set -- salvage "$DATA_DIR" --etcd "$ETCD" -o "$work/db"
   [ -z "$WAL_DIR" ] || set -- "$@" --wal-dir "$WAL_DIR"
-  "$ETCDPLAN" "$@"
-  BACKUP=$new.db
+  "$ETCDPLAN" "$@" >/dev/null
+  BACKUP=$work/db
 elif [ "$(sha256sum "$BACKUP" | cut -d ' ' -f 1)" != "$SHA256" ]; then
   fail "the backup of this plan is not on this host" "copy it here, as $BACKUP"
 fi
@@ -33,14 +44,20 @@ else
   echo "this etcd cannot raise revisions: restart whatever watches or caches keys"
 fi
 "$tool" snapshot restore "$@" --name "$NAME" --data-dir "$new" --initial-cluster-token "$TOKEN" \
-  --initial-cluster "$NAME=$(echo "$PEER_URLS" | sed "s/,/,$NAME=/g")" --initial-advertise-peer-urls "$PEER_URLS"
+  --initial-cluster "$NAME=$(echo "$PEER_URLS" | sed "s/,/,$NAME=/g")" --initial-advertise-peer-urls "$PEER_URLS" >&2
 
+[ -z "$OWNER" ] || install -d -m 700 -o "$OWNER" -g "$(id -g "$OWNER")" "$DATA_DIR"
 chown -R --reference="$DATA_DIR" "$new"
 if [ -n "$WAL_DIR" ]; then
+  [ -e "$(dirname "$WAL_DIR")" ] || { mkdir -p "$(dirname "$WAL_DIR")" && chown --reference="$DATA_DIR" "$(dirname "$WAL_DIR")"; }
   # Move in two steps: to another disk, mv copies and is not atomic.
   rm -rf "$WAL_DIR.new"
   mv -T "$new/member/wal" "$WAL_DIR.new"
+  sync "$WAL_DIR.new"/*
   mv -T "$WAL_DIR.new" "$WAL_DIR"
+  sync "$(dirname "$WAL_DIR")"
 fi
+find "$new/member" -exec sync {} +
 mv "$new/member" "$DATA_DIR/member"
-rm -rf "$new" "$new.db"
+sync "$DATA_DIR"
+rm -rf "$work" ${BROUGHT:+"$BROUGHT"}

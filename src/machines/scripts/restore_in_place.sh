@@ -8,7 +8,7 @@ done_mark=$DATA_DIR/member/recovered-$TOKEN
 # This runs etcd once on the loopback address. No stored setting is read or changed.
 set -- salvage "$DATA_DIR" --in-place --etcd "$ETCD"
 [ -z "$WAL_DIR" ] || set -- "$@" --wal-dir "$WAL_DIR"
-"$ETCDPLAN" "$@"
+"$ETCDPLAN" "$@" >/dev/null
 touch "$done_mark"
 chown --reference="$DATA_DIR/member" "$done_mark"
 sync "$DATA_DIR/member"

@@ -7,7 +7,7 @@ if [ "$IS_DISABLED" = no ]; then
   has_no_other_supervisor
   # Ask first: a unit that is disabled no longer shows that it was in use.
   doubt=$(doubts | sed -n 1p)
-  [ -z "$doubt" ] || (supervisor_is_known) 2>&1 || true
+  [ -z "$doubt" ] || [ "$(data)" = "no data" ] || (supervisor_is_known) 2>&1 || true
   disable_supervisor
   if [ -z "$doubt" ]; then note=$CONFIRMED; else note=$DOUBTED; fi
   # Only a separate log may be left, and the note needs its folder.

@@ -1,18 +1,19 @@
 //! The peer that a new member takes after.
 
 use crate::diff::pair::fits;
-use crate::hosts::{HostFacts, HostIdentity, Hosts, Owner};
+use crate::hosts::{HostFacts, HostIdentity, Hosts, Owner, Site};
 use crate::machines::wanted::{LISTENERS, Renaming, urls};
+use crate::member::MemberId;
 use crate::observation::{LiveMember, Observation};
 use crate::secret;
 use crate::settings::{Key, Syntax, Values};
 use crate::topology::{MemberSpec, Topology, identity};
 use crate::url::{Url, Urls};
 
-/// A live member whose settings an entry inherits.
+/// A member whose settings an entry inherits.
 #[derive(Clone, Debug)]
 pub(in crate::machines) struct ModelPeer<'a> {
-    pub member: &'a LiveMember,
+    pub member: LiveMember,
     pub host: &'a str,
     pub facts: &'a HostFacts,
     entry: &'a MemberSpec,
@@ -26,20 +27,27 @@ impl<'a> ModelPeer<'a> {
     pub(in crate::machines) fn choose(
         entry: &'a MemberSpec,
         topology: &Topology,
-        live: &'a Observation,
+        live: &Observation,
         hosts: &'a Hosts,
     ) -> Option<Self> {
-        let peers = live.members.iter().filter(|member| member.name.is_some());
-        let peers = peers.filter_map(|member| {
-            let site = hosts.of_member(member.id)?;
-            let facts = site.facts().ok().filter(|facts| is_prepared(facts))?;
-            Some(Self { member, host: &site.host, facts, entry, others: Vec::new() })
-        });
-        let peers: Vec<_> = peers.collect();
+        let peer = |member: LiveMember, site: Option<&'a Site>| {
+            let facts = site?.facts().ok().filter(|facts| is_prepared(facts))?;
+            Some(Self { member, host: &site?.host, facts, entry, others: Vec::new() })
+        };
+        let named = live.members.iter().filter(|member| member.name.is_some());
+        let mut peers: Vec<_> =
+            named.filter_map(|it| peer(it.clone(), hosts.of_member(it.id))).collect();
+        // A new cluster has no members, but some of its hosts may be set up.
+        if peers.is_empty() && !live.standing().has_quorum() {
+            let entries = topology.members.iter().zip(1..);
+            peers.extend(entries.filter_map(|(it, id)| {
+                peer(as_member(it, MemberId(id)), hosts.of_entry(&it.name))
+            }));
+        }
         let chosen = peers.iter().max_by_key(|peer| {
-            let leaves = !topology.members.iter().any(|entry| fits(entry, peer.member));
+            let leaves = !topology.members.iter().any(|entry| fits(entry, &peer.member));
             let runs = peer.member.health.may_run();
-            (fits(entry, peer.member), runs, leaves, live.leads(peer.member), peer.member.id)
+            (fits(entry, &peer.member), runs, leaves, live.leads(&peer.member), peer.member.id)
         })?;
         let others = peers.iter().filter(|peer| peer.member.id != chosen.member.id);
         let others = others.filter_map(|peer| peer.facts.settings()).collect();
@@ -125,6 +133,11 @@ impl<'a> ModelPeer<'a> {
         });
         text.map_or_else(|| url.clone(), |text| Url::observed(&text))
     }
+}
+
+fn as_member(entry: &MemberSpec, id: MemberId) -> LiveMember {
+    let MemberSpec { name, peer_urls, client_urls, .. } = entry.clone();
+    LiveMember { id, name: Some(name), peer_urls, client_urls, ..LiveMember::default() }
 }
 
 /// Whether the settings were made for a member of a cluster. A package's defaults only name localhost.

@@ -29,7 +29,7 @@ pub(super) fn a_recording_gives_the_plan_of_the_hosts() {
     }
 }
 
-/// Only h1 has etcdplan, and its data directory has a blank after it.
+/// The library brings no program to the hosts. Only h1 has etcdplan, and its data directory has a blank after it.
 pub(super) fn disks_are_found_for_a_recovery() {
     run(1, "echo 'ETCD_DATA_DIR=/var/lib/etcd/default ' >>/etc/default/etcd");
     let disks = |more: &str| {

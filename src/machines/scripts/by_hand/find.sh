@@ -41,5 +41,6 @@ if [ "$UNIT" != none ]; then
     UNIT=none WAL_DIR=$given
   fi
 fi
+WAL_DIR=${WAL_DIR%/}
 [ -n "$DATA_DIR" ] || export is_guess=yes
 DATA_DIR=${DATA_DIR:-/var/lib/etcd}

@@ -77,6 +77,10 @@ directory() (
   data
   printf 'log %s\n' "${begin:-}"
   stat -L -c 'file %d:%i' "$1/member/snap/db"
+  for old in "$1"/member.*/snap; do
+    old=${old%/snap}
+    [ ! -e "$old" ] || printf 'aside %s\n' "${old##*/}"
+  done
 )
 
 # account USER GROUP [GROUP...]: makes `as_etcd` run a command as the unit does.
@@ -161,9 +165,3 @@ doubt() (
   [ "$3" = unit ] || supervisor_doubts() { :; }
   [ -e "$DATA_DIR/$CONFIRMED" ] || doubts | sed -n 1p
 )
-
-# inspect DATA-DIR [--wal-dir DIR]: the status is the last line.
-inspect() {
-  etcdplan inspect "$@" 2>&1
-  echo "$?"
-}

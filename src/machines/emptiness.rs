@@ -1,0 +1,78 @@
+//! A bootstrap needs every host to be seen empty. Silence is not emptiness.
+
+use crate::finding::Finding;
+use crate::hosts::{DataState, Hosts};
+use crate::machines::disks::Remains;
+use crate::member::ClusterId;
+use crate::plan::Plan;
+use crate::survey::DiskState;
+use crate::topology::MemberSpec;
+
+/// What stands against a bootstrap, from the facts of the hosts.
+pub(super) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
+    let problem = |entry: &MemberSpec| {
+        let facts = match hosts.of_entry(&entry.name).map(|site| site.facts()) {
+            Some(Ok(facts)) => facts,
+            Some(Err(why)) => return Some(why.clone().detail(NOT_SEEN)),
+            None => return Some(unseen(entry)),
+        };
+        let (data, path) = (&facts.data, &facts.data.path);
+        if let Some(aside) = data.aside.first() {
+            return Some(has_data(entry, format!("`{path}/{aside}` was put aside there")));
+        }
+        match (data.state, data.owner) {
+            (DataState::Empty, _) if data.is_guess => {
+                Some(unseen(entry).help("write where its data is: `host.dataDir`"))
+            }
+            (DataState::Empty, _) => None,
+            (_, Some(owner)) => of_cluster(plan, entry, owner.cluster),
+            (state, None) => Some(has_data(entry, format!("`{path}` has {state}"))),
+        }
+    };
+    plan.topology.members.iter().filter_map(problem).collect()
+}
+
+/// The same from the data directories alone.
+pub(super) fn of_disks(plan: &Plan, remains: &Remains) -> Vec<Finding> {
+    let problem = |entry: &MemberSpec| match remains.inspections.get(&entry.name) {
+        None => Some(
+            unseen(entry)
+                .help("use a driver that looks at the hosts: `ssh`, or `exec` with `check`"),
+        ),
+        Some(None) => None,
+        Some(Some(found)) if found.disk.state == DiskState::PutAside => Some(has_data(
+            entry,
+            format!("data of cluster {} was put aside there", found.disk.cluster),
+        )),
+        Some(Some(found)) => of_cluster(plan, entry, found.disk.cluster),
+    };
+    remains
+        .failures
+        .iter()
+        .cloned()
+        .chain(plan.topology.members.iter().filter_map(problem))
+        .collect()
+}
+
+const NOT_SEEN: &str = "a new cluster is made only if every host was seen to be empty";
+
+/// An earlier run of this plan may have started members.
+fn of_cluster(plan: &Plan, entry: &MemberSpec, cluster: ClusterId) -> Option<Finding> {
+    (cluster != plan.base.cluster_id)
+        .then(|| has_data(entry, format!("it has data of cluster {cluster}")))
+}
+
+fn unseen(entry: &MemberSpec) -> Finding {
+    Finding::refusal("E0541", format!("the data directory of {} was not seen", entry.name))
+        .detail(NOT_SEEN)
+}
+
+fn has_data(entry: &MemberSpec, evidence: String) -> Finding {
+    Finding::refusal(
+        "E0541",
+        format!("the host of {} is not empty: `{}`", entry.name, entry.address()),
+    )
+    .detail(evidence)
+    .help("to bring that cluster back: `etcdplan recover`")
+    .help("if nobody needs that data: stop its etcd, and move it out of the data directory")
+}

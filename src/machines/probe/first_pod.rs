@@ -1,0 +1,40 @@
+//! The manifest for a host with a kubelet, where no other member has one to take after. Its paths are kubeadm's.
+
+use crate::finding::Finding;
+use crate::hosts::image_version;
+use crate::machines::probe::installation::{Installation, Template};
+use crate::machines::probe::inventory::Inventory;
+use crate::machines::probe::kubelet;
+use crate::machines::probe::readiness::listed;
+use crate::settings::Values;
+use crate::version::Version;
+
+impl Inventory<'_> {
+    /// Whether it has a kubelet, and nothing that is meant to run etcd.
+    pub(super) fn awaits_a_pod(&self) -> bool {
+        !self.kubelets.is_empty()
+            && self.processes.is_empty()
+            && !self.installations.iter().any(Installation::is_for_etcd)
+    }
+
+    /// A manifest with the host's image of this version, or else its newest. `None`: there is no such image.
+    pub(super) async fn first_pod(
+        &mut self,
+        version: Option<Version>,
+    ) -> Result<Option<Template>, Finding> {
+        let [answer] = self.session.ask_each(["images".to_owned()]).await?;
+        let images = listed(&answer, &Values::new()).unwrap_or_default();
+        let is_etcd = |image: &&String| {
+            let name = image.rsplit('/').next().unwrap_or(image);
+            let has = image_version(image);
+            name.starts_with("etcd:") && has.is_some() && version.is_none_or(|it| has == Some(it))
+        };
+        let image = images.iter().filter(is_etcd).max_by_key(|image| image_version(image));
+        let folder = kubelet::folder(&self.kubelets, &self.files);
+        Ok(image.zip(folder).map(|(image, folder)| Template {
+            manifest: format!("{folder}/etcd.yaml"),
+            text: include_str!("first_pod.yaml")
+                .replace("IMAGE", &serde_json::json!(image).to_string()),
+        }))
+    }
+}

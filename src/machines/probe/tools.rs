@@ -1,0 +1,122 @@
+//! The questions of a recovery: which programs a host has, what they say about its data, and how much room it has.
+
+use crate::finding::Finding;
+use crate::hosts::Reach;
+use crate::machines::probe::Probed;
+use crate::machines::probe::installation::Installation;
+use crate::machines::probe::readiness::reached;
+use crate::machines::probe::session::{Answer, question};
+use crate::url::Url;
+use crate::version::Version;
+
+/// The etcdplan on a host's `PATH`.
+#[derive(Debug)]
+pub(in crate::machines) struct Installed {
+    pub path: String,
+    pub sha256: String,
+    /// What `--version` prints.
+    pub version: String,
+}
+
+/// One of etcd's programs.
+#[derive(Debug)]
+pub(in crate::machines) struct Tool {
+    pub name: String,
+    pub path: String,
+    /// `None`: it does not run.
+    pub version: Option<Version>,
+}
+
+/// What a restore finds in a data directory. Sizes are in bytes.
+#[derive(Debug)]
+pub(in crate::machines) struct Room {
+    /// With what an interrupted restore has left, which is deleted first.
+    pub free: Option<u64>,
+    /// The largest database, in place or put aside.
+    pub database: u64,
+    /// The digest of the backup that was brought there.
+    pub backup: Option<String>,
+}
+
+impl Probed<'_> {
+    pub(in crate::machines) fn host(&self) -> &str {
+        &self.target.host
+    }
+
+    /// Whether its unit or its manifest may start etcd by itself.
+    pub(in crate::machines) fn is_supervised(&self) -> bool {
+        let owns_data = self.facts.unit_to_stop().is_some() || self.facts.has_own_pod();
+        owns_data && self.choice.installation.as_ref().is_some_and(Installation::is_in_use)
+    }
+
+    pub(in crate::machines) async fn installed(&mut self) -> Result<Option<Installed>, Finding> {
+        let answer = self.ask("installed".to_owned()).await?;
+        let get = |name| answer.get(name).unwrap_or_default().to_owned();
+        let installed = |path: &str| Installed {
+            path: path.to_owned(),
+            sha256: get("digest"),
+            version: get("version"),
+        };
+        Ok(answer.get("path").map(installed))
+    }
+
+    /// Runs a program there. The inner `Err` has what it printed when it failed.
+    pub(in crate::machines) async fn run(
+        &mut self,
+        words: &[&str],
+    ) -> Result<Result<String, String>, Finding> {
+        let Answer(said) = self.ask(question("outcome", words)).await?;
+        let (output, status) = said.rsplit_once('\n').unwrap_or(("", &said));
+        let output = output.trim().to_owned();
+        Ok(if status == "0" { Ok(output) } else { Err(output) })
+    }
+
+    /// etcd's programs in these folders, and then those on `PATH`.
+    pub(in crate::machines) async fn tools(
+        &mut self,
+        folders: &[&str],
+    ) -> Result<Vec<Tool>, Finding> {
+        let answer = self.ask(question("tools", folders)).await?;
+        let tool = |record: &Answer| {
+            let (name, path) = (record.get("name")?.to_owned(), record.get("path")?.to_owned());
+            Some(Tool { name, path, version: record.get("version")?.parse().ok() })
+        };
+        Ok(answer.records("name").iter().filter_map(tool).collect())
+    }
+
+    /// Copies etcd's programs out of the member's container if that runs, and else out of an image.
+    pub(in crate::machines) async fn unpack(
+        &mut self,
+        folder: &str,
+        image: &str,
+    ) -> Result<(), Finding> {
+        let pid = self.facts.process.as_ref().map(|it| it.pid.to_string()).unwrap_or_default();
+        self.ask(question("unpack", [folder, image, &pid])).await.map(drop)
+    }
+
+    pub(in crate::machines) async fn room(&mut self, backup: &str) -> Result<Room, Finding> {
+        let answer = self.ask(question("room", [&self.facts.data.path, backup])).await?;
+        let bytes = |line: &str| Some(1024 * line.split_whitespace().next()?.parse::<u64>().ok()?);
+        let leftover = answer.get("leftover").and_then(bytes).unwrap_or_default();
+        Ok(Room {
+            free: answer.get("free").and_then(bytes).map(|free| free + leftover),
+            database: answer.all("database").filter_map(bytes).max().unwrap_or_default(),
+            backup: answer.get("backup").map(str::to_owned),
+        })
+    }
+
+    /// Whether the host was seen to connect to none of these URLs.
+    pub(in crate::machines) async fn reaches_none(
+        &mut self,
+        urls: &[&Url],
+    ) -> Result<bool, Finding> {
+        let peers = urls.iter().map(|url| url.authority()).collect();
+        let results = reached(&self.ask(question("reach", &peers)).await?, &peers);
+        Ok(!results.is_empty() && results.values().all(|how| *how != Reach::Connected))
+    }
+
+    async fn ask(&mut self, question: String) -> Result<Answer, Finding> {
+        let [answer] = self.inventory.session.ask_each([question]).await?;
+        Ok(answer)
+    }
+}

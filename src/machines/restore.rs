@@ -1,0 +1,206 @@
+//! What a restore needs on its host: etcdplan, etcd's programs, the backup, and room. All of it is there before
+//! anything stops.
+
+use std::path::Path;
+
+use crate::action::{HostTask, Origin};
+use crate::amount::Size;
+use crate::finding::Finding;
+use crate::hosts::{Owner, Supervisor};
+use crate::machines::data::Unpacked;
+use crate::machines::probe::{Probed, Tool};
+use crate::machines::ssh::Ssh;
+use crate::machines::upload::Upload;
+use crate::machines::{Job, Machines};
+use crate::plan::Plan;
+use crate::settings::Key;
+use crate::text::Text;
+use crate::version::Version;
+
+/// A log's segment and the next one, for the replay and for the restored member.
+const LOGS: u64 = 4 * 64_000_000;
+
+/// The paths on the host. One that this restore does not need is absent.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Equipment {
+    pub etcdplan: Option<String>,
+    pub etcd: Option<String>,
+    pub etcdutl: Option<String>,
+    pub backup: Option<String>,
+}
+
+impl Machines {
+    /// Prepares the host of a plan's restore. Says what it brings there.
+    pub(crate) async fn prepare_restore(
+        &self,
+        plan: &Plan,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        let is_restore = |job: &Job| matches!(job.task, HostTask::Restore { .. });
+        let (Some(ssh), Some(job)) = (&self.ssh, Job::all(plan).into_iter().find(is_restore))
+        else {
+            return Ok(());
+        };
+        let job = &self.revealed(&job);
+        self.equip(ssh, job, &mut self.probe(ssh, job).await?, say).await.map(drop)
+    }
+
+    /// Brings what a job needs and its host lacks.
+    pub(super) async fn equip(
+        &self,
+        ssh: &Ssh,
+        job: &Job,
+        probed: &mut Probed<'_>,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<Equipment, Finding> {
+        let HostTask::Restore { cluster, new_member, from, .. } = &job.task else {
+            return Ok(Equipment::default());
+        };
+        let (data, in_place) = (&probed.facts.data, job.task.restores_in_place());
+        let mut equipment = Equipment::default();
+        if let Origin::Backup { sha256, .. } = from {
+            let short = sha256.get(..16).unwrap_or(sha256);
+            equipment.backup = Some(format!("{}/backup-{short}.db", data.path));
+        }
+        if !in_place && data.owner == Some(Owner { member: *new_member, cluster: *cluster }) {
+            return Ok(equipment);
+        }
+        let tools = self.tools(ssh, job, probed).await?;
+        let etcd = tools.iter().find(|tool| tool.name == "etcd" && tool.version.is_some());
+        if !in_place {
+            let found = restorer(&tools, etcd).ok_or_else(|| lacks(probed, "etcdutl", &tools))?;
+            equipment.etcdutl = Some(found.path.clone());
+        }
+        if *from == Origin::Log {
+            equipment.etcd = Some(etcd.ok_or_else(|| lacks(probed, "etcd", &tools))?.path.clone());
+            equipment.etcdplan = Some(self.uploads.program(ssh, probed).await?);
+        }
+        self.uploads.take_news().into_iter().for_each(&mut *say);
+        match (from, &equipment.backup) {
+            (Origin::Backup { path, sha256 }, Some(to)) => {
+                bring_backup(ssh, probed, path, sha256, to, say).await?;
+            }
+            _ if in_place => {}
+            _ => {
+                // The replay copies the database, and the restore copies that.
+                let room = probed.room("").await?;
+                has_room(probed, room.free, 2 * room.database + LOGS)?;
+            }
+        }
+        Ok(equipment)
+    }
+
+    /// etcd's programs, the likeliest first: those beside the unit's etcd, or those of the pod's image.
+    async fn tools(
+        &self,
+        ssh: &Ssh,
+        job: &Job,
+        probed: &mut Probed<'_>,
+    ) -> Result<Vec<Tool>, Finding> {
+        if let Supervisor::Unit(unit) = &probed.facts.supervisor
+            && let Some(program) = unit.program.clone()
+        {
+            let real = probed.run(&["readlink", "-f", &program]).await?.unwrap_or_default();
+            let folders = [&program, &real].map(|it| it.rsplit_once('/').unwrap_or_default().0);
+            return probed.tools(&folders).await;
+        }
+        let folder = self.uploads.folder(ssh, probed.host(), 0).await?;
+        let changes = self.approved.iter().flatten().filter(|it| it.member == job.member);
+        let planned = changes.flat_map(|it| &it.changes).find(|change| change.key == Key::IMAGE);
+        let stored = probed.facts.settings().unwrap_or_default().remove(&Key::IMAGE);
+        let image = planned.and_then(|change| change.to.clone()).or(stored).unwrap_or_default();
+        probed.unpack(&folder, &image).await?;
+        probed.tools(&[&folder]).await
+    }
+}
+
+/// etcdctl restores up to 3.5, and etcdutl from 3.5 on. What 3.4 and 3.5 restore has the same format.
+fn restorer<'t>(tools: &'t [Tool], etcd: Option<&Tool>) -> Option<&'t Tool> {
+    let format = |version: Version| (version.major, version.minor.max(5));
+    let wanted = etcd.and_then(|etcd| etcd.version);
+    let fits = |tool: &&Tool| {
+        let Some(version) = tool.version else { return false };
+        let restores =
+            tool.name == "etcdutl" || (tool.name == "etcdctl" && format(version) == (3, 5));
+        restores && wanted.is_none_or(|wanted| format(wanted) == format(version))
+    };
+    let is_other = |tool: &Tool| tool.version.map(|it| it.minor) != wanted.map(|it| it.minor);
+    tools.iter().filter(fits).min_by_key(|tool| is_other(tool))
+}
+
+fn lacks(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
+    let found = tools.iter().map(|Tool { path, version, .. }| match version {
+        Some(version) => format!("found: `{path}` of {version}"),
+        None => format!("found: `{path}`, which does not run"),
+    });
+    let mut found: Vec<_> = found.collect();
+    found.dedup();
+    let places = match probed.facts.supervisor {
+        Supervisor::Kubelet(_) => "in its running container, in its image with `ctr`",
+        Supervisor::Unit(_) | Supervisor::Unknown => "beside its etcd",
+    };
+    Finding::refusal("E0489", format!("`{}` has no `{program}` for the restore", probed.host()))
+        .detail(format!("searched {places}, on `PATH` and in `/usr/local/bin`"))
+        .details(found)
+        .help("put the one of etcd's own version into `/usr/local/bin` there")
+}
+
+async fn bring_backup(
+    ssh: &Ssh,
+    probed: &mut Probed<'_>,
+    path: &str,
+    sha256: &str,
+    to: &str,
+    say: &mut (dyn FnMut(Text) + Send),
+) -> Result<(), Finding> {
+    let room = probed.room(to).await?;
+    if room.backup.as_deref() == Some(sha256) {
+        return Ok(());
+    }
+    let help = "put the backup that `recover` has read at that path";
+    let unpacked = Unpacked::open(Path::new(path)).map_err(|finding| finding.help(help))?;
+    let upload = Upload::open(unpacked.path()).map_err(|error| {
+        Finding::error("E0130", format!("cannot read `{path}`: {error}")).help(help)
+    })?;
+    if upload.sha256 != sha256 {
+        let message = format!("`{path}` is not the backup of this plan: its digest differs");
+        return Err(Finding::refusal("E0489", message).help(help));
+    }
+    has_room(probed, room.free, 2 * upload.size + LOGS / 2)?;
+    say(format!("sending the backup to `{}`: {}", probed.host(), Size(upload.size)).into());
+    upload.send(ssh, probed.host(), to, "600").await
+}
+
+fn has_room(probed: &Probed<'_>, free: Option<u64>, needed: u64) -> Result<(), Finding> {
+    let Some(free) = free.filter(|free| *free < needed) else { return Ok(()) };
+    let (host, path) = (probed.host(), &probed.facts.data.path);
+    let message = format!(
+        "`{host}`: {} are free in `{path}`, and the restore needs {}",
+        Size(free),
+        Size(needed)
+    );
+    Err(Finding::refusal("E0489", message)
+        .detail("the old data is kept, and the restore makes two copies")
+        .help("make room for etcd's data, or mount a larger disk"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_restorer_fits_etcd() {
+        let chosen = |found: &str| {
+            let tools = found.split(' ').map(|word| {
+                let (name, version) = word.split_once('@').unwrap();
+                Tool { name: name.into(), path: word.into(), version: version.parse().ok() }
+            });
+            let tools: Vec<_> = tools.collect();
+            restorer(&tools, tools.first()).map(|tool| tool.path.clone()).unwrap_or_default()
+        };
+        assert_eq!(chosen("etcd@3.4.23 etcdutl@3.5.30 etcdctl@3.4.23"), "etcdctl@3.4.23");
+        assert_eq!(chosen("etcd@3.5.30 etcdutl@3.5.16 etcdctl@3.5.30"), "etcdutl@3.5.16");
+        assert_eq!(chosen("etcd@3.5.30 etcdutl@3.6.16 etcdctl@3.5.30"), "etcdctl@3.5.30");
+        assert_eq!(chosen("etcd@3.6.16 etcdutl@broken etcdutl@3.5.30 etcdctl@3.6.16"), "");
+    }
+}

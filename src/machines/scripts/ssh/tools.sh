@@ -1,0 +1,58 @@
+# What a recovery needs on a host. Like the probe, these functions decide nothing.
+
+# The etcdplan that is installed.
+installed() {
+  program=$(command -v etcdplan) || return 0
+  printf 'path %s\ndigest %s\n' "$program" "$(sha256sum <"$program" | cut -d ' ' -f 1)"
+  printf 'version %s\n' "$("$program" --version)"
+}
+
+# outcome PROGRAM ARGUMENT...: all that it prints. Its status is the last line.
+outcome() {
+  "$@" 2>&1
+  printf '\n%s\n' "$?"
+}
+
+# tools FOLDER...: etcd's programs in these folders and on PATH, each with what it says of its version.
+tools() {
+  for name in etcd etcdutl etcdctl; do
+    for folder in "$@" "$(dirname "$(command -v $name || echo /none/)")"; do
+      [ -x "$folder/$name" ] || continue
+      printf 'name %s\npath %s\nversion ' $name "$folder/$name"
+      if [ $name = etcd ]; then ask=--version; else ask=version; fi
+      ETCDCTL_API=3 timeout 10 "$folder/$name" $ask | sed -n '1s/.*: //p'
+      echo
+    done
+  done
+}
+
+# unpack FOLDER IMAGE PID: copies etcd's programs from the container of a process, or else from an image.
+unpack() {
+  # shellcheck disable=SC2016 # another shell runs it
+  copy='for name in etcd etcdutl etcdctl; do
+    [ $name != etcdctl ] || [ ! -e "$2/etcdutl" ] || break
+    for file in "$1"/usr/local/bin/$name "$1"/usr/bin/$name; do
+      [ ! -f "$file" ] || [ -L "$file" ] || { cp "$file" "$2" && break; }
+    done
+  done'
+  [ -z "$3" ] || sh -c "$copy" sh "/proc/$3/root" "$1"
+  [ ! -e "$1/etcd" ] && [ -n "$2" ] || return 0
+  mkdir -p "$1/image"
+  images=$(ctr -n k8s.io images ls -q | grep -xF -e "$2" -e "docker.io/$2" -e "docker.io/library/$2" | head -n 1)
+  for snapshotter in overlayfs $(ctr plugins ls | awk '/snapshotter/ && $NF == "ok" { print $2 }'); do
+    # The mount has a namespace of its own, so it cannot outlast this.
+    # shellcheck disable=SC2016 # as above
+    unshare --mount sh -c 'ctr -n k8s.io images mount --snapshotter "$3" "$4" "$1" >/dev/null || exit
+      '"$copy"'
+      ctr -n k8s.io images unmount --snapshotter "$3" --rm "$1" >/dev/null || true' \
+      sh "$1/image" "$1" "$snapshotter" "${images:-$2}" && break
+  done
+}
+
+# room DATA-DIR BACKUP: the free space, the size of each database, and the backup if it is there.
+room() {
+  df -P -k "$(existing "$1")" | awk 'NR == 2 { print "free", $4 }'
+  du -k --apparent-size "$1"/member*/snap/db | sed 's/^/database /'
+  du -k -c "$1"/restored* "$2".part-* | awk 'END { print "leftover", $1 }'
+  [ ! -e "$2" ] || printf 'backup %s\n' "$(sha256sum <"$2" | cut -d ' ' -f 1)"
+}

@@ -1,0 +1,98 @@
+//! Plans that end in another cluster than they began with: roll-backs and bootstraps.
+
+use etcdplan::bootstrap;
+use etcdplan::json;
+use etcdplan::member::ClusterId;
+use etcdplan::observation::Observation;
+use etcdplan::plan::document::Document;
+use etcdplan::plan::{Plan, PlanOptions, Source};
+use etcdplan::recovery::{RecoveryOptions, check_disks, document};
+use etcdplan::sim::notation::split_logs;
+use etcdplan::survey::{Backup, ListedMember, Survey};
+use etcdplan::topology::Topology;
+
+use crate::recovery::same_as;
+
+/// `recover --backup FILE`, on a survey in the notation.
+pub fn roll_back(left: &str, lost: &[&str], allow_outage: bool) -> Document {
+    let list: Observation = split_logs(left).0.parse().unwrap();
+    let mut survey: Survey = left.parse().unwrap();
+    let members = list.members.iter().map(ListedMember::from).collect();
+    survey.backup = Some(Backup { path: "c.db".into(), index: 5, members, ..Backup::default() });
+    survey.lost = lost.iter().map(|name| (*name).into()).collect();
+    let mut options = RecoveryOptions::default();
+    options.allow_outage = allow_outage;
+    document(&same_as(&list), &survey, &Source::default(), &options)
+}
+
+pub fn bootstrapped(file: &Topology) -> Document {
+    bootstrap::plan(file, "2026-11-28T09:59:04Z", &PlanOptions::default())
+}
+
+fn actions(plan: &Plan) -> String {
+    plan.steps.iter().map(|step| step.action.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+/// It is read back whole, and only by a program that knows what it requires.
+fn assert_is_saved(plan: &Document) {
+    let saved = json::write(plan);
+    assert_eq!(Document::from_json(&saved).as_ref(), Ok(plan));
+    assert_eq!(Plan::from_json(&saved).unwrap_err()[0].code, "E0411");
+}
+
+#[test]
+fn a_roll_back_needs_its_flag_and_stops_every_member_first() {
+    let healthy = "voters=(m1*@15 m2@15 m3@15)";
+    let refusal = roll_back(healthy, &[], false).findings[0].to_string();
+    assert!(refusal.starts_with("E0480") && refusal.contains("--allow-outage"), "{refusal}");
+    let plan = roll_back(healthy, &[], true);
+    let begin =
+        "stop m1, stop m2, stop m3, putAside m1, putAside m2, putAside m3, restore m1, start m1";
+    assert!(actions(&plan).starts_with(begin), "{}", actions(&plan));
+    assert_eq!(plan.findings[0].code, "W0480");
+    assert_is_saved(&plan);
+}
+
+#[test]
+fn a_roll_back_gives_up_a_minority_at_most() {
+    let one_is_off = "voters=(m1*@15 m2@15 m3!)";
+    assert!(roll_back(one_is_off, &[], true).findings[0].to_string().contains("--lost m3"));
+    let plan = roll_back(one_is_off, &["m3"], true);
+    assert!(plan.applyable && plan.confirm_lost.iter().map(|it| &**it).eq(["m3"]));
+    // The last two serve, and their hosts were not seen.
+    for left in ["voters=(m1*@15 m2% m3%)", "voters=(m1*@15 m2 m3)"] {
+        let refusal = roll_back(left, &["m2", "m3"], true).findings[0].to_string();
+        assert!(refusal.starts_with("E0480: a roll-back must stop a majority"), "{refusal}");
+    }
+}
+
+#[test]
+fn the_cluster_of_another_recovery_is_left_alone() {
+    let left = "voters=(m1*@15 m2@15 m3@15)";
+    let mut disks = left.parse::<Survey>().unwrap().disks;
+    let plan = roll_back(left, &[], true);
+    assert_eq!(check_disks(&plan, disks.clone()), Ok(()));
+    disks.get_mut("m2").unwrap().as_mut().unwrap().cluster = ClusterId(7);
+    assert!(check_disks(&plan, disks).unwrap_err().to_string().contains("leave it alone"));
+}
+
+#[test]
+fn a_bootstrap_starts_one_member_and_the_others_join() {
+    let plan = bootstrapped(&"m1 m2 m3/learner m4".parse().unwrap());
+    let expected = "start m1, addLearner m2, start m2, promote m2, addLearner m4, start m4, promote m4, \
+                    addLearner m3, start m3";
+    assert_eq!(actions(&plan), expected);
+    assert_eq!((plan.summary.add, plan.summary.change), (4, 0));
+    assert_is_saved(&plan);
+}
+
+#[test]
+fn a_file_that_names_a_cluster_creates_none() {
+    let mut file: Topology = "m1 m2 m3".parse().unwrap();
+    file.cluster.id = Some(ClusterId(7));
+    let plan = bootstrapped(&file);
+    assert!(!plan.applyable && plan.steps.is_empty());
+    assert_eq!(plan.findings[0].code, "E0540");
+    file.cluster.id = None;
+    assert!(bootstrapped(&file).applyable);
+}

@@ -1,0 +1,74 @@
+//! Recoveries with hosts that are off, with a log on a disk of its own, and with supervisors that start etcd on
+//! empty directories.
+
+use crate::bed::{cut, power_on, run, wait_for};
+use crate::cluster::{await_health, voters};
+use crate::layouts::Layout;
+use crate::operator::{self, TOPOLOGY, apply, edit_member, etcdplan};
+use crate::recovery::{assert_has, name_the_cluster, put};
+
+pub(crate) fn story(layout: &Layout) {
+    operator::adopt();
+    put("first");
+    edit_member(1, |member| member["host"]["walDir"] = "/fast/wal/".into());
+    apply("--replace h1", 0);
+    edit_member(1, |member| drop(member.as_mapping_mut().unwrap().remove("host")));
+    hosts_that_are_off_join_later(layout);
+    a_second_recovery_finds_the_data_of_the_first(layout);
+    a_roll_back_does_without_a_minority();
+}
+
+/// The survivor runs on, and the file stays as it is.
+fn hosts_that_are_off_join_later(layout: &Layout) {
+    println!("== hosts that are off join later");
+    for host in [2, 3] {
+        run(host, "systemctl disable etcd");
+        cut(host);
+    }
+    let status = wait_for("the loss", || {
+        let status = operator::Run::start(&format!("status -f {TOPOLOGY}")).finish();
+        status.all.contains("quorum").then_some(status)
+    });
+    status.mentions(&["etcdplan recover"]);
+    let recover = format!("recover -f {TOPOLOGY} --lost h2 --lost h3 -o lost.json");
+    etcdplan(&recover, 0).mentions(&["h2 does not join", "stop h1"]);
+    name_the_cluster(&etcdplan("apply lost.json --yes --confirm-lost h2 --confirm-lost h3", 0).all);
+    assert_eq!(voters(1), [1]);
+    run(1, "ls /fast/wal/*.wal /fast/wal.*/*.wal");
+    for host in [2, 3] {
+        power_on(host);
+        run(host, &format!("cd {}; mv member member.old", layout.data_dir));
+    }
+    apply("", 0);
+    assert_has(&["first"]);
+}
+
+/// The units of the lost members stay enabled.
+fn a_second_recovery_finds_the_data_of_the_first(layout: &Layout) {
+    println!("== a second recovery");
+    put("second");
+    for host in [2, 3] {
+        run(host, &format!("systemctl stop etcd; rm -r {}/member", layout.data_dir));
+    }
+    run(1, "systemctl stop etcd");
+    let recover = format!("recover -f {TOPOLOGY} --lost h2 --lost h3 -o again.json");
+    etcdplan(&recover, 0).mentions(&["stop h2", "stop h3"]);
+    name_the_cluster(&etcdplan("apply again.json --yes", 0).all);
+    assert_has(&["first", "second"]);
+}
+
+fn a_roll_back_does_without_a_minority() {
+    println!("== a roll-back without a minority");
+    let backup = etcdplan(&format!("backup -f {TOPOLOGY} backups"), 0).stdout;
+    put("mistake");
+    cut(3);
+    await_health(1);
+    operator::replace(3, 4);
+    let recover =
+        format!("recover -f {TOPOLOGY} --backup {} --allow-outage -o back.json", backup.trim());
+    etcdplan(&recover, 3).mentions(&["--lost h3"]);
+    etcdplan(&format!("{recover} --lost h3"), 0);
+    etcdplan("apply back.json --yes", 64).mentions(&["--confirm-lost h3"]);
+    name_the_cluster(&etcdplan("apply back.json --yes --confirm-lost h3", 0).all);
+    assert_has(&["first", "second"]);
+}
