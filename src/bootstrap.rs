@@ -10,7 +10,7 @@ use crate::observation::{LiveMember, Observation};
 use crate::plan::document::{Document, Requirements};
 use crate::plan::{Plan, PlanOptions, Step};
 use crate::recovery::joins::{joins, one_by_one};
-use crate::topology::{MemberSpec, Topology};
+use crate::topology::{DriverKind, MemberSpec, SettingsPolicy, Topology};
 
 /// Plans the cluster of a file, at whose URLs nothing answered at this time.
 pub fn plan(topology: &Topology, observed_at: &str, options: &PlanOptions) -> Document {
@@ -21,6 +21,7 @@ pub fn plan(topology: &Topology, observed_at: &str, options: &PlanOptions) -> Do
     };
     let plan = Plan::without_steps(topology, &nothing, options).completed(|plan| {
         is_not_pinned(topology)?;
+        may_write_settings(topology)?;
         let Some(first) = topology.voters().next() else { return Ok(()) };
         let (id, cluster_id) = first_member(&first.peer_urls, &nothing.bootstrap_token());
         let (peer_urls, health) = (first.peer_urls.clone(), Health::Unstarted);
@@ -55,4 +56,17 @@ fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
         .details(ids)
         .help("to bring that cluster back: `etcdplan recover`")
         .help("if it is gone and nobody needs its data: delete these ids from the file"))
+}
+
+fn may_write_settings(topology: &Topology) -> Result<(), Finding> {
+    if topology.host.settings == SettingsPolicy::Write || topology.driver.kind != DriverKind::Ssh {
+        return Ok(());
+    }
+    Err(Finding::refusal("E0543", "a new cluster cannot be made with `host.settings: check`")
+        .detail(
+            "its first member needs a new token, and other settings for its first start than later",
+        )
+        .help(
+            "start the first member with the tool that owns its settings: the others then join it",
+        ))
 }

@@ -106,6 +106,13 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         };
         let ended = Box::pin(perform_document(&plan, options, access, &down, &mut progress)).await;
         let is_over = ended.is_ok();
+        if !is_over
+            && !progress.has_acted
+            && let Err(why) = wanted.machines()?.take_back(&plan).await
+        {
+            console
+                .note(format!("The backup stays in the data directory: {}", why.message.as_str()));
+        }
         let exit = conclude(&plan, ended, &progress, console)?;
         if is_over {
             name_new_cluster(&plan, args, console);

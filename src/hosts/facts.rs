@@ -20,6 +20,9 @@ pub(crate) struct HostFacts {
     /// Whether the supervisor runs etcd on other data.
     #[serde(skip_serializing_if = "is_default")]
     pub is_taken: bool,
+    /// Whether the stored settings lead to another directory, which has data.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_other_data: bool,
     /// The settings of the next start, if they can be read.
     #[serde(skip_serializing_if = "is_default")]
     pub stored: Option<Stored>,

@@ -3,7 +3,7 @@
 use crate::finding::{Finding, code};
 use crate::hosts::{HostFacts, SettingChange};
 use crate::machines::Job;
-use crate::machines::wanted::Wanted;
+use crate::machines::wanted::{CLUSTER_STATE, Wanted};
 use crate::settings::Setting;
 
 /// The approved changes that the host does not have yet. `Err`: the host is no longer what they were made for.
@@ -20,7 +20,9 @@ pub(super) fn still_to_write(
         if key.is_same(now, change.to.as_deref()) {
             continue;
         }
-        if !key.is_same(now, change.from.as_deref()) {
+        // The first start of a bootstrap has this value, until there is data.
+        let is_passing = job.begins_a_cluster() && *key == CLUSTER_STATE && now == Some("new");
+        if !is_passing && !key.is_same(now, change.from.as_deref()) {
             let [now, then] = [now, change.from.as_deref()].map(Option::unwrap_or_default);
             surprises.push(format!("{key} is `{now}`, and was `{then}`"));
         } else if *place != change.place {

@@ -16,6 +16,7 @@ use crate::observation::LiveMember;
 use crate::settings::Values;
 use crate::topology::Topology;
 
+pub(super) use data::can_be_put_aside;
 pub(super) use settings::{changes_warning, forced, unlike_its_peer};
 pub(super) use supervisor::stays_down;
 

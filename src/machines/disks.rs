@@ -124,7 +124,7 @@ impl Machines {
             return Ok(None);
         }
         let program = self.uploads.program(ssh, probed).await?;
-        let wal = data.wal_dir.iter().flat_map(|wal| ["--wal-dir", wal.trim_end_matches('/')]);
+        let wal = data.wal_dir.iter().flat_map(|wal| ["--wal-dir", wal.as_str()]);
         let words: Vec<_> = [&*program, "inspect", &data.path].into_iter().chain(wal).collect();
         let output = probed.run(&words).await?.map_err(|said| cannot.details(said.lines()))?;
         Inspection::from_json(&job.member, &output)

@@ -1,9 +1,11 @@
 //! A bootstrap needs every host to be seen empty. Silence is not emptiness.
 
 use crate::finding::Finding;
-use crate::hosts::{DataState, Hosts};
+use crate::hosts::{DataState, HostFacts, Hosts};
 use crate::machines::disks::Remains;
+use crate::machines::wanted::CLUSTER_STATE;
 use crate::member::ClusterId;
+use crate::observation::BOOTSTRAP_TOKEN;
 use crate::plan::Plan;
 use crate::survey::DiskState;
 use crate::topology::MemberSpec;
@@ -17,7 +19,18 @@ pub(super) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
             None => return Some(unseen(entry)),
         };
         let (data, path) = (&facts.data, &facts.data.path);
-        if let Some(aside) = data.aside.first() {
+        // A first start that fails leaves an empty database, which the next one renames.
+        let is_retry =
+            is_unborn(facts) || data.owner.is_some_and(|it| it.cluster == plan.base.cluster_id);
+        if facts.has_other_data {
+            return Some(has_data(
+                entry,
+                "its settings lead to another directory, which has data".to_owned(),
+            ));
+        }
+        if let Some(aside) =
+            data.aside.iter().find(|it| !(is_retry && it.starts_with("member.old-")))
+        {
             return Some(has_data(entry, format!("`{path}/{aside}` was put aside there")));
         }
         match (data.state, data.owner) {
@@ -25,6 +38,7 @@ pub(super) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
                 Some(unseen(entry).help("write where its data is: `host.dataDir`"))
             }
             (DataState::Empty, _) => None,
+            (DataState::WithoutLog, _) if is_unborn(facts) => None,
             (_, Some(owner)) => of_cluster(plan, entry, owner.cluster),
             (state, None) => Some(has_data(entry, format!("`{path}` has {state}"))),
         }
@@ -34,6 +48,9 @@ pub(super) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
 
 /// The same from the data directories alone.
 pub(super) fn of_disks(plan: &Plan, remains: &Remains) -> Vec<Finding> {
+    // Without its data, the first member would begin the same cluster a second time.
+    let first = plan.steps.first().and_then(|step| remains.inspections.get(&step.action.member));
+    let is_begun = first.is_some_and(Option::is_some);
     let problem = |entry: &MemberSpec| match remains.inspections.get(&entry.name) {
         None => Some(
             unseen(entry)
@@ -44,7 +61,10 @@ pub(super) fn of_disks(plan: &Plan, remains: &Remains) -> Vec<Finding> {
             entry,
             format!("data of cluster {} was put aside there", found.disk.cluster),
         )),
-        Some(Some(found)) => of_cluster(plan, entry, found.disk.cluster),
+        Some(Some(found)) if is_begun => of_cluster(plan, entry, found.disk.cluster),
+        Some(Some(found)) => {
+            Some(has_data(entry, format!("it has data of cluster {}", found.disk.cluster)))
+        }
     };
     remains
         .failures
@@ -55,6 +75,15 @@ pub(super) fn of_disks(plan: &Plan, remains: &Remains) -> Vec<Finding> {
 }
 
 const NOT_SEEN: &str = "a new cluster is made only if every host was seen to be empty";
+
+/// Whether a bootstrap has set this host up for its first start, and that has not succeeded.
+fn is_unborn(facts: &HostFacts) -> bool {
+    let settings = facts.settings().unwrap_or_default();
+    settings.get(&CLUSTER_STATE).is_some_and(|state| state == "new")
+        && settings
+            .get("ETCD_INITIAL_CLUSTER_TOKEN")
+            .is_some_and(|it| it.starts_with(BOOTSTRAP_TOKEN))
+}
 
 /// An earlier run of this plan may have started members.
 fn of_cluster(plan: &Plan, entry: &MemberSpec, cluster: ClusterId) -> Option<Finding> {

@@ -154,6 +154,11 @@ impl Job {
         self.live.as_ref().is_none_or(|live| live.name.is_none())
     }
 
+    /// Whether its member is the first one of a bootstrap: it has never run, and there is nobody to join.
+    pub(super) fn begins_a_cluster(&self) -> bool {
+        self.is_new() && matches!(self.members.as_slice(), [(only, _)] if *only == self.member)
+    }
+
     /// Whether its member is the first one of a restored cluster. Its host may never have had a member.
     pub(super) fn is_restored(&self) -> bool {
         !self.is_new() && self.recovery.is_some_and(|(lost, new)| lost != new)
@@ -247,8 +252,7 @@ impl Job {
             let cluster: Vec<_> = urls.map(|(name, url)| format!("{name}={url}")).collect();
             set("ETCD_INITIAL_CLUSTER", cluster.join(","));
             // With `new`, etcd itself refuses to start a member that has lost its data.
-            let is_first = matches!(self.members.as_slice(), [(only, _)] if *only == self.member);
-            let joins = self.cluster.is_some() && self.is_new() && !is_first;
+            let joins = self.cluster.is_some() && self.is_new() && !self.begins_a_cluster();
             set("ETCD_INITIAL_CLUSTER_STATE", if joins { "existing" } else { "new" }.to_owned());
         }
         for (name, value) in [("ETCD_DATA_DIR", &place.data_dir), ("ETCD_WAL_DIR", &place.wal_dir)]

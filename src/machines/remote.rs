@@ -5,13 +5,13 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::finding::{Finding, Severity};
-use crate::hosts::{Drift, HostFacts, SettingChange};
+use crate::hosts::{DataState, Drift, HostFacts, SettingChange};
 use crate::machines::approved::still_to_write;
 use crate::machines::checks::Start;
 use crate::machines::probe::{Probed, Target};
 use crate::machines::script::{Host, Script};
 use crate::machines::ssh::Ssh;
-use crate::machines::wanted::Wanted;
+use crate::machines::wanted::{CLUSTER_STATE, Wanted};
 use crate::machines::{Job, Machines, SCRIPT_TIMEOUT};
 use crate::text::Text;
 use crate::topology::SettingsPolicy;
@@ -21,6 +21,26 @@ const LOOKS: usize = 20;
 
 impl Machines {
     pub(super) async fn perform_over_ssh(
+        &self,
+        ssh: &Ssh,
+        job: &Job,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        self.perform_once(ssh, job, say).await?;
+        if !job.begins_a_cluster() {
+            return Ok(());
+        }
+        // Now that it has data, it gets the settings with which it would not begin another cluster without.
+        for _ in 0..LOOKS {
+            if self.probe(ssh, job).await?.facts.data.state == DataState::Whole {
+                return self.perform_once(ssh, job, say).await;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        Err(Finding::not_yet("E0427", format!("{} has not written its log yet", job.member)))
+    }
+
+    async fn perform_once(
         &self,
         ssh: &Ssh,
         job: &Job,
@@ -93,6 +113,21 @@ impl Machines {
         if let Some(obstacle) = start.check().into_iter().find(|it| it.severity > Severity::Warning)
         {
             return Err(Finding { severity: Severity::Error, ..obstacle });
+        }
+        if let Some(stored) = facts
+            .stored
+            .as_ref()
+            .filter(|_| job.begins_a_cluster() && facts.data.state != DataState::Whole)
+        {
+            let planned = changes.extract_if(.., |change| change.key == CLUSTER_STATE).last();
+            let place = planned
+                .map_or_else(|| stored.place_of(&CLUSTER_STATE, None).clone(), |it| it.place);
+            changes.push(SettingChange {
+                key: CLUSTER_STATE,
+                from: None,
+                to: Some("new".to_owned()),
+                place,
+            });
         }
         changes.retain(|_| self.topology.host.settings == SettingsPolicy::Write);
         Ok(changes)

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::action::{HostTask, Origin};
 use crate::amount::Size;
 use crate::finding::Finding;
-use crate::hosts::{Owner, Supervisor};
+use crate::hosts::{DataState, Owner, Supervisor, image_version};
 use crate::machines::data::Unpacked;
 use crate::machines::probe::{Probed, Tool};
 use crate::machines::ssh::Ssh;
@@ -36,13 +36,17 @@ impl Machines {
         plan: &Plan,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        let is_restore = |job: &Job| matches!(job.task, HostTask::Restore { .. });
-        let (Some(ssh), Some(job)) = (&self.ssh, Job::all(plan).into_iter().find(is_restore))
-        else {
-            return Ok(());
-        };
+        let (Some(ssh), Some(job)) = (&self.ssh, restore_of(plan)) else { return Ok(()) };
         let job = &self.revealed(&job);
         self.equip(ssh, job, &mut self.probe(ssh, job).await?, say).await.map(drop)
+    }
+
+    /// Deletes the backup that was brought for a run which has then done nothing.
+    pub(crate) async fn take_back(&self, plan: &Plan) -> Result<(), Finding> {
+        let (Some(ssh), Some(job)) = (&self.ssh, restore_of(plan)) else { return Ok(()) };
+        let mut probed = self.probe(ssh, &self.revealed(&job)).await?;
+        let Some(path) = brought_to(&job, &probed) else { return Ok(()) };
+        probed.run(&["rm", "-f", &path]).await.map(drop)
     }
 
     /// Brings what a job needs and its host lacks.
@@ -57,12 +61,11 @@ impl Machines {
             return Ok(Equipment::default());
         };
         let (data, in_place) = (&probed.facts.data, job.task.restores_in_place());
-        let mut equipment = Equipment::default();
-        if let Origin::Backup { sha256, .. } = from {
-            let short = sha256.get(..16).unwrap_or(sha256);
-            equipment.backup = Some(format!("{}/backup-{short}.db", data.path));
-        }
-        if !in_place && data.owner == Some(Owner { member: *new_member, cluster: *cluster }) {
+        let mut equipment = Equipment { backup: brought_to(job, probed), ..Equipment::default() };
+        if !in_place
+            && data.state == DataState::Whole
+            && data.owner == Some(Owner { member: *new_member, cluster: *cluster })
+        {
             return Ok(equipment);
         }
         let tools = self.tools(ssh, job, probed).await?;
@@ -110,8 +113,27 @@ impl Machines {
         let stored = probed.facts.settings().unwrap_or_default().remove(&Key::IMAGE);
         let image = planned.and_then(|change| change.to.clone()).or(stored).unwrap_or_default();
         probed.unpack(&folder, &image).await?;
-        probed.tools(&[&folder]).await
+        let mut tools = probed.tools(&[&folder]).await?;
+        // A package may have left another etcd on the host.
+        let minor = |version: Option<Version>| version.map(|it| (it.major, it.minor));
+        let wanted = minor(image_version(&image));
+        tools.retain(|tool| {
+            tool.name != "etcd" || wanted.is_none() || minor(tool.version) == wanted
+        });
+        Ok(tools)
     }
+}
+
+fn restore_of(plan: &Plan) -> Option<Job> {
+    Job::all(plan).into_iter().find(|job| matches!(job.task, HostTask::Restore { .. }))
+}
+
+/// Where the backup of a job is on its host: on the disk that has room for the database.
+fn brought_to(job: &Job, probed: &Probed<'_>) -> Option<String> {
+    let HostTask::Restore { from: Origin::Backup { sha256, .. }, .. } = &job.task else {
+        return None;
+    };
+    Some(format!("{}/backup-{}.db", probed.facts.data.path, sha256.get(..16).unwrap_or(sha256)))
 }
 
 /// etcdctl restores up to 3.5, and etcdutl from 3.5 on. What 3.4 and 3.5 restore has the same format.

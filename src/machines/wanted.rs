@@ -23,6 +23,8 @@ use renaming::Renaming;
 pub(super) const FIRST_START: [&str; 3] =
     ["ETCD_INITIAL_ADVERTISE_PEER_URLS", "ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER_STATE"];
 
+pub(super) const CLUSTER_STATE: Key = Key::named("ETCD_INITIAL_CLUSTER_STATE");
+
 /// A learner is never ready, so kubeadm's startup probe would kill it after 24 failures. At one probe in 10
 /// seconds, this is a day.
 const STARTUP_FAILURES: u32 = 8640;
@@ -42,9 +44,9 @@ impl Wanted {
         let settings = job.settings().into_iter();
         let mut values: Values =
             settings.map(|(name, value)| (Key::from_variable(&name), value)).collect();
-        if job.is_restored() && !has_been_a_member(&values, facts) {
+        if job.begins_a_cluster() || (job.is_restored() && !has_had_peers(&values, facts)) {
             // If it loses its data, it must not begin an empty cluster.
-            values.insert(Key::named("ETCD_INITIAL_CLUSTER_STATE"), "existing".to_owned());
+            values.insert(CLUSTER_STATE, "existing".to_owned());
         } else if !job.is_new() {
             values.retain(|key, _| !FIRST_START.contains(&key.as_str()));
         }
@@ -112,11 +114,15 @@ impl Wanted {
     }
 }
 
-/// Whether a host has the peer URLs of these settings already.
-fn has_been_a_member(values: &Values, facts: &HostFacts) -> bool {
-    let (key, own) =
-        (Key::named("ETCD_INITIAL_ADVERTISE_PEER_URLS"), facts.settings().unwrap_or_default());
-    key.is_same(own.get(&key).map(String::as_str), values.get(&key).map(String::as_str))
+/// Whether a host is set up for a member at these peer URLs, which could not begin a cluster by itself.
+fn has_had_peers(values: &Values, facts: &HostFacts) -> bool {
+    let own = facts.settings().unwrap_or_default();
+    let is_same = |name| {
+        let key = Key::named(name);
+        key.is_same(own.get(&key).map(String::as_str), values.get(&key).map(String::as_str))
+    };
+    let joins = own.get(&CLUSTER_STATE).is_some_and(|state| state == "existing");
+    is_same("ETCD_INITIAL_ADVERTISE_PEER_URLS") && (joins || !is_same("ETCD_INITIAL_CLUSTER"))
 }
 
 /// The data directory on the host that these settings lead to. `None`: it is in no volume of its pod.

@@ -102,7 +102,6 @@ impl<'a> Roster<'a> {
 
 /// A database without a log does not record its owner, so it is attributed to the member at its location.
 pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
-    forget_earlier_clusters(topology, &mut survey);
     let recorded = survey.disks().map(|disk| disk.cluster).filter(|id| *id != ClusterId::UNKNOWN);
     let cluster = recorded.max().unwrap_or(ClusterId::UNRECORDED);
     let listed = list(&survey).members;
@@ -117,25 +116,29 @@ pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
     survey
 }
 
-/// A host whose member has lost its data may still have what an earlier recovery put aside.
-fn forget_earlier_clusters(topology: &Topology, survey: &mut Survey) {
+/// A host whose member has lost its data may still have what an earlier recovery put aside. Returns a warning
+/// if such data is overlooked: nothing on a disk says which of two clusters is the later one.
+pub(super) fn forget_other_clusters(topology: &Topology, survey: &mut Survey) -> Option<Finding> {
     let is_of_the_file = |disk: &&Disk| {
         let is_entry =
             |it: &ListedMember| topology.members.iter().any(|spec| fits(spec, &it.into()));
         disk.state != DiskState::PutAside && disk.current_list().iter().any(is_entry)
     };
     let in_place = survey.disks().find(is_of_the_file).map(|disk| disk.cluster);
-    let Some(current) = in_place.or(topology.cluster.id) else { return };
+    let current = topology.cluster.id.or(in_place).filter(|id| *id != ClusterId::UNKNOWN)?;
     if survey.disks().all(|disk| disk.cluster != current) && survey.backup.is_none() {
-        return;
+        return None;
     }
-    let recorded = current != ClusterId::UNKNOWN;
-    for disk in survey.disks.values_mut().filter(|_| recorded) {
-        disk.take_if(|disk| {
-            disk.state == DiskState::PutAside
-                && ![current, ClusterId::UNKNOWN].contains(&disk.cluster)
-        });
-    }
+    let is_other = |disk: &mut Disk| {
+        disk.state == DiskState::PutAside && ![current, ClusterId::UNKNOWN].contains(&disk.cluster)
+    };
+    let others = survey.disks.iter_mut().filter_map(|(name, disk)| {
+        Some(format!("`{name}` has data of cluster {}", disk.take_if(is_other)?.cluster))
+    });
+    let others: Vec<_> = others.collect();
+    let message =
+        format!("data that was put aside is overlooked, since it is not of cluster {current}");
+    (!others.is_empty()).then(|| Finding::warning("W0479", message).details(others))
 }
 
 /// The member list from the most up-to-date log, or else from the answering members, or from the backup.

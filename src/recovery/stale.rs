@@ -52,6 +52,13 @@ pub fn check_disks(plan: &Plan, mut disks: BTreeMap<Name, Option<Disk>>) -> Resu
     let first = plan.steps.iter().find(|step| step.action.kind.starts());
     let first = first.filter(|_| !plan.steps.iter().any(reads_backup)).map(|it| &it.action.member);
     let begin = disks().filter(|(name, it)| first == Some(name) || it.state == DiskState::Runs);
+    let lost_its_data = |name: &&Name| survey.disks.get(*name).is_some_and(Option::is_none);
+    if let Some(name) = first.filter(lost_its_data) {
+        let message = format!("`{name}` no longer has the data that this plan begins with");
+        return Err(
+            Finding::refusal(code::STALE_PLAN, message).help("look again: `etcdplan recover`")
+        );
+    }
     let farthest = begin.map(|(_, disk)| disk.log.end()).max().filter(|_| first.is_some());
     let has_part = |name: &Name| plan.steps.iter().any(|step| step.action.member == *name);
     let is_stale = |(name, disk): &(&Name, &Disk)| {

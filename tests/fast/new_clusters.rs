@@ -5,11 +5,11 @@ use etcdplan::json;
 use etcdplan::member::ClusterId;
 use etcdplan::observation::Observation;
 use etcdplan::plan::document::Document;
-use etcdplan::plan::{Plan, PlanOptions, Source};
+use etcdplan::plan::{Plan, PlanOptions, Source, build};
 use etcdplan::recovery::{RecoveryOptions, check_disks, document};
 use etcdplan::sim::notation::split_logs;
 use etcdplan::survey::{Backup, ListedMember, Survey};
-use etcdplan::topology::Topology;
+use etcdplan::topology::{DriverKind, SettingsPolicy, Topology};
 
 use crate::recovery::same_as;
 
@@ -95,4 +95,12 @@ fn a_file_that_names_a_cluster_creates_none() {
     assert_eq!(plan.findings[0].code, "E0540");
     file.cluster.id = None;
     assert!(bootstrapped(&file).applyable);
+}
+
+#[test]
+fn settings_that_another_tool_owns_create_no_cluster() {
+    let mut file: Topology = "m1 m2 m3".parse().unwrap();
+    (file.driver.kind, file.host.settings) = (DriverKind::Ssh, SettingsPolicy::Check);
+    assert_eq!(bootstrapped(&file).findings[0].code, "E0543");
+    assert!(build(&file, &"voters=(m1*)".parse().unwrap(), &PlanOptions::default()).applyable);
 }

@@ -190,7 +190,11 @@ fn a_second_recovery_overlooks_the_data_of_the_first() {
     survey.lost = ["m2", "m3"].map(Into::into).into();
     let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
     assert_eq!(plan.steps[1].action.to_string(), "restore m1");
-    assert_eq!(check_disks(&plan, survey.disks), Ok(()));
+    assert_eq!(plan.findings[0].code, "W0479");
+    assert_eq!(check_disks(&plan, survey.disks.clone()), Ok(()));
+    // Now m1 too has only the first cluster's data.
+    survey.disks.insert("m1".into(), survey.disks["m2"].clone());
+    assert!(check_disks(&plan, survey.disks).unwrap_err().to_string().contains("no longer has"));
 }
 
 /// A single-member cluster loses quorum if a voter is added by hand and never starts.

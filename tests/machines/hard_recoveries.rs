@@ -5,6 +5,7 @@ use crate::bed::{cut, power_on, run, wait_for};
 use crate::cluster::{await_health, voters};
 use crate::layouts::Layout;
 use crate::operator::{self, TOPOLOGY, apply, edit_member, etcdplan};
+use crate::pace::Pace;
 use crate::recovery::{assert_has, name_the_cluster, put};
 
 pub(crate) fn story(layout: &Layout) {
@@ -15,7 +16,7 @@ pub(crate) fn story(layout: &Layout) {
     edit_member(1, |member| drop(member.as_mapping_mut().unwrap().remove("host")));
     hosts_that_are_off_join_later(layout);
     a_second_recovery_finds_the_data_of_the_first(layout);
-    a_roll_back_does_without_a_minority();
+    a_roll_back_does_without_a_minority(layout);
 }
 
 /// The survivor runs on, and the file stays as it is.
@@ -53,11 +54,11 @@ fn a_second_recovery_finds_the_data_of_the_first(layout: &Layout) {
     run(1, "systemctl stop etcd");
     let recover = format!("recover -f {TOPOLOGY} --lost h2 --lost h3 -o again.json");
     etcdplan(&recover, 0).mentions(&["stop h2", "stop h3"]);
-    name_the_cluster(&etcdplan("apply again.json --yes", 0).all);
+    name_the_cluster(&Pace::Killed.apply("again.json", "", &[1, 2, 3]).all);
     assert_has(&["first", "second"]);
 }
 
-fn a_roll_back_does_without_a_minority() {
+fn a_roll_back_does_without_a_minority(layout: &Layout) {
     println!("== a roll-back without a minority");
     let backup = etcdplan(&format!("backup -f {TOPOLOGY} backups"), 0).stdout;
     put("mistake");
@@ -68,6 +69,11 @@ fn a_roll_back_does_without_a_minority() {
         format!("recover -f {TOPOLOGY} --backup {} --allow-outage -o back.json", backup.trim());
     etcdplan(&recover, 3).mentions(&["--lost h3"]);
     etcdplan(&format!("{recover} --lost h3"), 0);
+    let id = operator::topology()["cluster"]["id"].as_str().unwrap().to_owned();
+    let aside = format!("{}/member.{id}", layout.data_dir);
+    run(2, &format!("mkdir -p {aside}/snap"));
+    etcdplan("apply back.json --yes", 3).mentions(&["from an earlier recovery"]);
+    run(2, &format!("mv {aside} {aside}.old"));
     etcdplan("apply back.json --yes", 64).mentions(&["--confirm-lost h3"]);
     name_the_cluster(&etcdplan("apply back.json --yes --confirm-lost h3", 0).all);
     assert_has(&["first", "second"]);

@@ -38,7 +38,7 @@ fn story(layout: &Layout, pace: Pace) {
     assert_no_changes();
     for host in HOSTS {
         let left = format!(
-            "ls -d /var/lib/etcdplan.* {0}/restored {0}/backup-* 2>/dev/null || true",
+            "ls -d /var/lib/etcdplan-* {0}/restored {0}/backup-* 2>/dev/null || true",
             layout.data_dir
         );
         wait_for("a tidy host", || run(host, &left).is_empty().then_some(()));
@@ -133,6 +133,11 @@ fn a_cluster_is_made(layout: &Layout, pace: Pace) {
     };
     apply("--bootstrap", 0).mentions(&["No changes."]);
     name_the_cluster(&made.all);
+    if pace != Pace::Killed {
+        let state = layout.syntax.spell("initial-cluster-state");
+        let text = layout.settings(1).text;
+        assert!(text.lines().any(|it| it.contains(&state) && it.contains("existing")), "{text}");
+    }
     put("new");
     assert_has(&["new"]);
 }

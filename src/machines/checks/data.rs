@@ -1,8 +1,11 @@
 //! Whether a member finds its data, or an empty place for it.
 
+use crate::action::HostTask;
 use crate::finding::Finding;
-use crate::hosts::{DataState, Owner};
+use crate::hosts::{DataState, HostFacts, Owner};
+use crate::machines::Job;
 use crate::machines::checks::Start;
+use crate::machines::data::aside;
 use crate::machines::wanted::data_dir;
 use crate::member::Health;
 use crate::recovery::another_recovery;
@@ -63,13 +66,13 @@ pub(super) fn is_the_members(start: &Start<'_>) -> Vec<Finding> {
             ))
             .into();
         }
-        let aside =
+        let rename =
             shell_words::join(["mv", &format!("{path}/member"), &format!("{path}/member.old")]);
         return start
             .refusal(format!("`{path}` has the data of another member, and not that of {member}"))
             .detail(format!("it is member {} of cluster {}", owner.member, owner.cluster))
             .help("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`")
-            .help(format!("if nobody needs that data, stop its etcd and put it aside: `{aside}`"))
+            .help(format!("if nobody needs that data, stop its etcd and put it aside: `{rename}`"))
             .into();
     }
     match data.state {
@@ -134,4 +137,21 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
         .refusal(format!("{} MiB are free, {} are needed", free / 1024, needed / 1024))
         .help("make room for etcd's data, or mount a larger disk")
         .into()
+}
+
+/// A cluster that was recovered in place has kept its id, which is the name of what is put aside.
+pub(in crate::machines) fn can_be_put_aside(job: &Job, facts: &HostFacts) -> Option<Finding> {
+    let HostTask::PutAside { cluster, .. } = job.task else { return None };
+    let own = job.live.as_ref().map(|live| Owner { member: live.id, cluster });
+    let name = aside("member", cluster);
+    let is_in_the_way = job.recovery.is_some() && own.is_some() && facts.data.owner == own;
+    let path = format!("{}/{name}", facts.data.path);
+    (is_in_the_way && facts.data.aside.contains(&name)).then(|| {
+        let rename = shell_words::join(["mv", &path, &format!("{path}.old")]);
+        Finding::refusal(
+            "E0512",
+            format!("`{}`: `{path}` is there from an earlier recovery", job.place().host),
+        )
+        .help(format!("give it another name there: `{rename}`"))
+    })
 }

@@ -131,10 +131,13 @@ pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> R
     let digits = answer.get("log").unwrap_or_default().as_bytes().chunks(2);
     let log: Vec<_> =
         digits.filter_map(|it| u8::from_str_radix(str::from_utf8(it).ok()?, 16).ok()).collect();
+    let usual_wal = format!("{}/member/wal", path.trim_end_matches('/'));
     let data = DataDirectory {
         path: path.to_owned(),
         real_path: answer.get("real").unwrap_or(path).to_owned(),
-        wal_dir: wal_dir.map(str::to_owned),
+        wal_dir: wal_dir
+            .map(|it| it.trim_end_matches('/').to_owned())
+            .filter(|it| *it != usual_wal),
         state: answer.get("state").and_then(|it| it.parse().ok()).unwrap_or(DataState::Unreadable),
         aside: answer.all("aside").map(str::to_owned).collect(),
         ..DataDirectory::default()

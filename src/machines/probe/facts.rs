@@ -72,6 +72,7 @@ impl Inventory<'_> {
                 .filter_map(|it| self.directories.get(it))
                 .any(|it| it.data.owner.is_some());
         facts.is_taken = runs_another || (has_other_data && own.is_in_use());
+        facts.has_other_data = has_other_data;
         facts.supervisor = own.supervisor();
         match &mut facts.supervisor {
             Supervisor::Unit(unit) => {

@@ -91,7 +91,7 @@ impl Probed<'_> {
         image: &str,
     ) -> Result<(), Finding> {
         let pid = self.facts.process.as_ref().map(|it| it.pid.to_string()).unwrap_or_default();
-        self.ask(question("unpack", [folder, image, &pid])).await.map(drop)
+        self.ask(question("unpack", [folder, image, &pid, &self.facts.data.path])).await.map(drop)
     }
 
     pub(in crate::machines) async fn room(&mut self, backup: &str) -> Result<Room, Finding> {

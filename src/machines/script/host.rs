@@ -90,7 +90,11 @@ impl Host {
             } else {
                 None
             },
-            owner: facts.stored.as_ref().map(|_| facts.supervisor.user().to_owned()),
+            // A pod may run as any user, who then has its directory.
+            owner: match &facts.supervisor {
+                Supervisor::Unit(unit) if facts.stored.is_some() => Some(unit.user.clone()),
+                Supervisor::Unit(_) | Supervisor::Kubelet(_) | Supervisor::Unknown => None,
+            },
             other_starter: facts.other_starters.first().cloned(),
             ..Self::default()
         }

@@ -1,13 +1,17 @@
 lock_host
 case $(data) in
 "its data") # an earlier run has restored it
-  rm -rf "$DATA_DIR/restored" ${BROUGHT:+"$BROUGHT"}
+  rm -rf "$DATA_DIR/restored" "$DATA_DIR/restore-tools" ${BROUGHT:+"$BROUGHT"}
   exit
   ;;
 "no data") ;;
 "a log without a database") # an earlier run was interrupted
   [ ! -e "$DATA_DIR/member" ] || fail "$DATA_DIR has lost the database" "put it elsewhere"
   rm -r "$WAL_DIR"
+  ;;
+"data without a log") # a start on an empty directory has failed
+  [ -z "$(processes)" ] || fail "process $(processes) works on $DATA_DIR" "stop it first"
+  mv -T "$DATA_DIR/member" "$DATA_DIR/member.old-$(date +%s)"
   ;;
 "the data of another member")
   fail "$DATA_DIR has the data of another member" \
@@ -58,6 +62,6 @@ if [ -n "$WAL_DIR" ]; then
   sync "$(dirname "$WAL_DIR")"
 fi
 find "$new/member" -exec sync {} +
-mv "$new/member" "$DATA_DIR/member"
+mv -T "$new/member" "$DATA_DIR/member"
 sync "$DATA_DIR"
-rm -rf "$work" ${BROUGHT:+"$BROUGHT"}
+rm -rf "$work" "$DATA_DIR/restore-tools" ${BROUGHT:+"$BROUGHT"}

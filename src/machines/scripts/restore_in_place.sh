@@ -9,6 +9,7 @@ done_mark=$DATA_DIR/member/recovered-$TOKEN
 set -- salvage "$DATA_DIR" --in-place --etcd "$ETCD"
 [ -z "$WAL_DIR" ] || set -- "$@" --wal-dir "$WAL_DIR"
 "$ETCDPLAN" "$@" >/dev/null
+rm -rf "$DATA_DIR/restore-tools"
 touch "$done_mark"
 chown --reference="$DATA_DIR/member" "$done_mark"
 sync "$DATA_DIR/member"

@@ -5,9 +5,10 @@ trap 'rm -rf "$folder"' EXIT
 trap exit HUP PIPE TERM
 for parent in /var/lib /root /opt /run /dev/shm; do
   # A power cut leaves one behind.
-  find "$parent" -maxdepth 1 -name 'etcdplan.??????' -user root -mmin +1 -exec flock -n {} rm -rf {} \; 2>/dev/null
+  find "$parent" -maxdepth 1 -type d -name 'etcdplan-upload.??????' -user root -mmin +1 \
+    -exec test -e {}/try \; -exec flock -n {} rm -rf {} \; 2>/dev/null
   [ "$(df -P -k "$parent" | awk 'NR == 2 { print $4 }')" -gt "$NEEDED_KIB" ] || continue
-  folder=$(mktemp -d "$parent/etcdplan.XXXXXX") || continue
+  folder=$(mktemp -d "$parent/etcdplan-upload.XXXXXX") || continue
   if echo '#!/bin/sh' >"$folder/try" && chmod 700 "$folder/try" && "$folder/try"; then
     exec 9<"$folder"
     flock 9

@@ -1,4 +1,4 @@
-# What a recovery needs on a host. Like the probe, these functions decide nothing.
+# What a recovery needs on a host. These functions decide nothing, and only `unpack` writes.
 
 # The etcdplan that is installed.
 installed() {
@@ -26,7 +26,7 @@ tools() {
   done
 }
 
-# unpack FOLDER IMAGE PID: copies etcd's programs from the container of a process, or else from an image.
+# unpack FOLDER IMAGE PID DATA-DIR: copies etcd's programs from the container of a process, or else from an image.
 unpack() {
   # shellcheck disable=SC2016 # another shell runs it
   copy='for name in etcd etcdutl etcdctl; do
@@ -35,10 +35,17 @@ unpack() {
       [ ! -f "$file" ] || [ -L "$file" ] || { cp "$file" "$2" && break; }
     done
   done'
-  [ -z "$3" ] || sh -c "$copy" sh "/proc/$3/root" "$1"
+  images=$(ctr -n k8s.io images ls -q | grep -xF -e "$2" -e "docker.io/$2" -e "docker.io/library/$2" | head -n 1)
+  kept=$4/restore-tools
+  if [ -n "$3" ]; then
+    sh -c "$copy" sh "/proc/$3/root" "$1"
+    # Without the image, a run that continues has no other source.
+    [ -n "$images" ] || { mkdir -p "$kept" && cp "$1"/etcd "$1"/etcd?tl "$kept" && sync "$kept"/*; }
+  elif [ -z "$images" ]; then
+    cp "$kept"/* "$1"
+  fi
   [ ! -e "$1/etcd" ] && [ -n "$2" ] || return 0
   mkdir -p "$1/image"
-  images=$(ctr -n k8s.io images ls -q | grep -xF -e "$2" -e "docker.io/$2" -e "docker.io/library/$2" | head -n 1)
   for snapshotter in overlayfs $(ctr plugins ls | awk '/snapshotter/ && $NF == "ok" { print $2 }'); do
     # The mount has a namespace of its own, so it cannot outlast this.
     # shellcheck disable=SC2016 # as above
