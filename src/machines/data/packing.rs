@@ -222,7 +222,7 @@ fn copy(mut content: impl Read, out: &mut impl Write) -> Result<(), Failure> {
         match content.read(&mut buffer).map_err(Failure::Read)? {
             0 => return Ok(()),
             read => {
-                out.write_all(buffer.get(..read).unwrap_or_default()).map_err(Failure::Write)?
+                out.write_all(buffer.get(..read).unwrap_or_default()).map_err(Failure::Write)?;
             }
         }
     }
