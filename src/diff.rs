@@ -211,7 +211,7 @@ fn refuse(
     if kind == ChangeKind::Move && matches!(live.health, Health::Dead | Health::Unknown) {
         let message = format!("cannot move the data of {name}: it is {}", live.health);
         return Finding::refusal("E0212", message)
-        .detail("its disk was not seen, and this command continues no recorded move")
+        .detail("its data was not seen on its host, and this command continues no recorded move")
         .help("if a move was interrupted: run that command again, with its file or its saved plan")
         .help(format!("start {name} where its data is"))
         .help(format!("to give up its data, and let the leader send it: `--replace {name}`"))

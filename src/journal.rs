@@ -63,6 +63,13 @@ struct Beginning<P> {
     begin: (String, P),
 }
 
+/// Work that is no action of the plan, in words.
+#[derive(Serialize, Deserialize)]
+struct Remark {
+    at: String,
+    remark: String,
+}
+
 /// A line of a journal, as `show` prints it.
 #[derive(Debug)]
 pub(crate) struct ShownLine {
@@ -114,6 +121,11 @@ impl Journal {
         self.append(&Beginning { at: now(), begin: (by.to_owned(), plan) })
     }
 
+    /// Writes what is done besides the actions.
+    pub(crate) fn remark(&mut self, text: &str) -> Result<(), Finding> {
+        self.append(&Remark { at: now(), remark: text.to_owned() })
+    }
+
     fn append(&mut self, entry: &impl Serialize) -> Result<(), Finding> {
         let line = serde_json::to_string(entry).map_err(io::Error::from);
         let written = line.and_then(|line| self.file.write_all(format!("{line}\n").as_bytes()));
@@ -132,6 +144,9 @@ impl JournalEntry {
 impl ShownLine {
     /// `None`: the line is damaged, or has another format.
     pub(crate) fn read(line: &str) -> Option<Self> {
+        if let Ok(Remark { at, remark }) = serde_json::from_str(line) {
+            return Some(Self { at, text: remark, plan: None });
+        }
         let JournalEntry { at, fact } = serde_json::from_str(line).ok()?;
         // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.
         let beginning = serde_json::from_str::<Beginning<serde_yaml::Mapping>>(line).ok();

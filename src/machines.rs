@@ -29,6 +29,7 @@ mod restore;
 mod review;
 pub mod script;
 mod ssh;
+mod transfer;
 mod unpack;
 mod upload;
 mod wanted;
@@ -54,10 +55,12 @@ use probe::Gathered;
 use program::{OnLine, Pipe};
 use script::{Host, MoveSource, Runner};
 use ssh::Ssh;
+use transfer::Copies;
 
 pub use job::Job;
 pub(crate) use review::review;
 pub use script::Script;
+pub use transfer::CopyProgress;
 
 /// The machines of a topology, and how they are reached.
 #[derive(Debug)]
@@ -74,6 +77,7 @@ pub struct Machines {
     approved: Option<Vec<MemberChanges>>,
     stopped: Stopped,
     uploads: Uploads,
+    copies: Copies,
 }
 
 /// The overall timeout of a script. The waits inside it have their own limits.
@@ -102,6 +106,7 @@ impl Machines {
             approved: None,
             stopped: Stopped::default(),
             uploads: Uploads::default(),
+            copies: Copies::default(),
         })
     }
 

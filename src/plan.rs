@@ -8,6 +8,7 @@ pub mod document;
 mod failed_joins;
 pub mod graph;
 mod in_place;
+mod moves;
 pub mod order;
 mod purpose;
 pub mod recipe;
@@ -221,8 +222,7 @@ impl Plan {
         std::mem::take(&mut self.steps).into_iter().try_for_each(|step| self.push(step))?;
         let found = missed_floor(&self.first_stage(), self.goal(), &self.limits);
         let quotas = self.changes.iter().filter_map(|it| warnings::quota_is_small(self, it));
-        let driver = self.steps.iter().filter_map(|it| self.topology.driver.refusal(&it.action));
-        let findings = found.into_iter().chain(quotas).chain(driver).collect();
+        let findings = found.into_iter().chain(quotas).collect();
         permit(findings).map(|warnings| self.warn(warnings))
     }
 

@@ -383,13 +383,9 @@ impl Driver {
         }
     }
 
-    /// Refuses an action that this driver cannot perform.
-    pub fn refusal(&self, Action { member, kind }: &Action) -> Option<Finding> {
-        (self.kind == DriverKind::Ssh && kind.moves_data()).then(|| {
-            Finding::refusal("E0513", format!("cannot move the data of `{member}` over ssh"))
-                .help("let the leader send it to a new member: `data: replace`")
-                .help("copy it by hand: `driver: { kind: manual }` prints the script")
-        })
+    /// Refuses an action that this driver cannot perform. Every driver performs them all.
+    pub fn refusal(&self, _action: &Action) -> Option<Finding> {
+        None
     }
 
     /// Whether the operator performs this task by hand.

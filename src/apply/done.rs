@@ -136,7 +136,7 @@ impl Known<'_> {
 
     /// Whether a member's data must be at its new location: its process has published its URLs from there, or
     /// it has the peer URLs that the plan sets only after the move.
-    fn has_moved(&self, live: &LiveMember) -> bool {
+    pub(super) fn has_moved(&self, live: &LiveMember) -> bool {
         let name = self.plan.name(live);
         let has_stage = |moved: bool| {
             let mut members = self.plan.stages.iter().filter_map(|stage| stage.members.get(&name));

@@ -1,5 +1,6 @@
 //! A run on real servers and machines.
 
+mod moves;
 mod record;
 
 use std::collections::BTreeSet;
@@ -19,7 +20,7 @@ use crate::apply::{Event, Look, MAX_AGE, RunOptions, World, apply_document};
 use crate::etcd::{Attempt, Cluster, Lock, lock_holder, lock_machine};
 use crate::finding::{Finding, Severity};
 use crate::journal::{Fact, Journal};
-use crate::machines::{Job, Machines};
+use crate::machines::{CopyProgress, Job, Machines};
 use crate::member::{Health, Name};
 use crate::model::{ClusterModel, evidence};
 use crate::observation::LiveMember;
@@ -49,6 +50,9 @@ pub struct Access {
 pub trait Operator {
     /// Shows what happens.
     fn show(&mut self, event: Event<'_>);
+
+    /// Shows how far a copy of a member's data is, up to ten times a second.
+    fn show_copy(&mut self, _progress: &CopyProgress) {}
 
     /// Asks whether the last script shown has been run. Also false if there is no operator to ask.
     fn confirm(&mut self) -> impl Future<Output = bool>;
@@ -104,9 +108,12 @@ pub(crate) async fn perform_document(
         restarts: Restarts::default(),
         record: Record::Unread,
         lock_wanted_at: Duration::ZERO,
+        begun_moves: BTreeSet::new(),
     };
+    live.read_outage().await?;
     let end = apply_document(document, options, &mut live).await;
     live.record_end(end.is_ok()).await;
+    live.end_outage().await;
     if let Some(lock) = live.lock {
         lock.release().await;
     }
@@ -129,6 +136,8 @@ struct Live<'a, O> {
     data: DataCheck,
     restarts: Restarts,
     record: Record,
+    /// The members that move, and on which this run has begun to act.
+    begun_moves: BTreeSet<Name>,
 }
 
 impl<O: Operator + Send> World for Live<'_, O> {
@@ -170,7 +179,7 @@ impl<O: Operator + Send> World for Live<'_, O> {
     }
 
     async fn pause(&mut self, before: &Action) -> Result<bool, Finding> {
-        self.operator.pause(before).await
+        Ok(self.operator.pause(before).await? || self.copy_ahead(before).await?)
     }
 
     fn note(&mut self, event: Event<'_>) -> Result<(), Finding> {
@@ -307,6 +316,10 @@ impl<O: Operator + Send> Live<'_, O> {
         let job = Job::for_action(self.known.plan, action, &self.known.seen).ok_or_else(|| {
             Finding::error("E0426", format!("{action} is not a host task of this plan"))
         })?;
+        self.record_outage(action).await?;
+        if action.kind.moves_data() && self.known.plan.streamed_move(&action.member).is_some() {
+            return self.move_data(&job).await;
+        }
         let Some(script) = self.access.machines.by_hand(&job) else {
             let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
             return self.access.machines.perform(&job, &mut on_line).await;

@@ -31,7 +31,10 @@ pub fn continue_or_plan(
         return with_work_left(fresh, intent, &now.live);
     };
     // A new plan shows the cluster as it is now. But it would take `--replace` to mean the new member.
-    if fresh.applyable && (options.requests.replace.is_empty() || interrupted.done == 0) {
+    if fresh.applyable
+        && !interrupted.is_moving()
+        && (options.requests.replace.is_empty() || interrupted.done == 0)
+    {
         if work(&fresh.steps).eq(work(interrupted.rest())) {
             return fresh;
         }
@@ -156,6 +159,17 @@ impl Interrupted {
 
     fn rest(&self) -> &[Step] {
         self.plan.steps.get(self.done..).unwrap_or_default()
+    }
+
+    /// Whether a member has its new peer URLs, and has yet to start at its new place. A new plan would no longer
+    /// know its old host.
+    fn is_moving(&self) -> bool {
+        let Some(next) = self.rest().first() else { return false };
+        let is_own = |step: &&Step| step.action.member == next.action.member;
+        let is_update =
+            |it: &Step| matches!(it.action.kind, Kind::Member(MemberCall::UpdatePeerUrls { .. }));
+        self.plan.steps.iter().filter(is_own).any(|step| step.action.kind.moves_data())
+            && self.plan.steps.iter().take(self.done).filter(is_own).any(is_update)
     }
 
     /// Whether a member has died or come back meanwhile, so that another order may be needed.

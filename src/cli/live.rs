@@ -17,7 +17,7 @@ use crate::cli::console::Console;
 use crate::cli::file::Wanted;
 use crate::cli::{Exit, block_on, file, hosts};
 use crate::etcd::Cluster;
-use crate::finding::{Finding, Severity};
+use crate::finding::{Finding, Severity, code};
 use crate::hosts::Hosts;
 use crate::member::Health;
 use crate::observation::{Disturbance, LiveMember, Observation};
@@ -74,16 +74,19 @@ pub(super) async fn look_for(
     wanted: Option<&Wanted>,
     cluster: &Cluster,
 ) -> Result<Recording, Vec<Finding>> {
-    let live = look(cluster).await?;
+    let live = match look(cluster).await {
+        Ok(live) => live,
+        Err(why) => return look_during_move(wanted, why).await,
+    };
     let evidence = Evidence {
         data: cluster.compare(&live).await,
         intent: cluster.intent(&live).await?,
         hosts: None,
     };
-    let wanted = wanted.iter().flat_map(|wanted| &wanted.topology.members);
-    let wanted = wanted.flat_map(|member| [&member.peer_urls, &member.client_urls]);
+    let entries = wanted.iter().flat_map(|wanted| &wanted.topology.members);
+    let entries = entries.flat_map(|member| [&member.peer_urls, &member.client_urls]);
     let urls = live.members.iter().flat_map(|member| [&member.peer_urls, &member.client_urls]);
-    let names: BTreeSet<_> = urls.chain(wanted).flatten().map(Url::canonical_host).collect();
+    let names: BTreeSet<_> = urls.chain(entries).flatten().map(Url::canonical_host).collect();
     let names = names.into_iter().filter(|host| host.parse::<IpAddr>().is_err());
     let answers = join_all(names.map(async |name| {
         let found = timeout(Duration::from_secs(3), lookup_host((&*name, 0))).await.ok()?.ok()?;
@@ -91,7 +94,24 @@ pub(super) async fn look_for(
         Some((name, found))
     }));
     let addresses = answers.await.into_iter().flatten().collect();
-    Ok(Recording { live: Observation { addresses, ..live }, evidence })
+    let mut now = Recording { live: Observation { addresses, ..live }, evidence };
+    if let Some(wanted) = wanted.filter(|wanted| hosts::are_needed(wanted, &now)) {
+        now.evidence.hosts = hosts::for_plan(wanted, &now).await?;
+    }
+    Ok(now)
+}
+
+/// Nobody answers while the only voter is down for a move. Its new host then has the last look.
+async fn look_during_move(
+    wanted: Option<&Wanted>,
+    why: Vec<Finding>,
+) -> Result<Recording, Vec<Finding>> {
+    let is_silent = why.iter().all(|it| it.code == code::NO_ANSWER);
+    let Some(wanted) = wanted.filter(|_| is_silent) else { return Err(why) };
+    match Box::pin(wanted.machines()?.recorded_outage()).await {
+        Ok(recorded) => recorded.ok_or(why),
+        Err(unread) => Err([why, vec![unread]].concat()),
+    }
 }
 
 /// `etcdplan observe`: the live cluster as a file for `plan --live`.

@@ -24,13 +24,19 @@ use crate::apply::Event;
 use crate::apply::live::Operator;
 use crate::cli::console::{Console, is_unicode};
 use crate::finding::{Finding, Severity};
-use crate::machines::Script;
+use crate::machines::{CopyProgress, Script};
 use crate::plan::Plan;
 use crate::quorum::Standing;
 use crate::report::{bare, counted, title};
 
 /// How often the log repeats what a step is waiting for.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
+
+/// How often the log says how far a copy is.
+const COPY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The width of a copy's bar.
+const BAR: u8 = 20;
 
 /// Shorter waits are not reported.
 const SOON: Duration = Duration::from_secs(1);
@@ -119,6 +125,19 @@ impl Operator for ProgressView {
             // A run that removes a learner again has undone some steps.
             Event::End(_) => self.done = self.done.min(self.seen),
             Event::Wait([]) | Event::Answer(_) => {}
+        }
+    }
+
+    fn show_copy(&mut self, progress: &CopyProgress) {
+        let time = self.began.get_or_insert_with(Instant::now).elapsed();
+        if self.console.can_redraw {
+            let (full, empty) = if is_unicode() { ("█", "░") } else { ("#", "-") };
+            let done = progress.parts_done(BAR);
+            let bar = full.repeat(done.into()) + &empty.repeat((BAR - done).into());
+            self.console.redraw(&format!("    {:>2}  {bar}  {progress}", self.done + 1));
+        } else if time > SOON && self.logged.is_none_or(|it| it.elapsed() > COPY_INTERVAL) {
+            self.logged = Some(Instant::now());
+            self.log(&progress.to_string());
         }
     }
 

@@ -148,6 +148,11 @@ impl Job {
         }
     }
 
+    /// Where the member is before the job.
+    pub(super) fn origin(&self) -> &DataLocation {
+        if let HostTask::MoveData { from, .. } = &self.task { from } else { self.place() }
+    }
+
     /// Whether the member has never run. Only a new member may start without data: an existing one would have
     /// forgotten its votes.
     pub fn is_new(&self) -> bool {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use crate::action::HostTask;
 use crate::finding::{Finding, Severity};
 use crate::hosts::{DataState, Drift, HostFacts, SettingChange};
 use crate::machines::approved::still_to_write;
@@ -14,7 +15,7 @@ use crate::machines::ssh::Ssh;
 use crate::machines::wanted::{CLUSTER_STATE, Wanted};
 use crate::machines::{Job, Machines, SCRIPT_TIMEOUT};
 use crate::text::Text;
-use crate::topology::SettingsPolicy;
+use crate::topology::{DataPolicy, SettingsPolicy};
 
 /// How often the new process is looked for after a start, a second apart.
 const LOOKS: usize = 20;
@@ -26,6 +27,9 @@ impl Machines {
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
+        if matches!(job.task, HostTask::MoveData { .. }) {
+            return self.move_data(job, &mut |_| {}).await.map(say);
+        }
         self.perform_once(ssh, job, say).await?;
         if !job.begins_a_cluster() {
             return Ok(());
@@ -49,7 +53,8 @@ impl Machines {
         let mut probed = self.probe(ssh, job).await?;
         let equipment = self.equip(ssh, job, &mut probed, say).await?;
         let mut host = Host::probed(job, &probed.facts).with(equipment);
-        if job.starts() {
+        let gets_settings = job.starts() && !self.is_put_back(job);
+        if gets_settings {
             let changes = self.check_start(job, &mut probed).await?;
             host.files = probed.files_with(&changes).map_err(|why| {
                 Finding::error(
@@ -67,10 +72,16 @@ impl Machines {
         drop(probed);
         self.run(&Script::over_ssh(job, &host), SCRIPT_TIMEOUT, &mut |line| say(line.into()))
             .await?;
-        if job.starts() {
+        if gets_settings {
             self.verify(ssh, job, before.filter(|_| host.restarts(job))).await?;
         }
         Ok(())
+    }
+
+    /// Whether a member that could not be moved starts on its old host. It keeps the settings that it has there.
+    fn is_put_back(&self, job: &Job) -> bool {
+        let entry = self.topology.member(&job.member).filter(|it| it.data == DataPolicy::Copy);
+        entry.is_some_and(|entry| entry.address() != job.place().host)
     }
 
     /// Finds the member of a job.

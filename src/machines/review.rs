@@ -4,6 +4,8 @@
 //! A learner that is added but cannot start blocks the next change. So all problems are found before the first
 //! step, and reported together.
 
+mod moves;
+
 use std::collections::BTreeSet;
 
 use crate::action::{DataLocation, HostTask};
@@ -32,20 +34,21 @@ pub(crate) struct Review {
 
 /// Reviews the steps that are left of a plan. With `approved`, exactly those settings must do.
 pub(crate) fn review(plan: &Plan, hosts: &Hosts, approved: Option<&[MemberChanges]>) -> Review {
-    let reviewer = Reviewer { plan, hosts, jobs: Job::all(plan) };
+    let reviewer = Reviewer { plan, hosts, jobs: moves::jobs(plan) };
     let obstacles = reviewer.of_new_cluster();
     if !obstacles.is_empty() {
         return Review { findings: obstacles, settings: Vec::new() };
     }
     let mut review = Review { findings: reviewer.of_members(), settings: Vec::new() };
     review.findings.extend(reviewer.of_stops());
+    review.findings.extend(reviewer.of_moves());
     review.findings.extend(reviewer.of_logs().err());
     let seen = reviewer.jobs.iter().filter_map(|job| Some((job, reviewer.facts(job).ok()?)));
     review.findings.extend(seen.filter_map(|(job, facts)| checks::can_be_put_aside(job, facts)));
     for job in reviewer.jobs.iter().filter(|job| job.starts()) {
         let changes = match reviewer.facts_before(job) {
             Ok(facts) => reviewer.of_start(job, &facts, approved, &mut review.findings),
-            Err(finding) if job.is_new() => {
+            Err(finding) if job.is_new() && moves::moved(plan, &job.member).is_none() => {
                 let help = format!("to begin without it: take {} out of the file", job.member);
                 review.findings.push(finding.help(help));
                 continue;
@@ -89,7 +92,7 @@ impl Hosts {
         let of_member = job.live.as_ref().and_then(|live| self.of_member(live.id));
         let of_entry = job.entry.as_ref().and_then(|entry| self.of_entry(&entry.name));
         let sites = if job.keeps_down() { [of_member, of_entry] } else { [of_entry, of_member] };
-        sites.into_iter().flatten().min_by_key(|site| site.host != job.place().host)
+        sites.into_iter().flatten().min_by_key(|site| site.host != job.origin().host)
     }
 }
 
@@ -278,6 +281,12 @@ impl Reviewer<'_> {
             if !(is_guarded && is_foreign) {
                 facts = facts.after(&earlier.task, target);
             }
+            if let (HostTask::MoveData { .. }, Some(member)) = (&earlier.task, &earlier.live) {
+                facts = moves::without_data_of(member, facts);
+            }
+        }
+        if let Some(member) = moves::moved(self.plan, &job.member) {
+            facts = moves::without_data_of(member, facts);
         }
         Ok(facts)
     }

@@ -40,6 +40,11 @@ impl Script {
         Self::assemble(&Recipe::over_ssh(job, host), job, host)
     }
 
+    /// A script that calls functions of `transfer.sh`, on either host of a move.
+    pub(super) fn of_transfer(job: &Job, host: &Host, main: &'static str) -> Self {
+        Self::assemble(&Recipe::of_transfer(job, host, main), job, host)
+    }
+
     /// A read-only script that searches this machine for `force-new-cluster`.
     pub(super) fn check_not_forced(job: &Job, host: &Host) -> Self {
         Self::assemble(&Recipe::check_not_forced(), job, host)
@@ -62,6 +67,13 @@ impl Script {
         let stop = job.stop_before().filter(|_| matches!(job.task, HostTask::MoveData { .. }))?;
         let source = Host { data_dir, wal_dir, ..host.clone() };
         Some(Self::assemble(&Recipe::leave_source(&source), &stop, &source))
+    }
+
+    /// The script that prints the directories on the source host of a move, unless the file names them.
+    fn locate_source(job: &Job, host: &Host) -> Option<Self> {
+        let origin = host.origin.as_ref().filter(|origin| origin.data_dir.is_none())?;
+        let source = Host { data_dir: None, wal_dir: origin.wal_dir.clone(), ..host.clone() };
+        Some(Self::assemble(&Recipe::locate_source(&source), &job.stop_before()?, &source))
     }
 
     /// Assembles a script from the variables that it uses, its main part, and the functions that it calls.

@@ -66,7 +66,7 @@ impl Document {
         options: &PlanOptions,
         trust: Option<&str>,
     ) -> Self {
-        let (live, data) = (&recording.live, &recording.evidence.data);
+        let (live, data) = (&recording.with_disks_seen(topology), &recording.evidence.data);
         let mut requires = Requirements::default();
         let plan = Plan::without_steps(topology, live, options).completed(|plan| {
             plan.findings.extend(data.warning());

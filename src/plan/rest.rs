@@ -8,8 +8,14 @@ impl Plan {
     /// The steps after the last change of members that the cluster shows, for checking hosts. In the whole
     /// plan, a new member's own data would be in its way, and a member that is gone or down would have to answer.
     pub(crate) fn rest(&self, now: &Observation) -> Self {
-        let (cluster, mut rest) = (self.observed(now), self.clone());
-        let done = self.stages.iter().position(|stage| stage.same_members(&cluster));
+        let (mut cluster, mut rest) = (self.observed(now), self.clone());
+        let done = self.stages.iter().position(|stage| {
+            // The member list does not show where data is.
+            for (name, member) in &mut cluster.members {
+                member.data_moved = stage.members.get(name).is_some_and(|it| it.data_moved);
+            }
+            stage.same_members(&cluster)
+        });
         let Some(done) = done.filter(|_| now.cluster_id == self.base.cluster_id) else {
             return rest;
         };

@@ -48,6 +48,11 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
             format!("restart {member} with etcd {version}")
         }
         Kind::Host(HostTask::Restart { .. }) => format!("restart {member}"),
+        Kind::Host(HostTask::MoveData { to, .. })
+            if plan.steps.iter().any(|it| plan.copies_ahead(it) == Some(&to.host)) =>
+        {
+            format!("copy the changes of {member} to {}, and verify", code(&to.host))
+        }
         Kind::Host(HostTask::MoveData { to, .. }) => {
             format!("copy the data of {member} to {}", code(&to.host))
         }
@@ -60,6 +65,9 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         Kind::Host(HostTask::Restore { from: Origin::Log, .. }) => format!("restore {member}"),
         Kind::Upkeep(Upkeep::Backup { .. }) => format!("save a backup from {member}"),
     };
+    if let Some(host) = plan.copies_ahead(step) {
+        return format!("copy the data of {member} to {}, then {what}", code(host)).into();
+    }
     let by_hand = if step.by == Performer::Hand { " (by hand)" } else { "" };
     format!("{what}{by_hand}").into()
 }

@@ -3,9 +3,10 @@
 //! The script `trap` holds up the host's calls one after another, so a cut never depends on timing.
 
 use crate::bed::{self, run, wait_for, write};
-use crate::cluster::{await_health, process, processes, quota, voters};
+use crate::cluster::{await_health, process, processes, quota, status, voters};
 use crate::layouts::{HostFile, Layout, QUOTA, Syntax};
 use crate::lifecycle::assert_is_like_its_peers;
+use crate::moves;
 use crate::operator::{self, Run, TOPOLOGY, assert_no_changes};
 use crate::writers::Writers;
 
@@ -15,6 +16,8 @@ enum Cut {
     Connection,
     /// The host loses its power and boots again, and etcdplan is killed.
     Power,
+    /// etcdplan is killed, and the script on the host runs on.
+    Program,
 }
 
 /// A state in which a host was cut.
@@ -78,6 +81,54 @@ pub(crate) fn of_a_replacement(layout: &Layout) {
     writers.verify(&[1, 2, 5]);
 }
 
+/// h3 moves to both spare hosts and back, with its log in a directory of its own.
+pub(crate) fn of_a_move(layout: &Layout) {
+    let writers = Writers::start();
+    let log = moves::give_the_log_a_directory(layout, 3);
+    operator::adopt();
+    for (hosts, cut) in [([3, 4], Cut::Program), ([4, 5], Cut::Connection), ([5, 3], Cut::Power)] {
+        moves::send(3, hosts[1]);
+        move_with_cuts(layout, "", hosts, cut, &log);
+    }
+    assert_no_changes();
+    writers.verify(&[1, 2, 3]);
+}
+
+pub(crate) fn of_a_move_of_the_only_voter(layout: &Layout) {
+    let writers = Writers::start();
+    let log = moves::give_the_log_a_directory(layout, 1);
+    moves::keep_only_h1();
+    for (hosts, cut) in [([1, 4], Cut::Program), ([4, 5], Cut::Power)] {
+        moves::send(1, hosts[1]);
+        move_with_cuts(layout, "--allow-outage", hosts, cut, &log);
+    }
+    assert_no_changes();
+    writers.verify(&[5]);
+}
+
+/// The copy makes the same calls before and after the stop, so the traps are set twice.
+fn move_with_cuts(layout: &Layout, flags: &str, hosts: [usize; 2], cut: Cut, log: &str) {
+    let id = status(hosts[0]).id;
+    if status(hosts[0]).is_leader && flags.is_empty() {
+        operator::apply("--until 1", 0);
+    }
+    let until = format!("{flags} --until {}", moves::step(flags, "stop").unwrap());
+    let mut cuts = 0;
+    for flags in [&until, flags] {
+        for host in hosts {
+            set_traps(host);
+            run(
+                host,
+                "cd /usr/local/sbin; for name in dd truncate chown; do ln -sf trap $name; done",
+            );
+        }
+        cuts += apply_with_cuts(layout, flags, &hosts, cut).len();
+    }
+    moves::assert_has_moved(layout, id, hosts, Some(log));
+    assert_one_process(hosts[1]);
+    println!("== finished after {cuts} of {cuts} cuts ({cut:?})");
+}
+
 pub(crate) fn set_traps(host: usize) {
     write(host, "/usr/local/sbin/trap", include_str!("trap"));
     let links = "for name in base64 sync mv systemctl; do ln -sf trap $name; done";
@@ -100,7 +151,12 @@ fn apply_with_cuts(layout: &Layout, more: &str, hosts: &[usize], cut: Cut) -> Ve
                     apply.kill();
                     bed::cut(host);
                     bed::power_on(host);
-                    await_health(1);
+                    await_members(layout, host);
+                }
+                Cut::Program => {
+                    apply.kill();
+                    run(host, "rm /run/trapped");
+                    std::fs::remove_dir_all(operator::desk().join("state")).unwrap_or_default();
                 }
             }
         }
@@ -109,7 +165,17 @@ fn apply_with_cuts(layout: &Layout, more: &str, hosts: &[usize], cut: Cut) -> Ve
             output.expect(0);
             return cuts;
         }
-        assert!(matches!(output.code, None | Some(0 | 5)), "exit code {:?}", output.code);
+        let is_unchanged = output.all.contains("Nothing was changed.");
+        assert!(matches!(output.code, None | Some(0 | 5)) || is_unchanged, "{:?}", output.code);
+    }
+}
+
+/// Waits for the cluster after a host has booted. The only voter comes back only if it was not stopped.
+fn await_members(layout: &Layout, booted: usize) {
+    if operator::hosts().len() > 1 {
+        await_health(1);
+    } else if moves::starts_at_boot(layout, booted) {
+        await_health(booted);
     }
 }
 
@@ -136,12 +202,16 @@ fn trapped(host: usize) -> Option<(u32, String)> {
 /// trapped on another host.
 fn cut_connection(apply: &mut Run, host: usize, session: u32, hosts: &[usize]) {
     run(host, &format!("kill -KILL {session}"));
+    // A script that only reads takes no lock, so the next one may be trapped beside it.
+    let is_trapped_again = || trapped(host).is_some_and(|(next, _)| next != session);
     let waits = || {
         let is_elsewhere = hosts.iter().any(|&other| other != host && trapped(other).is_some());
-        is_elsewhere || !run(host, "pgrep -x flock || true").is_empty()
+        is_elsewhere || is_trapped_again() || !run(host, "pgrep -x flock || true").is_empty()
     };
     wait_for("etcdplan to notice the cut", || (apply.has_ended() || waits()).then_some(()));
-    run(host, "rm /run/trapped");
+    if !is_trapped_again() {
+        run(host, "rm /run/trapped");
+    }
 }
 
 /// A static pod has no manifest while it is stopped.

@@ -20,6 +20,7 @@ mod hard_recoveries;
 mod interruptions;
 mod layouts;
 mod lifecycle;
+mod moves;
 mod operator;
 mod pace;
 mod pods;
@@ -101,6 +102,30 @@ const STORIES: &[Story] = &[
         run: cuts::of_a_replacement,
         by_default: &[],
         by_name: &[KUBESPRAY, HARD_WAY, CONFIG_FILE, STATIC_PODS],
+    },
+    Story {
+        name: "move",
+        run: moves::run,
+        by_default: &[DEBIAN],
+        by_name: &[CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
+    },
+    Story {
+        name: "only-voter",
+        run: moves::of_the_only_voter,
+        by_default: &[],
+        by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
+    },
+    Story {
+        name: "cut-copy",
+        run: cuts::of_a_move,
+        by_default: &[],
+        by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
+    },
+    Story {
+        name: "cut-outage",
+        run: cuts::of_a_move_of_the_only_voter,
+        by_default: &[],
+        by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
     },
     Story {
         name: "refusals",

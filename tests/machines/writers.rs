@@ -98,7 +98,7 @@ async fn keys(host: usize) -> Option<BTreeSet<String>> {
 }
 
 /// The client connects on its first call.
-async fn connect(host: usize) -> Client {
+pub(crate) async fn connect(host: usize) -> Client {
     let certificate = |file| CertificateDer::from_pem_file(folder().join(file)).unwrap();
     let key = PrivateKeyDer::from_pem_file(folder().join("client.key")).unwrap();
     let mut roots = RootCertStore::empty();
@@ -114,6 +114,6 @@ async fn connect(host: usize) -> Client {
     Client::from_channel(channel, None).await.unwrap()
 }
 
-fn runtime() -> Runtime {
+pub(crate) fn runtime() -> Runtime {
     Builder::new_current_thread().enable_all().build().unwrap()
 }

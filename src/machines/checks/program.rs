@@ -11,7 +11,8 @@ use crate::version::Version;
 /// The kubelet stops the old etcd before it finds out that it cannot get the new image.
 pub(super) fn image_is_there(start: &Start<'_>) -> Vec<Finding> {
     let Some(image) = start.values.get(&Key::IMAGE) else { return Vec::new() };
-    let is_upgrade = !start.job.is_new() && start.changes.iter().any(|it| it.key == Key::IMAGE);
+    let is_replaced = start.changes.iter().any(|it| it.key == Key::IMAGE && it.from.is_some());
+    let is_upgrade = !start.job.is_new() && is_replaced;
     match &start.facts.readiness.images {
         Some(images) if images.iter().any(|listed| is_same_image(listed, image)) => Vec::new(),
         Some(_) => start

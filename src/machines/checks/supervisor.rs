@@ -1,5 +1,6 @@
 //! Whether the supervisor can start a member, and whether a stopped member stays down.
 
+use crate::action::HostTask;
 use crate::finding::{Finding, Severity};
 use crate::hosts::{DataState, HostFacts, Kubelet, Starter, Supervisor, Unit};
 use crate::machines::Job;
@@ -76,8 +77,12 @@ fn kubelet_problems(start: &Start<'_>, kubelet: &Kubelet) -> Vec<Finding> {
 /// An etcd that is started without its data can begin an empty cluster at the same address. So whatever may
 /// start a stopped member again is a refusal if the job takes its data away, and else a warning.
 pub(in crate::machines) fn stays_down(job: &Job, facts: &HostFacts) -> Option<Finding> {
-    let (host, member, data) = (&job.place().host, &job.member, &facts.data);
+    let (host, member, data) = (&job.origin().host, &job.member, &facts.data);
     if data.owner.zip(job.live.as_ref()).is_some_and(|(owner, live)| owner.member != live.id) {
+        return None;
+    }
+    // An earlier run has moved the data, and the confirmation with it.
+    if data.owner.is_none() && matches!(job.task, HostTask::MoveData { .. }) {
         return None;
     }
     let finding = if let Some(other) = facts.other_starters.first() {

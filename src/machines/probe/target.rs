@@ -8,7 +8,7 @@ use crate::machines::Job;
 use crate::machines::probe::evidence::Directories;
 use crate::member::MemberId;
 use crate::observation::{LiveMember, Observation};
-use crate::topology::{MemberSpec, Topology};
+use crate::topology::{DataPolicy, MemberSpec, Topology};
 
 /// A live member, an entry of the file, or both.
 #[derive(Clone)]
@@ -103,7 +103,9 @@ impl Target {
             facts.data.owner.map(|owner| owner.member).filter(|id| self.owners.contains(id));
         let member = owner.and_then(|id| live.member(id)).cloned();
         let job = if let Some(entry) = &self.entry {
-            Job { live: member, ..Job::at_home(entry) }
+            // Data that a move has brought has no settings here yet.
+            let arrives = entry.data == DataPolicy::Copy && self.member.is_none();
+            Job { live: member.filter(|_| !arrives), ..Job::at_home(entry) }
         } else {
             let at = DataLocation { host: self.host.clone(), ..DataLocation::default() };
             let name = self.member.as_ref().map(ToString::to_string).unwrap_or_default();

@@ -3,6 +3,7 @@
 use crate::action::HostTask;
 use crate::machines::Job;
 use crate::machines::script::host::{Host, Runner};
+use crate::topology::{DataPolicy, MemberSpec};
 
 /// A file of `scripts/`.
 macro_rules! file {
@@ -31,6 +32,7 @@ pub(super) enum Part {
     StartPod,
     Probe,
     Tools,
+    Transfer,
     // Never over ssh: these read settings in the shell.
     ReadUnit,
     Manifests,
@@ -73,7 +75,12 @@ enum Role {
 
 impl Recipe {
     pub(super) fn by_hand(job: &Job, host: &Host) -> Self {
-        let (recipe, role) = Self::of_task(job, file!("by_hand/start"));
+        let (mut recipe, role) = Self::of_task(job, file!("by_hand/start"));
+        let moves =
+            |it: &MemberSpec| it.data == DataPolicy::Copy && it.address() != job.place().host;
+        if role == Role::Stops && host.data_dir.is_none() && job.entry.as_ref().is_some_and(moves) {
+            recipe.main = concat!(file!("by_hand/stop_to_move"), file!("stop"));
+        }
         recipe.with_parts_by_hand(role, host)
     }
 
@@ -99,6 +106,20 @@ impl Recipe {
     pub(super) fn leave_source(host: &Host) -> Self {
         let recipe = Self { verb: "stop", main: file!("leave_source"), parts: vec![Part::Member] };
         recipe.with_parts_by_hand(Role::KeepsDown, host)
+    }
+
+    pub(super) fn locate_source(host: &Host) -> Self {
+        let main = file!("by_hand/locate_source");
+        Self { verb: "find", main, parts: vec![Part::Member] }
+            .with_parts_by_hand(Role::OnlyData, host)
+    }
+
+    /// The functions of a stop, with which the old host keeps the member down, and those of the copy.
+    pub(super) fn of_transfer(job: &Job, host: &Host, main: &'static str) -> Self {
+        let stop = Job { task: HostTask::Stop { at: job.place().clone() }, ..job.clone() };
+        let mut parts = Self::over_ssh(&stop, host).parts;
+        parts.push(Part::Transfer);
+        Self { verb: "move the data of", main, parts }
     }
 
     pub(super) fn check_not_forced() -> Self {
@@ -180,6 +201,7 @@ impl Part {
             Self::StartPod => file!("ssh/start_pod"),
             Self::Probe => file!("ssh/probe"),
             Self::Tools => file!("ssh/tools"),
+            Self::Transfer => file!("ssh/transfer"),
             Self::ReadUnit => file!("by_hand/read_unit"),
             Self::Manifests => file!("by_hand/manifests"),
             Self::Starters => file!("by_hand/starters"),

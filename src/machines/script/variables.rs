@@ -77,6 +77,7 @@ fn of_move(job: &Job, host: &Host) -> Variables {
         // Quoted twice, because a shell on the source host parses them again.
         ("FROM_DIR", quote(origin.data_dir.as_deref().unwrap_or_default())),
         ("FROM_WAL_DIR", origin.wal_dir.as_deref().map(quote).unwrap_or_default()),
+        ("LOCATE", Script::locate_source(job, host).map(|script| script.text).unwrap_or_default()),
         ("AT_SOURCE", Script::at_source(job, host).map(|script| script.text).unwrap_or_default()),
     ]
 }

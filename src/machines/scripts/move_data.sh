@@ -16,6 +16,11 @@ copy() {
 }
 
 there true || fail "cannot log in to $FROM_HOST from here" "give root ssh access to it, and run the same command again"
+if [ -n "$LOCATE" ]; then
+  located=$(printf %s "$LOCATE" | there sh)
+  quoted() { printf '%s\n' "$located" | sed -n "s/'/'\\\\''/g; s/^$1 \(..*\)/'\1'/p"; }
+  FROM_DIR=$(quoted data-dir) FROM_WAL_DIR=$(quoted wal-dir)
+fi
 if ! there "[ -e $FROM_DIR/member ]"; then
   [ "$(data)" != "its data" ] || exit 0 # an earlier run has brought it
   fail "there is no data in $FROM_DIR" "let a new member take its place: etcdplan plan --replace $MEMBER"
@@ -27,6 +32,7 @@ printf %s "$AT_SOURCE" | there sh ||
 
 # etcd must never start on a partial copy, so the copy is renamed only when it is complete.
 partial=$DATA_DIR/partial
+[ -e "$DATA_DIR" ] || is_made=yes
 rm -rf "$partial"
 copy "$FROM_DIR/member" "$partial/member"
 [ -z "$FROM_WAL_DIR" ] || copy "$FROM_WAL_DIR" "$partial/member/wal"
@@ -36,6 +42,7 @@ if [ -e "$DATA_DIR/member" ]; then mv "$DATA_DIR/member" "$DATA_DIR/member.old-$
 [ -z "$WAL_DIR" ] || mv -T "$partial/member/wal" "$WAL_DIR"
 mv "$partial/member" "$DATA_DIR/member"
 rmdir "$partial"
+[ -z "${is_made:-}" ] || chown --reference="$DATA_DIR/member" "$DATA_DIR"
 sync
 
 # Rename the old data, so that etcd cannot start on both copies.

@@ -105,6 +105,7 @@ space() {
   disk=$(existing "$1")
   df -P -k "$disk" | sed -n '2s/^/df /p'
   [ ! -e "$1/member" ] || du -H -s -k "$1/member" ${2:+"$2"} | sed 's/^/du /'
+  [ ! -e "$1/member.partial" ] || du -s -k "$1/member.partial" | sed 's/^/du /'
   for folder in "${1%/}" ${2:+"${2%/}"}; do
     [ -e "${folder%/*}/" ] || [ "${folder%/*}" = "${1%/}" ] || printf 'missing %s\n' "${folder%/*}"
   done

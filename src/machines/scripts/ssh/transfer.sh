@@ -1,0 +1,184 @@
+# One end of a move. File descriptor 4 has what etcdplan sends. A file is named as in member/, wherever the log is.
+export LC_ALL=C
+
+# use SUFFIX: works on the data, or on the copy that grows beside its place.
+use() {
+  own=$(readlink -m "$DATA_DIR/member")
+  [ -z "$WAL_DIR" ] || WAL_DIR=$(readlink -m "$WAL_DIR")
+  [ "$WAL_DIR" != "$own/wal" ] || WAL_DIR=
+  folder=$DATA_DIR/member$1
+  if [ -n "$WAL_DIR" ]; then log_folder=$WAL_DIR$1; else log_folder=$folder/wal; fi
+}
+
+find_file() {
+  case $1 in wal/*) file=$log_folder/${1#wal/} ;; *) file=$folder/$1 ;; esac
+}
+
+# etcd makes its temporary files anew.
+files_in() (
+  [ -e "$1" ] || exit 0
+  cd "$1" && find -L . -ignore_readdir_race \
+    \( -path ./wal -o -name lost+found -o -name '*.tmp' -o -name 'db.tmp.*' -o -name 'supervisor-*' \) -prune \
+    -o -type f -printf "file %s %C@ $2%P\n"
+)
+
+files() {
+  { in_member=$(files_in "$folder" '') && in_log=$(files_in "$log_folder" wal/); } ||
+    fail "cannot list the files in $folder" "see whether its disk can be read"
+  printf '%s\n%s\n' "$in_member" "$in_log" | sed '/^$/d' | sort
+}
+
+list() {
+  date '+time %s'
+  files
+}
+
+is_as_listed() {
+  [ "$(files | sha256sum | cut -d ' ' -f 1)" = "$LISTING" ] ||
+    fail "$folder has changed during the copy" "see what else works on it, and run the same command again"
+}
+
+is_unused() {
+  pids=$(processes)
+  [ -z "$pids" ] || fail "process $pids works on $DATA_DIR" "stop it first"
+}
+
+# Whatever would fail only once the member is down.
+can_be_moved() {
+  command -v b2sum >/dev/null || fail "there is no b2sum" "install GNU coreutils 8.26 or later"
+  [ -w "$DATA_DIR" ] || fail "cannot write to $DATA_DIR" "mount its disk for writing"
+  case $WAL_DIR in
+  "$own"/*) fail "$WAL_DIR is inside $own" "give the log a directory outside of it: host.walDir" ;;
+  esac
+  for renamed in "$DATA_DIR/member" ${WAL_DIR:+"$WAL_DIR"}; do
+    [ ! -e "$renamed" ] || [ "$(stat -c %d "$renamed")" = "$(stat -c %d "$(dirname "$renamed")")" ] ||
+      fail "$renamed is a mount point, and cannot be renamed" "let the leader send the data instead: data: replace"
+  done
+}
+
+list_source() {
+  use ''
+  [ "$(data)" = "its data" ] || fail "$DATA_DIR has $(data), and not that of $MEMBER" "write where its data is: host.dataDir"
+  can_be_moved
+  list
+}
+
+list_copy() {
+  lock_host
+  use .partial
+  is_unused
+  install -d -m 700 -o "$OWNER" -g "$(id -g "$OWNER")" "$DATA_DIR"
+  [ -z "$WAL_DIR" ] || [ -e "$(dirname "$WAL_DIR")" ] ||
+    install -d -m 755 -o "$OWNER" -g "$(id -g "$OWNER")" "$(dirname "$WAL_DIR")"
+  can_be_moved
+  list
+}
+
+# Prints the digest of each block that is asked for as "NUMBER NAME", on up to eight cores. A block that cannot
+# be read has a digest too, and fails when it is sent.
+digests() {
+  blocks=$(timeout 120 cat <&4)
+  workers=$(nproc)
+  [ "$workers" -le 8 ] || workers=8
+  for worker in $(seq "$workers"); do
+    printf '%s\n' "$blocks" | sed -n "$worker~${workers}p" | while read -r number name; do
+      [ -n "$name" ] || continue
+      find_file "$name"
+      digest=$(dd if="$file" bs="$BLOCK" skip="$number" count=1 iflag=fullblock status=none | b2sum -l 128)
+      printf 'block %s %s %s\n' "${digest%% *}" "$number" "$name"
+    done &
+  done
+  echo "zero $(head -c "$BLOCK" /dev/zero | b2sum -l 128)"
+  wait
+}
+
+# Prints each piece that is asked for as "OFFSET LENGTH NAME". While etcd runs, a file may be shorter by now, or
+# gone. Zeros then keep the stream in step.
+send() {
+  use ''
+  pieces=$(cat <&4)
+  printf '%s\n' "$pieces" | while read -r offset length name; do
+    [ -n "$name" ] || continue
+    find_file "$name"
+    there=$(($(stat -L -c %s "$file" 2>/dev/null || echo 0) - offset))
+    [ "$there" -le "$length" ] || there=$length
+    [ "$there" -ge 0 ] || there=0
+    [ "$there" = 0 ] || dd if="$file" bs=1M skip="$offset" count="$there" iflag=skip_bytes,count_bytes status=none
+    [ "$there" = "$length" ] || head -c $((length - there)) /dev/zero
+  done
+}
+
+# Follows requests of the form "WHAT OFFSET LENGTH NAME", and then reads back. The timeouts free the host's lock
+# if etcdplan's machine has gone without a word.
+receive() {
+  lock_host
+  use .partial
+  is_as_listed
+  umask 077
+  while true; do
+    # shellcheck disable=SC2016 # `read` takes no byte of the data that follows
+    request=$(timeout 120 sh -c 'read -r line && printf %s "$line"' <&4) ||
+      fail "the data has stopped coming" "run the same command again"
+    read -r what offset length name <<END
+$request
+END
+    find_file "$name"
+    case $what in
+    remove) rm -f "$file" ;;
+    resize)
+      mkdir -p "${file%/*}"
+      truncate -s "$length" "$file"
+      # etcd reserves the room for its log, so that a full disk tears no entry.
+      case $name in *.wal) fallocate -l "$length" "$file" 2>/dev/null || true ;; esac
+      ;;
+    write)
+      timeout 120 dd of="$file" bs=1M seek="$offset" count="$length" iflag=fullblock,count_bytes oflag=seek_bytes \
+        conv=notrunc status=none <&4 || fail "cannot write $file" "make room there, and run the same command again"
+      ;;
+    *) break ;;
+    esac
+  done
+  sync -f "$folder" "$log_folder"
+  list
+  digests
+}
+
+# The copy gets its name only when it is complete, and its log last: until then it is nobody's data.
+put_in_place() {
+  trap '' HUP PIPE
+  lock_host
+  use .partial
+  is_as_listed
+  is_unused
+  [ "$(data)" != "the data of another member" ] ||
+    fail "$DATA_DIR has the data of another member" "if nobody needs it: mv $DATA_DIR/member $DATA_DIR/member.old"
+  chown -R "$OWNER:$(id -g "$OWNER")" "$folder" "$log_folder"
+  [ ! -e "$WAL_DIR" ] || rmdir "$WAL_DIR" 2>/dev/null || mv -T --backup=numbered "$WAL_DIR" "$WAL_DIR.old"
+  [ ! -e "$DATA_DIR/member" ] || mv -T --backup=numbered "$DATA_DIR/member" "$DATA_DIR/member.old"
+  mv -T "$folder" "$DATA_DIR/member"
+  [ -z "$WAL_DIR" ] || mv -T "$log_folder" "$WAL_DIR"
+  sync -f "$DATA_DIR" ${WAL_DIR:+"$WAL_DIR"}
+  [ "$(data)" = "its data" ] || fail "the copy in $DATA_DIR has $(data)" "run the same command again"
+}
+
+# Renames the old data, so that etcd cannot start on both. Without a LISTING, an earlier run has begun that.
+leave() {
+  trap '' HUP PIPE
+  lock_host
+  use ''
+  if [ -n "$LISTING" ]; then
+    keep_down
+    is_as_listed
+    [ -z "$WAL_DIR" ] || mv -T --backup=numbered "$WAL_DIR" "$WAL_DIR.moved-away"
+  else
+    # The data on the new host may be of a move that was given up, and the member may have voted since.
+    case $(data) in "no data" | "data without a log") ;; *) false ;; esac &&
+      [ -e "${WAL_DIR:-$folder}.moved-away" ] ||
+      fail "$DATA_DIR has $(data), and nothing shows that the data of $MEMBER was moved away" \
+        "see whether its disk is mounted; if it is lost, replace the member: etcdplan plan --replace $MEMBER"
+    is_unused
+  fi
+  [ ! -e "$folder" ] || mv -T --backup=numbered "$folder" "$folder.moved-away"
+  sync -f "$DATA_DIR" ${WAL_DIR:+"$WAL_DIR.moved-away"}
+  echo "kept $folder.moved-away${WAL_DIR:+ and $WAL_DIR.moved-away}"
+}

@@ -1,0 +1,182 @@
+//! A member's data on its way to another host. It streams through this program, so hosts need no keys for each
+//! other.
+//!
+//! ```text
+//! while it runs:  pass, pass ...
+//! while it is down:  pass ── compare all digests ── rename the copy into place ── rename the old data
+//! ```
+//!
+//! A pass sends the blocks whose digests differ, and reads them back. So the last pass is right whatever came
+//! before it: no pass, an interrupted one, or a copy that etcd's writes have torn.
+
+mod contents;
+mod outage;
+mod pass;
+mod progress;
+mod shell;
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+use futures_util::future::try_join;
+
+use crate::action::HostTask;
+use crate::amount::Size;
+use crate::finding::Finding;
+use crate::hosts::{DataState, HostFacts};
+use crate::machines::script::{Host, Script, quote};
+use crate::machines::ssh::Ssh;
+use crate::machines::{Job, Machines};
+use crate::member::Name;
+use crate::text::Text;
+
+use contents::{BLOCK, Contents};
+use progress::Meter;
+use shell::Shell;
+
+pub use progress::CopyProgress;
+
+/// Much changes during a pass that sends more than this, so another one follows while the member runs.
+const LONG_PASS: u64 = 64 << 20;
+
+/// Clients may write faster than the network carries.
+const MOST_PASSES: usize = 3;
+
+/// Who is told how far a copy is.
+pub(crate) type OnProgress<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
+
+/// What the passes of this run have seen of each member's data and of its copy. It only saves reading.
+#[derive(Debug, Default)]
+pub(super) struct Copies(Mutex<BTreeMap<Name, (Contents, Contents)>>);
+
+/// The two ends of a move.
+struct Transfer<'a> {
+    source: End<'a>,
+    target: End<'a>,
+}
+
+/// One host of a move, as a probe has just found it.
+struct End<'a> {
+    ssh: &'a Ssh,
+    job: Job,
+    facts: HostFacts,
+    contents: Contents,
+}
+
+impl Machines {
+    /// Copies the data of a member that runs, for the job that will move it. Returns what to tell the operator.
+    pub(crate) async fn copy_ahead(
+        &self,
+        job: &Job,
+        on_progress: &mut OnProgress<'_>,
+    ) -> Result<Text, Finding> {
+        let (mut transfer, meter) = (self.transfer(job).await?, Meter::new(on_progress));
+        let mut sent = 0;
+        for _ in 0..MOST_PASSES {
+            let now = transfer.pass("list_source", &meter).await?;
+            sent += now;
+            if now <= LONG_PASS {
+                break;
+            }
+        }
+        let Transfer { source, target } = transfer;
+        let (member, host) = (&job.member, target.host());
+        let line = format!("sent {} to `{host}` while {member} was running", Size(sent));
+        self.copies.keep(member, (source.contents, target.contents));
+        Ok(line.into())
+    }
+
+    /// Performs a move over ssh, for a member that is down. Returns what to tell the operator.
+    pub(crate) async fn move_data(
+        &self,
+        job: &Job,
+        on_progress: &mut OnProgress<'_>,
+    ) -> Result<Text, Finding> {
+        let mut transfer = self.transfer(job).await?;
+        let what = if transfer.target.has_data() && !transfer.source.has_data() {
+            "an earlier run has sent the data".to_owned()
+        } else {
+            let list = "lock_host\nkeep_down\nlist_source";
+            let sent = transfer.pass(list, &Meter::new(on_progress)).await?;
+            transfer.verify()?;
+            transfer.target.call("put_in_place").await?;
+            let (sent, all) = (Size(sent), Size(transfer.source.contents.size()));
+            format!("sent {sent} of {all} while {} was down", job.member)
+        };
+        let said = transfer.source.call("leave").await?;
+        let kept = said.iter().find_map(|line| line.strip_prefix("kept ")).unwrap_or_default();
+        Ok(format!("{what}; `{}` keeps the old data in {kept}", transfer.source.host()).into())
+    }
+
+    async fn transfer(&self, job: &Job) -> Result<Transfer<'_>, Finding> {
+        let job = self.revealed(job);
+        let (Some(ssh), Some(stop)) = (&self.ssh, job.stop_before()) else {
+            return Err(cannot_copy(&job));
+        };
+        let start = Job { task: HostTask::Start { at: job.place().clone() }, ..job };
+        let end = async |job: Job, contents| {
+            let facts = self.probe(ssh, &job).await?.facts;
+            Ok::<_, Finding>(End { ssh, job, facts, contents })
+        };
+        let (data, copy) = self.copies.take(&stop.member);
+        let (source, target) = try_join(end(stop, data), end(start, copy)).await?;
+        if target.facts.data.is_guess {
+            return Err(cannot_copy(&target.job)
+                .detail("nothing there names a data directory")
+                .help("write one into the file: `host.dataDir`"));
+        }
+        Ok(Transfer { source, target })
+    }
+}
+
+impl Copies {
+    fn take(&self, member: &Name) -> (Contents, Contents) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(member).unwrap_or_default()
+    }
+
+    fn keep(&self, member: &Name, seen: (Contents, Contents)) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(member.clone(), seen);
+    }
+}
+
+impl Transfer<'_> {
+    /// Each host has computed its digests from its own files.
+    fn verify(&self) -> Result<(), Finding> {
+        let Some(name) = self.source.contents.first_difference(&self.target.contents) else {
+            return Ok(());
+        };
+        Err(cannot_copy(&self.target.job)
+            .detail(format!("`{name}` differs from the file on `{}`", self.source.host()))
+            .help("check the disks of both hosts, and run the same command again"))
+    }
+}
+
+impl<'a> End<'a> {
+    fn host(&self) -> &str {
+        &self.job.place().host
+    }
+
+    fn has_data(&self) -> bool {
+        let data = &self.facts.data;
+        let ids = data.owner.zip(self.job.live.as_ref());
+        data.state == DataState::Whole && ids.is_some_and(|(owner, live)| owner.member == live.id)
+    }
+
+    /// Starts functions of `transfer.sh`.
+    fn start(&self, main: &'static str) -> Result<Shell<'a>, Finding> {
+        let script = Script::of_transfer(&self.job, &Host::probed(&self.job, &self.facts), main);
+        let (owner, listing) = (quote(self.facts.supervisor.user()), self.contents.listing());
+        let text = format!("BLOCK={BLOCK} OWNER={owner} LISTING={listing}\nexec 4<&0\n{script}");
+        Shell::start(self.ssh, self.host(), &text, cannot_copy(&self.job))
+    }
+
+    /// Runs functions that need no input, and returns their lines.
+    async fn call(&self, main: &'static str) -> Result<Vec<String>, Finding> {
+        self.start(main)?.answer("", |_| {}).await
+    }
+}
+
+fn cannot_copy(job: &Job) -> Finding {
+    let (member, host) = (&job.member, &job.place().host);
+    Finding::error("E0530", format!("the copy of the data of {member} has failed on `{host}`"))
+}

@@ -1,0 +1,201 @@
+//! The files of a data directory with the digests of their blocks, and what makes a copy equal to them.
+
+use std::collections::BTreeMap;
+
+use crate::text::sha256;
+
+/// The unit of comparison. Each block costs a host two processes, and each write of etcd a whole block.
+pub(super) const BLOCK: u64 = 2 << 20;
+
+/// The most that one request writes. A host waits two minutes for it.
+const PIECE: u64 = 4 * BLOCK;
+
+/// What is known of a directory. Files are named as in `member/`.
+#[derive(Debug, Default)]
+pub(super) struct Contents {
+    files: BTreeMap<String, File>,
+    /// The digest of the last listing. Empty: there was none.
+    listing: String,
+    /// The digest of a block of zeros.
+    zero: Option<String>,
+}
+
+#[derive(Debug, Default)]
+struct File {
+    size: u64,
+    /// When it last changed, as its host writes that. `None`: another write may get the same time.
+    changed: Option<String>,
+    /// By the number of the block.
+    digests: BTreeMap<u64, String>,
+}
+
+/// Who writes to a directory.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Writer {
+    /// At any moment.
+    Etcd,
+    /// Never during a listing, which has the host's lock.
+    Transfer,
+}
+
+/// What makes a copy equal to its source.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Delta {
+    pub removed: Vec<String>,
+    /// Files that are missing or have another size, with the right one.
+    pub resized: Vec<(String, u64)>,
+    pub pieces: Vec<Piece>,
+}
+
+/// Neighbouring blocks of a file.
+#[derive(Debug, PartialEq)]
+pub(super) struct Piece {
+    pub name: String,
+    pub offset: u64,
+    pub length: u64,
+}
+
+impl Contents {
+    /// Takes a listing, and forgets the digests of each file that may have changed.
+    pub(super) fn list(&mut self, lines: &[String], writer: Writer) {
+        let seconds = |time: &str| time.split('.').next()?.parse::<u64>().ok();
+        let now = lines.iter().find_map(|line| seconds(line.strip_prefix("time ")?));
+        let (mut before, mut listing) = (std::mem::take(&mut self.files), String::new());
+        for line in lines {
+            let Some([size, time, name]) = fields(line, "file") else { continue };
+            listing.extend([line, "\n"]);
+            // Some file systems count whole seconds.
+            let has_settled = seconds(time).zip(now).is_some_and(|(then, now)| then + 2 <= now);
+            let changed = (has_settled || writer == Writer::Transfer).then(|| time.to_owned());
+            let size = size.parse().unwrap_or_default();
+            let same = |old: &File| old.size == size && old.changed.as_deref() == Some(time);
+            let digests = before.remove(name).filter(same).map(|old| old.digests);
+            let file = File { size, changed, digests: digests.unwrap_or_default() };
+            self.files.insert(name.to_owned(), file);
+        }
+        self.listing = sha256(listing.as_bytes());
+    }
+
+    /// Takes the digests that a host has printed.
+    pub(super) fn add_digests(&mut self, lines: &[String]) {
+        for line in lines {
+            if let Some([digest, number, name]) = fields(line, "block")
+                && let (Ok(number), Some(file)) = (number.parse(), self.files.get_mut(name))
+            {
+                file.digests.insert(number, digest.to_owned());
+            } else if let Some([digest, ..]) = fields(line, "zero") {
+                self.zero = Some(digest.to_owned());
+            }
+        }
+    }
+
+    /// The name and number of each block without a digest.
+    pub(super) fn unknown(&self) -> Vec<(&str, u64)> {
+        let blocks = self.files.iter().flat_map(|(name, file)| {
+            let numbers = file.blocks().filter(|number| !file.digests.contains_key(number));
+            numbers.map(|number| (name.as_str(), number))
+        });
+        blocks.collect()
+    }
+
+    /// What `copy` lacks. A file grows by zeros, so most of a new segment of the log is not sent.
+    pub(super) fn delta(&self, copy: &Self) -> Delta {
+        let removed = copy.files.keys().filter(|name| !self.files.contains_key(*name));
+        let mut delta = Delta { removed: removed.cloned().collect(), ..Delta::default() };
+        for (name, file) in &self.files {
+            let theirs = copy.files.get(name);
+            if theirs.is_none_or(|theirs| theirs.size != file.size) {
+                delta.resized.push((name.clone(), file.size));
+            }
+            for number in file.blocks() {
+                let has = match theirs.filter(|theirs| number * BLOCK < theirs.size) {
+                    Some(theirs) => theirs.digests.get(&number),
+                    None => self.zero.as_ref(),
+                };
+                if has.is_none() || has != file.digests.get(&number) {
+                    delta.add(name, number * BLOCK, BLOCK.min(file.size - number * BLOCK));
+                }
+            }
+        }
+        delta
+    }
+
+    /// Forgets the digest of each block that a delta touches.
+    pub(super) fn forget(&mut self, delta: &Delta) {
+        self.files.retain(|name, _| !delta.removed.contains(name));
+        for (name, size) in &delta.resized {
+            let file = self.files.entry(name.clone()).or_default();
+            let whole = file.size.min(*size) / BLOCK;
+            file.digests.retain(|number, _| *number < whole);
+            file.size = *size;
+        }
+        for Piece { name, offset, length } in &delta.pieces {
+            let Some(file) = self.files.get_mut(name) else { continue };
+            file.digests
+                .retain(|number, _| !(*offset..offset + length).contains(&(number * BLOCK)));
+        }
+    }
+
+    /// Takes the listing that follows a delta, whose writes are the only reason for new times.
+    pub(super) fn list_after_writing(&mut self, lines: &[String]) {
+        for [_, time, name] in lines.iter().filter_map(|line| fields(line, "file")) {
+            if let Some(file) = self.files.get_mut(name) {
+                file.changed = Some(time.to_owned());
+            }
+        }
+        self.list(lines, Writer::Transfer);
+    }
+
+    /// A file that is not known to be the same in both.
+    pub(super) fn first_difference<'a>(&'a self, other: &'a Self) -> Option<&'a str> {
+        let is_same = |name: &String| {
+            self.files.get(name).zip(other.files.get(name)).is_some_and(|(one, other)| {
+                let is_known = one.blocks().all(|number| one.digests.contains_key(&number));
+                is_known && one.size == other.size && one.digests == other.digests
+            })
+        };
+        self.files.keys().chain(other.files.keys()).find(|name| !is_same(name)).map(String::as_str)
+    }
+
+    pub(super) fn size(&self) -> u64 {
+        self.files.values().map(|file| file.size).sum()
+    }
+
+    /// What a script compares before it relies on these files.
+    pub(super) fn listing(&self) -> &str {
+        &self.listing
+    }
+}
+
+impl File {
+    fn blocks(&self) -> std::ops::Range<u64> {
+        0..self.size.div_ceil(BLOCK)
+    }
+}
+
+impl Delta {
+    /// How many bytes travel.
+    pub(super) fn size(&self) -> u64 {
+        self.pieces.iter().map(|piece| piece.length).sum()
+    }
+
+    fn add(&mut self, name: &str, offset: u64, length: u64) {
+        match self.pieces.last_mut() {
+            Some(last)
+                if last.name == name
+                    && last.offset + last.length == offset
+                    && last.length < PIECE =>
+            {
+                last.length += length;
+            }
+            _ => self.pieces.push(Piece { name: name.to_owned(), offset, length }),
+        }
+    }
+}
+
+/// The three fields after a line's first word. The last one may have spaces.
+fn fields<'a>(line: &'a str, word: &str) -> Option<[&'a str; 3]> {
+    let mut fields = line.splitn(4, ' ');
+    fields.next().filter(|first| *first == word)?;
+    Some([fields.next()?, fields.next()?, fields.next()?])
+}

@@ -1,0 +1,97 @@
+//! How far a copy is.
+
+use std::fmt;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::amount::{Size, TimeSpan};
+use crate::machines::transfer::OnProgress;
+
+/// How often progress is reported.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// How far a copy of a member's data is. It reads `sending 512.0 MiB of 1.0 GiB, 128.0 MiB/s, 4s left`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CopyProgress {
+    stage: Stage,
+    done: u64,
+    total: u64,
+    elapsed: Duration,
+}
+
+#[derive(Clone, Copy, Debug, Default, strum::Display)]
+#[strum(serialize_all = "lowercase")]
+pub(super) enum Stage {
+    #[default]
+    Comparing,
+    Sending,
+    Verifying,
+}
+
+/// Counts the bytes of a stage, to which both hosts may add.
+pub(super) struct Meter<'a>(Mutex<Count<'a>>);
+
+struct Count<'a> {
+    progress: CopyProgress,
+    began: Instant,
+    report: &'a mut OnProgress<'a>,
+}
+
+impl CopyProgress {
+    /// How many of so many parts of a bar are full.
+    pub fn parts_done(&self, parts: u8) -> u8 {
+        let full = (self.done * u64::from(parts)).checked_div(self.total);
+        full.and_then(|full| full.try_into().ok()).unwrap_or(parts)
+    }
+}
+
+impl fmt::Display for CopyProgress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { stage, done, total, elapsed } = *self;
+        write!(f, "{stage} {} of {}", Size(done), Size(total))?;
+        let rate = (u128::from(done) * 1000).checked_div(elapsed.as_millis());
+        let Some(rate @ 1..) = rate.and_then(|rate| u64::try_from(rate).ok()) else {
+            return Ok(());
+        };
+        let left = TimeSpan(Duration::from_secs((total - done).div_ceil(rate)));
+        write!(f, ", {}/s, {left} left", Size(rate))
+    }
+}
+
+impl<'a> Meter<'a> {
+    pub(super) fn new(report: &'a mut OnProgress<'_>) -> Self {
+        Self(Mutex::new(Count { progress: CopyProgress::default(), began: Instant::now(), report }))
+    }
+
+    pub(super) fn begin(&self, stage: Stage, total: u64) {
+        let mut count = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        count.progress = CopyProgress { stage, total, ..CopyProgress::default() };
+        count.began = Instant::now();
+    }
+
+    pub(super) fn add(&self, bytes: u64) {
+        let mut count = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Count { progress, began, report } = &mut *count;
+        progress.done = progress.total.min(progress.done + bytes);
+        if began.elapsed() >= progress.elapsed + INTERVAL {
+            progress.elapsed = began.elapsed();
+            report(progress);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn progress_has_bytes_rate_and_time_left() {
+        let (stage, elapsed) = (Stage::Sending, Duration::from_secs(2));
+        let progress = CopyProgress { stage, done: 256 << 20, total: 1 << 30, elapsed };
+        assert_eq!(progress.to_string(), "sending 256.0 MiB of 1.0 GiB, 128.0 MiB/s, 6s left");
+        assert_eq!(progress.parts_done(20), 5);
+        assert_eq!(CopyProgress::default().to_string(), "comparing 0 B of 0 B");
+    }
+}
