@@ -8,7 +8,7 @@ pub mod document;
 mod failed_joins;
 pub mod graph;
 mod in_place;
-mod moves;
+pub(crate) mod moves;
 pub mod order;
 mod purpose;
 pub mod recipe;

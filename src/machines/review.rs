@@ -308,6 +308,8 @@ fn as_warning(code: &'static str, finding: Finding) -> Finding {
 #[cfg(test)]
 mod fixture;
 #[cfg(test)]
+mod move_tests;
+#[cfg(test)]
 mod settings_tests;
 #[cfg(test)]
 mod tests;

@@ -147,7 +147,7 @@ impl Transfer<'_> {
         };
         Err(cannot_copy(&self.target.job)
             .detail(format!("`{name}` differs from the file on `{}`", self.source.host()))
-            .help("check the disks of both hosts, and run the same command again"))
+            .help(shell::HELP))
     }
 }
 

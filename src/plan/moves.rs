@@ -1,6 +1,6 @@
 //! Moves with data, as far as they depend on the hosts.
 
-use crate::action::{HostTask, Kind};
+use crate::action::{Action, HostTask, Kind, MemberCall};
 use crate::diff::pair::fits;
 use crate::hosts::{DataState, Owner};
 use crate::member::{Health, Name, Role};
@@ -8,6 +8,11 @@ use crate::observation::{LiveMember, Observation};
 use crate::plan::{Plan, Step};
 use crate::recording::Recording;
 use crate::topology::{DataPolicy, DriverKind, Topology};
+
+/// Whether an action on a member that moves is part of that move. A backup or a change of leader is not.
+pub(crate) fn is_of_move(action: &Action) -> bool {
+    !matches!(action.kind, Kind::Upkeep(_) | Kind::Member(MemberCall::MoveLeader { .. }))
+}
 
 impl Plan {
     /// The step that moves a member's data, if this program carries it.
@@ -20,9 +25,7 @@ impl Plan {
     pub(crate) fn copies_ahead(&self, step: &Step) -> Option<&str> {
         let moved = self.streamed_move(&step.action.member)?;
         let Kind::Host(HostTask::MoveData { to, .. }) = &moved.action.kind else { return None };
-        let is_own = |it: &&Step| {
-            it.action.member == step.action.member && !matches!(it.action.kind, Kind::Upkeep(_))
-        };
+        let is_own = |it: &&Step| it.action.member == step.action.member && is_of_move(&it.action);
         let is_first = self.steps.iter().find(is_own).is_some_and(|first| first.id == step.id);
         let runs = self.base.member(moved.member_id?)?.health.may_run();
         (is_first && runs).then_some(&to.host)

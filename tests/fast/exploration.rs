@@ -37,6 +37,7 @@ use etcdplan::recording::Recording;
 use etcdplan::recovery::recover;
 use etcdplan::sim::{Fault, Servers};
 use etcdplan::survey::Survey;
+use etcdplan::topology::DriverKind;
 
 use crate::action;
 use crate::new_clusters::{bootstrapped, roll_back};
@@ -90,6 +91,8 @@ struct State<'p> {
     restarts: Option<Restarts>,
     /// The part of the recorded intent that varies.
     recorded: Option<Restarted>,
+    /// What the new host has recorded before the only voter was stopped for a move over ssh.
+    outage: Option<ClusterModel>,
     servers: Servers,
     /// Members that died during the run and may come back.
     dead: BTreeSet<Name>,
@@ -195,6 +198,7 @@ impl<'p> State<'p> {
             written: BTreeSet::new(),
             restarts: None,
             recorded: None,
+            outage: None,
             faults_left,
             quorum_taken: false,
             left_undone: None,
@@ -230,7 +234,13 @@ impl<'p> State<'p> {
     /// Looks at the cluster and decides what to do next.
     fn look(&mut self) -> Next {
         let (plan, done) = (self.plan, mem::take(&mut self.done));
-        let seen = self.seen.as_ref().map_or_else(|| plan.base.clone(), |seen| observe(plan, seen));
+        let seen = match (&self.seen, &self.outage) {
+            (Some(seen), _) => observe(plan, seen),
+            (None, Some(last)) if !self.answers() => {
+                Recording::from(observe(plan, last)).with_voters_down().live
+            }
+            (None, _) => plan.base.clone(),
+        };
         let mut known = Known { plan, seen, done };
         let answer = if self.answers() {
             // Remember only the membership, not health or leadership.
@@ -340,6 +350,11 @@ impl<'p> State<'p> {
 
     fn act(&mut self, action: &Action, fault: Option<Fault>) -> Result<(), Finding> {
         let had_quorum = self.servers.cluster.standing().has_quorum();
+        let is_over_ssh = self.plan.topology.driver.kind == DriverKind::Ssh;
+        let is_alone = self.servers.cluster.standing().voters == 1;
+        if is_over_ssh && is_alone && had_quorum && action.kind.interrupts() {
+            self.outage = Some(self.servers.cluster.clone());
+        }
         let answer = self.servers.act(action, fault);
         // An outage that the operator allowed does not count.
         let was_allowed = self.plan.limits.allow_outage && matches!(action.kind, Kind::Host(_));
@@ -413,8 +428,8 @@ impl<'p> State<'p> {
     /// Runs the plan again without faults.
     fn finish(mut self) -> Result<(), String> {
         self.dead.clone().iter().for_each(|name| self.revive(name));
-        // While the only member is down, nothing shows the run's progress. `recover` restarts that member.
-        if !self.answers() && self.plan.stages[0].standing().has_quorum() {
+        // While the only member is down, only that record shows the run's progress. Else `recover` restarts it.
+        if !self.answers() && self.outage.is_none() && self.plan.stages[0].standing().has_quorum() {
             return Ok(());
         }
         self.begin(RunOptions { step_timeout: 100 * WHILE, ..TERMS });
@@ -548,6 +563,17 @@ fn a_member_moves_with_its_data() {
 #[test]
 fn the_only_member_moves_with_its_data() {
     check("voters=(m1*)", "m1@11/copy --allow-outage");
+}
+
+#[test]
+fn the_only_member_moves_over_ssh_and_continues_while_it_is_down() {
+    check("voters=(m1*)", "m1@11/copy --allow-outage --ssh");
+}
+
+/// A dead member counts as stopped once its data was seen on its host.
+#[test]
+fn a_dead_member_moves_with_its_data() {
+    check("voters=(m1* m2- m3)", "m1 m2@12/copy m3 --ssh");
 }
 
 #[test]

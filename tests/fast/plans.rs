@@ -11,7 +11,7 @@ use etcdplan::observation::Observation;
 use etcdplan::plan::document::Document;
 use etcdplan::plan::{Plan, PlanOptions, Step, build};
 use etcdplan::recording::{Evidence, Recording};
-use etcdplan::topology::{MinCanLose, Topology};
+use etcdplan::topology::{DriverKind, MinCanLose, Topology};
 use etcdplan::url::Url;
 use serde_json::json;
 
@@ -70,6 +70,7 @@ pub(crate) fn inputs<'a>(live: &str, wanted: &'a str) -> Inputs<'a> {
             // The remaining flags stand for topology settings or observed values.
             "version" => topology.cluster.version = Some(value.parse().unwrap()),
             "backup" => topology.policy.backup_dir = Some("backups".into()),
+            "ssh" => topology.driver.kind = DriverKind::Ssh,
             "wipe-removed" => topology.policy.wipe_removed = true,
             "min-can-lose" => {
                 topology.policy.min_can_lose = MinCanLose::Floor(value.parse().unwrap());

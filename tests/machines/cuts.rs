@@ -8,7 +8,7 @@ use crate::layouts::{HostFile, Layout, QUOTA, Syntax};
 use crate::lifecycle::assert_is_like_its_peers;
 use crate::moves;
 use crate::operator::{self, Run, TOPOLOGY, assert_no_changes};
-use crate::writers::Writers;
+use crate::writers::{Writers, connect, runtime};
 
 #[derive(Clone, Copy, Debug)]
 enum Cut {
@@ -99,6 +99,7 @@ pub(crate) fn of_a_move_of_the_only_voter(layout: &Layout) {
     let log = moves::give_the_log_a_directory(layout, 1);
     moves::keep_only_h1();
     for (hosts, cut) in [([1, 4], Cut::Program), ([4, 5], Cut::Power)] {
+        moves::connect_to(hosts[0]);
         moves::send(1, hosts[1]);
         move_with_cuts(layout, "--allow-outage", hosts, cut, &log);
     }
@@ -110,7 +111,8 @@ pub(crate) fn of_a_move_of_the_only_voter(layout: &Layout) {
 fn move_with_cuts(layout: &Layout, flags: &str, hosts: [usize; 2], cut: Cut, log: &str) {
     let id = status(hosts[0]).id;
     if status(hosts[0]).is_leader && flags.is_empty() {
-        operator::apply("--until 1", 0);
+        let h1 = status(1).id;
+        runtime().block_on(async { connect(hosts[0]).await.move_leader(h1).await.unwrap() });
     }
     let until = format!("{flags} --until {}", moves::step(flags, "stop").unwrap());
     let mut cuts = 0;

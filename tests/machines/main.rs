@@ -115,6 +115,7 @@ const STORIES: &[Story] = &[
         by_default: &[],
         by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
     },
+    Story { name: "by-hand", run: moves::by_hand, by_default: &[], by_name: &[DEBIAN] },
     Story {
         name: "cut-copy",
         run: cuts::of_a_move,

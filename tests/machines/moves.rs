@@ -2,11 +2,15 @@
 
 use std::fs;
 
+use etcdplan::action::{Kind, MemberCall};
+use etcdplan::machines::{Job, Machines};
+use etcdplan::plan::Plan;
+
 use crate::bed::{self, address, wait_for, write};
 use crate::cluster::{await_health, endpoint, leader, process, processes, quota, status};
 use crate::layouts::{Layout, QUOTA, Syntax};
 use crate::operator::{self, apply, assert_no_changes, desk, etcdplan, plan};
-use crate::writers::Writers;
+use crate::writers::{Writers, connect, runtime};
 
 pub(crate) fn run(layout: &Layout) {
     let writers = Writers::start();
@@ -44,9 +48,14 @@ pub(crate) fn of_the_only_voter(layout: &Layout) {
     keep_only_h1();
     let id = status(1).id;
     send(1, 4);
+    write(4, "/var/lib/etcdplan", "not a folder");
+    apply("--allow-outage", 5).mentions(&["E0532"]);
+    await_health(1);
+    bed::run(4, "rm /var/lib/etcdplan");
     stop_after_every_step("--allow-outage");
     assert_has_moved(layout, id, [1, 4], Some(&log));
 
+    connect_to(4);
     send(1, 5);
     write(5, "/usr/local/sbin/chown", BROKEN);
     bed::run(5, "chmod +x /usr/local/sbin/chown");
@@ -63,12 +72,57 @@ pub(crate) fn of_the_only_voter(layout: &Layout) {
     writers.verify(&[5]);
 }
 
+/// The scripts of the driver `manual` find the data and its log on the old host, although the member is down.
+pub(crate) fn by_hand(layout: &Layout) {
+    let writers = Writers::start();
+    give_the_log_a_directory(layout, 3);
+    operator::adopt();
+    operator::edit(|topology| drop(topology.as_mapping_mut().unwrap().remove("driver")));
+    let (id, key) = (status(3).id, fs::read_to_string(bed::folder().join("ssh/key")).unwrap());
+    let known = fs::read_to_string(bed::folder().join("ssh/known_hosts")).unwrap();
+    // Root on the new host logs in to the old one.
+    write(4, "/root/.ssh/id_ed25519", &key);
+    write(4, "/root/.ssh/known_hosts", &known);
+    bed::run(4, "chmod 600 /root/.ssh/id_ed25519");
+    bed::run(3, "install -D -m 600 ~ops/.ssh/authorized_keys /root/.ssh/authorized_keys");
+    send(3, 4);
+    plan("-o move.json", 0);
+    let plan = Plan::from_json(&fs::read_to_string(desk().join("move.json")).unwrap()).unwrap();
+    let machines = Machines::new(&plan.topology, &desk()).unwrap();
+    for step in &plan.steps {
+        if let Some(job) = Job::new(&plan, step, &plan.base) {
+            let script = machines.by_hand(&job).unwrap();
+            let host = (1..=5).find(|&host| address(host) == script.host).unwrap();
+            bed::run(host, &script.to_string());
+        } else if let Kind::Member(MemberCall::UpdatePeerUrls { peer_urls }) = &step.action.kind {
+            let urls = [peer_urls.to_string()];
+            let update = async || connect(1).await.member_update(id, urls.clone()).await.ok();
+            wait_for("the update", || runtime().block_on(update()));
+        }
+    }
+    assert_has_moved_by_hand(layout, id);
+    writers.verify(&[1, 2, 4]);
+}
+
+fn assert_has_moved_by_hand(layout: &Layout, id: u64) {
+    assert_eq!(status(4).id, id);
+    bed::run(
+        3,
+        &format!("cd {}; test -s member.moved-away/snap/db -a ! -e member", layout.data_dir),
+    );
+}
+
 pub(crate) fn keep_only_h1() {
     operator::adopt();
     operator::edit(|topology| {
         topology["members"].as_sequence_mut().unwrap().retain(|member| member["name"] == "h1");
     });
     apply("", 0);
+}
+
+/// The file names no other way to the only voter, once it has the URLs of its next host.
+pub(crate) fn connect_to(host: usize) {
+    operator::edit(|topology| topology["connect"]["endpoints"] = vec![endpoint(host)].into());
 }
 
 /// Gives the member that began on a host the URLs of another, and nothing else.
@@ -148,16 +202,18 @@ fn a_host_that_is_not_ready_stops_nothing(layout: &Layout, old: usize, new: usiz
 
 /// First while the member runs, and then when it is down.
 fn a_failed_copy_leaves_the_member_where_it_was(old: usize, new: usize) {
-    for (program, code, aftermath) in
-        [("truncate", 1, "runs where it was"), ("chown", 5, "started again in its old place")]
+    for (program, aftermath) in
+        [("truncate", "runs where it was"), ("chown", "started again in its old place")]
     {
+        // The move of leadership counts as a change.
+        let code = if program == "truncate" && !status(old).is_leader { 1 } else { 5 };
         let (before, path) = (process(old), format!("/usr/local/sbin/{program}"));
         write(new, &path, BROKEN);
         bed::run(new, &format!("chmod +x {path}"));
         apply("", code).mentions(&["E0530", "Input/output error", aftermath]);
         bed::run(new, &format!("rm {path}"));
         await_health(old);
-        assert_eq!(process(old) == before, code == 1);
+        assert_eq!(process(old) == before, program == "truncate");
     }
 }
 

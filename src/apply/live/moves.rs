@@ -8,15 +8,15 @@ use crate::finding::{Finding, code};
 use crate::intent::Restarted;
 use crate::machines::{CopyProgress, Job};
 use crate::observation::Observation;
+use crate::plan::moves::is_of_move;
 use crate::recording::{Evidence, Recording};
 use crate::text::Text;
 
 impl<O: Operator + Send> Live<'_, O> {
-    /// Copies a member's data before the first action of its move. `Ok(true)`: that took time.
+    /// Copies a member's data before the first action of its move, when it no longer leads. `Ok(true)`: that took time.
     pub(super) async fn copy_ahead(&mut self, before: &Action) -> Result<bool, Finding> {
         let (plan, seen) = (self.known.plan, &self.known.seen);
-        let is_backup = matches!(before.kind, Kind::Upkeep(_));
-        let Some(step) = plan.streamed_move(&before.member).filter(|_| !is_backup) else {
+        let Some(step) = plan.streamed_move(&before.member).filter(|_| is_of_move(before)) else {
             return Ok(false);
         };
         let is_first = self.begun_moves.insert(before.member.clone());

@@ -199,3 +199,6 @@ fn fields<'a>(line: &'a str, word: &str) -> Option<[&'a str; 3]> {
     fields.next().filter(|first| *first == word)?;
     Some([fields.next()?, fields.next()?, fields.next()?])
 }
+
+#[cfg(test)]
+mod tests;

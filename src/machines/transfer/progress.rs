@@ -75,7 +75,7 @@ impl<'a> Meter<'a> {
         let mut count = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Count { progress, began, report } = &mut *count;
         progress.done = progress.total.min(progress.done + bytes);
-        if began.elapsed() >= progress.elapsed + INTERVAL {
+        if progress.done > 0 && began.elapsed() >= progress.elapsed + INTERVAL {
             progress.elapsed = began.elapsed();
             report(progress);
         }

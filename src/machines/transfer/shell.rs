@@ -22,6 +22,8 @@ const MARK: &str = "-- etcdplan --";
 /// How much of a script's complaints is shown.
 const MOST_WORDS: u64 = 4096;
 
+pub(super) const HELP: &str = "check the disks of both hosts, and run the same command again";
+
 /// Its connection is closed on drop.
 pub(super) struct Shell<'a> {
     ssh: &'a Ssh,
@@ -129,21 +131,23 @@ impl<'a> Shell<'a> {
         // Without its words, the status still says that it has failed.
         let _ = file.rewind().and_then(|()| file.take(MOST_WORDS).read_to_end(&mut said));
         let words: Vec<_> = String::from_utf8_lossy(&said).lines().map(str::to_owned).collect();
-        self.ssh.obstacle(&self.host, code, &words).unwrap_or_else(|| {
-            let ended = words.is_empty().then(|| format!("its shell ended with status {code}"));
-            words.iter().fold(self.failed.clone().details(ended), |failed, line| {
-                match line.strip_prefix("help: ") {
-                    Some(help) => failed.help(help),
-                    None => failed.detail(line),
-                }
-            })
-        })
+        if let Some(obstacle) = self.ssh.obstacle(&self.host, code, &words) {
+            return obstacle;
+        }
+        let mut failed = self.failed.clone();
+        for line in &words {
+            failed = match line.strip_prefix("help: ") {
+                Some(help) => failed.help(help),
+                None => failed.detail(line),
+            };
+        }
+        if !failed.help.is_empty() {
+            return failed;
+        }
+        failed.detail(format!("its shell ended with status {code}")).help(HELP)
     }
 
     fn stalled(&self) -> Finding {
-        self.failed
-            .clone()
-            .detail(format!("nothing has moved for {STALL:?}"))
-            .help("check the disks of both hosts, and run the same command again")
+        self.failed.clone().detail(format!("nothing has moved for {STALL:?}")).help(HELP)
     }
 }

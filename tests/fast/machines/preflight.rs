@@ -150,33 +150,6 @@ fn a_renumbered_member_needs_another_certificate() {
     assert!(told_of(at("10.0.0.2"), NEWCOMER, &old)[0].contains("is not for `10.0.0.2`"));
 }
 
-/// The alternatives that the refusal suggests can be planned.
-#[test]
-fn data_is_not_moved_over_ssh() {
-    let file = |driver: &str, data: &str| {
-        let member = |i, host, data| {
-            format!(
-                "  - {{ name: m{i}, peerURLs: [\"http://{host}:2380\"], \
-                 clientURLs: [\"http://{host}:2379\"], data: {data} }}\n"
-            )
-        };
-        let members = member(1, "10.0.0.1", "auto") + &member(2, "10.0.0.2", "auto");
-        format!(
-            "apiVersion: etcdplan/v1\ncluster: {{ name: test }}\n\
-             driver: {{ kind: {driver} }}\nmembers:\n{members}{}",
-            member(3, "10.0.0.13", data)
-        )
-    };
-    let planned = |driver, data| {
-        let topology = topology::load("test.yaml", file(driver, data).as_bytes()).unwrap().topology;
-        plan::build(&topology, &"voters=(m1* m2 m3)".parse().unwrap(), &PlanOptions::default())
-    };
-    let refused = planned("ssh", "copy");
-    assert_eq!((refused.applyable, &*refused.findings[0].code), (false, "E0513"));
-    assert!(planned("ssh", "replace").applyable);
-    assert!(planned("manual", "copy").applyable);
-}
-
 #[test]
 fn a_look_that_was_cut_short_tells_nothing() {
     assert_eq!(Facts::parse("host", NEWCOMER.trim_end().trim_end_matches("end")), None);

@@ -55,7 +55,10 @@ fn scripts_over_ssh_pass_shellcheck() {
         over_ssh().into_iter().map(|(job, host)| Script::over_ssh(&job, &host).to_string());
     // The probe has the guards' functions without their variables, and calls none that needs one.
     let probe = format!("# shellcheck disable=SC2153\n{}", probe_functions());
-    for script in scripts.chain([probe]) {
+    let transfers = over_ssh().into_iter().take(2).map(|(job, host)| {
+        format!("BLOCK=1 OWNER=etcd LISTING=\n{}", Script::of_transfer(&job, &host, "leave"))
+    });
+    for script in scripts.chain(transfers).chain([probe]) {
         let mut shellcheck = Command::new("shellcheck");
         shellcheck.args(["--shell=sh", "--severity=warning", "-"]);
         let mut child = shellcheck.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
