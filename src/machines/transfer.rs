@@ -9,6 +9,7 @@
 //! A pass sends the blocks whose digests differ, and reads them back. So the last pass is right whatever came
 //! before it: no pass, an interrupted one, or a copy that etcd's writes have torn.
 
+mod batch;
 mod contents;
 mod outage;
 mod pass;

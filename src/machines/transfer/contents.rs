@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::machines::transfer::batch::Batch;
 use crate::text::sha256;
 
-/// The unit of comparison. Each block costs a host two processes, and each write of etcd a whole block.
-pub(super) const BLOCK: u64 = 2 << 20;
-
-/// The most that one request writes. A host waits two minutes for it.
-const PIECE: u64 = 4 * BLOCK;
+/// The unit of comparison. etcd writes to free pages all over its database, so that large blocks would all differ.
+pub(super) const BLOCK: u64 = 32 << 10;
 
 /// What is known of a directory. Files are named as in `member/`.
 #[derive(Debug, Default)]
@@ -17,7 +15,7 @@ pub(super) struct Contents {
     /// The digest of the last listing. Empty: there was none.
     listing: String,
     /// The digest of a block of zeros.
-    zero: Option<String>,
+    zero: Option<u128>,
 }
 
 #[derive(Debug, Default)]
@@ -26,7 +24,7 @@ struct File {
     /// When it last changed, as its host writes that. `None`: another write may get the same time.
     changed: Option<String>,
     /// By the number of the block.
-    digests: BTreeMap<u64, String>,
+    digests: BTreeMap<u64, u128>,
 }
 
 /// Who writes to a directory.
@@ -44,15 +42,7 @@ pub(super) struct Delta {
     pub removed: Vec<String>,
     /// Files that are missing or have another size, with the right one.
     pub resized: Vec<(String, u64)>,
-    pub pieces: Vec<Piece>,
-}
-
-/// Neighbouring blocks of a file.
-#[derive(Debug, PartialEq)]
-pub(super) struct Piece {
-    pub name: String,
-    pub offset: u64,
-    pub length: u64,
+    pub batches: Vec<Batch>,
 }
 
 impl Contents {
@@ -76,26 +66,39 @@ impl Contents {
         self.listing = sha256(listing.as_bytes());
     }
 
-    /// Takes the digests that a host has printed.
-    pub(super) fn add_digests(&mut self, lines: &[String]) {
+    /// Takes the digests that a host has printed for these batches. In an incomplete one, none has a known place.
+    pub(super) fn add_digests(&mut self, batches: &[Batch], lines: &[String]) {
         for line in lines {
-            if let Some([digest, number, name]) = fields(line, "block")
-                && let (Ok(number), Some(file)) = (number.parse(), self.files.get_mut(name))
+            let mut words = line.split_whitespace();
+            let parse = |word| u128::from_str_radix(word, 16).ok();
+            let batch = match (words.next(), words.next()) {
+                (Some("zero"), Some(digest)) => {
+                    self.zero = parse(digest);
+                    continue;
+                }
+                (Some("batch"), Some(number)) => number.parse::<usize>().ok(),
+                _ => None,
+            };
+            // Each digest is followed by the name of a scratch file.
+            let digests: Vec<_> = words.step_by(2).filter_map(parse).collect();
+            if let Some(batch) = batch.and_then(|number| batches.get(number))
+                && let Some(file) = self.files.get_mut(&batch.name)
+                && digests.len() == batch.blocks().count()
             {
-                file.digests.insert(number, digest.to_owned());
-            } else if let Some([digest, ..]) = fields(line, "zero") {
-                self.zero = Some(digest.to_owned());
+                file.digests.extend(batch.blocks().zip(digests));
             }
         }
     }
 
-    /// The name and number of each block without a digest.
-    pub(super) fn unknown(&self) -> Vec<(&str, u64)> {
-        let blocks = self.files.iter().flat_map(|(name, file)| {
-            let numbers = file.blocks().filter(|number| !file.digests.contains_key(number));
-            numbers.map(|number| (name.as_str(), number))
-        });
-        blocks.collect()
+    /// The blocks without a digest.
+    pub(super) fn unknown(&self) -> Vec<Batch> {
+        let mut batches = Vec::new();
+        for (name, file) in &self.files {
+            for number in file.blocks().filter(|number| !file.digests.contains_key(number)) {
+                Batch::add(&mut batches, name, number, file.size);
+            }
+        }
+        batches
     }
 
     /// What `copy` lacks. A file grows by zeros, so most of a new segment of the log is not sent.
@@ -113,7 +116,7 @@ impl Contents {
                     None => self.zero.as_ref(),
                 };
                 if has.is_none() || has != file.digests.get(&number) {
-                    delta.add(name, number * BLOCK, BLOCK.min(file.size - number * BLOCK));
+                    Batch::add(&mut delta.batches, name, number, file.size);
                 }
             }
         }
@@ -129,10 +132,11 @@ impl Contents {
             file.digests.retain(|number, _| *number < whole);
             file.size = *size;
         }
-        for Piece { name, offset, length } in &delta.pieces {
-            let Some(file) = self.files.get_mut(name) else { continue };
-            file.digests
-                .retain(|number, _| !(*offset..offset + length).contains(&(number * BLOCK)));
+        for batch in &delta.batches {
+            let Some(file) = self.files.get_mut(&batch.name) else { continue };
+            for number in batch.blocks() {
+                file.digests.remove(&number);
+            }
         }
     }
 
@@ -170,26 +174,6 @@ impl Contents {
 impl File {
     fn blocks(&self) -> std::ops::Range<u64> {
         0..self.size.div_ceil(BLOCK)
-    }
-}
-
-impl Delta {
-    /// How many bytes travel.
-    pub(super) fn size(&self) -> u64 {
-        self.pieces.iter().map(|piece| piece.length).sum()
-    }
-
-    fn add(&mut self, name: &str, offset: u64, length: u64) {
-        match self.pieces.last_mut() {
-            Some(last)
-                if last.name == name
-                    && last.offset + last.length == offset
-                    && last.length < PIECE =>
-            {
-                last.length += length;
-            }
-            _ => self.pieces.push(Piece { name: name.to_owned(), offset, length }),
-        }
     }
 }
 

@@ -3,7 +3,8 @@
 use futures_util::future::try_join;
 
 use crate::finding::Finding;
-use crate::machines::transfer::contents::{BLOCK, Delta, Piece, Writer};
+use crate::machines::transfer::batch::Batch;
+use crate::machines::transfer::contents::{Delta, Writer};
 use crate::machines::transfer::progress::{Meter, Stage};
 use crate::machines::transfer::shell::Shell;
 use crate::machines::transfer::{End, Transfer};
@@ -23,50 +24,58 @@ impl Transfer<'_> {
         source.contents.list(&data, Writer::Etcd);
         target.contents.list(&copy, Writer::Transfer);
 
-        meter.begin(Stage::Comparing, source.unknown_size() + target.unknown_size());
-        let of_data = source.read_digests("use ''\ndigests", meter);
-        try_join(of_data, target.read_digests("use .partial\ndigests", meter)).await?;
+        let (of_data, of_copy) = (source.contents.unknown(), target.contents.unknown());
+        meter.begin(Stage::Comparing, Batch::total(&of_data) + Batch::total(&of_copy));
+        try_join(
+            source.read_digests("use ''\ndigests", &of_data, meter),
+            target.read_digests("use .partial\ndigests", &of_copy, meter),
+        )
+        .await?;
 
         let delta = source.contents.delta(&target.contents);
         if delta == Delta::default() {
             return Ok(0);
         }
         let mut receiver = target.start("receive")?;
-        meter.begin(Stage::Sending, delta.size());
+        meter.begin(Stage::Sending, Batch::total(&delta.batches));
         send(&delta, source.start("send")?, &mut receiver, meter).await?;
 
         target.contents.forget(&delta);
-        meter.begin(Stage::Verifying, target.unknown_size());
-        let lines = target.ask_for_digests(receiver, meter).await?;
+        let written = target.contents.unknown();
+        meter.begin(Stage::Verifying, Batch::total(&written));
+        let lines = ask_for_digests(receiver, &written, meter).await?;
         target.contents.list_after_writing(&lines);
-        target.contents.add_digests(&lines);
-        Ok(delta.size())
+        target.contents.add_digests(&written, &lines);
+        Ok(Batch::total(&delta.batches))
     }
 }
 
 impl End<'_> {
-    fn unknown_size(&self) -> u64 {
-        self.contents.unknown().iter().map(|_| BLOCK).sum()
-    }
-
-    async fn read_digests(&mut self, main: &'static str, meter: &Meter<'_>) -> Result<(), Finding> {
-        if self.unknown_size() > 0 {
-            let lines = self.ask_for_digests(self.start(main)?, meter).await?;
-            self.contents.add_digests(&lines);
+    async fn read_digests(
+        &mut self,
+        main: &'static str,
+        batches: &[Batch],
+        meter: &Meter<'_>,
+    ) -> Result<(), Finding> {
+        if !batches.is_empty() {
+            let lines = ask_for_digests(self.start(main)?, batches, meter).await?;
+            self.contents.add_digests(batches, &lines);
         }
         Ok(())
     }
+}
 
-    async fn ask_for_digests(
-        &self,
-        shell: Shell<'_>,
-        meter: &Meter<'_>,
-    ) -> Result<Vec<String>, Finding> {
-        let blocks = self.contents.unknown().into_iter();
-        let blocks: Vec<_> = blocks.map(|(name, number)| format!("{number} {name}\n")).collect();
-        let count = |line: &str| meter.add(if line.starts_with("block ") { BLOCK } else { 0 });
-        shell.answer(&blocks.concat(), count).await
-    }
+async fn ask_for_digests(
+    shell: Shell<'_>,
+    batches: &[Batch],
+    meter: &Meter<'_>,
+) -> Result<Vec<String>, Finding> {
+    let requests = batches.iter().enumerate().map(|(number, batch)| format!("{number} {batch}\n"));
+    let answered = |line: &str| {
+        batches.get(line.strip_prefix("batch ")?.split(' ').next()?.parse::<usize>().ok()?)
+    };
+    let count = |line: &str| meter.add(answered(line).map_or(0, Batch::size));
+    shell.answer(&requests.collect::<Vec<_>>().concat(), count).await
 }
 
 async fn send(
@@ -75,18 +84,18 @@ async fn send(
     receiver: &mut Shell<'_>,
     meter: &Meter<'_>,
 ) -> Result<(), Finding> {
-    let words = |Piece { name, offset, length }: &Piece| format!("{offset} {length} {name}\n");
-    sender.ask(&delta.pieces.iter().map(words).collect::<String>()).await?;
+    let requests: Vec<_> = delta.batches.iter().map(|batch| format!("{batch}\n")).collect();
+    sender.ask(&requests.concat()).await?;
     for name in &delta.removed {
-        receiver.write(format!("remove 0 0 {name}\n").as_bytes()).await?;
+        receiver.write(format!("remove 0 {name}\n").as_bytes()).await?;
     }
     for (name, size) in &delta.resized {
-        receiver.write(format!("resize 0 {size} {name}\n").as_bytes()).await?;
+        receiver.write(format!("resize {size} {name}\n").as_bytes()).await?;
     }
     let mut buffer = vec![0; BUFFER];
-    for piece in &delta.pieces {
-        receiver.write(format!("write {}", words(piece)).as_bytes()).await?;
-        let mut left = piece.length;
+    for batch in &delta.batches {
+        receiver.write(format!("write {batch}\n").as_bytes()).await?;
+        let mut left = batch.size();
         while left > 0 {
             let bytes = sender.read(&mut buffer, left).await?;
             receiver.write(bytes).await?;

@@ -74,52 +74,77 @@ list_copy() {
   list
 }
 
-# Prints the digest of each block that is asked for as "NUMBER NAME", on up to eight cores. A block that cannot
-# be read has a digest too, and fails when it is sent.
+# Prints the digests of the blocks of each batch "NUMBER OFFSET:LENGTH,... NAME", on up to four cores. No program
+# hashes a part of a file, and a process for each block would be slow. So a batch becomes files, in memory.
 digests() {
-  blocks=$(timeout 120 cat <&4)
-  workers=$(nproc)
-  [ "$workers" -le 8 ] || workers=8
-  for worker in $(seq "$workers"); do
-    printf '%s\n' "$blocks" | sed -n "$worker~${workers}p" | while read -r number name; do
-      [ -n "$name" ] || continue
-      find_file "$name"
-      digest=$(dd if="$file" bs="$BLOCK" skip="$number" count=1 iflag=fullblock status=none | b2sum -l 128)
-      printf 'block %s %s %s\n' "${digest%% *}" "$number" "$name"
-    done &
-  done
+  batches=$(timeout 120 cat <&4)
+  scratch=$(mktemp -d /dev/shm/etcdplan.XXXXXXXX)
+  trap 'rm -rf "$scratch"' EXIT
+  trap exit HUP PIPE TERM
   echo "zero $(head -c "$BLOCK" /dev/zero | b2sum -l 128)"
-  wait
+  workers=$(nproc) jobs=
+  [ "$workers" -le 4 ] || workers=4
+  for worker in $(seq "$workers"); do
+    printf '%s\n' "$batches" | sed -n "$worker~${workers}p" | hash_batches "$scratch/$worker" &
+    jobs="$jobs $!"
+  done
+  for job in $jobs; do wait "$job"; done
 }
 
-# Prints each piece that is asked for as "OFFSET LENGTH NAME". While etcd runs, a file may be shorter by now, or
-# gone. Zeros then keep the stream in step.
-send() {
-  use ''
-  pieces=$(cat <&4)
-  printf '%s\n' "$pieces" | while read -r offset length name; do
+# A batch that cannot be read has too few digests, and fails when it is sent.
+hash_batches() {
+  while read -r number ranges name; do
     [ -n "$name" ] || continue
     find_file "$name"
-    there=$(($(stat -L -c %s "$file" 2>/dev/null || echo 0) - offset))
-    [ "$there" -le "$length" ] || there=$length
-    [ "$there" -ge 0 ] || there=0
-    [ "$there" = 0 ] || dd if="$file" bs=1M skip="$offset" count="$there" iflag=skip_bytes,count_bytes status=none
-    [ "$there" = "$length" ] || head -c $((length - there)) /dev/zero
+    mkdir "$1"
+    IFS=,
+    for range in $ranges; do
+      dd if="$file" bs="$BLOCK" skip="${range%:*}" count=$(((${range#*:} + BLOCK - 1) / BLOCK)) \
+        iflag=skip_bytes,fullblock conv=sync status=none 2>/dev/null || true
+    done | split -b "$BLOCK" -a 2 - "$1/"
+    unset IFS
+    hashed=$(cd "$1" && b2sum -l 128 -- * 2>/dev/null) || hashed=
+    rm -r "$1"
+    # shellcheck disable=SC2086 # one line
+    { flock 8 && echo batch "$number" $hashed; } 8<"$scratch"
   done
 }
 
-# Follows requests of the form "WHAT OFFSET LENGTH NAME", and then reads back. The timeouts free the host's lock
+# Prints the bytes of each batch "OFFSET:LENGTH,... NAME". While etcd runs, a file may be gone by now, or replaced by
+# a shorter one. Zeros then keep the stream in step.
+send() {
+  use ''
+  batches=$(cat <&4)
+  printf '%s\n' "$batches" | while read -r ranges name; do
+    [ -n "$name" ] || continue
+    find_file "$name"
+    [ -e "$file" ] || file=/dev/null
+    exec 5<"$file"
+    size=$(stat -L -c %s /dev/fd/5)
+    IFS=,
+    for range in $ranges; do
+      offset=${range%:*} length=${range#*:}
+      there=$((size - offset > length ? length : size > offset ? size - offset : 0))
+      [ "$there" = 0 ] || dd if=/dev/fd/5 bs=256K skip="$offset" count="$there" iflag=skip_bytes,count_bytes status=none
+      [ "$there" = "$length" ] || head -c $((length - there)) /dev/zero
+    done
+    unset IFS
+  done
+}
+
+# Follows requests of the form "WHAT SIZE-OR-RANGES NAME", and then reads back. The timeouts free the host's lock
 # if etcdplan's machine has gone without a word.
+# shellcheck disable=SC2016 # these are scripts for `timeout`
 receive() {
   lock_host
   use .partial
   is_as_listed
   umask 077
   while true; do
-    # shellcheck disable=SC2016 # `read` takes no byte of the data that follows
+    # `read` takes no byte of the data that follows.
     request=$(timeout 120 sh -c 'read -r line && printf %s "$line"' <&4) ||
       fail "the data has stopped coming" "run the same command again"
-    read -r what offset length name <<END
+    read -r what how name <<END
 $request
 END
     find_file "$name"
@@ -127,13 +152,15 @@ END
     remove) rm -f "$file" ;;
     resize)
       mkdir -p "${file%/*}"
-      truncate -s "$length" "$file"
+      truncate -s "$how" "$file"
       # etcd reserves the room for its log, so that a full disk tears no entry.
-      case $name in *.wal) fallocate -l "$length" "$file" 2>/dev/null || true ;; esac
+      case $name in *.wal) fallocate -l "$how" "$file" 2>/dev/null || true ;; esac
       ;;
     write)
-      timeout 120 dd of="$file" bs=1M seek="$offset" count="$length" iflag=fullblock,count_bytes oflag=seek_bytes \
-        conv=notrunc status=none <&4 || fail "cannot write $file" "make room there, and run the same command again"
+      timeout 120 sh -ec 'IFS=,; for range in $2; do
+        dd of="$1" bs=256K seek="${range%:*}" count="${range#*:}" iflag=fullblock,count_bytes oflag=seek_bytes \
+          conv=notrunc status=none
+      done' sh "$file" "$how" <&4 || fail "cannot write $file" "make room there, and run the same command again"
       ;;
     *) break ;;
     esac

@@ -4,11 +4,12 @@ use super::*;
 fn contents(files: &[&str]) -> Contents {
     let mut contents = Contents::default();
     contents.list(&listing(files, 100), Writer::Etcd);
-    let blocks = files.iter().flat_map(|file| {
-        let (name, blocks) = file.split_once(' ').unwrap();
-        blocks.char_indices().map(move |(number, digest)| format!("block {digest} {number} {name}"))
+    let lines = files.iter().enumerate().map(|(number, file)| {
+        let digests = file.split_once(' ').unwrap().1.bytes().map(|it| format!("{it:x} aa"));
+        format!("batch {number} {}", digests.collect::<Vec<_>>().join(" "))
     });
-    contents.add_digests(&blocks.chain(["zero 0  -".to_owned()]).collect::<Vec<_>>());
+    let lines: Vec<_> = lines.chain(["zero 30  -".to_owned()]).collect();
+    contents.add_digests(&contents.unknown(), &lines);
     contents
 }
 
@@ -21,8 +22,8 @@ fn listing(files: &[&str], now: u64) -> Vec<String> {
     lines.chain([format!("time {now}")]).collect()
 }
 
-fn pieces(delta: &Delta) -> Vec<(&str, u64, u64)> {
-    delta.pieces.iter().map(|it| (&*it.name, it.offset / BLOCK, it.length / BLOCK)).collect()
+fn blocks(batches: &[Batch]) -> Vec<(&str, u64)> {
+    batches.iter().flat_map(|it| it.blocks().map(|number| (&*it.name, number))).collect()
 }
 
 #[test]
@@ -31,10 +32,11 @@ fn only_blocks_that_differ_are_sent_and_all_that_change_are_read_back() {
     let mut copy = contents(&["db abcde", "purged p"]);
     let delta = data.delta(&copy);
     assert_eq!(delta.removed, ["purged"]);
-    assert_eq!(pieces(&delta), [("db", 1, 3), ("db", 5, 1), ("new", 0, 1)]);
+    assert_eq!(blocks(&delta.batches), [("db", 1), ("db", 2), ("db", 3), ("db", 5), ("new", 0)]);
+    assert_eq!(delta.batches[0].to_string(), "32768:98304,163840:32768 db");
     copy.forget(&delta);
     let read = [("db", 1), ("db", 2), ("db", 3), ("db", 5), ("new", 0), ("new", 1), ("new", 2)];
-    assert_eq!(copy.unknown(), read);
+    assert_eq!(blocks(&copy.unknown()), read);
 }
 
 #[test]
@@ -44,7 +46,10 @@ fn a_file_is_read_again_if_a_write_could_have_kept_its_time() {
     data.list(&listing(&files, 11), Writer::Etcd);
     assert_eq!(data.unknown(), []);
     data.list(&listing(&files, 100), Writer::Etcd);
-    assert_eq!(data.unknown(), [("db", 0), ("db", 1)]);
+    assert_eq!(blocks(&data.unknown()), [("db", 0), ("db", 1)]);
+    // One of the two blocks could not be read.
+    data.add_digests(&data.unknown(), &["batch 0 61 aa".to_owned()]);
+    assert_eq!(blocks(&data.unknown()), [("db", 0), ("db", 1)]);
 }
 
 #[test]

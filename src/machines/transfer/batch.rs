@@ -1,0 +1,52 @@
+//! Blocks that a host reads or writes for one request.
+
+use std::fmt;
+use std::ops::Range;
+
+use crate::machines::transfer::contents::BLOCK;
+
+/// A host keeps a batch in memory to hash it, and waits two minutes to receive one.
+const MOST_BYTES: u64 = 256 * BLOCK;
+
+/// Some blocks of one file. It reads `OFFSET:LENGTH,OFFSET:LENGTH NAME`.
+#[derive(Debug, PartialEq)]
+pub(super) struct Batch {
+    pub name: String,
+    /// In bytes.
+    ranges: Vec<Range<u64>>,
+}
+
+impl Batch {
+    /// Adds a block of a file of this size to the last batch, or to a new one.
+    pub(super) fn add(batches: &mut Vec<Self>, name: &str, number: u64, size: u64) {
+        let block = number * BLOCK..size.min((number + 1) * BLOCK);
+        let open = batches.last_mut().filter(|last| last.name == name && last.size() < MOST_BYTES);
+        let Some(Self { ranges, .. }) = open else {
+            return batches.push(Self { name: name.to_owned(), ranges: Vec::from([block]) });
+        };
+        match ranges.last_mut() {
+            Some(last) if last.end == block.start => last.end = block.end,
+            _ => ranges.push(block),
+        }
+    }
+
+    /// The numbers of its blocks.
+    pub(super) fn blocks(&self) -> impl Iterator<Item = u64> {
+        self.ranges.iter().flat_map(|range| range.start / BLOCK..range.end.div_ceil(BLOCK))
+    }
+
+    pub(super) fn size(&self) -> u64 {
+        self.ranges.iter().map(|range| range.end - range.start).sum()
+    }
+
+    pub(super) fn total(batches: &[Self]) -> u64 {
+        batches.iter().map(Self::size).sum()
+    }
+}
+
+impl fmt::Display for Batch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ranges = self.ranges.iter().map(|it| format!("{}:{}", it.start, it.end - it.start));
+        write!(f, "{} {}", ranges.collect::<Vec<_>>().join(","), self.name)
+    }
+}
