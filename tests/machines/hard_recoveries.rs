@@ -54,7 +54,7 @@ fn a_second_recovery_finds_the_data_of_the_first(layout: &Layout) {
     run(1, "systemctl stop etcd");
     let recover = format!("recover -f {TOPOLOGY} --lost h2 --lost h3 -o again.json");
     etcdplan(&recover, 0).mentions(&["stop h2", "stop h3"]);
-    name_the_cluster(&Pace::Killed.apply("again.json", "", &[1, 2, 3]).all);
+    name_the_cluster(&Pace::Interrupted.apply("again.json", "", &[1, 2, 3]).all);
     assert_has(&["first", "second"]);
 }
 

@@ -72,14 +72,8 @@ const STORIES: &[Story] = &[
         by_name: &[STATIC_PODS],
     },
     Story {
-        name: "stopped-recoveries",
-        run: recovery::step_by_step,
-        by_default: &[],
-        by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
-    },
-    Story {
-        name: "killed-recoveries",
-        run: recovery::killed,
+        name: "interrupted-recoveries",
+        run: recovery::interrupted,
         by_default: &[],
         by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
     },

@@ -1,7 +1,8 @@
-//! Ways to take a plan to its end: at once, stopped after every step, or killed inside every step on a host.
-//! No run has the journal of the one before.
+//! Ways to take a saved plan to its end. No run has the journal of the one before.
 
 use std::fs;
+
+use serde_json::Value;
 
 use crate::bed::run;
 use crate::cuts::{next_trap, set_traps};
@@ -10,61 +11,71 @@ use crate::operator::{Output, Run, desk, etcdplan};
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Pace {
     AtOnce,
-    StepByStep,
-    /// At each call that changes a host, etcdplan and the script on that host are killed.
-    Killed,
+    /// It is stopped after every step. Before that, etcdplan and its script are killed inside each step on a host.
+    Interrupted,
 }
 
 impl Pace {
-    /// Applies a saved plan on these hosts, and returns the output of the last run.
+    /// Applies a plan on these hosts, and returns the output of the last run.
     pub(crate) fn apply(self, plan: &str, more: &str, hosts: &[usize]) -> Output {
         let line = format!("apply {plan} --yes {more}");
-        match self {
-            Self::AtOnce => {}
-            Self::StepByStep => {
-                let saved = fs::read(desk().join(plan)).unwrap();
-                let saved: serde_json::Value = serde_json::from_slice(&saved).unwrap();
-                let steps = saved["summary"]["steps"].as_u64().unwrap();
-                for step in 1..steps {
-                    forget_journal();
-                    etcdplan(&format!("{line} --until {step}"), 0);
-                }
-                println!("== {plan} was stopped {} times", steps - 1);
-            }
-            Self::Killed => return kill_everywhere(&line, hosts),
+        if self == Self::Interrupted {
+            interrupt(plan, &line, hosts);
         }
         forget_journal();
         etcdplan(&line, 0)
     }
 }
 
-/// Repeats a command until it is killed no more.
-pub(crate) fn kill_everywhere(line: &str, hosts: &[usize]) -> Output {
+fn interrupt(plan: &str, line: &str, hosts: &[usize]) {
+    let saved: Value = serde_json::from_slice(&fs::read(desk().join(plan)).unwrap()).unwrap();
+    let steps = saved["steps"].as_array().unwrap();
     for host in hosts {
         set_traps(*host);
+        run(*host, "cd /usr/local/sbin; rm base64 sync");
     }
-    // A killed run would hold the cluster's lock for 15 s.
-    let line = format!("{line} --lock none");
     let mut kills = 0;
-    loop {
-        forget_journal();
-        let mut apply = Run::start(&line);
-        let Some((host, session)) = next_trap(&mut apply, hosts) else {
-            for host in hosts {
-                run(*host, "cd /usr/local/sbin; rm -f base64 sync mv systemctl");
-            }
-            assert!(kills > 0, "no call was trapped");
-            println!("== `{line}` was killed {kills} times");
-            return apply.finish().expect(0);
-        };
-        apply.kill();
-        let tree = "tree() { for child in $(pgrep -P $1); do tree $child; done; echo $1; }";
-        run(host, &format!("{tree}; kill -KILL $(tree {session}) || true"));
-        for host in hosts {
-            run(*host, "rm -f /run/trapped");
+    for step in steps {
+        // A killed run would hold the cluster's lock for 15 s.
+        let line = format!("{line} --lock none --until {}", step["id"]);
+        if let Some(output) = run_once(&line, hosts, step["by"] == "driver") {
+            output.expect(0);
+        } else {
+            kills += 1;
+            run_once(&line, hosts, false).unwrap().expect(0);
         }
-        kills += 1;
     }
+    for host in hosts {
+        run(*host, "cd /usr/local/sbin; rm mv systemctl");
+    }
+    let on_hosts = steps.iter().filter(|step| step["by"] == "driver").count();
+    println!(
+        "== {plan}: stopped after {} steps, killed in {kills} of {on_hosts} on hosts",
+        steps.len()
+    );
+    assert!(kills > 0, "no call was trapped");
+}
+
+/// If it `kills`, that happens before the first call that renames a file, or starts or stops a unit, and that no
+/// earlier run has made. `None`: it was killed.
+fn run_once(line: &str, hosts: &[usize], kills: bool) -> Option<Output> {
+    forget_journal();
+    let mut apply = Run::start(line);
+    while let Some((host, session)) = next_trap(&mut apply, hosts) {
+        let call = run(host, "cat /run/trapped");
+        let is_decisive = [" mv ", " stop ", "start "].iter().any(|word| call.contains(word));
+        let is_killed = kills && is_decisive && !call.contains(".part");
+        if is_killed {
+            apply.kill();
+            let tree = "tree() { for child in $(pgrep -P $1); do tree $child; done; echo $1; }";
+            run(host, &format!("{tree}; kill -KILL $(tree {session}) || true"));
+        }
+        run(host, "rm /run/trapped");
+        if is_killed {
+            return None;
+        }
+    }
+    Some(apply.finish())
 }
 
 fn forget_journal() {

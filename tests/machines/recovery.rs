@@ -7,7 +7,7 @@ use crate::bed::{self, address, cut, run, wait_for};
 use crate::cluster::{await_health, endpoint, etcdctl, processes, voters};
 use crate::layouts::{Layout, Syntax};
 use crate::operator::{self, TOPOLOGY, apply, assert_no_changes, desk, edit, etcdplan, plan};
-use crate::pace::{Pace, kill_everywhere};
+use crate::pace::Pace;
 
 /// The members after the first recovery.
 const HOSTS: [usize; 3] = [1, 4, 5];
@@ -16,12 +16,8 @@ pub(crate) fn at_once(layout: &Layout) {
     story(layout, Pace::AtOnce);
 }
 
-pub(crate) fn step_by_step(layout: &Layout) {
-    story(layout, Pace::StepByStep);
-}
-
-pub(crate) fn killed(layout: &Layout) {
-    story(layout, Pace::Killed);
+pub(crate) fn interrupted(layout: &Layout) {
+    story(layout, Pace::Interrupted);
 }
 
 fn story(layout: &Layout, pace: Pace) {
@@ -128,16 +124,12 @@ fn a_cluster_is_made(layout: &Layout, pace: Pace) {
             apply("--bootstrap --until 2", 0);
             apply("--bootstrap", 0)
         }
-        Pace::StepByStep => pace.apply("new.json", "", &HOSTS),
-        Pace::Killed => kill_everywhere(&format!("apply -f {TOPOLOGY} --yes --bootstrap"), &HOSTS),
+        Pace::Interrupted => pace.apply("new.json", "", &HOSTS),
     };
     apply("--bootstrap", 0).mentions(&["No changes."]);
     name_the_cluster(&made.all);
-    if pace != Pace::Killed {
-        let state = layout.syntax.spell("initial-cluster-state");
-        let text = layout.settings(1).text;
-        assert!(text.lines().any(|it| it.contains(&state) && it.contains("existing")), "{text}");
-    }
+    let (state, text) = (layout.syntax.spell("initial-cluster-state"), layout.settings(1).text);
+    assert!(text.lines().any(|it| it.contains(&state) && it.contains("existing")), "{text}");
     put("new");
     assert_has(&["new"]);
 }
