@@ -86,7 +86,7 @@ pub(crate) fn of_a_move(layout: &Layout) {
     let writers = Writers::start();
     let log = moves::give_the_log_a_directory(layout, 3);
     operator::adopt();
-    for (hosts, cut) in [([3, 4], Cut::Program), ([4, 5], Cut::Connection), ([5, 3], Cut::Power)] {
+    for (hosts, cut) in [([3, 4], Cut::Power), ([4, 5], Cut::Connection), ([5, 3], Cut::Program)] {
         moves::send(3, hosts[1]);
         move_with_cuts(layout, "", hosts, cut, &log);
     }
