@@ -16,11 +16,12 @@
 
 use std::process::{Command, Stdio};
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{env, fs, iter};
 
 use etcd_client::{Client, Txn, TxnOp};
 use support::{Program, Servers};
+use tokio::time::Instant;
 
 /// A name, and a shell command that runs in the folder of the server. It must end with `exec`.
 type Task = (&'static str, &'static str);
@@ -59,9 +60,13 @@ fn main() {
         let compare = |servers: &Servers, task| {
             programs.split(':').for_each(|program| measure(servers, program, task));
         };
-        WHILE_IT_RUNS.into_iter().for_each(|task| compare(&servers, task));
+        for task in WHILE_IT_RUNS {
+            compare(&servers, task);
+        }
         servers.kill(1);
-        AFTER_A_CRASH.into_iter().for_each(|task| compare(&servers, task));
+        for task in AFTER_A_CRASH {
+            compare(&servers, task);
+        }
         measure(&servers, "etcdutl", BY_HAND);
     }
 }

@@ -28,7 +28,7 @@ impl Machines {
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
         if matches!(job.task, HostTask::MoveData { .. }) {
-            return self.move_data(job, &mut |_| {}).await.map(say);
+            return Box::pin(self.move_data(job, &mut |_| {})).await.map(say);
         }
         self.perform_once(ssh, job, say).await?;
         if !job.begins_a_cluster() {

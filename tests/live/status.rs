@@ -77,7 +77,9 @@ fn silence_may_be_a_lost_quorum() {
     let servers = Servers::start(&Program::all()[0], 3, None, &[]);
     let mut stage = Stage { servers, folder: TempDir::new().unwrap() };
     stage.write("m1 m2 m3");
-    [2, 3].into_iter().for_each(|i| stage.servers.freeze(i));
+    for i in [2, 3] {
+        stage.servers.freeze(i);
+    }
     let says_so = |stage: &Stage, command: &str| {
         let output = stage.command(&format!("{command} -f test.yaml")).output().unwrap();
         let told = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();

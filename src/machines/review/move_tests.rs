@@ -57,7 +57,9 @@ fn data_that_an_earlier_run_has_moved_is_in_nobodys_way() {
 fn a_dead_member_moves_if_its_data_was_seen_and_the_others_have_a_quorum() {
     let is_refused = |dead: &[usize], state| {
         let mut bed = bed();
-        dead.iter().for_each(|number| bed.live.members[number - 1].health = Health::Dead);
+        for number in dead {
+            bed.live.members[number - 1].health = Health::Dead;
+        }
         bed.host(3).data.state = state;
         let mut recording = Recording::from(bed.live);
         recording.evidence.hosts = Some(bed.hosts);
