@@ -39,14 +39,14 @@ head -c 1048576 /dev/urandom >value
 for key in $(seq "$ETCDPLAN_BENCH_MIB"); do ctl put "key$key" <value; done
 "#;
 
-const BY_HAND: &str = r#"ssh -F ssh/config 10.77.0.11 sudo sh -e <<'END'
+const BY_HAND: &str = r"ssh -F ssh/config 10.77.0.11 sudo sh -e <<'END'
 systemctl stop etcd
 cd /var/lib/etcd/default
 etcdutl snapshot restore member/snap/db --skip-hash-check --data-dir new --name h1 \
   --initial-cluster h1=https://10.77.0.11:2380 --initial-advertise-peer-urls https://10.77.0.11:2380
 mv member old && mv new/member . && chown -R etcd: member
 systemctl start etcd
-END"#;
+END";
 
 fn main() {
     if env::var_os(MIB).is_some() {
