@@ -20,6 +20,8 @@ pub(crate) const INTERRUPTED: &str = "E0430";
 pub(crate) const STOPPED_AS_ASKED: &str = "E0431";
 /// Members may still have a quorum, so the cluster must not be taken for lost.
 pub(crate) const MAY_HAVE_QUORUM: &str = "E0480";
+/// The data of a member may be on both hosts, so its move can only go forward.
+pub(crate) const MOVE_HALF_DONE: &str = "E0533";
 /// `/metrics` shows another quota than the file has.
 pub(crate) const OTHER_QUOTA: &str = "W0344";
 /// A member's host shows other settings than the file has.

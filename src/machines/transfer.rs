@@ -23,7 +23,7 @@ use futures_util::future::try_join;
 
 use crate::action::HostTask;
 use crate::amount::Size;
-use crate::finding::Finding;
+use crate::finding::{Finding, code};
 use crate::hosts::{DataState, HostFacts};
 use crate::machines::script::{Host, Script, quote};
 use crate::machines::ssh::Ssh;
@@ -94,17 +94,19 @@ impl Machines {
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Text, Finding> {
         let mut transfer = self.transfer(job).await?;
-        let what = if transfer.target.has_data() && !transfer.source.has_data() {
+        let was_placed = transfer.target.has_data();
+        let what = if was_placed && !transfer.source.has_data() {
             "an earlier run has sent the data".to_owned()
         } else {
             let list = "lock_host\nkeep_down\nlist_source";
-            let sent = transfer.pass(list, &Meter::new(on_progress)).await?;
-            transfer.verify()?;
-            transfer.target.call("put_in_place").await?;
+            let sent = transfer.pass(list, &Meter::new(on_progress)).await;
+            let sent = sent.and_then(|sent| transfer.verify().map(|()| sent));
+            let sent = sent.map_err(|why| if was_placed { half_done(job, why) } else { why })?;
+            transfer.target.call("put_in_place").await.map_err(|why| half_done(job, why))?;
             let (sent, all) = (Size(sent), Size(transfer.source.contents.size()));
             format!("sent {sent} of {all} while {} was down", job.member)
         };
-        let said = transfer.source.call("leave").await?;
+        let said = transfer.source.call("leave").await.map_err(|why| half_done(job, why))?;
         let kept = said.iter().find_map(|line| line.strip_prefix("kept ")).unwrap_or_default();
         Ok(format!("{what}; `{}` keeps the old data in {kept}", transfer.source.host()).into())
     }
@@ -165,8 +167,9 @@ impl<'a> End<'a> {
 
     /// Starts functions of `transfer.sh`.
     fn start(&self, main: &'static str) -> Result<Shell<'a>, Finding> {
-        let script = Script::of_transfer(&self.job, &Host::probed(&self.job, &self.facts), main);
-        let (owner, listing) = (quote(self.facts.supervisor.user()), self.contents.listing());
+        let host = Host::probed(&self.job, &self.facts);
+        let script = Script::of_transfer(&self.job, &host, main);
+        let (owner, listing) = (quote(&host.owner.unwrap_or_default()), self.contents.listing());
         let text = format!("BLOCK={BLOCK} OWNER={owner} LISTING={listing}\nexec 4<&0\n{script}");
         Shell::start(self.ssh, self.host(), &text, cannot_copy(&self.job))
     }
@@ -180,4 +183,15 @@ impl<'a> End<'a> {
 fn cannot_copy(job: &Job) -> Finding {
     let (member, host) = (&job.member, &job.place().host);
     Finding::error("E0530", format!("the copy of the data of {member} has failed on `{host}`"))
+}
+
+/// The new host may have the member's data, so a start on the old one could be a second process with its id.
+fn half_done(job: &Job, why: Finding) -> Finding {
+    let (member, host) = (&job.member, &job.place().host);
+    Finding::error(
+        code::MOVE_HALF_DONE,
+        format!("{member} stays down: its data may be in place on `{host}`"),
+    )
+    .details([why.message].into_iter().chain(why.details))
+    .help("fix that, and run the same command again")
 }

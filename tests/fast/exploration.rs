@@ -656,3 +656,18 @@ promote m2 takes effect late: voters=(m1* m2!)
 we took the quorum";
     assert!(story.unwrap_err().ends_with(expected));
 }
+
+/// A start on the old host could be a second process with the member's id.
+#[test]
+fn a_move_whose_data_may_be_in_place_only_goes_forward() {
+    let plan = inputs("voters=(m1* m2 m3)", "m1 m2@12/copy m3").document();
+    let mut state = State::new(&plan, 0);
+    let Next::Act(stop) = state.look() else { panic!() };
+    let answer = state.act(&stop, None);
+    state.on_line(&stop, answer);
+    let Next::Act(copy) = state.look() else { panic!() };
+    assert!(copy.kind.moves_data());
+    state.on_line(&copy, Err(Finding::error("E0533", "m2 stays down")));
+    assert!(matches!(state.look(), Next::End(Err(_))));
+    assert_eq!(state.finish(), Ok(()));
+}

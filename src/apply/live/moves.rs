@@ -31,7 +31,9 @@ impl<O: Operator + Send> Live<'_, O> {
         let mut on_progress = |progress: &CopyProgress| self.operator.show_copy(progress);
         let copied = tokio::select! {
             copied = Box::pin(self.access.machines.copy_ahead(&job, &mut on_progress)) => copied,
-            Ok(_) = self.access.interrupts.wait_for(|interrupts| *interrupts > 0) => return Ok(true),
+            Ok(_) = self.access.interrupts.wait_for(|interrupts| *interrupts > 0) => {
+                return Err(Finding::error(code::INTERRUPTED, "interrupted"));
+            }
         };
         let aftermath = format!("{member} runs where it was; the next run continues the copy");
         self.tell(&copied.map_err(|failed| failed.detail(aftermath))?).map(|()| true)
@@ -84,9 +86,12 @@ impl<O: Operator + Send> Live<'_, O> {
 
     fn moves_only_voter(&self) -> bool {
         let plan = self.known.plan;
-        let mut voters = plan.base.voters();
-        let only = voters.next().filter(|_| voters.next().is_none());
-        only.is_some_and(|voter| plan.streamed_move(&plan.name(voter)).is_some())
+        let mut stages = plan.steps.iter().zip(&plan.stages);
+        stages.any(|(step, before)| {
+            step.action.kind.moves_data()
+                && before.voters().map(|(name, _)| name).eq([&step.action.member])
+                && plan.streamed_move(&step.action.member).is_some()
+        })
     }
 
     fn tell(&mut self, line: &Text) -> Result<(), Finding> {

@@ -3,7 +3,7 @@
 
 use crate::action::{Action, HostTask, Kind, MemberCall};
 use crate::apply::run::Run;
-use crate::finding::Finding;
+use crate::finding::{Finding, code};
 use crate::member::Health;
 use crate::model::ClusterModel;
 use crate::plan::Step;
@@ -19,7 +19,9 @@ impl Run<'_> {
     pub(super) fn go_on_without(&mut self, why: &Finding) -> bool {
         let Some(step) = self.current() else { return false };
         // A move that has not definitely failed may still take effect.
-        let is_put_back = step.action.kind.moves_data() && matches!(self.turn.answer, Some(Err(_)));
+        let has_failed =
+            matches!(&self.turn.answer, Some(Err(it)) if it.code != code::MOVE_HALF_DONE);
+        let is_put_back = step.action.kind.moves_data() && has_failed;
         let goes_on = is_put_back || self.is_cleaning_up();
         if !goes_on || self.failed.contains_key(&step.id) {
             return false;

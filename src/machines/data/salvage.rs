@@ -122,7 +122,7 @@ impl Replay<'_> {
     /// before it handles signals, so it may die instead. The next run then applies them again.
     pub(super) async fn apply_log(&self, own: &ListedMember) -> Result<(), Finding> {
         for pause in [0, 200, 2000].map(Duration::from_millis) {
-            if self.run_etcd(own, pause).await?.contains("shutting down") {
+            if self.run_etcd(own, pause).await? {
                 return Ok(());
             }
         }
@@ -132,8 +132,8 @@ impl Replay<'_> {
             .help("name the etcd that wrote the data: `--etcd PROGRAM`"))
     }
 
-    /// Runs etcd until it serves, stops it after a pause, and returns what it has logged.
-    async fn run_etcd(&self, own: &ListedMember, pause: Duration) -> Result<String, Finding> {
+    /// Runs etcd until it serves, stops it after a pause, and returns whether it has shut down in order.
+    async fn run_etcd(&self, own: &ListedMember, pause: Duration) -> Result<bool, Finding> {
         let Self { etcd, data_dir, .. } = self;
         let failed = |error: io::Error| {
             Finding::error("E0491", format!("cannot run `{}`: {error}", etcd.display()))
@@ -178,8 +178,11 @@ impl Replay<'_> {
         }
         sleep(pause).await;
         drop(input);
-        shell.wait().await.map_err(failed)?;
-        Ok(String::from_utf8_lossy(&fs::read(&log).map_err(failed)?).into_owned())
+        // etcd logs the signal before its last commit, and after that ends itself with the same signal.
+        let status = shell.wait().await.map_err(failed)?;
+        let said = fs::read(&log).map_err(failed)?;
+        Ok(matches!(status.code(), Some(0 | 143))
+            && String::from_utf8_lossy(&said).contains("shutting down"))
     }
 
     /// etcd writes its name and client URLs into the member list, so it gets the member's own.

@@ -8,6 +8,9 @@ if [ "$IS_DISABLED" = no ]; then
   # Ask first: a unit that is disabled no longer shows that it was in use.
   doubt=$(doubts | sed -n 1p)
   [ -z "$doubt" ] || [ "$(data)" = "no data" ] || (supervisor_is_known) 2>&1 || true
+  # Only a separate log may be left, and the note needs its folder.
+  [ -e "$DATA_DIR/member" ] || [ "$(data)" = "no data" ] ||
+    { mkdir -p "$DATA_DIR/member" && chown --reference="$DATA_DIR" "$DATA_DIR/member"; } || true
   # After a power cut between here and the note below, nothing would show any more that the unit was all.
   if [ -z "$doubt" ] && [ ! -e "$DATA_DIR/$CONFIRMED" ] && touch "$DATA_DIR/$CONFIRMED" 2>/dev/null; then
     trap 'rm -f "$DATA_DIR/$CONFIRMED"' EXIT
@@ -15,9 +18,6 @@ if [ "$IS_DISABLED" = no ]; then
   disable_supervisor
   trap - EXIT
   if [ -z "$doubt" ]; then note=$CONFIRMED; else note=$DOUBTED; fi
-  # Only a separate log may be left, and the note needs its folder.
-  [ -e "$DATA_DIR/member" ] || [ "$(data)" = "no data" ] ||
-    { mkdir -p "$DATA_DIR/member" && chown --reference="$DATA_DIR" "$DATA_DIR/member"; } || true
   # A full or broken disk must not keep etcd running.
   [ ! -e "$DATA_DIR/member" ] || printf %s "$doubt" >"$DATA_DIR/$note" || echo "cannot write $DATA_DIR/$note"
 fi

@@ -4,6 +4,7 @@
 use crate::finding::Finding;
 use crate::machines::transfer::shell::Shell;
 use crate::machines::{Job, Machines};
+use crate::observation::LiveMember;
 use crate::recording::Recording;
 use crate::text::sha256;
 use crate::topology::{DataPolicy, MemberSpec};
@@ -43,7 +44,10 @@ impl Machines {
         };
         let last = Recording::from_json(&text)?;
         let base = last.evidence.intent.as_ref().map(|intent| &intent.base);
-        let Some(voter) = base.and_then(|base| base.voters().next()) else { return Ok(None) };
+        let is_left = |voter: &&LiveMember| last.live.member(voter.id).is_some();
+        let Some(voter) = base.and_then(|base| base.voters().find(is_left)) else {
+            return Ok(None);
+        };
         // A member that runs there may well serve others than us.
         let start = Job::start(entry.name.clone(), self.topology.place_of(voter));
         let job = Job { live: Some(voter.clone()), ..start };

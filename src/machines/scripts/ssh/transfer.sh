@@ -51,7 +51,8 @@ can_be_moved() {
   "$own"/*) fail "$WAL_DIR is inside $own" "give the log a directory outside of it: host.walDir" ;;
   esac
   for renamed in "$DATA_DIR/member" ${WAL_DIR:+"$WAL_DIR"}; do
-    [ ! -e "$renamed" ] || [ "$(stat -c %d "$renamed")" = "$(stat -c %d "$(dirname "$renamed")")" ] ||
+    [ ! -e "$renamed" ] ||
+      { [ "$(stat -c %d "$renamed")" = "$(stat -c %d "$(dirname "$renamed")")" ] && ! mountpoint -q "$renamed"; } ||
       fail "$renamed is a mount point, and cannot be renamed" "let the leader send the data instead: data: replace"
   done
 }
@@ -67,9 +68,10 @@ list_copy() {
   lock_host
   use .partial
   is_unused
-  install -d -m 700 -o "$OWNER" -g "$(id -g "$OWNER")" "$DATA_DIR"
+  # A pod may run as any user, who then has its directory.
+  [ -z "$OWNER" ] && [ -e "$DATA_DIR" ] || install -d -m 700 -o "${OWNER:-root}" -g "$(id -g "${OWNER:-root}")" "$DATA_DIR"
   [ -z "$WAL_DIR" ] || [ -e "$(dirname "$WAL_DIR")" ] ||
-    install -d -m 755 -o "$OWNER" -g "$(id -g "$OWNER")" "$(dirname "$WAL_DIR")"
+    { install -d -m 755 "$(dirname "$WAL_DIR")" && chown --reference="$DATA_DIR" "$(dirname "$WAL_DIR")"; }
   can_be_moved
   list
 }
@@ -178,8 +180,8 @@ put_in_place() {
   is_as_listed
   is_unused
   [ "$(data)" != "the data of another member" ] ||
-    fail "$DATA_DIR has the data of another member" "if nobody needs it: mv $DATA_DIR/member $DATA_DIR/member.old"
-  chown -R "$OWNER:$(id -g "$OWNER")" "$folder" "$log_folder"
+    fail "$DATA_DIR has the data of another member" "if nobody needs it, rename the folder member there"
+  chown -R --reference="$DATA_DIR" "$folder" "$log_folder"
   [ ! -e "$WAL_DIR" ] || rmdir "$WAL_DIR" 2>/dev/null || mv -T --backup=numbered "$WAL_DIR" "$WAL_DIR.old"
   [ ! -e "$DATA_DIR/member" ] || mv -T --backup=numbered "$DATA_DIR/member" "$DATA_DIR/member.old"
   mv -T "$folder" "$DATA_DIR/member"
