@@ -13,7 +13,8 @@ if [ "$IS_DISABLED" = no ]; then
     { mkdir -p "$DATA_DIR/member" && chown --reference="$DATA_DIR" "$DATA_DIR/member"; } || true
   # After a power cut between here and the note below, nothing would show any more that the unit was all.
   if [ -z "$doubt" ] && [ ! -e "$DATA_DIR/$CONFIRMED" ] && touch "$DATA_DIR/$CONFIRMED" 2>/dev/null; then
-    trap 'rm -f "$DATA_DIR/$CONFIRMED"' EXIT
+    withdraw() { rm -f "$DATA_DIR/$CONFIRMED"; }
+    trap withdraw EXIT
   fi
   disable_supervisor
   trap - EXIT
