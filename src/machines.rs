@@ -34,6 +34,7 @@ mod unpack;
 mod upload;
 mod wanted;
 
+use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -76,7 +77,7 @@ pub struct Machines {
     /// The settings that it has shown, or found in the plan. `None`: there was no such check.
     approved: Option<Vec<MemberChanges>>,
     stopped: Stopped,
-    uploads: Uploads,
+    uploads: AssertUnwindSafe<Uploads>,
     copies: Copies,
 }
 
@@ -105,7 +106,7 @@ impl Machines {
             gathered: Gathered::default(),
             approved: None,
             stopped: Stopped::default(),
-            uploads: Uploads::default(),
+            uploads: AssertUnwindSafe::default(),
             copies: Copies::default(),
         })
     }
