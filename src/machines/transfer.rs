@@ -23,7 +23,7 @@ use futures_util::future::try_join;
 
 use crate::action::HostTask;
 use crate::amount::Size;
-use crate::finding::{Finding, code};
+use crate::finding::{Finding, Severity, code};
 use crate::hosts::{DataState, HostFacts};
 use crate::machines::script::{Host, Script, quote};
 use crate::machines::ssh::Ssh;
@@ -102,7 +102,13 @@ impl Machines {
             let sent = transfer.pass(list, &Meter::new(on_progress)).await;
             let sent = sent.and_then(|sent| transfer.verify().map(|()| sent));
             let sent = sent.map_err(|why| if was_placed { half_done(job, why) } else { why })?;
-            transfer.target.call("put_in_place").await.map_err(|why| half_done(job, why))?;
+            if let Err(why) = transfer.target.call("put_in_place").await {
+                // After a lost connection, the script may still be at work.
+                let has_ended = why.severity != Severity::NotYet;
+                let now = self.probe(transfer.target.ssh, &transfer.target.job).await;
+                let is_empty = now.is_ok_and(|now| now.facts.data.state == DataState::Empty);
+                return Err(if has_ended && is_empty { why } else { half_done(job, why) });
+            }
             let (sent, all) = (Size(sent), Size(transfer.source.contents.size()));
             format!("sent {sent} of {all} while {} was down", job.member)
         };
