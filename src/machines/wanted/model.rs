@@ -38,7 +38,9 @@ impl<'a> ModelPeer<'a> {
         let mut peers: Vec<_> =
             named.filter_map(|it| peer(it.clone(), hosts.of_member(it.id))).collect();
         // A new cluster has no members, but some of its hosts may be set up.
-        if peers.is_empty() && !live.standing().has_quorum() {
+        let is_new =
+            !live.standing().has_quorum() || live.members.iter().all(|it| it.name.is_none());
+        if peers.is_empty() && is_new {
             let entries = topology.members.iter().zip(1..);
             peers.extend(entries.filter_map(|(it, id)| {
                 peer(as_member(it, MemberId(id)), hosts.of_entry(&it.name))
