@@ -148,7 +148,9 @@ fn list(survey: &Survey) -> Observation {
     let in_force = farthest.map(Disk::current_list).unwrap_or_default();
     match (&survey.live, &survey.backup) {
         (Some(live), _) if in_force.is_empty() => live.clone(),
-        (None, Some(backup)) if in_force.is_empty() => observed(&backup.members),
+        (None, Some(backup)) if in_force.is_empty() => {
+            observed(&one_at_each_address(&backup.members))
+        }
         _ => observed(in_force),
     }
 }
@@ -165,6 +167,17 @@ fn outside(
     let outside = others.flat_map(|other| other.members);
     let outside = outside.filter(|it| list.member(it.id).is_none() && !has_place(it));
     outside.map(|member| (member.id, member)).collect()
+}
+
+/// etcd 3.4 keeps the members of the lost cluster in a restored database, beside those that took their places.
+fn one_at_each_address(list: &[ListedMember]) -> Vec<ListedMember> {
+    let mut kept = Vec::<ListedMember>::new();
+    for member in list {
+        if !kept.iter().any(|other| other.peer_urls.shares_any(&member.peer_urls)) {
+            kept.push(member.clone());
+        }
+    }
+    kept
 }
 
 fn observed(list: &[ListedMember]) -> Observation {

@@ -99,9 +99,14 @@ fn a_backup_comes_onto_empty_machines(layout: &Layout, backup: &str, pace: Pace)
     empty(layout, 4, false);
     empty(layout, 5, true);
     plan("--bootstrap", 3).mentions(&["cluster.id", "etcdplan recover"]);
-    let lost = "--lost h1 --lost h4 --lost h5";
-    etcdplan(&format!("recover -f {TOPOLOGY} --backup {backup} {lost} -o empty.json"), 0);
-    name_the_cluster(&pace.apply("empty.json", "", &HOSTS).all);
+    let recover = format!("recover -f {TOPOLOGY} --backup {backup} -o empty.json");
+    // A backup of etcd 3.4 still lists the members of the first cluster.
+    let asked = etcdplan(&recover, 3).all;
+    let former = ["h2", "h3"].into_iter().filter(|name| asked.contains(&format!("--lost {name}")));
+    let flags =
+        |flag: &str| former.clone().flat_map(|name| [flag, name]).collect::<Vec<_>>().join(" ");
+    etcdplan(&format!("{recover} --lost h1 --lost h4 --lost h5 {}", flags("--lost")), 0);
+    name_the_cluster(&pace.apply("empty.json", &flags("--confirm-lost"), &HOSTS).all);
     assert_has(&["first", "second"]);
     let foreign = format!("find {} ! -user {} -print -quit", layout.data_dir, layout.user);
     assert_eq!(run(1, &foreign), "");
