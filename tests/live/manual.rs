@@ -12,6 +12,7 @@ const OPERATOR: &str = r#"
 unset CI
 trap 'command etcdplan sandbox down --dir "$XDG_STATE_HOME/sandbox" || :' EXIT
 watch() { "$@"; }
+aws() { gzip --test; }
 etcdplan() {
   case $* in
   apply*--yes) command etcdplan "$@" ;;
@@ -85,11 +86,12 @@ fn every_way_back_from_a_lost_quorum_is_planned() {
         "mkdir -p lib backups && ln -s $PWD/members/infra0/*/data lib/etcd",
         &blocks("examples/backup", "etcdplan").concat(),
         "mv backups/*-rev*.db backups/prod-eu-2026-11-24T115547Z.db",
+        &recovery("--allow-outage"),
         LOSE_TWO,
         &format!("{} || [ $? = 3 ]", recovery("etcdplan status").trim()),
         "pid=$(cat members/infra0/*/etcd.pid) && kill -KILL $pid",
         "while [ -e /proc/$pid/exe ]; do sleep 0.1; done",
-        &recovery("--backup"),
+        &recovery("infra2 --backup"),
         &recovery("--in-place"),
         &recovery("/var/lib/etcd"),
         "ANSWER=sandbox",
@@ -140,7 +142,7 @@ fn run(network: u8, program: &Program, script: &[&str]) -> String {
     let programs = [Path::new(env!("CARGO_BIN_EXE_etcdplan")), &program.path("etcd")];
     let path = programs.map(|it| it.parent().unwrap().to_owned());
     let path = path.into_iter().chain(["/usr/bin".into(), "/bin".into()]);
-    let ran = Command::new("sh")
+    let ran = Command::new("bash")
         .args(["-ec", &format!("exec 2>&1\n{OPERATOR}\n{script}")])
         .current_dir(folder.path())
         .env("PATH", env::join_paths(path).unwrap())
