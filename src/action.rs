@@ -8,6 +8,8 @@
 //! { "member": "m4", "kind": "start", "at": { "host": "10.0.0.4", "dataDir": "/var/lib/etcd" } }
 //! ```
 
+mod maintenance;
+
 use std::fmt;
 
 use schemars::JsonSchema;
@@ -17,6 +19,8 @@ use strum::IntoStaticStr;
 use crate::member::{ClusterId, MemberId, Name};
 use crate::url::Urls;
 use crate::version::Version;
+
+pub(crate) use maintenance::{AlarmKind, Maintenance};
 
 /// An operation and the member that it applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -154,9 +158,9 @@ pub enum Origin {
 }
 
 /// Maintenance of a member's database through etcd's API.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, IntoStaticStr, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
-#[strum(serialize_all = "camelCase")]
+// Match on `Maintenance`, which has more kinds.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(from = "Maintenance", into = "Maintenance")]
 pub enum Upkeep {
     /// Saves a verified copy of the database.
     Backup {
@@ -197,12 +201,14 @@ enum OnProcess {
     Starts,
     Stops,
     Restarts,
+    /// It runs on, and serves nothing.
+    Blocks,
 }
 
 impl Kind {
     /// Whether the member is unavailable during this action.
     pub const fn interrupts(&self) -> bool {
-        matches!(self.on_process(), OnProcess::Stops | OnProcess::Restarts)
+        matches!(self.on_process(), OnProcess::Stops | OnProcess::Restarts | OnProcess::Blocks)
     }
 
     /// Whether it starts a process.
@@ -220,7 +226,7 @@ impl Kind {
         matches!(self, Self::Host(HostTask::MoveData { .. }))
     }
 
-    /// Whether it removes, stops or restarts its member.
+    /// Whether it removes or interrupts its member.
     pub fn takes_down(&self) -> bool {
         self.interrupts() || *self == Self::Member(MemberCall::Remove)
     }
@@ -231,6 +237,7 @@ impl Kind {
             Self::Host(HostTask::Start { .. }) => OnProcess::Starts,
             Self::Host(HostTask::Stop { .. }) => OnProcess::Stops,
             Self::Host(HostTask::Restart { .. }) => OnProcess::Restarts,
+            Self::Upkeep(upkeep) if upkeep.interrupts() => OnProcess::Blocks,
             Self::Host(
                 HostTask::MoveData { .. }
                 | HostTask::Wipe { .. }
@@ -244,7 +251,7 @@ impl Kind {
                 | MemberCall::UpdatePeerUrls { .. }
                 | MemberCall::Remove,
             )
-            | Self::Upkeep(Upkeep::Backup { .. }) => OnProcess::Nothing,
+            | Self::Upkeep(_) => OnProcess::Nothing,
         }
     }
 }
@@ -257,6 +264,7 @@ impl Action {
             Kind::Member(MemberCall::Remove) => "removing",
             Kind::Host(HostTask::Restart { .. }) => "restarting",
             Kind::Host(HostTask::Stop { .. }) => "stopping",
+            other if other.defragments() => "defragmenting",
             other => other.into(),
         };
         format!("{verb} {}", self.member)

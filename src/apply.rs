@@ -1,6 +1,6 @@
 //! Performing a plan: look, decide, write to the journal, act, and look again.
 //!
-//! One loop performs every step: membership changes, host tasks, backups and quorum recovery. [`Run`] decides
+//! One loop performs every step: membership changes, host tasks, upkeep and quorum recovery. [`Run`] decides
 //! without doing any I/O; [`World`] does the rest, on real servers ([`live`]) or simulated ones.
 
 mod data_check;
@@ -12,6 +12,8 @@ pub mod restarts;
 #[doc(hidden)]
 pub mod resume;
 mod run;
+#[doc(hidden)]
+pub mod upkeep;
 
 use std::time::Duration;
 
@@ -58,6 +60,12 @@ pub trait World {
     #[doc(hidden)]
     fn trust(&self) -> Trust {
         Trust::default()
+    }
+
+    /// How far compacting and defragmenting have come, as of the last look.
+    #[doc(hidden)]
+    fn upkeep(&self) -> upkeep::Progress {
+        upkeep::Progress::default()
     }
 }
 
@@ -142,6 +150,7 @@ pub async fn apply_document(
         let look = world.look().await;
         let now = world.now();
         run.set_trust(world.trust());
+        run.set_upkeep(world.upkeep());
         let mut next = run.next(&look, now.saturating_sub(before));
         before = now;
         let standing = look.cluster.as_ref().ok().map(ClusterModel::standing);

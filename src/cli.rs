@@ -23,6 +23,7 @@ mod sandbox;
 mod show;
 mod status;
 mod validate;
+mod verify;
 
 use std::fs;
 use std::process::ExitCode;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::finding::Finding;
 use crate::json;
-use crate::member::{MemberId, Role};
+use crate::member::{Health, MemberId, Role};
 use crate::observation::{LiveMember, Observation};
 use crate::quorum::Standing;
 use crate::text::Text;
@@ -43,6 +43,55 @@ pub struct Divergence {
     pub(crate) groups: Vec<DataGroup>,
     /// The member that `--trust` names; default: the majority is trusted.
     pub(crate) trust: Option<MemberId>,
+}
+
+/// A comparison in which every voter was asked for its hash, whatever that costs.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Verification {
+    pub comparison: Comparison,
+    /// Absent unless at least two hashes cover the same revisions, and all of those are equal.
+    pub agreement: Option<Agreement>,
+    /// Whether etcd refused a hash to this user.
+    pub is_denied: bool,
+}
+
+/// Members that have the same keys and the same history up to a revision.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Agreement {
+    pub revision: u64,
+    pub members: BTreeSet<MemberId>,
+}
+
+impl Verification {
+    /// `verified: 3 of 3 members agree at revision 183204`, or why not.
+    pub(crate) fn verdict(&self, live: &Observation) -> String {
+        let Some(Agreement { revision, members }) = &self.agreement else {
+            return format!("not verified: {}", self.obstacle(live));
+        };
+        let others = live.members.iter().filter(|member| !members.contains(&member.id));
+        let others = others.map(|member| match (member.role, member.health) {
+            (Role::Learner, _) => format!("; {member} is a learner, which gives no hash"),
+            (Role::Voter, Health::Healthy) => format!("; {member} gave no hash at that revision"),
+            (Role::Voter, health) => format!("; {member} is {health}"),
+        });
+        let (agree, all, others) = (members.len(), live.members.len(), others.collect::<String>());
+        format!("verified: {agree} of {all} members agree at revision {revision}{others}")
+    }
+
+    fn obstacle(&self, live: &Observation) -> String {
+        let Comparison { groups, unchecked, .. } = &self.comparison;
+        if groups.len() > 1 {
+            "the members hold different data".to_owned()
+        } else if self.is_denied {
+            "etcd gives hashes only to a user with the role `root`".to_owned()
+        } else if !unchecked.is_empty() {
+            unchecked.iter().map(Text::as_str).collect::<Vec<_>>().join("; ")
+        } else if live.standing().healthy < 2 {
+            "a comparison needs two healthy voters".to_owned()
+        } else {
+            "in each attempt, the members were compacted to different revisions".to_owned()
+        }
+    }
 }
 
 impl Comparison {

@@ -15,6 +15,7 @@ mod last_apply;
 mod lock;
 mod login;
 mod look;
+mod maintenance;
 mod metrics;
 mod obstacle;
 mod v2;
@@ -35,6 +36,7 @@ use login::Login;
 use metrics::Metrics;
 
 use crate::amount::TimeSpan;
+use crate::databases::Databases;
 use crate::finding::Finding;
 use crate::member::MemberId;
 use crate::url::Url;
@@ -63,6 +65,8 @@ struct Known {
     /// The member endpoints from the last look: first the leader, which renews a lease without forwarding the
     /// request, then the healthy members.
     endpoints: Vec<Url>,
+    /// What the members said about their databases in the last look.
+    databases: Databases,
     /// Members that we removed, and their endpoints. A removed member panics if it gets a status request
     /// before its process exits (`IsLocalMemberLearner` in etcd's `membership/cluster.go`).
     removed: BTreeMap<MemberId, Url>,
@@ -120,16 +124,19 @@ impl Cluster {
         login.is_some_and(|login| login.is_logged_out())
     }
 
-    /// Sends a call to one member after the other until one answers.
+    /// Sends a call to one member after the other until it succeeds. Otherwise, what etcd has said counts more
+    /// than a member that is down.
     async fn ask_any<T, F>(&self, limit: Duration, call: impl Fn(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let mut answer = Err(Error::EndpointError("no member is known".to_owned()));
         for endpoint in self.endpoints() {
-            answer = self.ask(&endpoint, limit, &call).await;
-            if answer.is_ok() {
-                break;
+            let is_etcds = |error: &Error| words(error).starts_with("etcdserver: ");
+            match self.ask(&endpoint, limit, &call).await {
+                Ok(answer) => return Ok(answer),
+                Err(error) if !is_etcds(&error) && answer.as_ref().is_err_and(is_etcds) => {}
+                Err(error) => answer = Err(error),
             }
         }
         answer

@@ -44,7 +44,7 @@
 //! | [`sim`] | a cluster in memory, for tests and the model check |
 //! | [`bootstrap`] [`recovery`] [`plan`] [`diff`] | from differences to steps in a safe order |
 //! | [`safety`] [`model`] | the rule book, and the cluster as it judges it |
-//! | [`recording`] [`intent`] [`comparison`] | evidence beside an observation: what an apply began, whose data differs |
+//! | [`recording`] [`intent`] [`comparison`] [`databases`] | evidence beside an observation: what an apply began, whose data differs, how full it is |
 //! | `v2` | whether a cluster has keys of the v2 API, which backups lack |
 //! | `hosts` `secret` | what was seen on the hosts, and the values that stay out of every document |
 //! | `settings` | etcd's settings on a host: read and edited in units, files and manifests |
@@ -58,7 +58,7 @@
 //! |---|---|
 //! | a field of the topology file | `topology.rs`, and `topology/check.rs` to validate it |
 //! | a rule | one function in `safety/`, listed in `safety.rs` |
-//! | a kind of step | `action.rs`; the compiler then points to the model, the report and the run |
+//! | a kind of step | `action/maintenance.rs`; the compiler then points to the model, the report and the run |
 //! | a way to reach hosts | `DriverKind` in `topology.rs`, and `machines.rs` |
 //! | a place that settings are stored in | a reader and an editor in `settings/` |
 //! | a check of a host | one function in `machines/checks/`, listed in `checks.rs`; its evidence in `machines/probe/` |
@@ -75,6 +75,8 @@ pub mod bootstrap;
 pub mod cli;
 #[doc(hidden)]
 pub mod comparison;
+#[doc(hidden)]
+pub mod databases;
 pub mod diff;
 pub mod etcd;
 pub mod finding;

@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::action::{Action, HostTask, Kind, MemberCall, Upkeep};
+use crate::action::{Action, HostTask, Kind, Maintenance, MemberCall};
 use crate::finding::Finding;
 use crate::member::{ClusterId, Health, Name, Role};
 use crate::observation::{Disturbance, LiveMember, Observation};
@@ -88,7 +88,7 @@ impl ClusterModel {
         match &action.kind {
             Kind::Member(call) => next.change_members(member, call)?,
             Kind::Host(task) => next.change_host(member, task)?,
-            Kind::Upkeep(Upkeep::Backup { .. }) => next.has_backup = true,
+            Kind::Upkeep(upkeep) => next.maintain(member, &upkeep.clone().into())?,
         }
         Ok(next)
     }
@@ -174,6 +174,17 @@ impl ClusterModel {
             }
             // The new cluster already exists: its data is neither put aside nor restored again.
             HostTask::PutAside { .. } | HostTask::Restore { .. } => {}
+        }
+        Ok(())
+    }
+
+    /// The model has no sizes, so a run asks `apply/upkeep.rs` whether a database has shrunk.
+    fn maintain(&mut self, name: &Name, work: &Maintenance) -> Result<(), Finding> {
+        match work {
+            Maintenance::Backup { .. } => self.has_backup = true,
+            Maintenance::Compact { .. } => {}
+            Maintenance::Defragment { .. } => _ = self.listed(name)?,
+            Maintenance::Disarm { alarm } => drop(self.disturbances.remove(&(*alarm).into())),
         }
         Ok(())
     }

@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::action::AlarmKind;
 use crate::amount::Size;
 use crate::finding::{Finding, code};
 use crate::json;
@@ -336,15 +337,14 @@ impl Disturbance {
         match self {
             Self::NoSpace => Finding::refusal("E0330", "the cluster is out of space")
                 .detail("the NOSPACE alarm is active: etcd takes no writes")
-                .help("free space: `etcdctl compact REVISION`, then `etcdctl defrag --cluster`")
-                .help("then let it take writes again: `etcdctl alarm disarm`")
+                .help("free space: `etcdplan apply -f FILE --free-space`")
                 .help("to change members before that: `--allow-outage`"),
             Self::Corrupt => Finding::refusal("E0331", "members hold different data")
                 .detail("the CORRUPT alarm is active")
                 .help("replace the member that the alarm names: `--replace NAME`")
-                .help("if that member has left the cluster: `etcdctl alarm disarm`"),
+                .help("if that member has left the cluster, this disarms it: `etcdplan apply -f FILE`"),
             Self::Inconsistent => Finding::refusal("E0331", "most voters may hold corrupt data")
-                .help("find the member that differs: `etcdctl endpoint hashkv --cluster`")
+                .help("find the member that differs: `etcdplan status --check-data`")
                 .help("then `etcdctl alarm disarm`, and replace that member: `--replace NAME`")
                 .help(
                     "if no member has the right data: stop all members, then `etcdplan recover --backup FILE`",
@@ -362,6 +362,15 @@ impl Disturbance {
                 .help(
                     "decide which one is right, and stop every process of the other one for good",
                 ),
+        }
+    }
+}
+
+impl From<AlarmKind> for Disturbance {
+    fn from(alarm: AlarmKind) -> Self {
+        match alarm {
+            AlarmKind::NoSpace => Self::NoSpace,
+            AlarmKind::Corrupt => Self::Corrupt,
         }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! One document is the truth: people review it, `apply` performs it, every output is made from it.
 
+mod corruption;
 mod divergence;
 #[doc(hidden)]
 pub mod document;
@@ -15,6 +16,8 @@ pub mod recipe;
 mod rest;
 pub mod saved;
 pub(crate) mod settings;
+#[doc(hidden)]
+pub mod upkeep;
 mod warnings;
 
 use std::borrow::Cow;
@@ -180,7 +183,7 @@ pub struct PlanOptions {
 /// Plans the steps from the live cluster to the wanted one. If no safe plan exists, its findings say why.
 pub fn build(topology: &Topology, live: &Observation, options: &PlanOptions) -> Plan {
     Plan::without_steps(topology, live, options)
-        .completed(|plan| plan.find_steps(&options.requests, None))
+        .completed(|plan| plan.find_steps(&options.requests, None, |_, _| ()))
 }
 
 impl Plan {
@@ -226,10 +229,12 @@ impl Plan {
         permit(findings).map(|warnings| self.warn(warnings))
     }
 
+    /// `extend` adds the steps that only a [`document::Document`] can have.
     fn find_steps(
         &mut self,
         requests: &Requests,
         divergence: Option<&Divergence>,
+        extend: fn(&mut Vec<Step>, &Self),
     ) -> Result<(), Vec<Finding>> {
         self.changes = diff::between(&self.topology, &self.base, requests)?;
         if let Some(divergence) = divergence {
@@ -241,6 +246,7 @@ impl Plan {
         let order = order::safest_with(&trust, &graph, self)?;
         let mut steps = graph::explain(graph, order, self);
         divergence::back_up_trusted(&mut steps, &trust);
+        extend(&mut steps, self);
         self.follow(steps)?;
         self.findings.extend(divergence.map(|it| self.divergence_warning(it)));
         Ok(())
@@ -334,8 +340,9 @@ impl Plan {
             come.extend(after.members.keys().filter(|name| !before.members.contains_key(*name)));
             leave.extend(before.members.keys().filter(|name| !after.members.contains_key(*name)));
             match &step.action.kind {
-                Kind::Member(MemberCall::MoveLeader { .. }) | Kind::Upkeep(_) => {}
-                Kind::Member(_) | Kind::Host(_) => drop(change.insert(&step.action.member)),
+                Kind::Member(MemberCall::MoveLeader { .. }) => {}
+                kind @ Kind::Upkeep(_) if !kind.defragments() => {}
+                _ => drop(change.insert(&step.action.member)),
             }
         }
         if self.purpose() == Purpose::Bootstrap {

@@ -1,14 +1,18 @@
 //! All that a plan knows of a live cluster: what `observe` writes, and `plan --live` reads.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::comparison::Comparison;
+use crate::databases::Databases;
 use crate::finding::Finding;
 use crate::hosts::Hosts;
 use crate::intent::Intent;
 use crate::json;
+use crate::member::MemberId;
 use crate::observation::{Observation, invalid_recording};
 
 /// One look at a cluster.
@@ -31,6 +35,12 @@ pub struct Evidence {
     /// How the members' data compares. If it differs, the recording has `formatVersion` 3.
     #[serde(skip_serializing_if = "json::is_default")]
     pub data: Comparison,
+    /// The revision and the space in use, by member id.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub databases: Databases,
+    /// Former members whose CORRUPT alarm is still active.
+    #[serde(rename = "removedCorrupt", skip_serializing_if = "BTreeSet::is_empty")]
+    pub removed_corrupt: BTreeSet<MemberId>,
     /// What the last apply set out to do, unless it has finished.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub intent: Option<Intent>,

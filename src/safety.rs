@@ -10,6 +10,7 @@ mod disturbances;
 mod divergence;
 mod joining;
 mod leader;
+mod maintenance;
 mod quorum;
 mod versions;
 
@@ -26,6 +27,7 @@ use crate::topology::{MinCanLose, Policy};
 pub use disturbances::{troubles, unfinished_apply};
 #[doc(hidden)]
 pub use divergence::Trust;
+pub(crate) use maintenance::assess_databases;
 pub use quorum::missed_floor;
 pub use versions::unreachable_version;
 
@@ -88,6 +90,10 @@ const RULES: &[fn(&Case<'_>) -> Option<Finding>] = &[
     data::data_is_used_once,
     data::only_data_of_nobody_is_cleared,
     data::only_a_lost_cluster_is_restored,
+    maintenance::only_healthy_voters_are_defragmented,
+    maintenance::voters_catch_up_first,
+    maintenance::only_sound_data_is_compacted,
+    maintenance::corrupt_members_keep_their_alarm,
 ];
 
 /// Judges an action. An empty list means that it is safe.

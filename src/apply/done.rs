@@ -9,9 +9,11 @@
 //! | a membership call | the member list |
 //! | `start` | the member is healthy, in a new [`Process`] |
 //! | `restart` | the member is healthy, in a [`Process`] that this plan started |
+//! | `disarm` | the alarm is gone |
+//! | `compact`, `defragment` | see `upkeep.rs` |
 //! | any other | a driver or person has reported it, and nothing in the cluster contradicts that |
 
-use crate::action::{Action, HostTask, Kind, Upkeep};
+use crate::action::{Action, HostTask, Kind, Maintenance};
 use crate::apply::known::Known;
 use crate::apply::restarts::Restarts;
 use crate::member::{Health, Name};
@@ -45,8 +47,8 @@ impl Known<'_> {
                 | HostTask::Wipe { .. }
                 | HostTask::PutAside { .. }
                 | HostTask::Restore { .. },
-            )
-            | Kind::Upkeep(Upkeep::Backup { .. }) => false,
+            ) => false,
+            Kind::Upkeep(_) => matches!(act.kind.maintenance(), Some(Maintenance::Disarm { .. })),
         }
     }
 
@@ -129,8 +131,9 @@ impl Known<'_> {
             Kind::Host(
                 HostTask::Start { .. } | HostTask::Restart { .. } | HostTask::Wipe { .. },
             )
-            | Kind::Upkeep(Upkeep::Backup { .. })
             | Kind::Member(_) => true,
+            // An alarm can be raised again.
+            Kind::Upkeep(_) => !self.shows(act),
         }
     }
 
@@ -150,7 +153,7 @@ impl Known<'_> {
         has_stage(true) && !is_at_old && (is_at_new || !has_stage(false))
     }
 
-    fn member(&self, act: &Action) -> Option<&LiveMember> {
+    pub(super) fn member(&self, act: &Action) -> Option<&LiveMember> {
         self.seen.members.iter().find(|live| self.plan.name(live) == act.member)
     }
 }
@@ -161,5 +164,5 @@ pub(super) fn is_under_way(action: &Action, cluster: &ClusterModel) -> bool {
     let Some(member) = cluster.members.get_mut(&action.member) else { return false };
     let starts = matches!(member.health, Health::Behind | Health::Leaderless | Health::Isolated);
     member.health = Health::Healthy;
-    starts && cluster.satisfies(action)
+    starts && !matches!(action.kind, Kind::Upkeep(_)) && cluster.satisfies(action)
 }

@@ -5,14 +5,14 @@
 
 use std::mem;
 
-use crate::action::Action;
+use crate::action::{Action, Kind};
 use crate::apply::restarts::Restarts;
 use crate::diff::ChangeKind::{Readdress, Rename, Upgrade};
 use crate::finding::{Finding, code};
 use crate::member::{Health, Name};
 use crate::model::ClusterModel;
 use crate::observation::Observation;
-use crate::plan::Plan;
+use crate::plan::{Plan, Step};
 use crate::quorum::Standing;
 
 /// What a run knows of its cluster.
@@ -70,18 +70,23 @@ impl Known<'_> {
     }
 
     /// Refuses a plan that predates the last apply and would undo it, unless all its steps are done. Steps
-    /// that etcd does not show are assumed to have been done by that apply, but restarts only if it had this plan.
+    /// that etcd does not show are assumed to have been done by that apply, but restarts and upkeep only if it
+    /// had this plan.
     pub fn check_age(&mut self, cluster: ClusterModel) -> Result<ClusterModel, Finding> {
         let plan = self.plan;
         let last = self.seen.apply_since(&plan.base, &plan.plan_id);
         let Some(stale) = last else { return Ok(cluster) };
         let was_applied = self.seen.last_apply.iter().any(|it| it.plan_id.as_str() == plan.plan_id);
+        let is_own = |kind: &Kind| kind.restarts() || kind.compacts() || kind.defragments();
         let is_assumed =
-            |act: &&Action| if act.kind.restarts() { was_applied } else { !self.shows(act) };
+            |act: &&Action| if is_own(&act.kind) { was_applied } else { !self.shows(act) };
         let hidden = plan.steps.iter().map(|step| &step.action).filter(is_assumed);
         self.done = hidden.cloned().collect();
         let cluster = self.cluster(&Restarts::default());
-        let is_done = plan.position(&cluster) == Some(plan.steps.len());
+        // The model does not show upkeep.
+        let is_left = |step: &Step| step.action.kind.defragments() && !was_applied;
+        let is_done =
+            plan.position(&cluster) == Some(plan.steps.len()) && !plan.steps.iter().any(is_left);
         if is_done { Ok(cluster) } else { Err(stale) }
     }
 

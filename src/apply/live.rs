@@ -2,20 +2,21 @@
 
 mod moves;
 mod record;
+mod upkeep;
 
 use std::collections::BTreeSet;
 use std::os::unix::net::UnixListener;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::action::{Action, Kind, Upkeep};
+use crate::action::{Action, AlarmKind, Kind};
 use crate::apply::data_check::DataCheck;
 use crate::apply::known::Known;
 use crate::apply::restarts::Restarts;
+use crate::apply::upkeep::Progress;
 use crate::apply::{Event, Look, MAX_AGE, RunOptions, World, apply_document};
 use crate::etcd::{Attempt, Cluster, Lock, lock_holder, lock_machine};
 use crate::finding::{Finding, Severity};
@@ -23,7 +24,7 @@ use crate::journal::{Fact, Journal};
 use crate::machines::{CopyProgress, Job, Machines};
 use crate::member::{Health, Name};
 use crate::model::{ClusterModel, evidence};
-use crate::observation::LiveMember;
+use crate::observation::{Disturbance, LiveMember};
 use crate::plan::Plan;
 use crate::plan::document::Document;
 use crate::safety::Trust;
@@ -70,16 +71,24 @@ pub async fn perform(
     access: Access,
     operator: &mut (impl Operator + Send),
 ) -> Result<(), Vec<Finding>> {
-    perform_document(&plan.clone().into(), options, access, &BTreeSet::new(), operator).await
+    perform_document(&plan.clone().into(), options, access, &Given::default(), operator).await
 }
 
-/// [`perform`], for a plan with its requirements. The hosts have shown that the members in `down` serve nobody,
-/// so it is no surprise if nobody answers.
+/// What the command line knows besides the plan.
+#[derive(Debug, Default)]
+pub(crate) struct Given {
+    /// The hosts have shown that these members serve nobody, so it is no surprise if nobody answers.
+    pub down: BTreeSet<Name>,
+    /// `--no-verify`.
+    pub skips_hashes: bool,
+}
+
+/// [`perform`], for a plan with its requirements.
 pub(crate) async fn perform_document(
     document: &Document,
     options: RunOptions,
     mut access: Access,
-    down: &BTreeSet<Name>,
+    given: &Given,
     operator: &mut (impl Operator + Send),
 ) -> Result<(), Vec<Finding>> {
     let plan: &Plan = document;
@@ -87,7 +96,7 @@ pub(crate) async fn perform_document(
     access.journal.begin(&holder, document)?;
     let mut known = Known { plan, seen: plan.base.clone(), done: Vec::new() };
     for member in known.seen.members.iter_mut().filter(|member| member.health.may_run()) {
-        if down.contains(&plan.name(member)) {
+        if given.down.contains(&plan.name(member)) {
             member.health = Health::Dead;
         } else if plan.gives_up(plan.base.cluster_id) {
             // An earlier run may have ended the quorum, so the lock waits for a look.
@@ -104,7 +113,9 @@ pub(crate) async fn perform_document(
         began,
         known,
         document,
-        data: DataCheck::default(),
+        data: DataCheck::new(given.skips_hashes),
+        upkeep: Progress::default(),
+        step_timeout: options.step_timeout,
         restarts: Restarts::default(),
         record: Record::Unread,
         lock_wanted_at: Duration::ZERO,
@@ -134,6 +145,8 @@ struct Live<'a, O> {
     known: Known<'a>,
     document: &'a Document,
     data: DataCheck,
+    upkeep: Progress,
+    step_timeout: Duration,
     restarts: Restarts,
     record: Record,
     /// The members that move, and on which this run has begun to act.
@@ -144,6 +157,8 @@ impl<O: Operator + Send> World for Live<'_, O> {
     async fn look(&mut self) -> Look {
         let mut since = self.now();
         let cluster = self.see().await;
+        let databases = self.access.cluster.databases();
+        self.upkeep.update(&self.known, &databases, self.record == Record::Inherited);
         let has_quorum = cluster.as_ref().is_ok_and(|seen| seen.standing().has_quorum());
         // Without a quorum, no other apply can take the lock, and we cannot renew it.
         if let Some(lock) = self.lock.as_ref().filter(|_| has_quorum) {
@@ -165,9 +180,14 @@ impl<O: Operator + Send> World for Live<'_, O> {
         match &action.kind {
             Kind::Member(call) => {
                 let name = |member: &LiveMember| plan.name(member);
-                return self.access.cluster.call(seen, &action.member, call, name).await;
+                // A removal disarms what it sees.
+                let mut seen = seen.clone();
+                if plan.disarms_corruption() {
+                    seen.disturbances.remove(&Disturbance::Corrupt);
+                }
+                return self.access.cluster.call(&seen, &action.member, call, name).await;
             }
-            Kind::Upkeep(Upkeep::Backup { dir }) => self.back_up(dir).await?,
+            Kind::Upkeep(upkeep) => self.maintain(action, upkeep.clone().into()).await?,
             Kind::Host(_) => self.work(action).await?,
         }
         if let Some(entry) = plan.topology.member(&action.member).filter(|_| action.kind.starts()) {
@@ -175,11 +195,17 @@ impl<O: Operator + Send> World for Live<'_, O> {
         }
         self.restarts.asked(action, &self.known);
         self.known.done.push(action.clone());
+        // The alarm was the last trace of the removed member, whose host is not cleaned up yet.
+        if action.kind.disarms(AlarmKind::Corrupt) {
+            self.record_intent().await?;
+        }
         Ok(())
     }
 
     async fn pause(&mut self, before: &Action) -> Result<bool, Finding> {
-        Ok(self.operator.pause(before).await? || self.copy_ahead(before).await?)
+        Ok(self.operator.pause(before).await?
+            || self.copy_ahead(before).await?
+            || self.verify_first(before).await)
     }
 
     fn note(&mut self, event: Event<'_>) -> Result<(), Finding> {
@@ -206,6 +232,10 @@ impl<O: Operator + Send> World for Live<'_, O> {
 
     fn trust(&self) -> Trust {
         self.document.trust_now(&self.data.result, &self.known.seen)
+    }
+
+    fn upkeep(&self) -> Progress {
+        self.upkeep.clone()
     }
 }
 
@@ -271,6 +301,22 @@ impl<O: Operator + Send> Live<'_, O> {
             let line = format!("the members' data was not compared in full: {}", why.as_str());
             self.operator.show(Event::Output(&line.into()));
         }
+    }
+
+    /// Compares hashes before the first action that gives up the data of a healthy member. Returns whether it did.
+    async fn verify_first(&mut self, action: &Action) -> bool {
+        if !self.data.is_due_before(action, &self.known) {
+            return false;
+        }
+        let mut interrupts = self.access.interrupts.clone();
+        tokio::select! {
+            verdict = self.data.verify(&self.access.cluster, &self.known.seen) => {
+                self.operator.show(Event::Output(&verdict.into()));
+            }
+            // The run ends at the next look.
+            Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 0) => {}
+        }
+        true
     }
 
     /// Whether an earlier run of this change stopped inside its approved outage. Nobody can take the lock
@@ -342,26 +388,5 @@ impl<O: Operator + Send> Live<'_, O> {
             .detail("nothing in the cluster shows whether it is done")
             .help(format!("run the script above on `{}`", script.host))
             .help("to confirm it and continue: run the same command again, on a terminal"))
-    }
-
-    /// Saves the database, once for each plan.
-    async fn back_up(&mut self, dir: &str) -> Result<(), Finding> {
-        let Plan { source, topology, plan_id, .. } = self.known.plan;
-        let folder = Path::new(&source.file).parent().unwrap_or(Path::new("")).join(dir);
-        let file = folder.join(format!("{}-{plan_id}.db", topology.cluster.name.replace('/', "_")));
-        if file.exists() {
-            return Ok(());
-        }
-        let seen = &self.known.seen;
-        let divergence =
-            self.document.requires().divergence.clone().or(self.data.result.by_majority());
-        let sources = divergence.map_or_else(|| seen.clone(), |it| it.backup_sources(seen));
-        tokio::select! {
-            saved = self.access.cluster.backup(&sources, &file) => saved.map(drop),
-            // A second Ctrl-C cancels the backup, which leaves no partial file.
-            Ok(_) = self.access.interrupts.wait_for(|interrupts| *interrupts > 1) => {
-                Err(Finding::not_yet("E0427", "the backup was interrupted"))
-            }
-        }
     }
 }

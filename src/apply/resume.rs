@@ -24,7 +24,9 @@ pub fn continue_or_plan(
     build: impl Fn(&Recording, &PlanOptions) -> Document,
 ) -> Document {
     let fresh = build(now, options);
-    let Some(intent) = &now.evidence.intent else { return fresh };
+    let implied = before_removal(now, &fresh, options)
+        .map(|then| build(&then.into(), options).intent(Restarted::default()));
+    let Some(intent) = implied.as_ref().or(now.evidence.intent.as_ref()) else { return fresh };
     let earlier =
         build(&recording_then(intent, &now.live), &options_then(intent, &now.live, options));
     let Some(interrupted) = Interrupted::find(earlier, intent, now, options) else {
@@ -44,6 +46,29 @@ pub fn continue_or_plan(
     }
     let notice = interrupted.notice(&now.live);
     interrupted.plan.warned(notice)
+}
+
+/// The cluster before a corrupt member was removed for `--replace`. Its alarm has kept that apply from recording
+/// an intent, and names the member itself.
+fn before_removal(now: &Recording, fresh: &Document, options: &PlanOptions) -> Option<Observation> {
+    let [id] = Vec::from_iter(&now.evidence.removed_corrupt)[..] else { return None };
+    let [name] = Vec::from_iter(&options.requests.replace)[..] else { return None };
+    let entry = fresh
+        .topology
+        .member(name)
+        .filter(|entry| !now.live.members.iter().any(|it| fits(entry, it)))?;
+    let mut then = now.live.clone();
+    then.members.push(LiveMember {
+        id: *id,
+        name: Some(name.clone()),
+        peer_urls: entry.peer_urls.clone(),
+        client_urls: entry.client_urls.clone(),
+        role: entry.role,
+        health: Health::Corrupt,
+        ..LiveMember::default()
+    });
+    then.members.sort_by_key(|member| member.id);
+    Some(then)
 }
 
 /// The cluster that the interrupted apply was planned for. With today's index, that apply does not make the
@@ -146,7 +171,7 @@ impl Interrupted {
             return None;
         }
         // No look shows a backup, which would hide the steps after it.
-        let backups = intent.steps.iter().filter(|step| matches!(step.kind, Kind::Upkeep(_)));
+        let backups = intent.steps.iter().filter(|step| step.kind.backs_up());
         let mut known =
             Known { plan: &plan, seen: plan.base.clone(), done: backups.cloned().collect() };
         if again.is_same_change(intent) {

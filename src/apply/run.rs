@@ -18,7 +18,7 @@ use std::time::Duration;
 use crate::action::{Action, Kind, MemberCall};
 use crate::amount::TimeSpan;
 use crate::apply::done::is_under_way;
-use crate::apply::{Look, RunOptions};
+use crate::apply::{Look, RunOptions, upkeep};
 use crate::finding::{Finding, Severity, code, permit};
 use crate::member::{Health, Name};
 use crate::model::{ClusterModel, Member};
@@ -72,6 +72,7 @@ pub struct Run<'p> {
     /// Once this is set, no further step is performed.
     failed_join: Option<FailedJoin>,
     trust: Trust,
+    upkeep: upkeep::Progress,
 }
 
 /// The state of the current step.
@@ -129,6 +130,7 @@ impl<'p> Run<'p> {
             removes_failed_joins: false,
             failed_join: None,
             trust: Trust::default(),
+            upkeep: upkeep::Progress::default(),
         }
     }
 
@@ -143,6 +145,12 @@ impl<'p> Run<'p> {
     #[doc(hidden)]
     pub fn set_trust(&mut self, trust: Trust) {
         self.trust = trust;
+    }
+
+    /// Sets how far compacting and defragmenting have come.
+    #[doc(hidden)]
+    pub fn set_upkeep(&mut self, upkeep: upkeep::Progress) {
+        self.upkeep = upkeep;
     }
 
     /// How many steps are done.
@@ -232,6 +240,7 @@ impl<'p> Run<'p> {
             .detail(format!("planned: {planned} in cluster {}", planned.id))
             .help("someone else changed the members: plan again"));
         };
+        let step = self.upkeep.position(step);
         if self.step != Some(step) && !self.is_putting_back() {
             self.check_connections(cluster)?;
             (self.step, self.turn) = (Some(step), Turn::default());
@@ -287,6 +296,7 @@ impl<'p> Run<'p> {
         self.check_lost(cluster)?;
         permit(Vec::from_iter(self.trust.assess(cluster, action)))?;
         permit(assess(cluster, action, &self.plan.limits))?;
+        permit(Vec::from_iter(self.upkeep.obstacle(action)))?;
         let lowest = cluster.lowest(action, &cluster.after(action)?);
         // If the operator approved an outage, there is no quorum to protect.
         let is_less = step.lowest.has_quorum() && lowest.can_lose() < step.lowest.can_lose();

@@ -7,15 +7,16 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
-use crate::action::{Kind, MemberCall};
+use crate::action::{AlarmKind, Kind, MemberCall};
 use crate::apply::RunOptions;
-use crate::apply::live::{Access, perform_document};
+use crate::apply::live::{Access, Given, perform_document};
 use crate::cli::args::{Apply, Format, Lock, command_line};
 use crate::cli::backup::warn_of_v2_keys;
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::plan::{plan_live, print};
 use crate::cli::progress::{ProgressView, in_words};
+use crate::cli::verify::Outcome;
 use crate::cli::{Exit, block_on};
 use crate::etcd::{self, ApplyState, Cluster};
 use crate::finding::{Finding, code};
@@ -49,7 +50,9 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
     block_on(async {
         let plan = match saved {
             Some(plan) => plan,
-            None => plan_live(&wanted, &cluster, &args.requests, args.hosts).await?,
+            None => {
+                plan_live(&wanted, &cluster, &args.requests, args.hosts, !args.no_verify).await?
+            }
         };
         print(&plan, Format::Text, args.verbose, console)?;
         // A freshly built plan already has these warnings among its findings.
@@ -85,9 +88,9 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             warn_of_v2_keys(&cluster, &plan.base, Some(&wanted), console).await;
         }
         confirm(&plan, args, console)?;
-        let mut down = BTreeSet::new();
+        let mut given = Given { skips_hashes: args.no_verify, ..Given::default() };
         if plan.is_recovery() {
-            down = prepare_recovery(&plan, &machines, console).await?;
+            given.down = prepare_recovery(&plan, &machines, console).await?;
             // Surviving members may be unable to return the member list, so take it from the plan.
             settings.lost = plan.base.clone();
             cluster = Cluster::new(settings)?;
@@ -97,14 +100,15 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         let interrupts = count_interrupts(console)?;
         let mut progress = ProgressView::new(&plan, interrupts.clone(), console);
         progress.pauses = args.pause;
+        let cluster = Arc::new(cluster);
         let access = Access {
-            cluster: cluster.into(),
+            cluster: Arc::clone(&cluster),
             machines,
             lock: (args.lock == Lock::Etcd).then_some(args.lock_timeout.0),
             journal: Journal::open(&journal::folder()?, &plan)?,
-            interrupts,
+            interrupts: interrupts.clone(),
         };
-        let ended = Box::pin(perform_document(&plan, options, access, &down, &mut progress)).await;
+        let ended = Box::pin(perform_document(&plan, options, access, &given, &mut progress)).await;
         let is_over = ended.is_ok();
         if !is_over
             && !progress.has_acted
@@ -113,6 +117,10 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             console
                 .note(format!("The backup stays in the data directory: {}", why.message.as_str()));
         }
+        let ended = match ended {
+            Ok(()) => Ok(Outcome::examine(&plan, &cluster, !args.no_verify, interrupts).await),
+            Err(findings) => Err(findings),
+        };
         let exit = conclude(&plan, ended, &progress, console)?;
         if is_over {
             name_new_cluster(&plan, args, console);
@@ -263,22 +271,25 @@ fn count_interrupts(console: Console) -> Result<watch::Receiver<u32>, Finding> {
 /// Reports how the run ended: why it stopped, the cluster's standing, the steps left, and how to continue.
 fn conclude(
     plan: &Plan,
-    ended: Result<(), Vec<Finding>>,
+    ended: Result<Outcome, Vec<Finding>>,
     progress: &ProgressView,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     let cluster = &plan.topology.cluster.name;
     let standing = progress.standing.map(in_words).unwrap_or_default();
     console.note("");
-    let Err(findings) = ended else {
-        console.note(format!("`{cluster}` has {standing}"));
-        if !progress.has_acted {
-            return console.print("No changes. Every step was already done.\n");
+    let findings = match ended {
+        Ok(outcome) => {
+            console.note(format!("`{cluster}` has {standing}"));
+            let Summary { add, change, destroy, .. } = plan.summary;
+            let last_line = if progress.has_acted {
+                format!("Apply complete! {add} added, {change} changed, {destroy} destroyed.")
+            } else {
+                "No changes. Every step was already done.".to_owned()
+            };
+            return outcome.print(&last_line, console);
         }
-        let Summary { add, change, destroy, .. } = plan.summary;
-        return console.print(&format!(
-            "Apply complete! {add} added, {change} changed, {destroy} destroyed.\n"
-        ));
+        Err(findings) => findings,
     };
     let ended_by = |code: &str| findings.iter().any(|finding| finding.code == code);
     if !ended_by(code::INTERRUPTED) && !ended_by(code::STOPPED_AS_ASKED) {
@@ -295,7 +306,9 @@ fn conclude(
     }
     // Drop `--replace` once the old member is removed: if no intent was recorded, it would mean the new one.
     let is_removal = |step: &Step| step.action.kind == Kind::Member(MemberCall::Remove);
-    let is_replaced = !plan.steps.iter().skip(done).any(is_removal);
+    // Until its alarm is disarmed, the flag says where a corrupt member was.
+    let needs_flag = |step: &Step| is_removal(step) || step.action.kind.disarms(AlarmKind::Corrupt);
+    let is_replaced = !plan.steps.iter().skip(done).any(needs_flag);
     let left_out: &[_] = if is_replaced { &["until", "replace"] } else { &["until"] };
     console.note(format!("To continue: `{}`", command_line(&["apply"], left_out)));
     // A recovery that restarts members may be able to leave one out. A restored cluster starts with only one.

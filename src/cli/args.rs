@@ -189,6 +189,9 @@ impl Command {
   Give every member the settings of `host.env`, and see the diff first:
     etcdplan plan -f prod.yaml --sync-settings
 
+  Get space back when the database is full:
+    etcdplan plan -f prod.yaml --free-space
+
   Alert when a cluster no longer matches its file (exit code 2):
     etcdplan plan -f prod.yaml --detailed-exitcode"))]
 pub(super) struct Plan {
@@ -215,6 +218,9 @@ pub(super) struct Plan {
     pub(super) connection: Connection,
 }
 
+/// A plan of upkeep changes no member.
+const NOT_WITH_UPKEEP: [&str; 5] = ["restart", "replace", "trust", "bootstrap", "sync_settings"];
+
 /// Changes requested by flags, in addition to those in the file.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "More changes")]
@@ -225,10 +231,16 @@ pub(super) struct Requests {
     /// Replace this member by a new, empty one
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub(super) replace: Vec<String>,
+    /// Shrink the database file of this member, or of `all`
+    #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with_all = NOT_WITH_UPKEEP)]
+    pub(super) defragment: Vec<String>,
+    /// Compact, defragment all members, and end the NOSPACE alarm
+    #[arg(long, conflicts_with_all = NOT_WITH_UPKEEP, conflicts_with = "defragment")]
+    pub(super) free_space: bool,
     /// If members hold different data: keep this member's
     #[arg(long, value_name = "NAME")]
     pub(super) trust: Option<String>,
-    /// Allow steps that stop writes (one or two voters)
+    /// Allow steps that stop writes (no voter to spare)
     #[arg(long)]
     pub(super) allow_outage: bool,
     /// Create the cluster, if all hosts are empty and nothing answers
@@ -249,7 +261,7 @@ Exit codes: 0 done, 1 error, 3 refused, 4 the plan is stale, 5 stopped part-way"
 pub(super) struct Apply {
     /// Saved plan (see `plan -o`)
     #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
-    #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap"])]
+    #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
     pub(super) plan: Option<PathBuf>,
     /// Topology file: plan now, and apply that
     #[arg(short, long, group = "what")]
@@ -269,6 +281,9 @@ pub(super) struct Apply {
     pub(super) confirm_lost: Vec<String>,
     #[command(flatten)]
     pub(super) host_program: recovery::HostProgram,
+    /// Do not compare hashes of the members' data
+    #[arg(long)]
+    pub(super) no_verify: bool,
     /// Stop after this step, for example s3
     #[arg(long, value_name = "STEP", value_parser = step_number)]
     pub(super) until: Option<usize>,
@@ -348,6 +363,9 @@ pub(super) struct Observe {
     /// Also record the machines and their settings, without secrets
     #[arg(long, requires = "file")]
     pub(super) check_hosts: bool,
+    /// Compare a hash of all data, as `plan --replace` does
+    #[arg(long)]
+    pub(super) check_data: bool,
     #[command(flatten)]
     pub(super) cluster: Cluster,
 }

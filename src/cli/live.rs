@@ -79,7 +79,9 @@ pub(super) async fn look_for(
         Err(why) => return look_during_move(wanted, why).await,
     };
     let evidence = Evidence {
+        databases: cluster.databases(),
         data: cluster.compare(&live).await,
+        removed_corrupt: cluster.removed_corrupt(&live).await,
         intent: cluster.intent(&live).await?,
         hosts: None,
     };
@@ -120,6 +122,9 @@ pub(super) fn observe(args: &args::Observe, console: Console) -> Result<Exit, Ve
     let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
     let live = block_on(async {
         let mut live = look_for(wanted.as_ref(), &cluster).await?;
+        if args.check_data {
+            live.evidence.data = cluster.verify(&live.live).await.comparison;
+        }
         if let Some(wanted) = wanted.as_ref().filter(|_| args.check_hosts) {
             let seen = hosts::for_plan(wanted, &live).await?;
             live.evidence.hosts = Some(seen.ok_or_else(|| hosts::needs_ssh("--check-hosts"))?);

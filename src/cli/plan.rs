@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::iter;
+use tokio::time::{sleep, timeout};
 
 use crate::apply::resume::continue_or_plan;
 use crate::cli::args::{self, Format, HostFlags, Requests, command_line};
@@ -19,9 +21,12 @@ use crate::etcd::Cluster;
 use crate::finding::{Finding, code};
 use crate::hosts::HostSection;
 use crate::machines::review;
+use crate::member::Health;
+use crate::observation::LiveMember;
 use crate::plan::PlanOptions;
 use crate::plan::document::Document;
 use crate::plan::settings::SettingsSync;
+use crate::plan::upkeep::Request;
 use crate::recording::Recording;
 use crate::report::{PlanView, failure, github, html, markdown};
 
@@ -94,7 +99,7 @@ impl Task<'_> {
         let wanted = file::topology(self.file)?;
         let Some(recording) = &args.live else {
             let cluster = args.connection.cluster(Some(&wanted))?;
-            return plan_live(&wanted, &cluster, &args.requests, args.hosts).await;
+            return plan_live(&wanted, &cluster, &args.requests, args.hosts, true).await;
         };
         let recording = self.own(recording, "json");
         let live = file::observation(&recording)?;
@@ -136,6 +141,8 @@ impl Task<'_> {
                         "file",
                         "restart",
                         "replace",
+                        "defragment",
+                        "free_space",
                         "trust",
                         "allow_outage",
                         "bootstrap",
@@ -167,10 +174,14 @@ pub(super) async fn plan_live(
     cluster: &Cluster,
     requests: &Requests,
     flags: HostFlags,
+    may_verify: bool,
 ) -> Result<Document, Vec<Finding>> {
     let has_ssh = wanted.topology.driver.kind.has_units();
     if flags.sync_settings && !has_ssh {
         return Err(hosts::needs_ssh("--sync-settings").into());
+    }
+    if upkeep(requests).is_some() {
+        wait_for_defragmentation(cluster, wanted.topology.policy.step_timeout.0).await;
     }
     let mut live = match look_for(Some(wanted), cluster).await {
         Err(why) if requests.bootstrap && why.iter().all(|it| it.code == code::NO_ANSWER) => {
@@ -178,6 +189,13 @@ pub(super) async fn plan_live(
         }
         look => look?,
     };
+    // A run that finds a difference by hashes advises these flags, so their plan must find it too.
+    let is_replaced = |it: &LiveMember| {
+        it.health == Health::Healthy && requests.replace.contains(&it.to_string())
+    };
+    if may_verify && (requests.trust.is_some() || live.live.members.iter().any(is_replaced)) {
+        live.evidence.data = cluster.verify(&live.live).await.comparison;
+    }
     if flags.need_hosts() {
         live.evidence.hosts = hosts::for_plan(wanted, &live).await?;
     }
@@ -190,6 +208,25 @@ pub(super) async fn plan_live(
     let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
     findings.push(Finding::warning("W0510", message));
     Ok(plan.with_findings(findings))
+}
+
+/// What `--defragment` or `--free-space` asks for.
+fn upkeep(requests: &Requests) -> Option<Request> {
+    match requests.defragment.as_slice() {
+        [] => requests.free_space.then_some(Request::FreeSpace),
+        [all] if all == "all" => Some(Request::DefragmentAll),
+        names => Some(Request::Defragment(names.iter().map(|it| it.as_str().into()).collect())),
+    }
+}
+
+/// A member goes on defragmenting when its apply is killed. Until it is done, a plan would take it for down.
+async fn wait_for_defragmentation(cluster: &Cluster, limit: Duration) {
+    let waiting = async {
+        while cluster.is_defragmenting().await {
+            sleep(Duration::from_millis(250)).await;
+        }
+    };
+    let _ = timeout(limit, waiting).await;
 }
 
 /// Reports why there is no plan: on standard error, and in the output format if that can show errors.
@@ -229,10 +266,13 @@ fn build(wanted: &Wanted, live: &Recording, requests: &Requests, flags: HostFlag
         requests: diff::Requests { restart, replace: named(&requests.replace) },
         allow_outage: requests.allow_outage,
     };
-    let plan = continue_or_plan(live, &options, |live, options| {
-        Document::build(topology, live, options, requests.trust.as_deref())
-            .with_policy(extra_policy)
-    });
+    let plan = match upkeep(requests) {
+        Some(request) => Document::upkeep(topology, live, &options, &request),
+        None => continue_or_plan(live, &options, |live, options| {
+            Document::build(topology, live, options, requests.trust.as_deref())
+                .with_policy(extra_policy)
+        }),
+    };
     let Some(sites) = live.evidence.hosts.clone() else { return plan };
     let review = review(&plan.rest(&live.live), &sites, None);
     let plan = plan.with_hosts(HostSection { sites, settings: review.settings }, review.findings);
@@ -260,6 +300,8 @@ fn several_files(args: &args::Plan) -> Result<Vec<PathBuf>, Finding> {
         (!args.connection.endpoints.is_empty(), "--endpoints"),
         (!args.requests.replace.is_empty(), "--replace"),
         (!args.requests.restart.is_empty(), "--restart"),
+        (!args.requests.defragment.is_empty(), "--defragment"),
+        (args.requests.free_space, "--free-space"),
         (args.requests.trust.is_some(), "--trust"),
         (args.requests.allow_outage, "--allow-outage"),
         (args.requests.bootstrap, "--bootstrap"),

@@ -32,7 +32,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                 if is_ended { Ok(Exit::Done) } else { Err(findings) }
             });
         }
-        let mut status = examine(&cluster, name).await?;
+        let mut status = examine(&cluster, name, args.check_data).await?;
         if args.login.hosts {
             let hosts = hosts::of_members(&args.login, wanted.as_ref(), &status.live).await?;
             status = status.with_hosts(&hosts);
@@ -49,15 +49,28 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                 return console.print(&status.metrics(&cluster.alarms(&status.live).await));
             }
         };
-        Ok(if status.findings.is_empty() { Exit::Done } else { Exit::Refused })
+        if !status.findings.is_empty() {
+            return Ok(Exit::Refused);
+        }
+        // A single voter has nobody to differ from.
+        let is_unproven = status.verification.is_some_and(|it| it.agreement.is_none());
+        Ok(if is_unproven && status.live.standing().voters > 1 { Exit::Error } else { Exit::Done })
     })
 }
 
 /// Finds all that is wrong with the cluster.
-async fn examine(cluster: &Cluster, name: Option<&str>) -> Result<Status, Vec<Finding>> {
+async fn examine(
+    cluster: &Cluster,
+    name: Option<&str>,
+    verifies: bool,
+) -> Result<Status, Vec<Finding>> {
     let live = look(cluster).await?;
-    let data = cluster.compare(&live).await;
-    Ok(Status::new(live, name).compared(data))
+    let status = Status::new(live.clone(), name).with_databases(cluster.databases());
+    Ok(if verifies {
+        status.verified(cluster.verify(&live).await)
+    } else {
+        status.compared(cluster.compare(&live).await)
+    })
 }
 
 /// Prints a line of JSON for each look, or the text whenever it changes. A failed look is printed too.
@@ -71,7 +84,7 @@ async fn watch(
     let is_screen = console.can_redraw && io::stdout().is_terminal();
     let mut last = String::new();
     while Console::has_reader() {
-        let status = examine(cluster, name).await;
+        let status = examine(cluster, name, false).await;
         if format == StatusFormat::Json {
             console.print_json(&json_line(&status))?;
         } else {

@@ -1,5 +1,7 @@
 //! The member that each alarm names. An observation has that only in words.
 
+use std::collections::BTreeSet;
+
 use etcd_client::Client;
 
 use super::Cluster;
@@ -34,6 +36,18 @@ impl Cluster {
             alarms.extend(named.is_empty().then_some(Alarm { kind, member: None }));
         }
         alarms
+    }
+
+    /// The members that have left, and still have a CORRUPT alarm.
+    pub(crate) async fn removed_corrupt(&self, live: &Observation) -> BTreeSet<MemberId> {
+        if !live.disturbances.contains_key(&Disturbance::Corrupt) {
+            return BTreeSet::new();
+        }
+        let status = self.ask_any(LIMIT, async |mut it: Client| it.status().await).await;
+        let errors = status.iter().flat_map(|status| &status.0.errors);
+        let named =
+            errors.filter(|error| error.contains("CORRUPT")).filter_map(|it| named_member(it));
+        named.filter(|id| live.member(*id).is_none()).collect()
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Revisions are cheap, and show writes that a member lacks. A hash also shows other content at the same
 //! revision, but the member reads its whole database for it and applies no write meanwhile. So a large
-//! database is hashed only to confirm a suspicion, on one member at a time.
+//! database is hashed only to confirm a suspicion or to verify, and then on one member at a time.
 
 mod witness;
 
@@ -18,10 +18,12 @@ use super::look::LIMIT;
 use super::metrics::Metrics;
 use super::{Cluster, words};
 use crate::amount::Size;
-use crate::comparison::{Comparison, DataGroup};
+use crate::comparison::{Comparison, DataGroup, Verification};
 use crate::member::{Health, Role};
 use crate::observation::{LiveMember, Observation};
-use witness::{FEWEST_SAMPLES, Hash, Sample, Witness, are_hashed, are_level, groups, suspects};
+use witness::{
+    FEWEST_SAMPLES, Hash, Sample, Witness, agreement, are_hashed, are_level, groups, suspects,
+};
 
 /// Up to this size a database is always hashed.
 const SMALL: Size = Size(16 << 20);
@@ -37,43 +39,67 @@ const SAMPLING: Duration = Duration::from_millis(500);
 const ATTEMPTS: usize = 3;
 const PAUSE: Duration = Duration::from_millis(200);
 
+/// A compaction between two members' hashes spoils an attempt to verify.
+const ATTEMPTS_TO_VERIFY: usize = 6;
+
+/// When hashes are asked for.
+#[derive(Clone, Copy, PartialEq)]
+enum Hashing {
+    IfCheapOrSuspect,
+    Always,
+}
+
 impl Cluster {
-    /// Compares the data of the members that answered in a look.
+    /// Compares the data of the members that answered in a look, at little cost to them.
     pub(crate) async fn compare(&self, live: &Observation) -> Comparison {
-        let mut last = self.compare_once(live, false).await;
-        for _ in 1..ATTEMPTS {
-            if last.groups.is_empty() && last.unchecked.is_empty() {
+        self.compare_until_sure(live, Hashing::IfCheapOrSuspect).await.comparison
+    }
+
+    /// Compares the hashes of all voters at one revision.
+    pub(crate) async fn verify(&self, live: &Observation) -> Verification {
+        Box::pin(self.compare_until_sure(live, Hashing::Always)).await
+    }
+
+    async fn compare_until_sure(&self, live: &Observation, hashing: Hashing) -> Verification {
+        let verifies = hashing == Hashing::Always;
+        let mut last = self.compare_once(live, hashing).await;
+        for _ in 1..if verifies { ATTEMPTS_TO_VERIFY } else { ATTEMPTS } {
+            let Comparison { groups, unchecked, by_revision_only } = &last.comparison;
+            let (differs, lacks_hashes) =
+                (!groups.is_empty(), *by_revision_only && !last.is_denied);
+            if !(differs || !unchecked.is_empty() || (verifies && lacks_hashes)) {
                 break;
             }
             sleep(PAUSE).await;
-            let next = self.compare_once(live, !last.groups.is_empty()).await;
-            if !last.groups.is_empty() && !next.groups.is_empty() {
-                return next;
+            last = self.compare_once(live, if differs { Hashing::Always } else { hashing }).await;
+            if differs && !last.comparison.groups.is_empty() {
+                return last;
             }
-            last = next;
         }
         let once = |it: DataGroup| {
             format!("seen once, and not confirmed: {}", it.evidence.as_str()).into()
         };
-        last.unchecked.extend(last.groups.drain(..).map(once));
+        let Comparison { groups, unchecked, .. } = &mut last.comparison;
+        unchecked.extend(groups.drain(..).map(once));
         last
     }
 
-    async fn compare_once(&self, live: &Observation, has_differed: bool) -> Comparison {
+    async fn compare_once(&self, live: &Observation, hashing: Hashing) -> Verification {
         let follows = |it: &&LiveMember| {
             matches!(it.health, Health::Healthy | Health::Isolated | Health::Behind)
         };
         let mut witnesses: Vec<_> =
             live.members.iter().filter(follows).filter_map(Witness::new).collect();
         if witnesses.len() < 2 {
-            return Comparison::default();
+            return Verification::default();
         }
         self.sample_all(&mut witnesses).await;
         let is_small = live.db_size() <= Some(SMALL);
         let is_suspect =
             suspects(&witnesses).any(|pair| pair.iter().all(|it| it.role == Role::Voter));
-        if is_small || is_suspect || has_differed {
-            Box::pin(self.hash_all(&mut witnesses, is_small)).await;
+        if is_small || is_suspect || hashing == Hashing::Always {
+            let at_once = is_small && hashing != Hashing::Always;
+            Box::pin(self.hash_all(&mut witnesses, is_small, at_once)).await;
         }
         let groups = groups(&witnesses);
         let mut unchecked: Vec<_> = witnesses.iter().filter_map(Witness::failure).collect();
@@ -84,7 +110,11 @@ impl Cluster {
                 format!("the revisions of {one} and {other} do not fit, and no hash decides it");
             unchecked.push(doubt.into());
         }
-        Comparison { groups, unchecked, by_revision_only: !are_hashed(&witnesses) }
+        Verification {
+            agreement: agreement(&witnesses).filter(|_| groups.is_empty()),
+            is_denied: witnesses.iter().any(|witness| witness.is_denied),
+            comparison: Comparison { groups, unchecked, by_revision_only: !are_hashed(&witnesses) },
+        }
     }
 
     async fn sample_all(&self, witnesses: &mut [Witness<'_>]) {
@@ -121,7 +151,7 @@ impl Cluster {
         })
     }
 
-    async fn hash_all(&self, witnesses: &mut [Witness<'_>], is_small: bool) {
+    async fn hash_all(&self, witnesses: &mut [Witness<'_>], is_small: bool, at_once: bool) {
         // The newest revision, since members that differ may share their older history.
         let newest = witnesses.iter().filter_map(|it| Some(it.samples.last()?.revision)).max();
         // A learner serves no hash.
@@ -131,11 +161,11 @@ impl Cluster {
             match self.hash(witness, newest.unwrap_or_default(), is_small).await {
                 Ok(hash) => witness.hash = Some(hash),
                 // Only the role `root` may ask. For other users, the revisions decide.
-                Err(error) if is_about_users(&error) => {}
+                Err(error) if is_about_users(&error) => witness.is_denied = true,
                 Err(error) => witness.error = Some(error),
             }
         });
-        if is_small {
+        if at_once {
             join_all(hashes).await;
         } else {
             for hash in hashes {

@@ -14,7 +14,8 @@ use super::login::is_about_users;
 use super::metrics::Metrics;
 use super::obstacle::{Obstacle, answers, not_etcd};
 use super::{Cluster, Settings, judge, last_apply, within, words};
-use crate::amount::now;
+use crate::amount::{Size, now};
+use crate::databases::{Database, Databases};
 use crate::finding::Finding;
 use crate::member::{ClusterId, Health, MemberId, Role};
 use crate::observation::{LastApply, LiveMember, Observation};
@@ -135,6 +136,7 @@ impl Cluster {
         // Reconnect to endpoints that did not answer: a broken connection can hang forever.
         known.clients.retain(|url, _| answered(url));
         known.removed.retain(|_, url| !answered(url));
+        known.databases = seen.map(|seen| databases(answers, seen)).unwrap_or_default();
         if let Some(seen) = seen {
             let mut members: Vec<_> = seen.members.iter().collect();
             members.sort_by_key(|it| (Some(it.id) != seen.leader, it.health != Health::Healthy));
@@ -277,6 +279,23 @@ fn listed(member: &LiveMember) -> PbMember {
         client_ur_ls: member.client_urls.to_strings(),
         is_learner: member.role == Role::Learner,
     }
+}
+
+fn databases(answers: &Answers, seen: &Observation) -> Databases {
+    let database = |member: &LiveMember| {
+        let Answer { status, metrics, .. } =
+            answers.clients.get(member.endpoint.as_ref()?)?.as_ref().ok()?;
+        let page = metrics.as_ref();
+        let database = Database {
+            revision: status.header?.revision.cast_unsigned(),
+            compacted: page.and_then(Metrics::compacted),
+            keys: page.and_then(Metrics::keys),
+            in_use: Size(status.db_size_in_use.cast_unsigned()),
+            transfers_snapshot: page.is_some_and(Metrics::transfers_snapshot),
+        };
+        Some((member.id, database))
+    };
+    Databases(seen.members.iter().filter_map(database).collect())
 }
 
 /// Where to query a member next time: the URL where it answered, or else all its advertised URLs.

@@ -18,11 +18,15 @@ use crate::url::Url;
 use crate::version::Version;
 
 /// The prefixes of the series that are kept. The page has about 2,000 other lines.
-const WANTED: [&str; 6] = [
+const WANTED: [&str; 10] = [
     "etcd_cluster_version",
+    "etcd_debugging_mvcc_compact_revision",
     "etcd_debugging_mvcc_current_revision",
-    "etcd_mvcc_db_total_size_in_bytes",
+    "etcd_debugging_mvcc_keys_total",
+    "etcd_disk_defrag_inflight",
+    "etcd_mvcc_db_total_size_in_",
     "etcd_network_active_peers",
+    "etcd_network_snapshot_",
     "etcd_server_",
     "process_start_time_seconds",
 ];
@@ -105,6 +109,30 @@ impl Metrics {
         self.number("etcd_server_quota_backend_bytes").map(Size)
     }
 
+    /// The revision of the last compaction; 0 before the first.
+    pub(super) fn compacted(&self) -> Option<u64> {
+        let revision = *self.0.get("etcd_debugging_mvcc_compact_revision")?;
+        Some(Duration::try_from_secs_f64(revision).unwrap_or_default().as_secs())
+    }
+
+    pub(super) fn keys(&self) -> Option<u64> {
+        self.number("etcd_debugging_mvcc_keys_total")
+    }
+
+    pub(super) fn is_defragmenting(&self) -> bool {
+        self.number("etcd_disk_defrag_inflight") > Some(0)
+    }
+
+    pub(super) fn transfers_snapshot(&self) -> bool {
+        const GAUGES: [&str; 3] = [
+            "etcd_network_snapshot_send_inflights_total",
+            "etcd_network_snapshot_receive_inflights_total",
+            "etcd_server_snapshot_apply_in_progress_total",
+        ];
+        let mut active = self.0.iter().filter(|(_, value)| **value > 0.0);
+        active.any(|(series, _)| GAUGES.iter().any(|gauge| series.starts_with(gauge)))
+    }
+
     /// Most fields of `Status`, which etcd 3.5.28 to 3.5.31 and 3.6.9 to 3.6.11 restrict to the role `root`.
     /// A follower's metrics do not name its leader.
     pub(super) fn status(&self) -> Option<PbStatusResponse> {
@@ -122,6 +150,10 @@ impl Metrics {
             raft_index: self.number("etcd_server_proposals_committed_total")?,
             raft_applied_index: self.number("etcd_server_proposals_applied_total")?,
             db_size: self.number("etcd_mvcc_db_total_size_in_bytes")?.cast_signed(),
+            db_size_in_use: self
+                .number("etcd_mvcc_db_total_size_in_use_in_bytes")
+                .unwrap_or_default()
+                .cast_signed(),
             header: Some(PbResponseHeader {
                 member_id: id.0,
                 revision,
@@ -173,6 +205,15 @@ process_start_time_seconds 1.79548982279e+09
         assert_eq!(metrics.cluster_version(), Some(Version::new(3, 5, 0)));
         assert_eq!(metrics.started_at(), Some(1_795_489_822_790));
         assert!(Metrics::read("404 page not found\n").is_none());
+    }
+
+    #[test]
+    fn a_page_tells_of_snapshots_under_way() {
+        let page =
+            |line: &str| Metrics::read(&format!("{PAGE}etcd_network_snapshot_{line}")).unwrap();
+        assert!(page(r#"send_inflights_total{To="a1"} 1"#).transfers_snapshot());
+        assert!(!page(r#"send_inflights_total{To="a1"} 0"#).transfers_snapshot());
+        assert!(!page(r#"send_success{To="a1"} 1"#).transfers_snapshot());
     }
 
     #[test]

@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use crate::action::{Kind, MemberCall, Upkeep};
+use crate::action::{Kind, MemberCall};
 use crate::diff::Requests;
 use crate::finding::{Finding, Severity};
 use crate::format1::plan::{HELP, SavedPlan, Step, StepKind};
@@ -99,7 +99,7 @@ impl<'a> Effect<'a> {
     fn planned(step: &'a plan::Step) -> Self {
         let mut effect = Self::new((&step.action.kind).into(), step.member_id, &step.action.member);
         match &step.action.kind {
-            Kind::Upkeep(Upkeep::Backup { .. }) => effect.target = Target::Cluster,
+            Kind::Upkeep(_) => effect.target = Target::Cluster,
             Kind::Member(
                 MemberCall::AddLearner { peer_urls } | MemberCall::UpdatePeerUrls { peer_urls },
             ) => effect.peer_urls = Some(peer_urls),

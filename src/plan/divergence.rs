@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::action::{HostTask, Kind, Upkeep};
+use crate::action::{HostTask, Kind};
 use crate::comparison::{Comparison, DataGroup, Divergence, names};
 use crate::diff::{Change, Requests};
 use crate::finding::{Finding, Severity};
@@ -106,9 +106,7 @@ pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
 
 /// The backup comes from a member with trusted data.
 pub(super) fn back_up_trusted(steps: &mut [Step], trust: &Trust) {
-    let backup = steps
-        .iter_mut()
-        .find(|step| matches!(step.action.kind, Kind::Upkeep(Upkeep::Backup { .. })));
+    let backup = steps.iter_mut().find(|step| step.action.kind.backs_up());
     if let (Some(backup), Some(trusted)) = (backup, trust.trusted.first()) {
         backup.action.member = trusted.clone();
     }

@@ -10,7 +10,7 @@ use crate::finding::Finding;
 use crate::hosts::{HostSection, MemberChanges};
 use crate::intent::{Intent, Restarted};
 use crate::json;
-use crate::plan::{Plan, PlanOptions, saved};
+use crate::plan::{Plan, PlanOptions, corruption, saved};
 use crate::recording::Recording;
 use crate::secret;
 use crate::topology::Topology;
@@ -53,6 +53,9 @@ pub struct Requirements {
     /// The restarts are for the settings in `hosts`: exactly those are written.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) exact_settings: bool,
+    /// Steps compact, defragment or disarm.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) maintenance: bool,
     /// `topology` has `(withheld)` for values that look secret. They are read from the topology file.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) withheld_values: bool,
@@ -71,7 +74,7 @@ impl Document {
         let plan = Plan::without_steps(topology, live, options).completed(|plan| {
             plan.findings.extend(data.warning());
             requires.divergence = data.divergence(live, trust)?;
-            plan.find_steps(&options.requests, requires.divergence.as_ref())
+            plan.find_steps(&options.requests, requires.divergence.as_ref(), corruption::disarm)
         });
         Self::new(plan, requires)
     }
@@ -79,7 +82,10 @@ impl Document {
     /// Joins a plan and its requirements under one id.
     pub fn new(plan: Plan, requires: Requirements) -> Self {
         let withheld_values = secret::first_withheld(&plan.topology).is_some();
-        Self { plan, requires: Requirements { withheld_values, ..requires }, hosts: None }.named()
+        let mut kinds = plan.steps.iter().map(|step| &step.action.kind);
+        let maintenance = kinds.any(|kind| kind.maintenance().is_some() && !kind.backs_up());
+        let requires = Requirements { maintenance, withheld_values, ..requires };
+        Self { plan, requires, hosts: None }.named()
     }
 
     /// This document with its format and its id.

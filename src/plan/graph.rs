@@ -11,7 +11,7 @@ use petgraph::algo::{has_path_connecting, is_cyclic_directed};
 use petgraph::graph::{DiGraph, NodeIndex};
 use petgraph::visit::EdgeRef as _;
 
-use crate::action::{Action, Kind, Upkeep};
+use crate::action::Maintenance;
 use crate::diff::{Change, ChangeKind};
 use crate::finding::Finding;
 use crate::member::{Health, Role};
@@ -199,11 +199,11 @@ fn clean_up_last(graph: &mut Graph<'_>, order: &mut Order, topology: &Topology) 
 }
 
 /// The backup that the policy requires, preferably from a follower to spare the leader.
-fn backup(plan: &Plan) -> Option<Step> {
+pub(super) fn backup(plan: &Plan) -> Option<Step> {
     let dir = plan.topology.policy.backup_dir.clone()?;
     let base = plan.first_stage();
     let member = base.healthy_voters().min_by_key(|voter| base.leads(voter))?.clone();
-    let action = Action { member, kind: Kind::Upkeep(Upkeep::Backup { dir }) };
+    let action = Maintenance::Backup { dir }.on(&member);
     Some(Step::new(action, "`policy.backupDir` wants one before anything else"))
 }
 

@@ -2,6 +2,7 @@
 //!
 //! They are all derived from the plan itself, so `apply` shows those that a saved plan lacks.
 
+use crate::action::Maintenance;
 use crate::amount::Size;
 use crate::diff::{Change, ChangeKind};
 use crate::finding::{Finding, Severity, code};
@@ -23,7 +24,13 @@ pub(super) fn warnings(plan: &Plan) -> Vec<Finding> {
     let members = plan.changes.iter().filter_map(|change| {
         a_member_is_down(plan, change).or_else(|| data_is_sent_anew(plan, change))
     });
-    let troubles = troubles(&plan.base).into_iter();
+    let mut lasting = plan.base.clone();
+    for step in &plan.steps {
+        if let Some(Maintenance::Disarm { alarm }) = step.action.kind.maintenance() {
+            lasting.disturbances.remove(&alarm.into());
+        }
+    }
+    let troubles = troubles(&lasting).into_iter();
     let troubles = troubles.map(|trouble| Finding { severity: Severity::Warning, ..trouble });
     of_the_plan.into_iter().flatten().chain(members).chain(troubles).collect()
 }

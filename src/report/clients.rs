@@ -22,6 +22,7 @@ impl Plan {
         let first = self.steps.iter().find(|step| {
             let live = step.member_id.and_then(|id| self.base.member(id));
             step.action.kind.takes_down()
+                && !step.action.kind.defragments()
                 && live.is_some_and(|live| live.client_urls.shares_any(&leave))
         })?;
         Some(first.id - 1).filter(|until| *until > 0)

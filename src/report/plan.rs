@@ -23,7 +23,9 @@ pub fn report(plan: &Plan) -> Report {
     let mut findings = plan.findings.clone();
     findings.sort_by_key(|finding| Reverse(finding.severity));
     let members = Some(members(plan)).filter(|members| !members.rows.is_empty());
-    let sections = [members, steps(plan), endpoints(plan), difference(plan)];
+    let of_file =
+        [endpoints(plan), difference(plan)].into_iter().filter(|_| !plan.leaves_file_out());
+    let sections = [members, steps(plan)].into_iter().chain(of_file);
     let is_settled = plan.applyable && plan.steps.is_empty();
     let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
     Report {
@@ -32,7 +34,7 @@ pub fn report(plan: &Plan) -> Report {
         headline: headline(plan.summary, plan.applyable),
         notes: notes(plan, problems.is_empty()),
         findings,
-        sections: sections.into_iter().flatten().collect(),
+        sections: sections.flatten().collect(),
     }
 }
 
@@ -64,7 +66,7 @@ pub(crate) fn headline(summary: Summary, applyable: bool) -> Text {
 }
 
 fn notes(plan: &Plan, is_well: bool) -> Vec<Text> {
-    if !plan.applyable {
+    if !plan.applyable || (plan.steps.is_empty() && plan.leaves_file_out()) {
         return Vec::new();
     }
     if plan.steps.is_empty() {

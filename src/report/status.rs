@@ -1,10 +1,12 @@
 //! The state of a cluster.
 
+mod databases;
 mod document;
 mod hosts;
 mod metrics;
 
-use crate::comparison::Comparison;
+use crate::comparison::{Comparison, Verification};
+use crate::databases::{Databases, nearly_full};
 use crate::finding::{Finding, Severity};
 use crate::hosts::Hosts;
 use crate::member::Health;
@@ -19,7 +21,7 @@ use hosts::HostStatus;
 /// The status report of a live cluster. `cluster` is its name, or else its id. The cluster is healthy if the
 /// report has no findings.
 pub fn status(live: &Observation, cluster: &str) -> Report {
-    Status::new(live.clone(), Some(cluster)).report()
+    Status { warnings: Vec::new(), ..Status::new(live.clone(), Some(cluster)) }.report()
 }
 
 /// A live cluster and what is wrong with it. Every format and the exit code follow from this.
@@ -30,7 +32,12 @@ pub(crate) struct Status {
     name: Option<String>,
     /// The worst first. Empty: the cluster is healthy.
     pub findings: Vec<Finding>,
+    /// What will go wrong later. The cluster is still healthy.
+    warnings: Vec<Finding>,
     pub data: Comparison,
+    /// Absent without `--check-data`.
+    pub verification: Option<Verification>,
+    databases: Databases,
     /// Empty without `--hosts`.
     pub hosts: Vec<HostStatus>,
 }
@@ -39,9 +46,12 @@ impl Status {
     pub(crate) fn new(live: Observation, name: Option<&str>) -> Self {
         Self {
             findings: problems(&live),
+            warnings: nearly_full(&live).into_iter().collect(),
             live,
             name: name.map(str::to_owned),
             data: Comparison::default(),
+            verification: None,
+            databases: Databases::default(),
             hosts: Vec::new(),
         }
     }
@@ -53,6 +63,16 @@ impl Status {
             self.findings.insert(0, Finding { severity: Severity::Error, ..finding });
         }
         Self { data, ..self }
+    }
+
+    /// Adds what the hashes of all voters have shown.
+    pub(crate) fn verified(self, verification: Verification) -> Self {
+        let status = self.compared(verification.comparison.clone());
+        Self { verification: Some(verification), ..status }
+    }
+
+    pub(crate) fn with_databases(self, databases: Databases) -> Self {
+        Self { databases, ..self }
     }
 
     /// Adds what was seen on the members' hosts.
@@ -72,13 +92,21 @@ impl Status {
         let strangers = live.strangers.keys();
         let strangers =
             strangers.map(|url| format!("{} leads to {}.", code(url), live.stranger(url)).into());
+        let verdict = self.verification.as_ref().map(|it| it.verdict(live).into());
+        let mut sorted: Vec<_> = live.members.iter().collect();
+        // As in a plan: m2 before m10.
+        sorted.sort_by_cached_key(|member| (member.to_string().len(), member.to_string()));
+        let more = [databases::section(&sorted, &self.databases), hosts::section(&self.hosts)];
         Report {
             subject: subject(cluster, &findings),
             facts: facts.into(),
             headline: format!("{}.", live.standing()).into(),
-            notes: unfinished.chain(strangers).chain(self.data.limit()).collect(),
-            findings,
-            sections: [members(live)].into_iter().chain(hosts::section(&self.hosts)).collect(),
+            notes: unfinished.chain(strangers).chain(verdict.or(self.data.limit())).collect(),
+            findings: [findings, self.warnings.clone()].concat(),
+            sections: [members(live, &sorted)]
+                .into_iter()
+                .chain(more.into_iter().flatten())
+                .collect(),
         }
     }
 }
@@ -100,13 +128,10 @@ pub(super) fn subject(cluster: &str, problems: &[Finding]) -> Text {
     (code(cluster) + colon + &problems.join("; ")).into()
 }
 
-fn members(live: &Observation) -> Section {
+fn members(live: &Observation, members: &[&LiveMember]) -> Section {
     let texts = ["member", "client URL", "state"].map(Column::Text);
     let numbers = ["etcd", "database", "behind"].map(Column::Number);
-    let mut members: Vec<_> = live.members.iter().collect();
-    // As in a plan: m2 before m10.
-    members.sort_by_cached_key(|member| (member.to_string().len(), member.to_string()));
-    let rows = members.into_iter().map(|member| {
+    let rows = members.iter().map(|member| {
         let urls: Vec<_> = member.client_urls.iter().map(code).collect();
         let known = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned()).into();
         let cells = [

@@ -1,6 +1,6 @@
 //! What is done, in order, and how many voters may fail meanwhile.
 
-use crate::action::{HostTask, Kind, MemberCall, Origin, Upkeep};
+use crate::action::{HostTask, Kind, Maintenance, MemberCall, Origin};
 use crate::observation::LiveMember;
 use crate::plan::{Performer, Plan, Purpose, Step};
 use crate::report::{Column, Depth, Row, Section, Sign, code};
@@ -38,7 +38,9 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
             format!("move leadership from {member} to {}", code(to))
         }
         Kind::Member(MemberCall::UpdatePeerUrls { .. }) => format!("set the peer URLs of {member}"),
-        Kind::Member(MemberCall::Remove) if !plan.base.disturbances.is_empty() => {
+        Kind::Member(MemberCall::Remove)
+            if !plan.base.disturbances.is_empty() && !plan.disarms_corruption() =>
+        {
             format!("remove {member}, and disarm its alarms")
         }
         Kind::Member(MemberCall::Remove) => format!("remove {member}"),
@@ -63,13 +65,26 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         }
         Kind::Host(task) if task.restores_in_place() => format!("make {member} the only member"),
         Kind::Host(HostTask::Restore { from: Origin::Log, .. }) => format!("restore {member}"),
-        Kind::Upkeep(Upkeep::Backup { .. }) => format!("save a backup from {member}"),
+        Kind::Upkeep(upkeep) => maintenance(&upkeep.clone().into(), &member, live),
     };
     if let Some(host) = plan.copies_ahead(step) {
         return format!("copy the data of {member} to {}, then {what}", code(host)).into();
     }
     let by_hand = if step.by == Performer::Hand { " (by hand)" } else { "" };
     format!("{what}{by_hand}").into()
+}
+
+fn maintenance(work: &Maintenance, member: &str, live: Option<&LiveMember>) -> String {
+    match work {
+        Maintenance::Backup { .. } => format!("save a backup from {member}"),
+        Maintenance::Compact { revision } => format!("compact the history to revision {revision}"),
+        Maintenance::Defragment { expected_size } => {
+            let sizes = live.and_then(|live| live.db_size).zip(*expected_size);
+            let sizes = sizes.map(|(now, then)| format!(" from {now} to about {then}"));
+            format!("defragment {member}{}", sizes.unwrap_or_default())
+        }
+        Maintenance::Disarm { alarm } => format!("disarm the {alarm} alarm"),
+    }
 }
 
 /// The display name of a step's member. The plan uses the id if another member has the same name.
@@ -91,6 +106,7 @@ fn sign(step: &Step) -> Sign {
         Kind::Member(MemberCall::AddLearner { .. }) => Sign::Add,
         Kind::Member(MemberCall::Promote | MemberCall::UpdatePeerUrls { .. }) => Sign::Change,
         Kind::Member(MemberCall::Remove) => Sign::Remove,
+        Kind::Upkeep(_) if step.action.kind.defragments() => Sign::Change,
         Kind::Member(MemberCall::MoveLeader { .. }) | Kind::Host(_) | Kind::Upkeep(_) => Sign::Same,
     }
 }

@@ -44,8 +44,9 @@ impl Trust {
                 | HostTask::MoveData { .. }
                 | HostTask::PutAside { .. }
                 | HostTask::Restore { .. },
-            )
-            | Kind::Upkeep(_) => true,
+            ) => true,
+            // The history may show whose data is right.
+            Kind::Upkeep(_) => !action.kind.compacts(),
         };
         if is_allowed { None } else { self.refusal.clone() }
     }

@@ -14,7 +14,9 @@ pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
     // An isolated member still serves reads, so there is a quorum to correct its URL.
     let mends = matches!(case.action.kind, Kind::Member(MemberCall::UpdatePeerUrls { .. }))
         && case.target().is_some_and(|member| member.health == Health::Isolated);
-    let needs_it = matches!(case.action.kind, Kind::Member(_)) && !mends;
+    // A backup only reads. A defragmentation would hold up the election that brings the quorum back.
+    let maintains = matches!(case.action.kind, Kind::Upkeep(_)) && !case.action.kind.backs_up();
+    let needs_it = maintains || (matches!(case.action.kind, Kind::Member(_)) && !mends);
     when(needs_it || (goes_down && !case.limits.allow_outage))?;
     case.cluster.lost_quorum()
 }
@@ -44,11 +46,21 @@ pub(super) fn outage_is_allowed(case: &Case<'_>) -> Option<Finding> {
         let message = format!("the cluster takes no writes while {} is down", case.member);
         return Some(Finding::warning("W0302", message).detail("allowed by `--allow-outage`"));
     }
-    Finding::refusal("E0311", format!("{} stops all writes", case.action.doing()))
-        .detail(format!("every one of {} voters is needed for quorum", case.before.voters))
-        .help("grow to three voters first")
-        .help("accept the outage: `--allow-outage`")
-        .into()
+    let message = format!("{} stops all writes", case.action.doing());
+    let down: Vec<&str> = case.other_voters().filter(is_down).map(|(name, _)| &**name).collect();
+    let finding = if down.is_empty() {
+        Finding::refusal("E0311", message)
+            .detail(format!("every one of {} voters is needed for quorum", case.before.voters))
+            .help("grow to three voters first")
+    } else {
+        Finding::not_yet("E0311", message)
+            .detail(format!(
+                "every healthy voter is needed for quorum; not healthy: {}",
+                down.join(", ")
+            ))
+            .help(format!("bring back {}", down.join(", ")))
+    };
+    Some(finding.help("accept the outage: `--allow-outage`"))
 }
 
 /// A step that makes nothing worse is allowed below the floor: it may lead back above it.
@@ -77,10 +89,11 @@ pub fn missed_floor(now: &ClusterModel, end: &ClusterModel, limits: &Limits) -> 
         .into()
 }
 
-/// With one or two voters, stopping any of them always loses quorum.
+/// With one or two voters, stopping any of them always loses quorum. A defragmentation ends by itself and
+/// needs no new process, so it may suspend the quorum of any cluster.
 fn is_outage(case: &Case<'_>) -> bool {
     let loses = case.before.has_quorum() && !case.lowest.has_quorum();
-    case.interrupts() && loses && case.before.voters <= 2
+    case.interrupts() && loses && (case.before.voters <= 2 || case.action.kind.defragments())
 }
 
 /// Refused for now if a voter is down, since it may come back; otherwise for good.

@@ -108,6 +108,24 @@ const KNOWN_BUGS: &[KnownBug] = &[
         what: "a defragmentation while a new member receives a snapshot corrupts its data",
         source: "etcd change logs of 3.4.38, 3.5.23 and 3.6.5",
     },
+    KnownBug {
+        is_met_by: |case| case.action.kind.defragments(),
+        versions: &[v(4, 0)..v(4, 4)],
+        what: "a defragmentation after an interrupted one can bring deleted data back",
+        source: "etcd pull request 11613",
+    },
+    KnownBug {
+        is_met_by: |case| case.action.kind.defragments(),
+        versions: &[v(5, 0)..v(5, 6)],
+        what: "a member that crashes while it defragments can come back with a wrong revision",
+        source: "etcd pull request 14733",
+    },
+    KnownBug {
+        is_met_by: |case| case.action.kind.defragments(),
+        versions: &[v(4, 0)..v(4, 35), v(5, 0)..v(5, 17)],
+        what: "a member crashes if its disk has no room for the defragmented copy",
+        source: "etcd pull requests 18842 and 18843",
+    },
 ];
 
 /// A warning for each bug that the action can trigger.

@@ -9,6 +9,7 @@
 //! 5. A run that succeeds leaves each member that it was to restart with its new settings. That also holds
 //!    if one came back by itself, or if apply or the host died between writing the settings and the restart.
 //! 6. Planning the same file again leaves the same work to do. Without the intent, it removes no other member.
+//! 7. A run that succeeds has defragmented each member that it was to, and never the leader while it led.
 //!
 //! A run sees only what etcd shows, including the recorded intent.
 //! A restarted run does not remember what it did on machines.
@@ -20,9 +21,11 @@ use std::mem;
 use std::time::Duration;
 
 use etcdplan::action::{Action, HostTask, Kind, MemberCall};
+use etcdplan::amount::Size;
 use etcdplan::apply::known::Known;
 use etcdplan::apply::restarts::Restarts;
 use etcdplan::apply::resume::continue_or_plan;
+use etcdplan::apply::upkeep::Progress;
 use etcdplan::apply::{Look, Next, Run, RunOptions};
 use etcdplan::comparison::Comparison;
 use etcdplan::diff::Change;
@@ -41,7 +44,7 @@ use etcdplan::topology::DriverKind;
 
 use crate::action;
 use crate::new_clusters::{bootstrapped, roll_back};
-use crate::plans::{Inputs, LONG_AGO, inputs};
+use crate::plans::{Inputs, LONG_AGO, databases, inputs};
 
 /// The time between looks, long enough for any debounce to expire.
 pub const WHILE: Duration = Duration::from_secs(3);
@@ -100,6 +103,9 @@ struct State<'p> {
     crashed: BTreeSet<Name>,
     /// Members whose host has the new settings, while their process does not.
     written: BTreeSet<Name>,
+    upkeep: Progress,
+    /// Members whose database has shrunk.
+    defragmented: BTreeSet<Name>,
     faults_left: u8,
     quorum_taken: bool,
     /// What a run has left undone although it ended with success.
@@ -151,7 +157,7 @@ impl States for State<'_> {
         let action = match looked.look() {
             Next::Act(action) => action,
             Next::End(Ok(_)) => {
-                looked.left_undone = looked.check_settings().err();
+                looked.left_undone = looked.check_goal().err();
                 successors.push(("we succeed".into(), looked));
                 return successors;
             }
@@ -160,6 +166,9 @@ impl States for State<'_> {
                 return successors;
             }
         };
+        if defragments(&action) && self.servers.cluster.leads(&action.member) {
+            looked.left_undone = Some(format!("{action} is sent to the leader"));
+        }
         if is_restart(&action) {
             successors.extend(looked.restarts_cut_short(&action));
         }
@@ -199,6 +208,8 @@ impl<'p> State<'p> {
             restarts: None,
             recorded: None,
             outage: None,
+            upkeep: Progress::default(),
+            defragmented: BTreeSet::new(),
             faults_left,
             quorum_taken: false,
             left_undone: None,
@@ -208,7 +219,7 @@ impl<'p> State<'p> {
     /// A new run, which knows only the plan.
     fn begin(&mut self, options: RunOptions) {
         (self.run, self.seen, self.done) = (Run::new(self.plan, options), None, Vec::new());
-        self.restarts = None;
+        (self.restarts, self.upkeep) = (None, Progress::default());
     }
 
     /// A restart writes the settings and then replaces the process. These are the states in between.
@@ -254,6 +265,8 @@ impl<'p> State<'p> {
         };
         let cluster = self.take(answer, &mut known);
         self.run.set_trust(plan.trust_now(&Comparison::default(), &known.seen));
+        self.upkeep.update(&known, &databases(&known.seen, 1), false);
+        self.run.set_upkeep(self.upkeep.clone());
         self.done = known.done;
         let next = self.run.next(&look(cluster), WHILE);
         if matches!(next, Next::Act(_)) && self.servers.cluster.leader.is_some() {
@@ -326,6 +339,11 @@ impl<'p> State<'p> {
         {
             live.started_at = live.started_at.map(|time| time + 30_000);
         }
+        for live in &mut seen.members {
+            let has_shrunk = self.defragmented.contains(&self.plan.name(live));
+            let before = self.plan.base.member(live.id).and_then(|it| it.db_size);
+            live.db_size = if has_shrunk { Some(Size(1)) } else { before };
+        }
         seen
     }
 
@@ -334,14 +352,16 @@ impl<'p> State<'p> {
     }
 
     /// On the servers, `settled` is the truth: the process has the old settings.
-    fn check_settings(&self) -> Result<(), String> {
+    fn check_goal(&self) -> Result<(), String> {
         for Action { member: name, .. } in self.restarts() {
             let member = &self.servers.cluster.members[name];
             if member.settled {
                 return Err(format!("{name} has its old settings"));
             }
         }
-        Ok(())
+        let mut actions = self.plan.steps.iter().map(|step| &step.action);
+        let left = actions.find(|it| defragments(it) && !self.defragmented.contains(&it.member));
+        left.map_or(Ok(()), |left| Err(format!("{left} was left out")))
     }
 
     fn answers(&self) -> bool {
@@ -356,8 +376,11 @@ impl<'p> State<'p> {
             self.outage = Some(self.servers.cluster.clone());
         }
         let answer = self.servers.act(action, fault);
+        if defragments(action) && matches!(fault, None | Some(Fault::AnswerLost)) {
+            self.defragmented.insert(action.member.clone());
+        }
         // An outage that the operator allowed does not count.
-        let was_allowed = self.plan.limits.allow_outage && matches!(action.kind, Kind::Host(_));
+        let was_allowed = self.plan.limits.allow_outage && !matches!(action.kind, Kind::Member(_));
         let has_quorum = self.servers.cluster.standing().has_quorum();
         self.written.retain(|name| self.servers.cluster.members[name].settled);
         self.quorum_taken |= had_quorum && !has_quorum && !was_allowed;
@@ -438,10 +461,11 @@ impl<'p> State<'p> {
             match self.look() {
                 Next::Act(action) => {
                     let answer = self.servers.perform(&action);
+                    self.defragmented.extend(defragments(&action).then(|| action.member.clone()));
                     self.on_line(&action, answer);
                 }
                 Next::Wait(..) => {}
-                Next::End(Ok(_)) => return self.check_settings(),
+                Next::End(Ok(_)) => return self.check_goal(),
                 Next::End(Err(findings)) => return Err(findings[0].to_string()),
             }
         }
@@ -451,6 +475,10 @@ impl<'p> State<'p> {
 
 fn is_restart(action: &Action) -> bool {
     matches!(action.kind, Kind::Host(HostTask::Restart { .. }))
+}
+
+fn defragments(action: &Action) -> bool {
+    <&str>::from(&action.kind) == "defragment"
 }
 
 fn answers(member: &Member) -> bool {
@@ -502,6 +530,7 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
         version: cluster.version,
         leader: leader.map(|leader| leader.id),
         members,
+        disturbances: cluster.disturbances.iter().map(|it| (*it, "".into())).collect(),
         ..Observation::default()
     }
 }
@@ -519,7 +548,9 @@ fn explore_plan(
 #[track_caller]
 fn check(live: &str, wanted: &str) {
     let inputs = inputs(live, wanted);
-    match explore_plan(&inputs.document(), Some(&inputs), 1) {
+    // A plan of upkeep is not rebuilt from the intent: it leaves out the members that are done.
+    let replanned = Some(&inputs).filter(|it| it.upkeep.is_none());
+    match explore_plan(&inputs.document(), replanned, 1) {
         Ok(states) => println!("{live} -> {wanted}: {states} states"),
         Err(story) => panic!("{story}"),
     }
@@ -587,6 +618,19 @@ fn a_leader_whose_data_differs_is_replaced() {
 }
 
 #[test]
+fn a_full_cluster_is_freed() {
+    check("voters=(m1* m2 m3) disturbances=(NOSPACE)", "m1 m2 m3 --free-space --filled 100 10");
+}
+
+#[test]
+fn a_corrupt_member_is_replaced_and_its_alarm_disarmed() {
+    let plan =
+        inputs("voters=(m1* m2 m3#) disturbances=(CORRUPT)", "m1 m2 m3 --replace m3").document();
+    assert!(plan.goal().disturbances.is_empty());
+    println!("{} states", explore_plan(&plan, None, 1).unwrap_or_else(|story| panic!("{story}")));
+}
+
+#[test]
 fn a_lost_cluster_is_recovered() {
     // Two disks are enough for quorum. A single disk seeds a new cluster.
     for (left, lost) in [
@@ -640,6 +684,8 @@ fn every_kind_of_plan() {
         ("voters=(m1* m2 m3) learners=(m4)", "m1 m2 m3"),
         ("voters=(m1* m2 m3 m4! m5!)", "m1 m2 m3 m6 m7"),
         ("voters=(m1* m2 m3 m4! m5)", "m1 m2:2390 m3 m6 m5"),
+        ("voters=(m1* m2 m3 m4 m5)", "m1 m2 m3 m4 m5 --defragment m1 m2 m3 --filled 50 10"),
+        ("voters=(m1* m2 m3!)", "m1 m2 m3 --defragment all --filled 50 10 --allow-outage"),
     ] {
         check(live, wanted);
     }

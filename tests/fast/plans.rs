@@ -4,11 +4,14 @@
 use std::fmt::Write as _;
 
 use etcdplan::action::{Kind, MemberCall};
+use etcdplan::amount::Size;
+use etcdplan::databases::Databases;
 use etcdplan::diff::ChangeKind;
 use etcdplan::finding::Finding;
 use etcdplan::member::{ClusterId, MemberId, Name};
 use etcdplan::observation::Observation;
 use etcdplan::plan::document::Document;
+use etcdplan::plan::upkeep::Request;
 use etcdplan::plan::{Plan, PlanOptions, Step, build};
 use etcdplan::recording::{Evidence, Recording};
 use etcdplan::topology::{DriverKind, MinCanLose, Topology};
@@ -44,16 +47,22 @@ pub(crate) struct Inputs<'a> {
     pub recording: Recording,
     pub options: PlanOptions,
     pub trust: Option<&'a str>,
+    pub upkeep: Option<Request>,
 }
 
 impl Inputs<'_> {
     pub(crate) fn document(&self) -> Document {
-        Document::build(&self.topology, &self.recording, &self.options, self.trust)
+        match &self.upkeep {
+            Some(request) => {
+                Document::upkeep(&self.topology, &self.recording, &self.options, request)
+            }
+            None => Document::build(&self.topology, &self.recording, &self.options, self.trust),
+        }
     }
 }
 
 pub(crate) fn inputs<'a>(live: &str, wanted: &'a str) -> Inputs<'a> {
-    let (mut evidence, mut trust) = (Evidence::default(), None);
+    let (mut evidence, mut trust, mut upkeep) = (Evidence::default(), None, None);
     let mut words = wanted.split(" --");
     let mut topology: Topology = words.next().unwrap().parse().unwrap();
     let mut live: Observation = live.parse().unwrap();
@@ -67,6 +76,11 @@ pub(crate) fn inputs<'a>(live: &str, wanted: &'a str) -> Inputs<'a> {
             "restart" => options.requests.restart = names(),
             "replace" => options.requests.replace = names(),
             "trust" => trust = Some(value),
+            "defragment" if value == "all" => upkeep = Some(Request::DefragmentAll),
+            "defragment" => {
+                upkeep = Some(Request::Defragment(value.split(' ').map(Into::into).collect()))
+            }
+            "free-space" => upkeep = Some(Request::FreeSpace),
             // The remaining flags stand for topology settings or observed values.
             "version" => topology.cluster.version = Some(value.parse().unwrap()),
             "backup" => topology.policy.backup_dir = Some("backups".into()),
@@ -91,10 +105,28 @@ pub(crate) fn inputs<'a>(live: &str, wanted: &'a str) -> Inputs<'a> {
                 }
             }
             "database" => live.members[0].db_size = Some(value.parse().unwrap()),
+            // Each database has this many MiB, all in use, of a quota of 100; and this many keys in 1000 revisions.
+            "filled" => {
+                let (size, keys) = value.split_once(' ').unwrap();
+                let size: Size = format!("{size}MiB").parse().unwrap();
+                for member in &mut live.members {
+                    (member.db_size, member.quota) = (Some(size), Some(Size(100 << 20)));
+                }
+                evidence.databases = databases(&live, keys.parse().unwrap());
+            }
             _ => panic!("unknown flag: {flag}"),
         }
     }
-    Inputs { topology, recording: Recording { live, evidence }, options, trust }
+    Inputs { topology, recording: Recording { live, evidence }, options, trust, upkeep }
+}
+
+/// Databases without free pages.
+pub(crate) fn databases(live: &Observation, keys: u64) -> Databases {
+    let sized = live.members.iter().filter_map(|member| Some((member.id, member.db_size?)));
+    let all = sized.map(|(id, size)| {
+        (id.to_string(), json!({ "revision": 1000, "compacted": 0, "keys": keys, "inUse": size }))
+    });
+    serde_json::from_value(all.collect()).unwrap()
 }
 
 /// Renders each member's change, the steps and the findings.

@@ -77,24 +77,24 @@ impl Stage {
         }
     }
 
-    /// The total number of lines in this cluster's journals.
-    fn journaled(&self) -> usize {
+    /// The lines of this cluster's journals.
+    pub(crate) fn journals(&self) -> Vec<String> {
         let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
         let clusters = entries(&self.folder.path().join("etcdplan"));
         let journals = clusters.flat_map(|cluster| entries(&cluster.path()).collect::<Vec<_>>());
         let lines = journals.filter_map(|it| fs::read_to_string(it.path()).ok());
-        lines.map(|text| text.lines().count()).sum()
+        lines.flat_map(|text| text.lines().map(str::to_owned).collect::<Vec<_>>()).collect()
     }
 
     /// Applies a saved plan repeatedly until it completes, killing the first run after one journal line, the
     /// next after two, and so on. Returns the number of kills.
     fn apply_with_kills(&self) -> usize {
         for line in 1.. {
-            let before = self.journaled();
+            let before = self.journals().len();
             let mut apply = self.command("apply plan.json --yes");
             let log = File::create(self.folder.path().join("apply.log")).unwrap();
             let mut apply = apply.stdout(Stdio::null()).stderr(log).spawn().unwrap();
-            while self.journaled() < before + line {
+            while self.journals().len() < before + line {
                 if let Some(status) = apply.try_wait().unwrap() {
                     let told = fs::read_to_string(self.folder.path().join("apply.log")).unwrap();
                     assert_eq!(status.code(), Some(0), "{told}");

@@ -35,6 +35,7 @@ mod released;
 mod runs;
 mod soak;
 mod status;
+mod upkeep;
 mod writers;
 
 use std::time::Duration;

@@ -117,9 +117,11 @@ impl Round {
         let mut members = vec!["m2", "m3", "m4", "m5", "m6"];
         self.random.shuffle(&mut members);
         members.truncate(self.random.usize(1..=5));
-        let more = match self.random.u8(..6) {
+        let more = match self.random.u8(..8) {
             0 => "--restart all".to_owned(),
             1 => format!("--replace {}", members[0]),
+            2 => "--defragment all".to_owned(),
+            3 => "--free-space".to_owned(),
             _ => String::new(),
         };
         for option in ["m2@12/copy", "m3@13/copy", "m4@14/inPlace", "m6/learner"] {
@@ -169,7 +171,7 @@ impl Round {
 
     /// Runs `status` in the middle of a change and a fault.
     fn compare_data(&mut self) {
-        let line = format!("status --endpoints {}", self.stage.endpoints().join(","));
+        let line = format!("status --check-data --endpoints {}", self.stage.endpoints().join(","));
         let status = self.stage.command(&line).output().unwrap();
         assert_data_agrees(&String::from_utf8(status.stdout).unwrap());
         self.note("status", "");

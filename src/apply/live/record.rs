@@ -52,10 +52,12 @@ impl<O: Operator + Send> Live<'_, O> {
             Err(_) if self.record == Record::Unwritable => {}
             Err(finding) => {
                 self.record = Record::Unwritable;
-                self.say_unrecorded(
-                    "this apply, so a second run would repeat its restarts",
-                    &finding,
-                );
+                if self.document.steps.iter().any(|step| step.action.kind.restarts()) {
+                    self.say_unrecorded(
+                        "this apply, so a second run would repeat its restarts",
+                        &finding,
+                    );
+                }
             }
         }
         Ok(())

@@ -9,7 +9,7 @@ use crate::cli::args::{Cluster, Login};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Exit codes: 0 healthy, 3 not healthy, 1 no answer
+Exit codes: 0 healthy, 3 not healthy, 1 no answer, or `--check-data` could not compare
 With `--format prometheus`: 0 whenever there are metrics")]
 pub(in crate::cli) struct Status {
     /// Output format
@@ -19,6 +19,9 @@ pub(in crate::cli) struct Status {
     #[arg(long, hide = true, value_name = "INTERVAL", value_parser = interval)]
     #[arg(num_args = 0..=1, default_missing_value = "2s", conflicts_with = "hosts")]
     pub watch: Option<TimeSpan>,
+    /// Compare a hash of all data; each member pauses for it in turn
+    #[arg(long, conflicts_with = "watch")]
+    pub check_data: bool,
     #[command(flatten)]
     pub cluster: Cluster,
     #[command(flatten)]

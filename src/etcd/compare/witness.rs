@@ -13,7 +13,7 @@
 
 use etcd_client::proto::PbResponseHeader;
 
-use crate::comparison::DataGroup;
+use crate::comparison::{Agreement, DataGroup};
 use crate::member::Role;
 use crate::observation::LiveMember;
 use crate::text::Text;
@@ -30,6 +30,8 @@ pub(super) struct Witness<'a> {
     /// One for each round of questions.
     pub samples: Vec<Sample>,
     pub hash: Option<Hash>,
+    /// It refused the hash to this user.
+    pub is_denied: bool,
     /// Why it was not asked any further.
     pub error: Option<String>,
 }
@@ -75,6 +77,21 @@ pub(super) fn are_hashed(all: &[Witness<'_>]) -> bool {
     let mut voters = pairs(all)
         .filter(|(one, other)| [one, other].iter().all(|it| it.member.role == Role::Voter));
     voters.all(|(one, other)| one.has_hash_of(other).is_some())
+}
+
+/// The most members that have one hash, if they are at least two.
+pub(super) fn agreement(all: &[Witness<'_>]) -> Option<Agreement> {
+    let around = |one: &Witness<'_>| {
+        let same = all.iter().filter(|other| one.has_hash_of(other) == Some(true));
+        Some(Agreement {
+            revision: one.hash?.revision,
+            members: same.map(|it| it.member.id).collect(),
+        })
+    };
+    all.iter()
+        .filter_map(around)
+        .max_by_key(|it| it.members.len())
+        .filter(|it| it.members.len() > 1)
 }
 
 /// The pairs of members whose revisions do not fit, and that no equal hashes clear.
@@ -132,7 +149,14 @@ impl Reading {
 impl<'a> Witness<'a> {
     pub(super) fn new(member: &'a LiveMember) -> Option<Self> {
         let endpoint = member.endpoint.as_ref()?;
-        Some(Self { member, endpoint, samples: Vec::new(), hash: None, error: None })
+        Some(Self {
+            member,
+            endpoint,
+            samples: Vec::new(),
+            hash: None,
+            is_denied: false,
+            error: None,
+        })
     }
 
     /// The revision in an answer. Behind a load balancer, the answer may be another member's.

@@ -90,9 +90,9 @@ fn alarm(kind: u64) -> Option<Finding> {
         Finding::warning("W0492", message)
     };
     match kind {
-        NOSPACE => Some(warning("NOSPACE").help(
-            "after the recovery: free space or raise the quota, then `etcdctl alarm disarm`",
-        )),
+        NOSPACE => Some(
+            warning("NOSPACE").help("after the recovery: `etcdplan apply -f FILE --free-space`"),
+        ),
         CORRUPT => Some(
             warning("CORRUPT")
                 .detail("members held different data, and the backup may have the wrong one")

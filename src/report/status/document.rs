@@ -3,6 +3,7 @@
 use serde::Serialize;
 use strum::{Display, EnumIter};
 
+use crate::comparison::Agreement;
 use crate::finding::Finding;
 use crate::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::observation::LiveMember;
@@ -29,6 +30,10 @@ struct StatusDocument<'s> {
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     findings: &'s [Finding],
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    warnings: &'s [Finding],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    verified: Option<&'s Agreement>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
     hosts: &'s [HostStatus],
 }
 
@@ -43,6 +48,12 @@ struct MemberStatus<'s> {
     reasons: &'s [Text],
     version: Option<Version>,
     db_size_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    db_size_in_use_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    quota_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<u64>,
     lag: Option<u64>,
     endpoint: Option<&'s Url>,
     #[serde(rename = "clientURLs")]
@@ -89,6 +100,9 @@ impl Status {
             reasons: member.reason.as_slice(),
             version: member.version,
             db_size_bytes: member.db_size.map(|size| size.0),
+            db_size_in_use_bytes: self.databases.get(member).map(|it| it.in_use.0),
+            quota_bytes: member.quota.map(|quota| quota.0),
+            revision: self.databases.get(member).map(|it| it.revision),
             lag: member.lag,
             endpoint: member.endpoint.as_ref(),
             client_urls: &member.client_urls,
@@ -105,6 +119,8 @@ impl Status {
             disturbances: self.disturbances().collect(),
             hosts: &self.hosts,
             findings: &self.findings,
+            warnings: &self.warnings,
+            verified: self.verification.as_ref().and_then(|it| it.agreement.as_ref()),
         }
     }
 

@@ -21,6 +21,7 @@ impl Status {
         let mut page = Gauges { common, ..Gauges::default() };
         page.cluster(self);
         page.members(&self.live);
+        page.databases(self);
         page.alarms(&self.live, alarms);
         page.lines.join("\n") + "\n"
     }
@@ -80,6 +81,18 @@ impl Gauges {
         self.each_member(live, |member| Some(member.db_size?.0));
         self.gauge("member_lag_entries", "Log entries that a member is behind the leader.");
         self.each_member(live, |member| member.lag);
+    }
+
+    fn databases(&mut self, Status { live, databases, .. }: &Status) {
+        self.gauge(
+            "member_database_in_use_bytes",
+            "The part of a member's database that is not free.",
+        );
+        self.each_member(live, |member| Some(databases.get(member)?.in_use.0));
+        self.gauge("member_quota_bytes", "The size at which a member blocks all writes.");
+        self.each_member(live, |member| Some(member.quota?.0));
+        self.gauge("member_revision", "A member's newest revision.");
+        self.each_member(live, |member| Some(databases.get(member)?.revision));
     }
 
     fn alarms(&mut self, live: &Observation, alarms: &[Alarm]) {

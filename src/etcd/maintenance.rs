@@ -1,0 +1,122 @@
+//! Compacting, defragmenting and disarming. etcd does all three while it refuses writes.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, Error};
+use futures_util::future::join_all;
+use tonic::Code;
+
+use super::call::LIMIT;
+use super::connect::Encoding;
+use super::login::is_about_users;
+use super::metrics::Metrics;
+use super::{Cluster, words};
+use crate::action::{Action, AlarmKind};
+use crate::databases::Databases;
+use crate::finding::Finding;
+use crate::member::{Health, MemberId};
+use crate::observation::{Disturbance, LiveMember, Observation};
+
+impl Cluster {
+    /// What the members said about their databases in the last look.
+    pub(crate) fn databases(&self) -> Databases {
+        self.known().databases.clone()
+    }
+
+    /// Whether a member is defragmenting. It then answers little else.
+    pub(crate) async fn is_defragmenting(&self) -> bool {
+        self.forget_pages();
+        let urls: BTreeSet<_> =
+            self.settings.endpoints.iter().chain(&self.settings.members).collect();
+        let pages = join_all(urls.into_iter().map(|url| self.metrics(url, Encoding::Gzip))).await;
+        pages.iter().flatten().any(Metrics::is_defragmenting)
+    }
+
+    /// Compacts, and waits until each healthy voter has deleted the history: a defragmentation would copy what
+    /// is left. The call waits only for the member that serves it, but it does so when it is repeated, too.
+    pub(crate) async fn compact(
+        &self,
+        live: &Observation,
+        action: &Action,
+        revision: u64,
+        limit: Duration,
+    ) -> Result<(), Finding> {
+        let compact = async |mut client: Client| {
+            client
+                .compact(revision.cast_signed(), Some(CompactionOptions::new().with_physical()))
+                .await
+        };
+        let healthy = live.voters().filter(|voter| voter.health == Health::Healthy);
+        for endpoint in healthy.filter_map(|voter| voter.endpoint.as_ref()) {
+            match self.ask(endpoint, limit, compact).await {
+                Err(error) if !words(&error).ends_with("has been compacted") => {
+                    return Err(failure(action, &error));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Defragments a member. It goes on with that if the caller stops waiting.
+    pub(crate) async fn defragment(
+        &self,
+        member: Option<&LiveMember>,
+        action: &Action,
+        limit: Duration,
+    ) -> Result<(), Finding> {
+        let endpoint = member.and_then(|member| member.endpoint.as_ref());
+        let silent = || Finding::not_yet("E0427", format!("{} does not answer", action.member));
+        let defragment = async |mut client: Client| client.defragment().await;
+        let answer = self.ask(endpoint.ok_or_else(silent)?, limit, defragment).await;
+        answer.map(drop).map_err(|error| failure(action, &error))
+    }
+
+    /// Ends an alarm for every member that it names, but CORRUPT for none that is still listed.
+    pub(crate) async fn disarm(
+        &self,
+        live: &Observation,
+        action: &Action,
+        alarm: AlarmKind,
+    ) -> Result<(), Finding> {
+        let kind = match alarm {
+            AlarmKind::NoSpace => AlarmType::Nospace,
+            AlarmKind::Corrupt => AlarmType::Corrupt,
+        };
+        let disarmed = self.ask_any(LIMIT, async |mut client: Client| {
+            let active = client.alarm(AlarmAction::Get, kind, None).await?;
+            let named = active.alarms().iter().filter(|it| it.alarm() == kind);
+            let stays =
+                |id: &u64| alarm == AlarmKind::Corrupt && live.member(MemberId(*id)).is_some();
+            let (staying, ending): (Vec<_>, Vec<_>) =
+                named.map(|it| it.member_id()).partition(stays);
+            for id in ending {
+                let mut its = AlarmOptions::new();
+                its.with_member(id);
+                client.alarm(AlarmAction::Deactivate, kind, Some(its)).await?;
+            }
+            Ok(staying.is_empty())
+        });
+        let is_over = disarmed.await.map_err(|error| failure(action, &error))?;
+        if is_over { Ok(()) } else { Err(Disturbance::Corrupt.finding()) }
+    }
+}
+
+/// A call that was not answered may still take effect. One that failed, as on a full disk, is not repeated.
+fn failure(action: &Action, error: &Error) -> Finding {
+    let words = words(error);
+    let may_pass = matches!(error, Error::GRpcStatus(status) if matches!(status.code(), Code::DeadlineExceeded | Code::Unavailable | Code::Cancelled))
+        || words.contains("transport error");
+    if may_pass {
+        return Finding::not_yet("E0427", format!("etcd has not done this yet: {words}"));
+    }
+    let refusal = Finding::refusal("E0425", format!("etcd refuses {action}: {words}"));
+    if is_about_users(&words) {
+        refusal.help("log in as a user with the role `root`")
+    } else if action.kind.defragments() && words.contains("no space left on device") {
+        refusal.detail("its disk needs room for a second copy of the data in use")
+    } else {
+        refusal
+    }
+}

@@ -1,0 +1,53 @@
+//! The CORRUPT alarm outlasts its member and goes on blocking all writes, so a step disarms it.
+
+use crate::action::{AlarmKind, Kind, Maintenance, MemberCall};
+use crate::member::Health;
+use crate::observation::{Disturbance, LiveMember};
+use crate::plan::{Dependency, Plan, Step};
+
+/// Adds that step where the last corrupt member has left, unless one stays.
+pub(super) fn disarm(steps: &mut Vec<Step>, plan: &Plan) {
+    let Some(at) = first_chance(steps, plan) else { return };
+    let before = at.checked_sub(1).and_then(|before| steps.get(before));
+    let member = before.map(|step| step.action.member.clone());
+    let Some(member) = member.or_else(|| plan.first_stage().leader) else { return };
+    let action = Maintenance::Disarm { alarm: AlarmKind::Corrupt }.on(&member);
+    let mut step = Step::new(action, "the alarm of a member that has left still blocks all writes");
+    let reason = "the corrupt member leaves first".into();
+    step.depends_on.extend((at > 0).then_some(Dependency { step: at, reason }));
+    let dependencies = steps.iter_mut().flat_map(|later| &mut later.depends_on);
+    for dependency in dependencies.filter(|dependency| dependency.step >= at) {
+        dependency.step += 1;
+    }
+    if let Some(first) = steps.first_mut().filter(|_| at == 0) {
+        first.depends_on.push(Dependency { step: 1, reason: "writes come back first".into() });
+    }
+    steps.insert(at, step);
+}
+
+/// How many steps must be done before.
+fn first_chance(steps: &[Step], plan: &Plan) -> Option<usize> {
+    plan.base.disturbances.get(&Disturbance::Corrupt)?;
+    // The alarm may name a member that does not answer, which a look cannot call corrupt.
+    let is_suspect = |member: &&LiveMember| {
+        !matches!(
+            member.health,
+            Health::Healthy | Health::Behind | Health::Isolated | Health::Unstarted
+        )
+    };
+    let mut suspects = plan.base.members.iter().filter(is_suspect);
+    suspects.try_fold(0, |at, member| {
+        let removes = |step: &Step| {
+            step.action.kind == Kind::Member(MemberCall::Remove)
+                && step.action.member == plan.name(member)
+        };
+        Some(at.max(steps.iter().position(removes)? + 1))
+    })
+}
+
+impl Plan {
+    /// Whether it has that step. In a plan without it, a removal disarms the alarms of its member.
+    pub(crate) fn disarms_corruption(&self) -> bool {
+        self.steps.iter().any(|step| step.action.kind.disarms(AlarmKind::Corrupt))
+    }
+}

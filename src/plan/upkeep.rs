@@ -1,0 +1,264 @@
+//! The plans of `--defragment` and `--free-space`: compact, defragment one member after the other, disarm.
+//!
+//! They change no member, whatever the file says, so a full cluster gets its space back first.
+
+use crate::action::{Action, AlarmKind, Maintenance};
+use crate::amount::Size;
+use crate::databases::{Database, Databases, with_more_room};
+use crate::diff::{self, Change, ChangeKind, Requests};
+use crate::finding::{Finding, code, permit};
+use crate::intent::Intent;
+use crate::member::{Health, Name, Role};
+use crate::observation::{Disturbance, LiveMember};
+use crate::plan::document::{Document, Requirements};
+use crate::plan::{Dependency, Plan, PlanOptions, Step, graph};
+use crate::recording::Recording;
+use crate::topology::Topology;
+
+/// What the command line asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Request {
+    /// `--defragment NAME`.
+    Defragment(Vec<Name>),
+    /// `--defragment all`.
+    DefragmentAll,
+    /// `--free-space`.
+    FreeSpace,
+}
+
+impl Document {
+    /// Plans the upkeep of a recorded cluster.
+    pub fn upkeep(
+        topology: &Topology,
+        recording: &Recording,
+        options: &PlanOptions,
+        request: &Request,
+    ) -> Self {
+        let Recording { live, evidence } = recording;
+        let requires =
+            Requirements { divergence: evidence.data.by_majority(), ..Requirements::default() };
+        let plan = Plan::without_steps(topology, live, options).completed(|plan| {
+            plan.findings.extend(evidence.data.warning());
+            plan.keep_all_members()?;
+            let (databases, earlier) = (&evidence.databases, evidence.intent.as_ref());
+            let planner = Planner { plan, request, databases, earlier };
+            let (steps, warnings) = (planner.steps()?, planner.warnings());
+            let trust = plan.trust(requires.divergence.as_ref());
+            let cluster = plan.first_stage();
+            permit(Vec::from_iter(steps.iter().find_map(|it| trust.assess(&cluster, &it.action))))?;
+            plan.follow(steps)?;
+            plan.findings.extend(warnings);
+            plan.findings.extend(
+                requires
+                    .divergence
+                    .iter()
+                    .map(|it| plan.divergence_warning(it))
+                    .collect::<Vec<_>>(),
+            );
+            Ok(())
+        });
+        Self::new(plan, requires)
+    }
+}
+
+impl Plan {
+    /// Whether the file has changes that this plan does not make.
+    pub(crate) fn leaves_file_out(&self) -> bool {
+        self.findings.iter().any(|finding| finding.code == code::FILE_LEFT_OUT)
+    }
+
+    /// Checks that the file is about this cluster, and names each member as it is now.
+    fn keep_all_members(&mut self) -> Result<(), Vec<Finding>> {
+        let wanted = diff::between(&self.topology, &self.base, &Requests::default())?;
+        let left_out = wanted.iter().filter(|change| change.kind != ChangeKind::Keep);
+        let left_out: Vec<_> = left_out.map(|it| format!("{} {}", it.kind, it.member)).collect();
+        if !left_out.is_empty() {
+            let message = "the file has changes that this plan does not make";
+            let finding = Finding::warning(code::FILE_LEFT_OUT, message)
+                .detail(left_out.join(", "))
+                .help("afterwards, apply the file without `--defragment` and `--free-space`");
+            self.findings.push(finding);
+        }
+        let keep = |live: &LiveMember| {
+            let namesakes = self.base.members.iter().filter(|other| other.name == live.name);
+            let name = live.name.clone().filter(|_| namesakes.count() == 1);
+            Change {
+                kind: ChangeKind::Keep,
+                member: name.clone().unwrap_or_else(|| live.id.to_string().into()),
+                member_id: Some(live.id),
+                entry: name.filter(|name| self.topology.member(name).is_some()),
+                reason: "upkeep changes no member".into(),
+            }
+        };
+        self.changes = self.base.members.iter().map(keep).collect();
+        self.changes.sort_by_key(|change| change.member.clone());
+        Ok(())
+    }
+}
+
+struct Planner<'a> {
+    plan: &'a Plan,
+    request: &'a Request,
+    databases: &'a Databases,
+    /// An apply that has not finished.
+    earlier: Option<&'a Intent>,
+}
+
+impl Planner<'_> {
+    fn steps(&self) -> Result<Vec<Step>, Finding> {
+        let mut cluster = self.plan.first_stage();
+        if let Some(lost) = cluster.lost_quorum() {
+            return Err(lost);
+        }
+        let leader = cluster.leader.clone().unwrap_or_default();
+        let defragmentations = self.defragmentations()?;
+        let mut steps = Vec::new();
+        if *self.request == Request::FreeSpace && !defragmentations.is_empty() {
+            let compact = Maintenance::Compact { revision: self.revision()? }.on(&leader);
+            steps.push(Step::new(
+                compact,
+                "old revisions take space; a watcher that is behind has to list again",
+            ));
+        }
+        for (done, action) in defragmentations.iter().enumerate() {
+            if let Some(first) =
+                cluster.move_leader_first(action, defragmentations.iter().skip(done))
+            {
+                cluster = cluster.after(&first)?;
+                steps.push(Step::new(first, "a leader that defragments blocks all writes"));
+            }
+            steps.push(Step::new(
+                action.clone(),
+                "only this shrinks the file, which the quota limits",
+            ));
+        }
+        if *self.request == Request::FreeSpace
+            && cluster.disturbances.contains(&Disturbance::NoSpace)
+        {
+            let disarm = Maintenance::Disarm { alarm: AlarmKind::NoSpace };
+            let leader = cluster.leader.as_ref().unwrap_or(&leader);
+            steps.push(Step::new(disarm.on(leader), "the alarm outlasts its cause"));
+        }
+        if !defragmentations.is_empty() {
+            steps.splice(0..0, graph::backup(self.plan));
+        }
+        for (before, step) in steps.iter_mut().enumerate().skip(1) {
+            let reason = "one step at a time, the leader last".into();
+            step.depends_on = vec![Dependency { step: before, reason }];
+        }
+        Ok(steps)
+    }
+
+    /// The leader comes last, so that leadership moves once.
+    fn defragmentations(&self) -> Result<Vec<Action>, Finding> {
+        let mut members = self.members()?;
+        members.retain(|member| !self.is_done(member));
+        members.sort_by_key(|member| (self.plan.base.leads(member), self.plan.name(member)));
+        members.dedup();
+        let defragment = |member: &LiveMember| {
+            let expected_size = self.expected_size(member);
+            Maintenance::Defragment { expected_size }.on(&self.plan.name(member))
+        };
+        Ok(members.into_iter().map(defragment).collect())
+    }
+
+    fn members(&self) -> Result<Vec<&LiveMember>, Finding> {
+        let all = &self.plan.base.members;
+        let Request::Defragment(names) = self.request else {
+            return Ok(all.iter().filter(|member| can_be_defragmented(member)).collect());
+        };
+        let find = |name: &Name| {
+            let is_named =
+                |it: &&LiveMember| self.plan.name(it) == *name || name.parse() == Ok(it.id);
+            all.iter().find(is_named).ok_or_else(|| {
+                let known: Vec<_> = self.plan.changes.iter().map(|it| &*it.member).collect();
+                Finding::refusal("E0210", format!("`--defragment {name}` names no member"))
+                    .help(format!("name one of these: {}", known.join(", ")))
+            })
+        };
+        names.iter().map(find).collect()
+    }
+
+    /// Whether an earlier run has left nothing to free on this member.
+    fn is_done(&self, member: &LiveMember) -> bool {
+        let name = self.plan.name(member);
+        let is_its = |step: &Action| step.kind.defragments() && step.member == name;
+        let earlier = self.earlier.filter(|earlier| earlier.steps.iter().any(is_its));
+        let then = earlier.and_then(|earlier| earlier.base.member(member.id)?.db_size);
+        // Before and during a compaction, the history counts as in use.
+        let is_without_history = match self.request {
+            Request::Defragment(_) | Request::DefragmentAll => earlier.is_some(),
+            // A full cluster records no intent.
+            Request::FreeSpace => {
+                let is_compacted = self.databases.get(member).is_some_and(Database::is_compacted);
+                member.db_size < then || (is_compacted && !member.is_nearly_full())
+            }
+        };
+        is_without_history && self.databases.has_nothing_to_free(member)
+    }
+
+    fn revision(&self) -> Result<u64, Finding> {
+        let revision = self.leader_database().map(|it| it.revision).filter(|it| *it > 0);
+        revision.ok_or_else(|| {
+            Finding::refusal(
+                "E0380",
+                "the leader's revision is not known, so nothing can be compacted",
+            )
+            .help("record the cluster again: `etcdplan observe > live.json`")
+        })
+    }
+
+    fn leader_database(&self) -> Option<Database> {
+        self.databases.get(self.plan.base.member(self.plan.base.leader?)?)
+    }
+
+    fn expected_size(&self, member: &LiveMember) -> Option<Size> {
+        let database = self.databases.get(member)?;
+        let compacts = *self.request == Request::FreeSpace;
+        Some(if compacts { database.in_use_after_compaction() } else { database.in_use })
+    }
+
+    fn warnings(&self) -> Vec<Finding> {
+        if matches!(self.request, Request::Defragment(_)) {
+            return Vec::new();
+        }
+        self.left_out().into_iter().chain(self.not_enough()).collect()
+    }
+
+    fn left_out(&self) -> Option<Finding> {
+        let members = self.plan.base.members.iter().filter(|it| !can_be_defragmented(it));
+        let lines = members.map(|member| match member.role {
+            Role::Learner => format!("{member} is a learner, which etcd does not defragment"),
+            Role::Voter => format!("{member} is {}", member.health),
+        });
+        let lines: Vec<_> = lines.collect();
+        let finding = Finding::warning("W0381", "not every member is defragmented");
+        let alarm =
+            "a member whose database is full raises the alarm again, also when it comes back";
+        let alarm = (*self.request == Request::FreeSpace).then_some(alarm);
+        (!lines.is_empty()).then(|| finding.details(lines).details(alarm))
+    }
+
+    fn not_enough(&self) -> Option<Finding> {
+        let voters = self.plan.base.voters().filter(|_| *self.request == Request::FreeSpace);
+        let mut expected = voters.filter_map(|it| Some((it, self.expected_size(it)?)));
+        let (member, size) = expected.find(|(member, size)| {
+            LiveMember { db_size: Some(*size), ..(*member).clone() }.is_nearly_full()
+        })?;
+        let (database, quota) = (self.databases.get(member)?, member.quota?);
+        let message = "this will probably not free enough: the keys need a larger quota";
+        let basis = database.keys.zip(database.compacted).map(|(keys, compacted)| {
+            let revisions = database.revision.saturating_sub(compacted);
+            format!("that is a guess, from {keys} keys and {revisions} revisions of history")
+        });
+        let finding = Finding::warning("W0382", message)
+            .detail(format!("{member} would keep {size}, and has a quota of {quota}"))
+            .details(basis);
+        Some(with_more_room(finding, size))
+    }
+}
+
+fn can_be_defragmented(member: &LiveMember) -> bool {
+    member.role == Role::Voter && member.health == Health::Healthy
+}
