@@ -67,6 +67,12 @@ pub trait World {
     fn upkeep(&self) -> upkeep::Progress {
         upkeep::Progress::default()
     }
+
+    /// Why the member that was last started will never join, if the last look has shown that.
+    #[doc(hidden)]
+    fn failed_start(&self) -> Option<Finding> {
+        None
+    }
 }
 
 /// What is known at one moment.
@@ -151,6 +157,9 @@ pub async fn apply_document(
         let now = world.now();
         run.set_trust(world.trust());
         run.set_upkeep(world.upkeep());
+        if let Some(why) = world.failed_start() {
+            run.record_failed_start(why);
+        }
         let mut next = run.next(&look, now.saturating_sub(before));
         before = now;
         let standing = look.cluster.as_ref().ok().map(ClusterModel::standing);

@@ -141,12 +141,7 @@ fn is_this_cluster(topology: &Topology, live: &Observation) -> Result<(), Findin
                 .help("if nobody needs that cluster any more, end its process first"));
         }
     }
-    let is_other = |id: &ClusterId| *id != live.cluster_id;
-    let Some(wanted) = topology.cluster.id.filter(is_other) else { return Ok(()) };
-    Err(Finding::refusal("E0201", "this is not the cluster in the file")
-        .detail(format!("in the file: {wanted}"))
-        .detail(format!("live: {}", live.cluster_id))
-        .help("correct `cluster.id`, or the endpoints"))
+    topology.cluster.check_id(live)
 }
 
 /// How a live member differs from its entry. The change that fixes the most takes precedence.

@@ -37,9 +37,12 @@ pub enum Fault {
 impl Servers {
     /// Performs an action, unless something goes wrong with it.
     pub fn act(&mut self, action: &Action, fault: Option<Fault>) -> Result<(), Finding> {
-        // A machine runs one script at a time: the next one waits for the one before.
-        let is_before =
-            |late: &mut Action| late.member == action.member && matches!(late.kind, Kind::Host(_));
+        // A machine runs one script at a time, and a member one defragmentation: the next one waits. A request
+        // that has not arrived after 5 s never does (`etcd/connect.rs`).
+        let is_before = |late: &mut Action| {
+            late.member == action.member
+                && (matches!(late.kind, Kind::Host(_)) || late.kind.defragments())
+        };
         if let Some(late) = self.late.take_if(is_before) {
             let _ = self.perform(&late);
         }

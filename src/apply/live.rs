@@ -2,6 +2,7 @@
 
 mod moves;
 mod record;
+mod strangers;
 mod upkeep;
 
 use std::collections::BTreeSet;
@@ -115,6 +116,7 @@ pub(crate) async fn perform_document(
         document,
         data: DataCheck::new(given.skips_hashes),
         upkeep: Progress::default(),
+        failed_start: None,
         step_timeout: options.step_timeout,
         restarts: Restarts::default(),
         record: Record::Unread,
@@ -146,6 +148,7 @@ struct Live<'a, O> {
     document: &'a Document,
     data: DataCheck,
     upkeep: Progress,
+    failed_start: Option<Finding>,
     step_timeout: Duration,
     restarts: Restarts,
     record: Record,
@@ -157,6 +160,7 @@ impl<O: Operator + Send> World for Live<'_, O> {
     async fn look(&mut self) -> Look {
         let mut since = self.now();
         let cluster = self.see().await;
+        self.failed_start = self.find_stranger().await;
         let databases = self.access.cluster.databases();
         self.upkeep.update(&self.known, &databases, self.record == Record::Inherited);
         let has_quorum = cluster.as_ref().is_ok_and(|seen| seen.standing().has_quorum());
@@ -236,6 +240,10 @@ impl<O: Operator + Send> World for Live<'_, O> {
 
     fn upkeep(&self) -> Progress {
         self.upkeep.clone()
+    }
+
+    fn failed_start(&self) -> Option<Finding> {
+        self.failed_start.clone()
     }
 }
 

@@ -9,6 +9,7 @@
 
 mod failed_join;
 mod failures;
+mod stale;
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -27,7 +28,6 @@ use crate::plan::document::Document;
 use crate::plan::{Plan, Step};
 use crate::recovery::another_recovery;
 use crate::safety::{Trust, assess};
-use crate::text::Text;
 
 use failed_join::FailedJoin;
 use failures::Failure;
@@ -183,7 +183,7 @@ impl<'p> Run<'p> {
             (Ok(Decision::Perform(_)), None) => Next::Wait(TWO_LOOKS, Vec::new()),
             (Ok(Decision::RolledBack), None) => Next::End(Err(self.failures())),
             (Err(findings), None) => {
-                let next = self.wait(findings, &look.evidence);
+                let next = self.wait(findings, look);
                 self.or_remove_learner(next, look)
             }
         }
@@ -197,6 +197,13 @@ impl<'p> Run<'p> {
         self.forget_failure(&action, &answer);
         (self.turn.sent, self.turn.answer) = (Some(action), Some(answer));
         self.pass(took);
+    }
+
+    /// Records that the last start has failed after all.
+    pub(super) fn record_failed_start(&mut self, why: Finding) {
+        if self.turn.sent.as_ref().is_some_and(|sent| sent.kind.starts()) {
+            self.turn.answer = Some(Err(why));
+        }
     }
 
     /// Each clock stops at its limit, so that the model check can visit every state of a run.
@@ -232,13 +239,7 @@ impl<'p> Run<'p> {
             if self.plan.is_recovery() && !is_known {
                 return Err(another_recovery(format!("its id is {}", cluster.id)));
             }
-            return Err(Finding::refusal(
-                code::STALE_PLAN,
-                "the member list does not match this plan",
-            )
-            .detail(format!("now: {cluster} in cluster {}", cluster.id))
-            .detail(format!("planned: {planned} in cluster {}", planned.id))
-            .help("someone else changed the members: plan again"));
+            return Err(stale::refusal(planned, cluster));
         };
         let step = self.upkeep.position(step);
         if self.step != Some(step) && !self.is_putting_back() {
@@ -373,10 +374,10 @@ impl<'p> Run<'p> {
     }
 
     /// Waits for findings that may clear. Others end the run, unless it can continue without this step.
-    fn wait(&mut self, mut findings: Vec<Finding>, evidence: &[Text]) -> Next {
+    fn wait(&mut self, mut findings: Vec<Finding>, look: &Look) -> Next {
         findings.sort_by_key(|finding| Reverse(finding.severity));
         if let Some(worst) = findings.first_mut() {
-            worst.details.extend_from_slice(evidence);
+            worst.details.extend_from_slice(&look.evidence);
             if self.may_pass(worst) {
                 let pause = (self.turn.waited / 20).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
                 return Next::Wait(pause, findings);
@@ -386,11 +387,31 @@ impl<'p> Run<'p> {
             }
             if worst.severity < Severity::Refusal {
                 worst.details.push(format!("waited for {}", TimeSpan(self.turn.waited)).into());
-                worst.help.push("run it again to keep waiting, or raise `--step-timeout`".into());
+                let advice = self.advice_after_timeout(look, !worst.help.is_empty());
+                worst.help.extend(advice.map(Into::into));
             }
         }
         findings.extend(self.failures());
         Next::End(Err(findings))
+    }
+
+    /// More time helps only where something is under way.
+    fn advice_after_timeout(&self, look: &Look, has_help: bool) -> Option<&'static str> {
+        let member = self.current().zip(look.cluster.as_ref().ok());
+        let member = member.and_then(|(step, cluster)| cluster.members.get(&step.action.member));
+        let was_started = self.turn.sent.as_ref().is_some_and(|sent| sent.kind.starts());
+        match member.map(|member| member.health) {
+            Some(Health::Behind) => {
+                Some("it is still catching up: run it again, or raise `--step-timeout`")
+            }
+            Some(Health::Unstarted) if was_started => Some(
+                "see etcd's log on its machine; only if it is still receiving data, run it again or raise `--step-timeout`",
+            ),
+            Some(health) if was_started && !health.may_run() => {
+                Some("its etcd does not run: find the cause in its log, then run it again")
+            }
+            Some(_) | None => (!has_help).then_some("if the cause has passed, run it again"),
+        }
     }
 
     fn may_pass(&mut self, finding: &Finding) -> bool {

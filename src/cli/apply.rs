@@ -280,6 +280,7 @@ fn conclude(
     console.note("");
     let findings = match ended {
         Ok(outcome) => {
+            let standing = outcome.standing.map_or(standing, in_words);
             console.note(format!("`{cluster}` has {standing}"));
             let Summary { add, change, destroy, .. } = plan.summary;
             let last_line = if progress.has_acted {

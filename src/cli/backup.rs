@@ -126,6 +126,7 @@ async fn sources(
     console: Console,
 ) -> Result<Observation, Vec<Finding>> {
     let mut live = look(cluster).await?;
+    wanted.map(|wanted| wanted.topology.cluster.check_id(&live)).transpose()?;
     let data = cluster.compare(&live).await;
     console.report(data.warning().as_slice());
     if let Some(divergence) = data.divergence(&live, args.trust.as_deref())? {

@@ -55,6 +55,8 @@ pub(super) struct ProgressView {
     /// The numbers of the steps that move leadership. A look cannot show whether such a step is done, so it
     /// counts as done unless the next action is that move.
     leader_moves: Vec<usize>,
+    /// The numbers of the steps that promote.
+    promotions: Vec<usize>,
     /// The cluster's standing at the last look.
     pub(super) standing: Option<Standing>,
     /// Whether anything may have been changed.
@@ -73,6 +75,8 @@ impl ProgressView {
     pub(super) fn new(plan: &Plan, interrupts: watch::Receiver<u32>, console: Console) -> Self {
         let steps = plan.steps.iter().map(|step| bare(&title(plan, step))).collect();
         let moves = plan.steps.iter().filter(|step| moves_leader(&step.action));
+        let promotions =
+            plan.steps.iter().filter(|step| step.action.kind == Kind::Member(MemberCall::Promote));
         Self {
             console,
             interrupts,
@@ -80,6 +84,7 @@ impl ProgressView {
             done: 0,
             seen: 0,
             leader_moves: moves.map(|step| step.id).collect(),
+            promotions: promotions.map(|step| step.id).collect(),
             standing: None,
             has_acted: false,
             pauses: false,
@@ -222,7 +227,12 @@ impl ProgressView {
             Some(began) => rounded(began.elapsed()).to_string(),
             None => "nothing to do".to_owned(),
         };
-        let standing = self.standing.map(in_words).unwrap_or_default();
+        // A member needs a moment to apply its own promotion. If the quorum stays away, the next wait says so.
+        let is_settling =
+            |it: Standing| !it.has_quorum() && self.promotions.contains(&(self.done + 1));
+        let words =
+            |it: Standing| if is_settling(it) { counted(it.voters, "voter") } else { in_words(it) };
+        let standing = self.standing.map(words).unwrap_or_default();
         if self.console.can_redraw {
             let sign = if is_unicode() { '✓' } else { '+' };
             self.console.note(format!("  `{sign}` {}  {standing}   {time}", self.step()));

@@ -15,6 +15,7 @@ use crate::etcd::Cluster;
 use crate::finding::Finding;
 use crate::json;
 use crate::report::{Depth, OUTPUT_VERSION, Status, diagnostics, text};
+use crate::topology;
 
 pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.watch.is_some() && args.format == StatusFormat::Prometheus {
@@ -23,16 +24,16 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
     }
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
-    let name = wanted.as_ref().map(|wanted| wanted.topology.cluster.name.as_str());
+    let named = wanted.as_ref().map(|wanted| &wanted.topology.cluster);
     block_on(async {
         if let Some(interval) = args.watch {
-            let watching = watch(&cluster, name, interval.0, args.format, console);
+            let watching = watch(&cluster, named, interval.0, args.format, console);
             return until_interrupted(watching).await.or_else(|findings| {
                 let is_ended = Exit::after(&findings) == Exit::Interrupted;
                 if is_ended { Ok(Exit::Done) } else { Err(findings) }
             });
         }
-        let mut status = examine(&cluster, name, args.check_data).await?;
+        let mut status = examine(&cluster, named, args.check_data).await?;
         if args.login.hosts {
             let hosts = hosts::of_members(&args.login, wanted.as_ref(), &status.live).await?;
             status = status.with_hosts(&hosts);
@@ -61,11 +62,13 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
 /// Finds all that is wrong with the cluster.
 async fn examine(
     cluster: &Cluster,
-    name: Option<&str>,
+    named: Option<&topology::Cluster>,
     verifies: bool,
 ) -> Result<Status, Vec<Finding>> {
     let live = look(cluster).await?;
-    let status = Status::new(live.clone(), name).with_databases(cluster.databases());
+    let name = named.map(|named| named.name.as_str());
+    let mut status = Status::new(live.clone(), name).with_databases(cluster.databases());
+    status.findings.splice(0..0, named.and_then(|named| named.check_id(&live).err()));
     Ok(if verifies {
         status.verified(cluster.verify(&live).await)
     } else {
@@ -76,7 +79,7 @@ async fn examine(
 /// Prints a line of JSON for each look, or the text whenever it changes. A failed look is printed too.
 async fn watch(
     cluster: &Cluster,
-    name: Option<&str>,
+    named: Option<&topology::Cluster>,
     interval: Duration,
     format: StatusFormat,
     console: Console,
@@ -84,7 +87,7 @@ async fn watch(
     let is_screen = console.can_redraw && io::stdout().is_terminal();
     let mut last = String::new();
     while Console::has_reader() {
-        let status = examine(cluster, name, false).await;
+        let status = examine(cluster, named, false).await;
         if format == StatusFormat::Json {
             console.print_json(&json_line(&status))?;
         } else {

@@ -10,10 +10,13 @@ use crate::etcd::Cluster;
 use crate::finding::{Finding, Severity};
 use crate::observation::Disturbance;
 use crate::plan::document::Document;
+use crate::quorum::Standing;
 
 /// The cluster after an apply.
 #[derive(Default)]
 pub(super) struct Outcome {
+    /// Absent if nobody answered.
+    pub standing: Option<Standing>,
     /// `verified: 3 of 3 members agree at revision 183204`, or why not.
     verdict: Option<String>,
     /// The alarms that block writes.
@@ -39,6 +42,7 @@ impl Outcome {
                 return outcome;
             }
         };
+        outcome.standing = Some(live.standing());
         let alarms = [Disturbance::NoSpace, Disturbance::Corrupt, Disturbance::Inconsistent];
         outcome.alarms.extend(alarms.into_iter().filter(|it| live.disturbances.contains_key(it)));
         let alarms = outcome.alarms.iter().filter_map(|alarm| live.disturbance(*alarm));

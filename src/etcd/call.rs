@@ -91,6 +91,9 @@ impl Cluster {
                 refused(call, member, &words)
             } else if let (MemberCall::MoveLeader { to }, true) = (call, is_unanswered) {
                 not_elected(member, to).detail(words)
+            } else if words.ends_with("unhealthy cluster") {
+                Finding::not_yet("E0427", "etcd wants its members to be connected for 5 s first")
+                    .help("if this lasts (`etcdserver: unhealthy cluster`), restart the voter that has lost a peer: `--restart NAME`")
             } else {
                 unclear(&words)
             }

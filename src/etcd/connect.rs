@@ -143,6 +143,16 @@ impl Connector {
         timeout(LIMIT, self.read_page(endpoint, path, encoding)).await?
     }
 
+    /// A header of a page.
+    pub(super) async fn header(&self, url: &Url, path: &str, name: &str) -> Option<String> {
+        let request = Request::get(format!("{}{path}", url.as_str().trim_end_matches('/')));
+        let page = timeout(LIMIT, self.pages.request(request.body(Empty::new()).ok()?))
+            .await
+            .ok()?
+            .ok()?;
+        Some(page.headers().get(name)?.to_str().ok()?.to_owned())
+    }
+
     /// [`page`](Self::page), without its time limit.
     pub(super) async fn read_page(
         &self,

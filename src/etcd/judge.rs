@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_client::proto::{PbMember, PbResponseHeader};
 
-use super::look::{Answer, Answers};
+use super::look::{Answer, Answers, NO_LEADER};
 use super::metrics::Metrics;
 use super::obstacle::{Obstacle, Presence};
 use crate::amount::Size;
@@ -338,10 +338,7 @@ impl<'a> Evidence<'a> {
                 let advice = "if this persists, check `listenPeerURLs`, firewalls and certificates";
                 Some(format!("its peers cannot connect to it at `{urls}`: {advice}").into())
             }
-            Health::Leaderless if self.leader.is_some() => Some(
-                "it gets no answer from the leader: if this lasts, check the network between them"
-                    .into(),
-            ),
+            Health::Leaderless if self.leader.is_some() => Some(self.why_no_read(listed).into()),
             Health::Leaderless => Some("it answers, but has no leader".into()),
             Health::Behind if !self.is_connected(listed) => {
                 Some("no other member is connected to it".into())
@@ -362,6 +359,22 @@ impl<'a> Evidence<'a> {
             | Health::Isolated
             | Health::Stopped
             | Health::Wiped => None,
+        }
+    }
+
+    /// Why a voter serves no read although the cluster has a leader.
+    fn why_no_read(&self, listed: &PbMember) -> String {
+        let status = self.by_member.get(&MemberId(listed.id)).map(|answer| &answer.status);
+        let unapplied = status.map_or(0, |it| it.raft_index.saturating_sub(it.raft_applied_index));
+        if status.is_some_and(|it| it.errors.iter().any(|error| error.contains(NO_LEADER))) {
+            "it has lost contact with the leader: if this lasts, check the network between them"
+                .to_owned()
+        } else if unapplied > 0 {
+            format!(
+                "it has received {unapplied} entries that it has not applied: its disk is slow, or it is defragmenting"
+            )
+        } else {
+            "it follows the leader, but served no read within 1s: a disk, a CPU or the network may be slow".to_owned()
         }
     }
 

@@ -118,6 +118,11 @@ impl Cluster {
         self.forget_pages();
     }
 
+    /// The cluster of the process at a peer URL. `None`: nothing answers, or it wants a peer's certificate.
+    pub(crate) async fn cluster_at_peer_url(&self, url: &Url) -> Option<ClusterId> {
+        self.connector.header(url, "/members", "x-etcd-cluster-id").await?.parse().ok()
+    }
+
     /// The members that need more evidence, except removed ones, which a lagging member may still list.
     fn undecided(&self, answers: &Answers) -> Vec<PbMember> {
         let known = self.known();

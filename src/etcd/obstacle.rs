@@ -42,7 +42,7 @@ impl Cluster {
     /// examines its error.
     pub(super) async fn explain(&self, endpoint: &Url, error: &ClientError) -> Obstacle {
         let said = words(error);
-        if said.starts_with("etcdserver: ") {
+        if said.starts_with("etcdserver: ") || said.starts_with("auth: ") {
             return answers(self.refusal(endpoint, &said));
         }
         if matches!(error, ClientError::GRpcStatus(status) if status.code() == Code::DeadlineExceeded)
@@ -70,7 +70,12 @@ impl Cluster {
     /// Explains an error that etcd itself returned.
     fn refusal(&self, endpoint: &Url, words: &str) -> Finding {
         let user = self.settings.user.as_deref().unwrap_or_default();
-        let finding = if words.contains("authentication failed") {
+        let finding = if words.contains("no password user") {
+            Finding::error(code::WRONG_PASSWORD, format!("user `{user}` has no password in etcd"))
+                .help(
+                    "leave out `--user`: such a user logs in by the name in the client certificate",
+                )
+        } else if words.contains("authentication failed") {
             let problem = format!("`{endpoint}` does not accept user `{user}` with this password");
             Finding::error(code::WRONG_PASSWORD, problem)
                 .help("check `--user` and ETCDPLAN_PASSWORD")

@@ -10,6 +10,7 @@ use crate::member::Health;
 use crate::plan::{Plan, Step};
 use crate::safety::{troubles, unfinished_apply};
 use crate::topology::DataPolicy;
+use crate::url::Scheme;
 
 const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
 
@@ -24,6 +25,8 @@ pub(super) fn warnings(plan: &Plan) -> Vec<Finding> {
     let members = plan.changes.iter().filter_map(|change| {
         a_member_is_down(plan, change).or_else(|| data_is_sent_anew(plan, change))
     });
+    let members =
+        members.chain(plan.changes.iter().filter_map(|change| no_certificate(plan, change)));
     let mut lasting = plan.base.clone();
     for step in &plan.steps {
         if let Some(Maintenance::Disarm { alarm }) = step.action.kind.maintenance() {
@@ -90,6 +93,33 @@ fn data_is_sent_anew(plan: &Plan, change: &Change) -> Option<Finding> {
     Finding::warning("W0311", format!("the leader sends {size} to the new {}", entry.name))
         .help(format!("`data: copy` in {} copies its data instead, while it is down", entry.name))
         .into()
+}
+
+/// Over ssh the host itself is checked. Elsewhere only the file shows what a new member starts with.
+fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
+    let entry = plan
+        .wanted(change)
+        .filter(|_| change.arrives() && !plan.topology.driver.kind.has_units())?;
+    let sides = [
+        (&entry.peer_urls, "ETCD_PEER_CERT_FILE", "ETCD_PEER_AUTO_TLS"),
+        (&entry.client_urls, "ETCD_CERT_FILE", "ETCD_AUTO_TLS"),
+    ];
+    let mut lacking = Vec::new();
+    for (urls, certificate, automatic) in sides {
+        let is_set = [certificate, automatic].iter().any(|name| entry.host.env.contains_key(*name));
+        if !is_set && urls.iter().any(|url| url.scheme() == Some(Scheme::Https)) {
+            lacking.push(format!("`{certificate}`"));
+        }
+    }
+    let message = format!(
+        "{} has https URLs, and `host.env` has no {}",
+        entry.name,
+        lacking.join(" and no ")
+    );
+    let finding = Finding::warning("W0312", message)
+        .detail("etcd does not start without a certificate; only its host or your program can still set one")
+        .help("write the paths of its certificate, its key and the CA into `host.env`");
+    (!lacking.is_empty()).then_some(finding)
 }
 
 /// The quota is the one setting of `host.env` that shows without a look at the hosts.

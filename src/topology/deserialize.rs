@@ -6,6 +6,7 @@
 use serde_json::{Value, json};
 use serde_path_to_error::{Path, Segment};
 
+use crate::member::MemberId;
 use crate::spelling::nearest;
 use crate::topology::Topology;
 use crate::topology::findings::Findings;
@@ -16,19 +17,33 @@ const MOST: usize = 100;
 
 /// Returns the topology, and whether it was read without any repairs. `None`: the file has too many errors.
 pub(super) fn read(mut file: Value, findings: &mut Findings) -> Option<(Topology, bool)> {
-    for round in 0..MOST {
+    let mut is_whole = true;
+    for _ in 0..MOST {
         match serde_path_to_error::deserialize::<_, Topology>(&file) {
             Ok(topology) => {
                 passed(&file, &serde_json::to_value(&topology).ok()?, "", findings);
-                return Some((topology, round == 0));
+                return Some((topology, is_whole));
             }
             Err(error) => {
-                let at = pointer(error.path());
-                refused(&at, &error.into_inner().to_string(), &mut file, findings)?;
+                let (at, error) = (pointer(error.path()), error.into_inner().to_string());
+                if correct_case(&at, &error, &mut file).is_none() {
+                    is_whole = false;
+                    refused(&at, &error, &mut file, findings)?;
+                }
             }
         }
     }
     None
+}
+
+/// Takes `SSH` for `ssh`: no two values of a field differ only in case.
+fn correct_case(at: &str, error: &str, file: &mut Value) -> Option<()> {
+    let (_, expected) = error.strip_prefix("unknown variant")?.rsplit_once(", expected ")?;
+    let value = file.pointer_mut(at)?;
+    let word = value.as_str()?;
+    let meant = expected.split('`').skip(1).step_by(2).find(|it| it.eq_ignore_ascii_case(word))?;
+    *value = meant.into();
+    Some(())
 }
 
 /// Reports a serde error, and patches `file` so that the next attempt gets past it.
@@ -70,6 +85,10 @@ fn refused(at: &str, error: &str, file: &mut Value, findings: &mut Findings) -> 
         findings.tell("E0104", [at], format!("unknown value `{word}`"), hint);
     } else if problem.ends_with(": null") {
         missing(at, findings);
+    } else if let (true, Err(decimal)) =
+        (name == "id" && problem.contains("integer"), word.parse::<MemberId>())
+    {
+        findings.tell("E0116", [at], decimal, "");
     } else if expected.is_empty() {
         findings.tell(code(name), [at], problem, "");
     } else {

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::finding::{Finding, Severity};
 use crate::topology::findings::{Findings, Source};
 use crate::topology::places::Node;
-use crate::topology::{ExtraPolicy, Topology, check, deserialize, older_keys};
+use crate::topology::{ExtraPolicy, Topology, check, deserialize, older_keys, pasted};
 
 /// The maximum size of a topology file.
 const SIZE_LIMIT: usize = 1 << 20;
@@ -56,6 +56,20 @@ pub(crate) fn load_file(file: &str, bytes: &[u8]) -> Result<TopologyFile, Vec<Fi
             .into());
     }
     let text = text(file, bytes)?;
+    load_text(file, text).map_err(|findings| {
+        // It is the cause if the findings are other ones without it.
+        let Some((pasted, clean)) = pasted::find(text, &Source::new(file, text)) else {
+            return findings;
+        };
+        let messages =
+            |list: &[Finding]| list.iter().map(|it| it.message.clone()).collect::<Vec<_>>();
+        let is_innocent =
+            load_text(file, &clean).is_err_and(|others| messages(&others) == messages(&findings));
+        if is_innocent { findings } else { pasted.into() }
+    })
+}
+
+fn load_text(file: &str, text: &str) -> Result<TopologyFile, Vec<Finding>> {
     let source = Source::new(file, text);
     let (places, traps) = match Node::read(text, &source) {
         Ok(read) => read,

@@ -15,7 +15,7 @@ use etcdplan::plan::upkeep::Request;
 use etcdplan::plan::{Plan, PlanOptions, Step, build};
 use etcdplan::recording::{Evidence, Recording};
 use etcdplan::topology::{DriverKind, MinCanLose, Topology};
-use etcdplan::url::Url;
+use etcdplan::url::{Scheme, Url};
 use serde_json::json;
 
 use crate::runs::{NOTHING, carry_out};
@@ -85,6 +85,15 @@ pub(crate) fn inputs<'a>(live: &str, wanted: &'a str) -> Inputs<'a> {
             "version" => topology.cluster.version = Some(value.parse().unwrap()),
             "backup" => topology.policy.backup_dir = Some("backups".into()),
             "ssh" => topology.driver.kind = DriverKind::Ssh,
+            "exec" => topology.driver.kind = DriverKind::Exec,
+            "https-clients" => {
+                let last = topology.members.last_mut().unwrap();
+                last.client_urls =
+                    last.client_urls.iter().map(|url| url.with_scheme(Scheme::Https)).collect();
+            }
+            "env" => drop(
+                topology.members.last_mut().unwrap().host.env.insert(value.into(), "set".into()),
+            ),
             "wipe-removed" => topology.policy.wipe_removed = true,
             "min-can-lose" => {
                 topology.policy.min_can_lose = MinCanLose::Floor(value.parse().unwrap());

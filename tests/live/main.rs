@@ -28,6 +28,7 @@ mod locks;
 mod looks;
 mod machines;
 mod manual;
+mod messages;
 mod new_clusters;
 mod recovery;
 mod refusals;

@@ -1,0 +1,29 @@
+//! A new member that was started, and has begun a cluster of its own.
+
+use crate::apply::live::{Live, Operator};
+use crate::finding::Finding;
+use crate::member::Health;
+use crate::observation::LiveMember;
+
+impl<O: Operator + Send> Live<'_, O> {
+    /// Such a process waits for a leader for ever. It answers no client, but its peer port names its cluster.
+    pub(super) async fn find_stranger(&mut self) -> Option<Finding> {
+        let (plan, seen) = (self.known.plan, &self.known.seen);
+        let start = self.known.done.last().filter(|action| action.kind.starts())?;
+        let is_waited_for =
+            |it: &&LiveMember| it.health == Health::Unstarted && plan.name(it) == start.member;
+        let url = seen.members.iter().find(is_waited_for)?.peer_urls.first()?;
+        let other = self
+            .access
+            .cluster
+            .cluster_at_peer_url(url)
+            .await
+            .filter(|id| *id != seen.cluster_id)?;
+        let message = format!("the etcd that runs as {} belongs to another cluster", start.member);
+        let finding = Finding::error("E0436", message)
+            .detail(format!("`{url}` has the cluster id {other}, and this cluster {}", seen.cluster_id))
+            .detail("that comes from `initial-cluster-state: new`, or from old data; with `--config-file`, etcd reads no ETCD_ variable")
+            .help("stop it, move its data away, and let it start with `initial-cluster-state: existing`");
+        Some(finding)
+    }
+}

@@ -1,0 +1,157 @@
+//! The section `driver`: how etcd is started and stopped on the hosts.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::action::{Action, HostTask};
+use crate::amount::TimeSpan;
+use crate::finding::Finding;
+use crate::topology::older_keys;
+
+/// How etcd is started and stopped on the hosts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Driver {
+    /// Which driver.
+    pub kind: DriverKind,
+    /// Settings of `ssh`.
+    pub ssh: Option<Ssh>,
+    /// Settings of `exec`.
+    pub exec: Option<Exec>,
+    /// Settings of `process`.
+    pub process: Option<Process>,
+}
+
+/// Which driver.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum DriverKind {
+    /// Each step on a host prints a script for you to run.
+    #[default]
+    Manual,
+    /// The same scripts, sent by ssh to machines with systemd.
+    Ssh,
+    /// Your own program for each action.
+    Exec,
+    /// etcd processes on this machine.
+    Process,
+}
+
+impl DriverKind {
+    /// Whether etcd runs as a systemd unit. If so, hosts are checked before a plan is applied, and a new
+    /// member inherits the settings of a peer.
+    pub(crate) fn has_units(self) -> bool {
+        self == Self::Ssh
+    }
+}
+
+/// How to log in. Anything not set here comes from OpenSSH's own configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct Ssh {
+    /// The user to log in as.
+    pub user: Option<String>,
+    /// A configuration file to use instead of `~/.ssh/config`; relative to this file.
+    pub config_file: Option<String>,
+}
+
+/// A program for each action: an argument list, run without a shell. An action that is not
+/// configured is done by hand.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[schemars(transform = older_keys::exec_schema)]
+pub struct Exec {
+    /// Starts a member's process.
+    pub start: Option<Vec<String>>,
+    /// Stops a member, and prevents it from starting again.
+    pub stop: Option<Vec<String>>,
+    /// Restarts a member with the settings in this file.
+    pub restart: Option<Vec<String>>,
+    /// Moves a member's data directory to its new host.
+    pub move_data: Option<Vec<String>>,
+    /// Clears a member's data directory.
+    pub wipe: Option<Vec<String>>,
+    /// Prints the output of `etcdplan inspect DIR` on the host; used in a recovery and before a restart.
+    pub check: Option<Vec<String>>,
+    /// Renames a member's data directory to `ETCDPLAN_ASIDE_DIR`.
+    pub put_aside: Option<Vec<String>>,
+    /// Restores a member's data directory from `ETCDPLAN_BACKUP`.
+    pub restore: Option<Vec<String>>,
+    /// How long an action may take.
+    #[serde(default = "TimeSpan::minutes::<2>")]
+    pub timeout: TimeSpan,
+    /// How long `moveData` and `restore` may take.
+    #[serde(default = "TimeSpan::minutes::<60>")]
+    pub move_data_timeout: TimeSpan,
+}
+
+/// etcd processes on this machine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct Process {
+    /// The etcd program; a bare name is looked up on PATH.
+    pub etcd: String,
+    /// Where data, logs, and pid files are kept; relative to this file.
+    pub root: String,
+}
+
+impl Default for Process {
+    fn default() -> Self {
+        Self { etcd: "etcd".to_owned(), root: ".etcdplan".to_owned() }
+    }
+}
+
+impl Driver {
+    /// The operator's program for a task, if there is one.
+    pub fn program(&self, task: &HostTask) -> Option<&[String]> {
+        let exec = self.exec.as_ref()?;
+        match task {
+            HostTask::Start { .. } => exec.start.as_deref(),
+            HostTask::Stop { .. } => exec.stop.as_deref(),
+            HostTask::Restart { .. } => exec.restart.as_deref(),
+            HostTask::MoveData { .. } => exec.move_data.as_deref(),
+            HostTask::Wipe { .. } => exec.wipe.as_deref(),
+            HostTask::PutAside { .. } => exec.put_aside.as_deref(),
+            // The program `restore` expects data that was put aside.
+            HostTask::Restore { .. } if task.restores_in_place() => None,
+            HostTask::Restore { .. } => exec.restore.as_deref(),
+        }
+    }
+
+    /// Refuses an action that this driver cannot perform. Every driver performs them all.
+    pub fn refusal(&self, _action: &Action) -> Option<Finding> {
+        None
+    }
+
+    /// Whether the operator performs this task by hand.
+    pub fn is_by_hand(&self, task: &HostTask) -> bool {
+        match self.kind {
+            DriverKind::Manual => true,
+            DriverKind::Exec => self.program(task).is_none(),
+            DriverKind::Ssh | DriverKind::Process => false,
+        }
+    }
+
+    /// [`is_by_hand`](Self::is_by_hand) for the restore of a backup, before there is such a task.
+    pub(crate) fn restores_by_hand(&self) -> bool {
+        let has_program = self.exec.as_ref().is_some_and(|exec| exec.restore.is_some());
+        self.kind == DriverKind::Manual || (self.kind == DriverKind::Exec && !has_program)
+    }
+}
+
+impl Exec {
+    /// The programs by their names in the file.
+    pub fn programs(&self) -> [(&'static str, Option<&[String]>); 8] {
+        [
+            ("start", &self.start),
+            ("stop", &self.stop),
+            ("restart", &self.restart),
+            ("moveData", &self.move_data),
+            ("wipe", &self.wipe),
+            ("check", &self.check),
+            ("putAside", &self.put_aside),
+            ("restore", &self.restore),
+        ]
+        .map(|(name, program)| (name, program.as_deref()))
+    }
+}

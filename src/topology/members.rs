@@ -1,0 +1,202 @@
+//! The sections `members` and `host`: each member, and the machine that it runs on.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::action::DataLocation;
+use crate::member::{MemberId, Name, Role};
+use crate::observation::LiveMember;
+use crate::topology::{Topology, older_keys};
+use crate::url::{Url, Urls};
+
+/// Defaults for every member's host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct HostDefaults {
+    /// etcd's --data-dir.
+    pub data_dir: Option<String>,
+    /// etcd's --wal-dir.
+    pub wal_dir: Option<String>,
+    /// The systemd unit that runs etcd.
+    pub unit: Option<String>,
+    /// Whether etcdplan writes etcd's settings, or only checks them.
+    pub settings: SettingsPolicy,
+    /// Extra environment variables for etcd.
+    pub env: BTreeMap<String, String>,
+    /// Values for the driver's programs: `ETCDPLAN_VAR_<NAME>`.
+    pub vars: BTreeMap<String, String>,
+}
+
+/// Who writes the settings that etcd is started with.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum SettingsPolicy {
+    /// etcdplan writes the settings that membership needs.
+    #[default]
+    Write,
+    /// Another tool writes them (Ansible, Puppet); etcdplan reports what is missing.
+    Check,
+}
+
+/// A member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct MemberSpec {
+    /// etcd's --name.
+    pub name: Name,
+    /// Where the other members reach it.
+    #[serde(rename = "peerURLs")]
+    pub peer_urls: Urls,
+    /// Where clients reach it.
+    #[serde(rename = "clientURLs")]
+    pub client_urls: Urls,
+    /// The failure domain.
+    pub zone: Option<String>,
+    /// Voter, or permanent learner.
+    #[serde(default)]
+    pub role: Role,
+    /// Pins this entry to a member id: 16 hex digits.
+    pub id: Option<MemberId>,
+    /// What happens to its data when its address changes.
+    #[serde(default)]
+    pub data: DataPolicy,
+    /// Refuse to replace or demote it. Deleting the whole entry still removes the member.
+    #[serde(default)]
+    pub protect: bool,
+    /// Its machine.
+    #[serde(default)]
+    pub host: Host,
+}
+
+/// A member's machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct Host {
+    /// How the driver reaches it; default: the host of the first peer URL.
+    pub address: String,
+    /// etcd's --data-dir.
+    pub data_dir: Option<String>,
+    /// etcd's --wal-dir.
+    pub wal_dir: Option<String>,
+    /// The systemd unit that runs etcd.
+    pub unit: Option<String>,
+    /// etcd's --listen-peer-urls; default: the peer URLs where their host is an IP.
+    #[serde(rename = "listenPeerURLs")]
+    pub listen_peer_urls: Urls,
+    /// etcd's --listen-client-urls; default: the client URLs where their host is an IP.
+    #[serde(rename = "listenClientURLs")]
+    pub listen_client_urls: Urls,
+    /// Extra environment variables for etcd.
+    pub env: BTreeMap<String, String>,
+    /// Values for the driver's programs: `ETCDPLAN_VAR_<NAME>`.
+    pub vars: BTreeMap<String, String>,
+}
+
+/// What happens to a member's data when its address changes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(transform = older_keys::data_schema)]
+pub enum DataPolicy {
+    /// Like `replace`, with a warning if the database is larger than policy.copyDataAbove.
+    #[default]
+    Auto,
+    /// The driver copies it; the member keeps its id.
+    Copy,
+    /// The data is already there: the host got a new address, or the disk was re-attached.
+    InPlace,
+    /// A new, empty member replaces the old one.
+    Replace,
+}
+
+impl MemberSpec {
+    /// Where it runs.
+    pub fn place(&self) -> DataLocation {
+        let Host { data_dir, wal_dir, .. } = self.host.clone();
+        DataLocation { host: self.address().to_owned(), data_dir, wal_dir }
+    }
+
+    /// Whether this member cannot start until `other` is gone: they share an address or a directory.
+    pub fn needs_place_of(&self, other: &LiveMember, topology: &Topology) -> bool {
+        self.peer_urls.shares_any(&other.peer_urls)
+            || self.client_urls.without(&topology.services()).shares_any(&other.client_urls)
+            || self.needs_directory_of(other, topology)
+    }
+
+    /// Whether this member will use the data directory of `other`.
+    pub fn needs_directory_of(&self, other: &LiveMember, topology: &Topology) -> bool {
+        let directory = |place: DataLocation| (place.data_dir, place.wal_dir);
+        self.peer_urls.shares_host(&other.peer_urls)
+            && directory(self.place()) == directory(topology.place_of(other))
+            && (self.host.data_dir.is_some() || other.name.as_ref() == Some(&self.name))
+    }
+
+    /// How the driver reaches its machine.
+    pub fn address(&self) -> &str {
+        match self.host.address.as_str() {
+            "" => self.peer_urls.first_host(),
+            address => address,
+        }
+    }
+
+    /// The listen URLs that the file itself names, each with its setting. The others are only defaults.
+    pub(crate) fn own_listeners(&self) -> impl Iterator<Item = (&'static str, &Urls)> {
+        let sides = [
+            ("ETCD_LISTEN_PEER_URLS", &self.host.listen_peer_urls, &self.peer_urls),
+            ("ETCD_LISTEN_CLIENT_URLS", &self.host.listen_client_urls, &self.client_urls),
+        ];
+        sides.into_iter().filter_map(|(setting, listeners, advertised)| {
+            let is_default = |url: &Url| advertised.iter().any(|it| listen_url(it) == *url);
+            (!listeners.iter().all(is_default)).then_some((setting, listeners))
+        })
+    }
+
+    /// This entry with the URLs and location that the member had before its move.
+    #[must_use]
+    pub fn before_move(
+        &self,
+        live: &LiveMember,
+        place: &DataLocation,
+        topology: &Topology,
+    ) -> Self {
+        let DataLocation { host: address, data_dir, wal_dir } = place.clone();
+        // Leave the listen URLs empty: `complete` derives them from the advertised URLs.
+        let Host { unit, env, vars, .. } = self.host.clone();
+        let host = Host { address, data_dir, wal_dir, unit, env, vars, ..Host::default() };
+        let (peer_urls, client_urls) = (live.peer_urls.clone(), live.client_urls.clone());
+        let mut entry = Self { peer_urls, client_urls, host, ..self.clone() };
+        entry.complete(&topology.host, &topology.services());
+        entry
+    }
+
+    /// Fills in the defaults. Service URLs are not used as listen URLs: a member cannot bind to them.
+    pub(super) fn complete(&mut self, defaults: &HostDefaults, services: &BTreeSet<Url>) {
+        self.host.address = self.address().to_owned();
+        let host = &mut self.host;
+        if host.listen_peer_urls.is_empty() {
+            host.listen_peer_urls = self.peer_urls.iter().map(listen_url).collect();
+        }
+        if host.listen_client_urls.is_empty() {
+            let own = self.client_urls.without(services);
+            host.listen_client_urls = own.iter().map(listen_url).collect();
+        }
+        host.unit = host.unit.take().or_else(|| defaults.unit.clone());
+        host.data_dir = host.data_dir.take().or_else(|| defaults.data_dir.clone());
+        host.wal_dir = host.wal_dir.take().or_else(|| defaults.wal_dir.clone());
+        for (all, own) in [(&defaults.env, &mut host.env), (&defaults.vars, &mut host.vars)] {
+            for (name, value) in all {
+                own.entry(name.clone()).or_insert_with(|| value.clone());
+            }
+        }
+    }
+}
+
+/// The listen URL for an advertised URL. etcd cannot bind to a host name, so a name becomes `0.0.0.0`.
+fn listen_url(url: &Url) -> Url {
+    match url.host().parse::<IpAddr>() {
+        Ok(_) => url.clone(),
+        Err(_) => url.on_host("0.0.0.0"),
+    }
+}

@@ -1,0 +1,43 @@
+//! What comes along when YAML is copied from a web page or a chat, and cannot be seen in an error about YAML.
+
+use crate::finding::Finding;
+use crate::topology::findings::Source;
+
+/// The first such thing in a text, and the text without any.
+pub(super) fn find(text: &str, source: &Source) -> Option<(Finding, String)> {
+    let (mut first, mut clean, mut start) = (None, String::new(), 0);
+    for line in text.split_inclusive('\n') {
+        if line.trim_start().starts_with("```") {
+            let at = start..start + line.trim_end().len();
+            let (message, help) = ("invalid YAML: a Markdown code fence", "delete this line");
+            first.get_or_insert_with(|| source.finding("E0101", Some(at), message, help));
+            clean.push('\n');
+        } else {
+            let before_comment = line.split('#').next().unwrap_or_default();
+            if let Some((at, odd)) = before_comment.char_indices().find(|(_, it)| is_odd_space(*it))
+            {
+                let at = start + at..start + at + odd.len_utf8();
+                let message = format!("invalid YAML: {} (U+{:04X})", name(odd), u32::from(odd));
+                let help = "replace each one with a plain space, or delete it if it has no width";
+                first.get_or_insert_with(|| source.finding("E0101", Some(at), message, help));
+            }
+            clean += &line.replace(ZERO_WIDTH, "").replace(is_odd_space, " ");
+        }
+        start += line.len();
+    }
+    first.map(|finding| (finding, clean))
+}
+
+const ZERO_WIDTH: [char; 2] = ['\u{200b}', '\u{2060}'];
+
+fn is_odd_space(character: char) -> bool {
+    (character.is_whitespace() && !character.is_ascii()) || ZERO_WIDTH.contains(&character)
+}
+
+fn name(space: char) -> &'static str {
+    match space {
+        '\u{a0}' | '\u{2007}' | '\u{202f}' => "a no-break space",
+        _ if ZERO_WIDTH.contains(&space) => "a space without width",
+        _ => "an unusual space",
+    }
+}
