@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::finding::Finding;
 use crate::json;
-use crate::member::{Health, MemberId, Role};
+use crate::member::{MemberId, Role};
 use crate::observation::{LiveMember, Observation};
 use crate::quorum::Standing;
 use crate::text::Text;
@@ -49,7 +49,7 @@ pub struct Divergence {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Verification {
     pub comparison: Comparison,
-    /// Absent unless at least two hashes cover the same revisions, and all of those are equal.
+    /// Absent unless all voters that answer, and at least two, gave the same hash of the same revisions.
     pub agreement: Option<Agreement>,
     /// Whether etcd refused a hash to this user.
     pub is_denied: bool,
@@ -71,7 +71,6 @@ impl Verification {
         let others = live.members.iter().filter(|member| !members.contains(&member.id));
         let others = others.map(|member| match (member.role, member.health) {
             (Role::Learner, _) => format!("; {member} is a learner, which gives no hash"),
-            (Role::Voter, Health::Healthy) => format!("; {member} gave no hash at that revision"),
             (Role::Voter, health) => format!("; {member} is {health}"),
         });
         let (agree, all, others) = (members.len(), live.members.len(), others.collect::<String>());

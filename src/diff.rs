@@ -124,7 +124,7 @@ pub fn between(
     if refusals.is_empty() { Ok(changes) } else { Err(refusals) }
 }
 
-fn is_this_cluster(topology: &Topology, live: &Observation) -> Result<(), Finding> {
+pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result<(), Finding> {
     if let Some(second) = live.disturbance(Disturbance::SecondCluster) {
         return Err(second);
     }

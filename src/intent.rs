@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::action::Action;
+use crate::action::{Action, Kind, MemberCall};
 use crate::comparison::Divergence;
 use crate::member::MemberId;
 use crate::observation::Observation;
@@ -39,7 +39,20 @@ pub struct Intent {
     pub(crate) restarted: Restarted,
 }
 
+/// Whether there are steps, and these change no member.
+pub(crate) fn is_upkeep<'a>(steps: impl IntoIterator<Item = &'a Action>) -> bool {
+    let mut steps = steps.into_iter().peekable();
+    steps.peek().is_some()
+        && steps.all(|it| {
+            matches!(it.kind, Kind::Upkeep(_) | Kind::Member(MemberCall::MoveLeader { .. }))
+        })
+}
+
 impl Intent {
+    pub(crate) fn is_upkeep(&self) -> bool {
+        is_upkeep(&self.steps)
+    }
+
     /// Whether both take the same members through the same steps, to the same settings.
     pub(crate) fn is_same_change(&self, other: &Self) -> bool {
         self.base.members == other.base.members

@@ -223,7 +223,9 @@ impl Plan {
         self.steps = steps.into_iter().collect();
         self.stages = vec![self.first_stage()];
         std::mem::take(&mut self.steps).into_iter().try_for_each(|step| self.push(step))?;
-        let found = missed_floor(&self.first_stage(), self.goal(), &self.limits);
+        // Upkeep ends with the members that it began with.
+        let found = missed_floor(&self.first_stage(), self.goal(), &self.limits)
+            .filter(|_| !self.is_upkeep());
         let quotas = self.changes.iter().filter_map(|it| warnings::quota_is_small(self, it));
         let findings = found.into_iter().chain(quotas).collect();
         permit(findings).map(|warnings| self.warn(warnings))

@@ -16,7 +16,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::action::{Action, Kind, MemberCall};
+use crate::action::{Action, AlarmKind, Kind, MemberCall};
 use crate::amount::TimeSpan;
 use crate::apply::done::is_under_way;
 use crate::apply::{Look, RunOptions, upkeep};
@@ -272,13 +272,16 @@ impl<'p> Run<'p> {
         let answer = self.turn.answer.take().filter(|_| self.turn.sent.as_ref() == Some(action));
         // Raft may drop a change that etcd has accepted, and leadership may move back before the next look.
         // So an API call is retried after a while, but a script is not.
-        let is_lost = matches!(action.kind, Kind::Member(_))
-            && self.turn.condition == Some(Condition::AwaitsEffect)
-            && self.turn.lasted >= ELECTION;
+        let is_overdue =
+            self.turn.condition == Some(Condition::AwaitsEffect) && self.turn.lasted >= ELECTION;
+        let is_lost = matches!(action.kind, Kind::Member(_)) && is_overdue;
         match answer {
             None if is_under_way(action, cluster) => Err(no_effect),
             None => Ok(()),
             Some(Ok(())) if is_lost => Ok(()),
+            Some(Ok(())) if is_overdue && action.kind.disarms(AlarmKind::NoSpace) => {
+                Err(self.upkeep.alarm_is_back(action))
+            }
             Some(Err(finding)) if finding.severity < Severity::Refusal => Err(finding),
             Some(answer) => {
                 self.turn.answer = Some(answer.clone());

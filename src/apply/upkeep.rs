@@ -3,7 +3,7 @@
 use crate::action::Action;
 use crate::apply::known::Known;
 use crate::databases::Databases;
-use crate::finding::Finding;
+use crate::finding::{Finding, Severity};
 use crate::member::Health;
 use crate::observation::LiveMember;
 use crate::plan::Step;
@@ -33,8 +33,13 @@ impl Progress {
         let is_hidden = |it: &Action| it.kind.compacts() || it.kind.defragments();
         let is_left = |it: &Step| is_hidden(&it.action) && !self.done.contains(&it.action);
         self.next = known.plan.steps.iter().position(is_left);
+        // A busy member does not report its quota in every look.
+        let mut seen = known.seen.clone();
+        for member in &mut seen.members {
+            member.quota = member.quota.or_else(|| known.plan.base.member(member.id)?.quota);
+        }
         let obstacle = |step: &Step| {
-            Some((step.action.clone(), assess_databases(&known.seen, databases, &step.action)?))
+            Some((step.action.clone(), assess_databases(&seen, databases, &step.action)?))
         };
         self.obstacles = steps().filter_map(obstacle).collect();
     }
@@ -42,6 +47,13 @@ impl Progress {
     /// The index of the first step that is not done, given the one that the model shows.
     pub(super) fn position(&self, in_model: usize) -> usize {
         self.next.map_or(in_model, |next| next.min(in_model))
+    }
+
+    /// The error for an alarm that was disarmed, and is still seen.
+    pub(super) fn alarm_is_back(&self, disarm: &Action) -> Finding {
+        let back =
+            || Finding::error("E0383", "the alarm was disarmed, and a write has raised it again");
+        Finding { severity: Severity::Error, ..self.obstacle(disarm).unwrap_or_else(back) }
     }
 
     pub(super) fn obstacle(&self, action: &Action) -> Option<Finding> {
@@ -59,8 +71,14 @@ fn is_done(step: &Step, known: &Known<'_>, databases: &Databases, is_continued: 
         step.member_id.and_then(|id| known.plan.base.member(id).zip(known.seen.member(id)));
     let Some((then, now)): Option<(&LiveMember, &LiveMember)> = members else { return false };
     // Until a compaction is through, the history counts as in use. Only a defragmentation shrinks the file.
-    let compacts = known.plan.steps.iter().any(|step| step.action.kind.compacts());
-    let is_without_history = now.db_size < then.db_size || (is_continued && !compacts);
+    let has_shrunk = now.db_size < then.db_size;
+    let is_without_history = match known.plan.steps.iter().find(|step| step.action.kind.compacts())
+    {
+        Some(compact) => {
+            has_shrunk && known.done.contains(&compact.action) && !now.is_nearly_full()
+        }
+        None => has_shrunk || is_continued,
+    };
     now.health == Health::Healthy
         && (was_sent || (is_without_history && databases.has_nothing_to_free(now)))
 }

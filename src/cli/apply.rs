@@ -14,7 +14,7 @@ use crate::cli::args::{Apply, Format, Lock, command_line};
 use crate::cli::backup::warn_of_v2_keys;
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
-use crate::cli::plan::{plan_live, print};
+use crate::cli::plan::{plan_live, print, wait_for_defragmentation};
 use crate::cli::progress::{ProgressView, in_words};
 use crate::cli::verify::Outcome;
 use crate::cli::{Exit, block_on};
@@ -51,6 +51,8 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         let plan = match saved {
             Some(plan) => plan,
             None => {
+                let limit = args.step_timeout.unwrap_or(wanted.topology.policy.step_timeout);
+                wait_for_defragmentation(&cluster, &args.requests, limit, console).await;
                 plan_live(&wanted, &cluster, &args.requests, args.hosts, !args.no_verify).await?
             }
         };
@@ -68,6 +70,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
                 status(&plan.base, "").findings.is_empty() && plan.requires().divergence.is_none();
             if is_healthy
                 && args.plan.is_none()
+                && args.requests.upkeep().is_none()
                 && let Err(why) = settle(&plan, &cluster.into()).await
             {
                 console.note(format!(

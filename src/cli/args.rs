@@ -19,6 +19,7 @@ use color_print::cstr;
 
 use crate::amount::TimeSpan;
 use crate::cli::connection::Connection;
+use crate::plan::upkeep;
 
 pub(super) use backup::{Backup, BackupCommand};
 pub(super) use hosts::{HostFlags, Login};
@@ -246,6 +247,19 @@ pub(super) struct Requests {
     /// Create the cluster, if all hosts are empty and nothing answers
     #[arg(long, conflicts_with_all = ["restart", "replace", "trust"])]
     pub(super) bootstrap: bool,
+}
+
+impl Requests {
+    /// What `--defragment` or `--free-space` asks for.
+    pub(super) fn upkeep(&self) -> Option<upkeep::Request> {
+        match self.defragment.as_slice() {
+            [] => self.free_space.then_some(upkeep::Request::FreeSpace),
+            [all] if all == "all" => Some(upkeep::Request::DefragmentAll),
+            names => Some(upkeep::Request::Defragment(
+                names.iter().map(|it| it.as_str().into()).collect(),
+            )),
+        }
+    }
 }
 
 #[derive(Debug, Args)]

@@ -9,6 +9,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 use tokio::time::{sleep, timeout};
 
+use crate::amount::TimeSpan;
 use crate::apply::resume::continue_or_plan;
 use crate::cli::args::{self, Format, HostFlags, Requests, command_line};
 use crate::cli::console::Console;
@@ -26,7 +27,6 @@ use crate::observation::LiveMember;
 use crate::plan::PlanOptions;
 use crate::plan::document::Document;
 use crate::plan::settings::SettingsSync;
-use crate::plan::upkeep::Request;
 use crate::recording::Recording;
 use crate::report::{PlanView, failure, github, html, markdown};
 
@@ -45,7 +45,7 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
     };
     let tasks = files.iter().map(|file| Task { file, args, is_one });
     block_on(async {
-        let plans = iter(tasks).map(|task| async move { (task, task.plan().await) });
+        let plans = iter(tasks).map(|task| async move { (task, task.plan(console).await) });
         let (mut plans, mut exits) = (pin!(plans.buffered(AT_ONCE)), Vec::new());
         let mut results = Results::default();
         while let Some((task, made)) = plans.next().await {
@@ -94,11 +94,13 @@ struct Task<'a> {
 }
 
 impl Task<'_> {
-    async fn plan(self) -> Result<Document, Vec<Finding>> {
+    async fn plan(self, console: Console) -> Result<Document, Vec<Finding>> {
         let args = self.args;
         let wanted = file::topology(self.file)?;
         let Some(recording) = &args.live else {
             let cluster = args.connection.cluster(Some(&wanted))?;
+            let limit = wanted.topology.policy.step_timeout;
+            wait_for_defragmentation(&cluster, &args.requests, limit, console).await;
             return plan_live(&wanted, &cluster, &args.requests, args.hosts, true).await;
         };
         let recording = self.own(recording, "json");
@@ -180,9 +182,6 @@ pub(super) async fn plan_live(
     if flags.sync_settings && !has_ssh {
         return Err(hosts::needs_ssh("--sync-settings").into());
     }
-    if upkeep(requests).is_some() {
-        wait_for_defragmentation(cluster, wanted.topology.policy.step_timeout.0).await;
-    }
     let mut live = match look_for(Some(wanted), cluster).await {
         Err(why) if requests.bootstrap && why.iter().all(|it| it.code == code::NO_ANSWER) => {
             return bootstrap::plan(wanted).await;
@@ -210,23 +209,23 @@ pub(super) async fn plan_live(
     Ok(plan.with_findings(findings))
 }
 
-/// What `--defragment` or `--free-space` asks for.
-fn upkeep(requests: &Requests) -> Option<Request> {
-    match requests.defragment.as_slice() {
-        [] => requests.free_space.then_some(Request::FreeSpace),
-        [all] if all == "all" => Some(Request::DefragmentAll),
-        names => Some(Request::Defragment(names.iter().map(|it| it.as_str().into()).collect())),
-    }
-}
-
 /// A member goes on defragmenting when its apply is killed. Until it is done, a plan would take it for down.
-async fn wait_for_defragmentation(cluster: &Cluster, limit: Duration) {
+pub(super) async fn wait_for_defragmentation(
+    cluster: &Cluster,
+    requests: &Requests,
+    limit: TimeSpan,
+    console: Console,
+) {
+    if requests.upkeep().is_none() || !cluster.is_defragmenting().await {
+        return;
+    }
+    console.note("Waiting for a member that is still defragmenting.");
     let waiting = async {
         while cluster.is_defragmenting().await {
             sleep(Duration::from_millis(250)).await;
         }
     };
-    let _ = timeout(limit, waiting).await;
+    let _ = timeout(limit.0, waiting).await;
 }
 
 /// Reports why there is no plan: on standard error, and in the output format if that can show errors.
@@ -266,7 +265,7 @@ fn build(wanted: &Wanted, live: &Recording, requests: &Requests, flags: HostFlag
         requests: diff::Requests { restart, replace: named(&requests.replace) },
         allow_outage: requests.allow_outage,
     };
-    let plan = match upkeep(requests) {
+    let plan = match requests.upkeep() {
         Some(request) => Document::upkeep(topology, live, &options, &request),
         None => continue_or_plan(live, &options, |live, options| {
             Document::build(topology, live, options, requests.trust.as_deref())

@@ -87,6 +87,8 @@ impl Cluster {
     async fn compare_once(&self, live: &Observation, hashing: Hashing) -> Verification {
         let follows = |it: &&LiveMember| {
             matches!(it.health, Health::Healthy | Health::Isolated | Health::Behind)
+                // An alarm may name the wrong members.
+                || (it.health == Health::Corrupt && hashing == Hashing::Always)
         };
         let mut witnesses: Vec<_> =
             live.members.iter().filter(follows).filter_map(Witness::new).collect();

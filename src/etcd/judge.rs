@@ -236,7 +236,7 @@ impl<'a> Evidence<'a> {
             endpoint: self.endpoints.get(&id).map(|url| (*url).clone()),
             lag: self.lag(id),
             db_size: answer.map(|it| Size(it.status.db_size.cast_unsigned())),
-            quota: answer.and_then(|it| it.metrics.as_ref()?.quota()),
+            quota: answer.copied().and_then(quota),
             started_at: answer.and_then(|it| it.metrics.as_ref()?.started_at()),
         }
     }
@@ -401,6 +401,12 @@ impl<'a> Evidence<'a> {
             |it: &&PbMember| !it.name.is_empty() && !self.by_member.contains_key(&MemberId(it.id));
         if self.listed.iter().any(is_silent) { reported.or(least) } else { least }
     }
+}
+
+/// `Status` has it since 3.6.
+fn quota(answer: &Answer) -> Option<Size> {
+    let in_status = u64::try_from(answer.status.db_size_quota).ok().filter(|bytes| *bytes > 0);
+    answer.metrics.as_ref().map_or(in_status.map(Size), Metrics::quota)
 }
 
 fn advertises(member: &PbMember, url: &Url) -> bool {

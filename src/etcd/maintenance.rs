@@ -103,12 +103,16 @@ impl Cluster {
     }
 }
 
-/// A call that was not answered may still take effect. One that failed, as on a full disk, is not repeated.
+/// A call that was cut off is sent again. One that failed, as on a full disk, or has used up its time is not.
 fn failure(action: &Action, error: &Error) -> Finding {
     let words = words(error);
-    let may_pass = matches!(error, Error::GRpcStatus(status) if matches!(status.code(), Code::DeadlineExceeded | Code::Unavailable | Code::Cancelled))
-        || words.contains("transport error");
-    if may_pass {
+    let code = if let Error::GRpcStatus(status) = error { status.code() } else { Code::Unknown };
+    if code == Code::DeadlineExceeded && (action.kind.compacts() || action.kind.defragments()) {
+        return Finding::error("E0427", format!("{action} is not done yet: {words}"))
+            .detail("etcd goes on with it; `--step-timeout` sets how long a run waits");
+    }
+    let is_cut_off = matches!(code, Code::DeadlineExceeded | Code::Unavailable | Code::Cancelled);
+    if is_cut_off || words.contains("transport error") {
         return Finding::not_yet("E0427", format!("etcd has not done this yet: {words}"));
     }
     let refusal = Finding::refusal("E0425", format!("etcd refuses {action}: {words}"));

@@ -4,10 +4,11 @@
 
 use crate::action::{Action, AlarmKind, Maintenance};
 use crate::amount::Size;
+use crate::comparison::names;
 use crate::databases::{Database, Databases, with_more_room};
 use crate::diff::{self, Change, ChangeKind, Requests};
 use crate::finding::{Finding, code, permit};
-use crate::intent::Intent;
+use crate::intent::{Intent, is_upkeep};
 use crate::member::{Health, Name, Role};
 use crate::observation::{Disturbance, LiveMember};
 use crate::plan::document::{Document, Requirements};
@@ -63,20 +64,31 @@ impl Document {
 }
 
 impl Plan {
+    /// Whether it has steps, and these change no member.
+    pub(crate) fn is_upkeep(&self) -> bool {
+        is_upkeep(self.steps.iter().map(|step| &step.action))
+    }
+
     /// Whether the file has changes that this plan does not make.
     pub(crate) fn leaves_file_out(&self) -> bool {
         self.findings.iter().any(|finding| finding.code == code::FILE_LEFT_OUT)
     }
 
     /// Checks that the file is about this cluster, and names each member as it is now.
-    fn keep_all_members(&mut self) -> Result<(), Vec<Finding>> {
-        let wanted = diff::between(&self.topology, &self.base, &Requests::default())?;
-        let left_out = wanted.iter().filter(|change| change.kind != ChangeKind::Keep);
-        let left_out: Vec<_> = left_out.map(|it| format!("{} {}", it.kind, it.member)).collect();
+    fn keep_all_members(&mut self) -> Result<(), Finding> {
+        diff::is_this_cluster(&self.topology, &self.base)?;
+        let left_out: Vec<_> = match diff::between(&self.topology, &self.base, &Requests::default())
+        {
+            Ok(changes) => {
+                let changes = changes.iter().filter(|change| change.kind != ChangeKind::Keep);
+                changes.map(|it| format!("{} {}", it.kind, it.member)).collect()
+            }
+            Err(refusals) => refusals.iter().map(|it| it.message.as_str().to_owned()).collect(),
+        };
         if !left_out.is_empty() {
             let message = "the file has changes that this plan does not make";
             let finding = Finding::warning(code::FILE_LEFT_OUT, message)
-                .detail(left_out.join(", "))
+                .details(left_out)
                 .help("afterwards, apply the file without `--defragment` and `--free-space`");
             self.findings.push(finding);
         }
@@ -165,7 +177,7 @@ impl Planner<'_> {
 
     fn members(&self) -> Result<Vec<&LiveMember>, Finding> {
         let all = &self.plan.base.members;
-        let Request::Defragment(names) = self.request else {
+        let Request::Defragment(asked) = self.request else {
             return Ok(all.iter().filter(|member| can_be_defragmented(member)).collect());
         };
         let find = |name: &Name| {
@@ -177,22 +189,27 @@ impl Planner<'_> {
                     .help(format!("name one of these: {}", known.join(", ")))
             })
         };
-        names.iter().map(find).collect()
+        asked.iter().map(find).collect()
     }
 
     /// Whether an earlier run has left nothing to free on this member.
     fn is_done(&self, member: &LiveMember) -> bool {
         let name = self.plan.name(member);
-        let is_its = |step: &Action| step.kind.defragments() && step.member == name;
-        let earlier = self.earlier.filter(|earlier| earlier.steps.iter().any(is_its));
-        let then = earlier.and_then(|earlier| earlier.base.member(member.id)?.db_size);
+        let earlier = self.earlier.filter(|earlier| earlier.is_upkeep());
+        let had = |is_meant: &dyn Fn(&Action) -> bool| {
+            earlier.is_some_and(|it| it.steps.iter().any(is_meant))
+        };
         // Before and during a compaction, the history counts as in use.
         let is_without_history = match self.request {
             Request::Defragment(_) | Request::DefragmentAll => earlier.is_some(),
-            // A full cluster records no intent.
             Request::FreeSpace => {
+                let then = earlier.and_then(|earlier| earlier.base.member(member.id)?.db_size);
+                let was_left_out = !had(&|step| step.kind.defragments() && step.member == name);
+                let was_freed =
+                    had(&|step| step.kind.compacts()) && (was_left_out || member.db_size < then);
+                // A full cluster records no intent.
                 let is_compacted = self.databases.get(member).is_some_and(Database::is_compacted);
-                member.db_size < then || (is_compacted && !member.is_nearly_full())
+                (was_freed || is_compacted) && !member.is_nearly_full()
             }
         };
         is_without_history && self.databases.has_nothing_to_free(member)
@@ -223,7 +240,7 @@ impl Planner<'_> {
         if matches!(self.request, Request::Defragment(_)) {
             return Vec::new();
         }
-        self.left_out().into_iter().chain(self.not_enough()).collect()
+        [self.left_out(), self.not_enough(), self.unchecked()].into_iter().flatten().collect()
     }
 
     fn left_out(&self) -> Option<Finding> {
@@ -238,6 +255,15 @@ impl Planner<'_> {
             "a member whose database is full raises the alarm again, also when it comes back";
         let alarm = (*self.request == Request::FreeSpace).then_some(alarm);
         (!lines.is_empty()).then(|| finding.details(lines).details(alarm))
+    }
+
+    fn unchecked(&self) -> Option<Finding> {
+        let is_silent =
+            |it: &&LiveMember| self.databases.get(it).is_some_and(|it| it.keys.is_none());
+        let silent = names(self.plan.base.members.iter().filter(is_silent), ", ");
+        let finding = Finding::warning("W0384", format!("`/metrics` of {silent} could not be read"))
+            .detail("so the run may see neither a snapshot that is under way, nor a quota that is too small");
+        (!silent.is_empty()).then_some(finding)
     }
 
     fn not_enough(&self) -> Option<Finding> {

@@ -3,6 +3,7 @@
 //! A defragmentation interrupts its member, so the rules for the quorum and the leader judge it as a restart.
 
 use crate::action::{Action, AlarmKind};
+use crate::amount::Size;
 use crate::databases::{Databases, with_more_room};
 use crate::finding::Finding;
 use crate::member::{Health, Role};
@@ -26,12 +27,12 @@ pub(super) fn only_healthy_voters_are_defragmented(case: &Case<'_>) -> Option<Fi
 
 /// A voter that answers without serving reads may be about to receive a snapshot, or be defragmenting.
 pub(super) fn voters_catch_up_first(case: &Case<'_>) -> Option<Finding> {
-    when(case.action.kind.defragments() && case.before.has_quorum())?;
+    when(case.action.kind.defragments() && case.before.has_quorum() && !case.limits.allow_outage)?;
     let (name, _) = case
         .other_voters()
         .find(|(_, voter)| matches!(voter.health, Health::Behind | Health::Leaderless))?;
-    let message = format!("{} must wait: {name} is catching up", case.action.doing());
-    Some(Finding::not_yet("E0382", message))
+    let message = format!("{} must wait: {name} may be catching up", case.action.doing());
+    Finding::not_yet("E0382", message).help("if it stays cut off: `--allow-outage`").into()
 }
 
 /// etcd applies no compaction during a CORRUPT alarm.
@@ -54,7 +55,8 @@ pub(crate) fn assess_databases(
     databases: &Databases,
     action: &Action,
 ) -> Option<Finding> {
-    no_snapshot_is_under_way(live, databases, action).or_else(|| all_have_room(live, action))
+    no_snapshot_is_under_way(live, databases, action)
+        .or_else(|| all_have_room(live, databases, action))
 }
 
 /// Before 3.4.38, 3.5.23 and 3.6.5, a member that applies a snapshot while it defragments corrupts its data.
@@ -71,13 +73,21 @@ fn no_snapshot_is_under_way(
 }
 
 /// The first write would raise the alarm again.
-fn all_have_room(live: &Observation, action: &Action) -> Option<Finding> {
+fn all_have_room(live: &Observation, databases: &Databases, action: &Action) -> Option<Finding> {
     when(action.kind.disarms(AlarmKind::NoSpace))?;
     let is_full = |it: &&LiveMember| it.db_size.is_some_and(|size| !it.has_room_at(size));
     let full = || live.members.iter().filter(is_full);
     let size = full().filter_map(|member| member.db_size).max()?;
     let finding = Finding::refusal("E0383", "the database is still full, so the alarm stays")
         .details(full().filter_map(LiveMember::fullness));
+    // A member that was down has neither compacted nor defragmented, so the others show what it could free.
+    let least = live.members.iter().filter_map(|it| Some(databases.get(it)?.in_use)).min();
+    if full().all(|it| {
+        it.role == Role::Voter
+            && least.is_some_and(|Size(size)| it.has_room_at(Size(size + size / 4)))
+    }) {
+        return Some(finding.detail("much of that can be freed, so plan `--free-space` again"));
+    }
     match full().find(|member| member.role == Role::Learner) {
         Some(learner) if full().all(|member| member.role == Role::Learner) => {
             Some(finding.help(format!("a learner cannot be defragmented, so replace it: `--replace {learner} --allow-outage`")))
@@ -90,7 +100,6 @@ fn all_have_room(live: &Observation, action: &Action) -> Option<Finding> {
 mod tests {
     use super::*;
     use crate::action::Maintenance;
-    use crate::amount::Size;
     use crate::databases::Database;
 
     #[test]
@@ -101,7 +110,7 @@ mod tests {
                 (member.db_size, member.quota) = (Some(Size(size << 20)), Some(Size(100 << 20)));
             }
             let disarm = Maintenance::Disarm { alarm: AlarmKind::NoSpace }.on(&"m1".into());
-            all_have_room(&live, &disarm).map(|finding| finding.to_string())
+            all_have_room(&live, &Databases::default(), &disarm).map(|finding| finding.to_string())
         };
         let cluster = "voters=(m1* m2 m3) learners=(m4)";
         assert_eq!(help(cluster, [98; 4]), None);

@@ -11,6 +11,7 @@ use etcdplan::machines::data::{inspect, read_backup};
 use etcdplan::member::Role;
 use etcdplan::survey::{Disk, DiskState, ListedMember};
 use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 use rustix::fs::{FlockOperation, flock};
 use tempfile::TempDir;
 
@@ -106,7 +107,7 @@ fn open(path: &Path) -> File {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 200, rng_seed: RngSeed::Fixed(0), failure_persistence: None, ..ProptestConfig::default() })]
 
     /// A damaged directory never reports more entries than the intact one, unless it also reports a flaw.
     #[test]

@@ -29,6 +29,7 @@ mod manual;
 mod new_clusters;
 mod oracle;
 mod packed;
+mod parsers;
 mod plans;
 mod raft;
 mod read_back;

@@ -178,6 +178,20 @@ async fn a_run_that_continues_skips_what_is_defragmented() {
         "{told}"
     );
     assert!(sizes(&stage).iter().all(|size| *size < MIB));
+
+    // Each run records only the steps that are left.
+    fragment(&stage).await;
+    for left in [3, 2] {
+        let told = stage.run("apply -f test.yaml --defragment all --yes --until 1", 0);
+        assert!(told.contains(&format!("0 to add, {left} to change")), "{told}");
+    }
+    assert!(
+        stage.run("apply -f test.yaml --defragment all --yes", 0).contains("0 added, 1 changed")
+    );
+
+    stage.run("apply -f test.yaml --restart all --yes --until 1", 0);
+    stage.run("apply -f test.yaml --defragment m2 --yes", 0);
+    assert!(stage.run("plan -f test.yaml --restart all", 0).contains("1 of 4 steps are done"));
 }
 
 #[tokio::test]

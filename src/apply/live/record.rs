@@ -15,6 +15,8 @@ pub(super) enum Record {
     Other,
     /// An earlier run began this change.
     Inherited,
+    /// It is about an unfinished change of members, which upkeep leaves for its own command to finish.
+    Kept,
     /// This run wrote it, with these restarts.
     Written(Restarted),
     /// This run has no lock, and could not write it.
@@ -29,6 +31,10 @@ impl<O: Operator + Send> Live<'_, O> {
         if let Some(earlier) = earlier.as_ref().filter(|it| it.is_same_change(&own)) {
             self.restarts.resume(earlier, seen, &mut self.known);
         }
+        if own.is_upkeep() && earlier.as_ref().is_some_and(|it| !it.is_upkeep()) {
+            self.record = Record::Kept;
+            return Ok(());
+        }
         let is_begun = earlier.is_some_and(|it| it.steps == own.steps)
             || seen
                 .last_apply
@@ -41,7 +47,11 @@ impl<O: Operator + Send> Live<'_, O> {
     /// Records this change before it is acted on. Without a leader, the write would fail.
     pub(super) async fn record_intent(&mut self) -> Result<(), Finding> {
         let written = Record::Written(self.restarts.done());
-        if self.record == written || self.known.seen.leader.is_none() || self.is_given_up() {
+        if self.record == written
+            || self.record == Record::Kept
+            || self.known.seen.leader.is_none()
+            || self.is_given_up()
+        {
             return Ok(());
         }
         let intent = self.document.intent(self.restarts.done());
@@ -74,6 +84,7 @@ impl<O: Operator + Send> Live<'_, O> {
             Record::Written(_) if has_lock => self.record_intent().await,
             Record::Unread
             | Record::Other
+            | Record::Kept
             | Record::Inherited
             | Record::Written(_)
             | Record::Unwritable => Ok(()),

@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use crate::action::{Action, Maintenance};
+use crate::apply::MAX_AGE;
 use crate::apply::live::{Live, Operator};
-use crate::etcd::Cluster;
+use crate::etcd::{Cluster, Lock};
 use crate::finding::Finding;
 use crate::observation::Observation;
 use crate::plan::Plan;
@@ -36,12 +37,20 @@ impl<O: Operator + Send> Live<'_, O> {
             }
         };
         let mut interrupts = self.access.interrupts.clone();
-        tokio::select! {
+        let answer = tokio::select! {
             answer = Box::pin(performed) => answer,
             Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 1) => {
                 Err(Finding::not_yet("E0427", format!("the wait for `{action}` was interrupted")))
             }
+        };
+        // An only voter renews no lease while it defragments. The next look takes the lock again.
+        let has_lapsed =
+            |lock: &mut Lock| action.kind.defragments() && lock.check(MAX_AGE).is_err();
+        if let Some(lock) = self.lock.take_if(has_lapsed) {
+            lock.release().await;
+            self.lock_wanted_at = self.began.elapsed();
         }
+        answer
     }
 }
 

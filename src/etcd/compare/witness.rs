@@ -79,19 +79,13 @@ pub(super) fn are_hashed(all: &[Witness<'_>]) -> bool {
     voters.all(|(one, other)| one.has_hash_of(other).is_some())
 }
 
-/// The most members that have one hash, if they are at least two.
+/// The voters, if they are at least two and all have one hash.
 pub(super) fn agreement(all: &[Witness<'_>]) -> Option<Agreement> {
-    let around = |one: &Witness<'_>| {
-        let same = all.iter().filter(|other| one.has_hash_of(other) == Some(true));
-        Some(Agreement {
-            revision: one.hash?.revision,
-            members: same.map(|it| it.member.id).collect(),
-        })
-    };
-    all.iter()
-        .filter_map(around)
-        .max_by_key(|it| it.members.len())
-        .filter(|it| it.members.len() > 1)
+    let voters: Vec<_> = all.iter().filter(|it| it.member.role == Role::Voter).collect();
+    let [first, _, ..] = voters[..] else { return None };
+    let members = voters.iter().map(|it| it.member.id).collect();
+    let agreement = Agreement { revision: first.hash?.revision, members };
+    voters.iter().all(|other| first.has_hash_of(other) == Some(true)).then_some(agreement)
 }
 
 /// The pairs of members whose revisions do not fit, and that no equal hashes clear.
