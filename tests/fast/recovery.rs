@@ -125,7 +125,10 @@ fn of_two_recoveries_at_once_one_stops() {
 fn a_new_cluster_with_the_old_id_ends_the_run() {
     let (end, _) = run((4, |world| world.servers.cluster.id = OLD));
     let told = end.unwrap_err()[0].to_string();
-    assert!(told.contains("the cluster has the id 000000000000001d, and the plan is for"), "{told}");
+    assert!(
+        told.contains("the cluster has the id 000000000000001d, and the plan is for"),
+        "{told}"
+    );
 }
 
 /// Every data directory identifies its member and cluster.

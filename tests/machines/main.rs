@@ -13,6 +13,7 @@
     reason = "a test may panic, and says what happened"
 )]
 
+mod ansible;
 mod apiserver;
 mod bed;
 mod cluster;
@@ -135,6 +136,7 @@ const STORIES: &[Story] = &[
         by_default: &[AUTOBASE],
         by_name: &[HARD_WAY, CONFIG_FILE, STATIC_PODS],
     },
+    Story { name: "ansible", run: ansible::run, by_default: &[KUBESPRAY], by_name: &[] },
 ];
 
 /// Names the trial in the process that runs on the hosts' network.
@@ -154,7 +156,8 @@ fn main() {
                 return (story.run)(layout);
             }
             let is_wanted = is_chosen || story.by_default.contains(layout);
-            let can_run = has_kubelet || *layout != STATIC_PODS;
+            let can_run = (has_kubelet || *layout != STATIC_PODS)
+                && (story.name != "ansible" || ansible::is_installed());
             let trial = Trial::test(name.clone(), move || run(&name, layout, shows_output));
             trials.push(trial.with_ignored_flag(!is_wanted || !can_run));
         }
