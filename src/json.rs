@@ -3,6 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 
 /// The `formatVersion` of plans and observations.
 pub const FORMAT_VERSION: &str = "2";
@@ -35,6 +36,13 @@ pub fn read_versioned<T: DeserializeOwned>(text: &str) -> Result<T, String> {
         return Err(format!("it has format {version}, and this etcdplan reads {FORMAT_VERSION}"));
     }
     serde_json::from_str(text).map_err(|error| error.to_string())
+}
+
+/// A short digest of a document as it is written.
+pub(crate) fn digest(document: &impl Serialize) -> String {
+    let digest = Sha256::digest(write(document));
+    let start = digest.first_chunk().copied().unwrap_or_default();
+    format!("{:016x}", u64::from_be_bytes(start))
 }
 
 /// Whether a text has exactly the values of a document, in any layout.

@@ -13,6 +13,7 @@ mod older_keys;
 mod pasted;
 mod places;
 mod policy;
+mod source;
 
 use std::collections::BTreeSet;
 

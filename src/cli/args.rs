@@ -1,9 +1,14 @@
-//! Every command and flag, with the help that it prints.
+//! Every command, with the help that it prints. Those with many flags have a file in `args/`.
 
+mod apply;
 mod backup;
+mod follow_up;
 mod hosts;
+mod live;
 mod output;
+mod plan;
 mod recovery;
+mod requests;
 mod sandbox;
 mod status;
 
@@ -11,20 +16,18 @@ use std::path::PathBuf;
 
 use clap::builder::Styles;
 use clap::builder::styling::AnsiColor;
-use clap::parser::ValueSource;
-use clap::{
-    ArgAction, ArgGroup, Args, ColorChoice, CommandFactory as _, Parser, Subcommand, ValueEnum,
-};
+use clap::{ArgAction, Args, ColorChoice, Parser, Subcommand, ValueEnum};
 use color_print::cstr;
 
-use crate::amount::TimeSpan;
-use crate::cli::connection::Connection;
-use crate::plan::upkeep;
-
+pub(super) use apply::{Apply, Lock};
 pub(super) use backup::{Backup, BackupCommand};
+pub(super) use follow_up::command_line;
 pub(super) use hosts::{HostFlags, Login};
+pub(super) use live::{Adopt, Cluster, Observe};
 pub(super) use output::{Format, Output, OutputFile};
+pub(super) use plan::Plan;
 pub(super) use recovery::{DataDir, Recover, Salvage};
+pub(super) use requests::Requests;
 pub(super) use sandbox::Sandbox;
 pub(super) use status::{Status, StatusFormat};
 
@@ -174,170 +177,6 @@ impl Command {
 }
 
 #[derive(Debug, Args)]
-#[command(after_help = cstr!("\
-<bold,green>Examples:</>
-  See what would change:
-    etcdplan plan -f prod.yaml
-
-  Review a plan in a pull request, then perform exactly that:
-    etcdplan plan -f prod.yaml -o prod.plan.json
-    etcdplan show prod.plan.json --format markdown
-    etcdplan apply prod.plan.json
-
-  Restart every member, the leader last:
-    etcdplan plan -f prod.yaml --restart all -o restart.plan.json
-
-  Give every member the settings of `host.env`, and see the diff first:
-    etcdplan plan -f prod.yaml --sync-settings
-
-  Get space back when the database is full:
-    etcdplan plan -f prod.yaml --free-space
-
-  Alert when a cluster no longer matches its file (exit code 2):
-    etcdplan plan -f prod.yaml --detailed-exitcode"))]
-pub(super) struct Plan {
-    /// Topology files, a folder of them, or `-` (stdin)
-    #[arg(short, long, value_name = "FILE", required = true, num_args = 1..)]
-    pub(super) file: Vec<PathBuf>,
-    /// Save the plan, to apply exactly this later
-    #[arg(short, long, value_name = "PLAN")]
-    pub(super) out: Option<PathBuf>,
-    #[command(flatten)]
-    pub(super) output: Output,
-    /// Exit with 2 if there are changes
-    #[arg(long)]
-    pub(super) detailed_exitcode: bool,
-    /// Plan for a recorded cluster (see `observe`), offline
-    #[arg(long, value_name = "FILE", conflicts_with = "bootstrap")]
-    pub(super) live: Option<PathBuf>,
-
-    #[command(flatten)]
-    pub(super) hosts: HostFlags,
-    #[command(flatten)]
-    pub(super) requests: Requests,
-    #[command(flatten)]
-    pub(super) connection: Connection,
-}
-
-/// A plan of upkeep changes no member.
-const NOT_WITH_UPKEEP: [&str; 5] = ["restart", "replace", "trust", "bootstrap", "sync_settings"];
-
-/// Changes requested by flags, in addition to those in the file.
-#[derive(Clone, Debug, Default, Args)]
-#[command(next_help_heading = "More changes")]
-pub(super) struct Requests {
-    /// Restart this member, or `all`
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    pub(super) restart: Vec<String>,
-    /// Replace this member by a new, empty one
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    pub(super) replace: Vec<String>,
-    /// Shrink the database file of this member, or of `all`
-    #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with_all = NOT_WITH_UPKEEP)]
-    pub(super) defragment: Vec<String>,
-    /// Compact, defragment all members, and end the NOSPACE alarm
-    #[arg(long, conflicts_with_all = NOT_WITH_UPKEEP, conflicts_with = "defragment")]
-    pub(super) free_space: bool,
-    /// If members hold different data: keep this member's
-    #[arg(long, value_name = "NAME")]
-    pub(super) trust: Option<String>,
-    /// Allow steps that stop writes (no voter to spare)
-    #[arg(long)]
-    pub(super) allow_outage: bool,
-    /// Create the cluster, if all hosts are empty and nothing answers
-    #[arg(long, conflicts_with_all = ["restart", "replace", "trust"])]
-    pub(super) bootstrap: bool,
-}
-
-impl Requests {
-    /// What `--defragment` or `--free-space` asks for.
-    pub(super) fn upkeep(&self) -> Option<upkeep::Request> {
-        match self.defragment.as_slice() {
-            [] => self.free_space.then_some(upkeep::Request::FreeSpace),
-            [all] if all == "all" => Some(upkeep::Request::DefragmentAll),
-            names => Some(upkeep::Request::Defragment(
-                names.iter().map(|it| it.as_str().into()).collect(),
-            )),
-        }
-    }
-}
-
-#[derive(Debug, Args)]
-#[command(group(ArgGroup::new("what").required(true)))]
-#[command(after_help = cstr!("\
-<bold,green>Examples:</>
-  etcdplan apply prod.plan.json              exactly what was reviewed
-  etcdplan apply -f prod.yaml                plan now, ask, then perform
-  etcdplan apply -f prod.yaml --until s3     stop after the third step
-
-Ctrl-C stops after the current step. Run the same command again to continue.
-Exit codes: 0 done, 1 error, 3 refused, 4 the plan is stale, 5 stopped part-way"))]
-pub(super) struct Apply {
-    /// Saved plan (see `plan -o`)
-    #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
-    #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
-    pub(super) plan: Option<PathBuf>,
-    /// Topology file: plan now, and apply that
-    #[arg(short, long, group = "what")]
-    pub(super) file: Option<PathBuf>,
-    /// Explain every step
-    #[arg(short, long)]
-    pub(super) verbose: bool,
-    /// Do not ask. Does not imply `--allow-outage`
-    #[arg(long, alias = "auto-approve")]
-    pub(super) yes: bool,
-    /// Never ask: fail without `--yes`
-    #[arg(long, env = "ETCDPLAN_NO_INPUT", hide_env_values = true)]
-    #[arg(value_parser = clap::builder::FalseyValueParser::new())]
-    pub(super) no_input: bool,
-    /// Confirm without a prompt that this member is gone for good
-    #[arg(long, value_name = "NAME", help_heading = "Recovery")]
-    pub(super) confirm_lost: Vec<String>,
-    #[command(flatten)]
-    pub(super) host_program: recovery::HostProgram,
-    /// Do not compare hashes of the members' data
-    #[arg(long)]
-    pub(super) no_verify: bool,
-    /// Stop after this step, for example s3
-    #[arg(long, value_name = "STEP", value_parser = step_number)]
-    pub(super) until: Option<usize>,
-    /// Ask before each step; needs a terminal
-    #[arg(long, hide = true)]
-    pub(super) pause: bool,
-    /// Time limit for each step, instead of the file's
-    #[arg(long, value_name = "10m")]
-    pub(super) step_timeout: Option<TimeSpan>,
-    /// Time limit for the whole run
-    #[arg(long, value_name = "1h")]
-    pub(super) timeout: Option<TimeSpan>,
-    /// Lock against a second apply
-    #[arg(long, default_value = "etcd")]
-    pub(super) lock: Lock,
-    /// How long to wait for another apply to finish
-    #[arg(long, value_name = "30s", default_value = "30s")]
-    pub(super) lock_timeout: TimeSpan,
-
-    #[command(flatten)]
-    pub(super) hosts: HostFlags,
-    #[command(flatten)]
-    pub(super) requests: Requests,
-    #[command(flatten)]
-    pub(super) connection: Connection,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Lock {
-    Etcd,
-    None,
-}
-
-/// Reads a step as the plan names it, `s3`, or as the report counts it, `3`.
-fn step_number(text: &str) -> Result<usize, String> {
-    let number = text.strip_prefix('s').unwrap_or(text).parse();
-    number.ok().filter(|number| *number > 0).ok_or("expected a step like s3".to_owned())
-}
-
-#[derive(Debug, Args)]
 pub(super) struct Show {
     /// Saved plan, or the journal of a run
     pub(super) plan: PathBuf,
@@ -362,52 +201,6 @@ pub(super) enum ValidateFormat {
     Github,
 }
 
-/// A live cluster, by its file or its endpoints.
-#[derive(Debug, Args)]
-pub(super) struct Cluster {
-    /// Topology file
-    #[arg(short, long)]
-    pub(super) file: Option<PathBuf>,
-    #[command(flatten)]
-    pub(super) connection: Connection,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct Observe {
-    /// Also record the machines and their settings, without secrets
-    #[arg(long, requires = "file")]
-    pub(super) check_hosts: bool,
-    /// Compare a hash of all data, as `plan --replace` does
-    #[arg(long)]
-    pub(super) check_data: bool,
-    #[command(flatten)]
-    pub(super) cluster: Cluster,
-}
-
-#[derive(Debug, Args)]
-#[command(after_help = cstr!("\
-<bold,green>Examples:</>
-  etcdplan adopt --endpoints https://10.0.4.11:2379 --name prod > prod.yaml
-  etcdplan adopt --endpoints https://10.0.4.11:2379 --hosts --ssh-user ops -o prod.yaml"))]
-pub(super) struct Adopt {
-    /// Name of the cluster
-    #[arg(long)]
-    pub(super) name: Option<String>,
-    /// Write a new file, instead of standard output
-    #[arg(short, long, value_name = "FILE")]
-    pub(super) out: Option<PathBuf>,
-    /// Overwrite that file if it exists
-    #[arg(long, hide = true, requires = "out")]
-    pub(super) force: bool,
-    /// Adopt a recorded cluster (see `observe`), offline
-    #[arg(long, hide = true, value_name = "FILE")]
-    pub(super) live: Option<PathBuf>,
-    #[command(flatten)]
-    pub(super) login: Login,
-    #[command(flatten)]
-    pub(super) connection: Connection,
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum TextOrJson {
     Text,
@@ -423,44 +216,13 @@ pub(super) enum Schema {
     Observation,
 }
 
-/// Builds a follow-up command line: `start`, then the arguments of this invocation that the new command also
-/// accepts, except those in `left_out`. The password is omitted.
-pub(super) fn command_line(start: &[&str], left_out: &[&str]) -> String {
-    let mut words = vec!["etcdplan".to_owned()];
-    words.extend(start.iter().map(|word| (*word).to_owned()));
-    let (command, matches) = (Cli::command(), Cli::command().get_matches());
-    let target = start.first().and_then(|name| command.find_subcommand(name));
-    let arguments = target.into_iter().flat_map(clap::Command::get_arguments);
-    let Some((_, given)) = matches.subcommand() else { return shell_words::join(words) };
-    for argument in arguments {
-        let id = argument.get_id();
-        let is_given = given.ids().any(|given| given == id)
-            && given.value_source(id.as_str()) == Some(ValueSource::CommandLine);
-        if !is_given || left_out.contains(&id.as_str()) {
-            continue;
-        }
-        let short = argument.get_short().map(|short| format!("-{short}"));
-        let flag = short.or_else(|| Some(format!("--{}", argument.get_long()?)));
-        if !argument.get_action().takes_values() {
-            words.extend(flag);
-            continue;
-        }
-        for value in given.get_raw(id.as_str()).into_iter().flatten() {
-            let value = value.to_string_lossy();
-            let name = value.split(':').next().unwrap_or_default();
-            words.extend(flag.clone());
-            words.push(if id == "user" { name.to_owned() } else { value.into_owned() });
-        }
-    }
-    shell_words::join(words)
-}
-
 #[cfg(test)]
-#[path = "../../tests/unit/released_args.rs"]
-mod released;
+mod released_tests;
 
 #[cfg(test)]
 mod tests {
+    use clap::CommandFactory as _;
+
     use super::*;
 
     #[test]

@@ -172,11 +172,6 @@ pub(super) fn paint(text: &Text) -> String {
     })
 }
 
-/// Whether the terminal supports Unicode. Some serial consoles do not.
-pub(super) fn is_unicode() -> bool {
-    supports_unicode::on(supports_unicode::Stream::Stderr)
-}
-
 /// The width of the terminal.
 fn columns() -> usize {
     terminal_size_of(io::stderr()).map_or(WIDTH, |(Width(columns), _)| columns.max(20).into())

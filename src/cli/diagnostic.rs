@@ -19,7 +19,6 @@ use miette::{
 };
 use textwrap::{WordSeparator, WordSplitter};
 
-use crate::cli::console::is_unicode;
 use crate::finding::{Finding, Location, Severity};
 use crate::report::label;
 use crate::text::{Text, acts, without_userinfo};
@@ -145,6 +144,11 @@ fn has_secret(line: &str) -> bool {
         // With `>` or `|`, the value is in the next line.
         name.ends_with("password") || (name.ends_with("user") && value.contains([':', '>', '|']))
     }) || without_userinfo(line) != line
+}
+
+/// Whether the terminal supports Unicode. Some serial consoles do not.
+pub(super) fn is_unicode() -> bool {
+    supports_unicode::on(supports_unicode::Stream::Stderr)
 }
 
 #[cfg(test)]

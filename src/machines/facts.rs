@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use crate::finding::Finding;
 use crate::hosts::{Certificate, FileState, Reach, Readiness};
-use crate::machines::force_new_cluster;
 
 /// The results of a read-only check of one host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -68,7 +67,7 @@ impl Facts {
 
 impl Problem {
     fn new(host: &str, check: &str, words: &str) -> Self {
-        let code = if check == force_new_cluster::CHECK { "E0515" } else { "E0512" };
+        let code = if check == "is_not_forced" { "E0515" } else { "E0512" };
         let check = match check {
             "may_start" | "ports_are_free" => Check::Room,
             "may_write" => Check::Settings,

@@ -10,9 +10,6 @@ use crate::machines::script::Runner;
 use crate::machines::{Job, Machines, Script};
 use crate::topology::DriverKind;
 
-/// The name of the check in the scripts.
-pub(super) const CHECK: &str = "is_not_forced";
-
 impl Machines {
     /// Checks what the drivers `process` and `exec` pass on to etcd from this machine.
     pub(super) async fn check_not_forced(&self, job: &Job) -> Result<(), Finding> {

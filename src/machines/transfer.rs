@@ -31,7 +31,8 @@ use crate::machines::{Job, Machines};
 use crate::member::Name;
 use crate::text::Text;
 
-use contents::{BLOCK, Contents};
+use batch::BLOCK;
+use contents::Contents;
 use progress::Meter;
 use shell::Shell;
 

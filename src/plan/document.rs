@@ -10,7 +10,7 @@ use crate::finding::Finding;
 use crate::hosts::{HostSection, MemberChanges};
 use crate::intent::{Intent, Restarted};
 use crate::json;
-use crate::plan::{Plan, PlanOptions, corruption, saved};
+use crate::plan::{Plan, PlanOptions, corruption};
 use crate::recording::Recording;
 use crate::secret;
 use crate::topology::Topology;
@@ -92,7 +92,7 @@ impl Document {
     pub(super) fn named(mut self) -> Self {
         self.requires.format_version().clone_into(&mut self.plan.format_version);
         self.plan.plan_id.clear();
-        self.plan.plan_id = saved::digest_unnamed(&self);
+        self.plan.plan_id = json::digest(&self);
         self
     }
 
@@ -111,7 +111,7 @@ impl Document {
         Intent {
             base: self.base.clone(),
             divergence: self.requires.divergence.clone(),
-            topology_digest: saved::digest_unnamed(&self.topology),
+            topology_digest: json::digest(&self.topology),
             steps: self.steps.iter().map(|step| step.action.clone()).collect(),
             restarted,
         }

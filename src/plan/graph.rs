@@ -16,7 +16,6 @@ use crate::diff::{Change, ChangeKind};
 use crate::finding::Finding;
 use crate::member::{Health, Role};
 use crate::observation::LiveMember;
-use crate::plan::order::Order;
 use crate::plan::recipe::{Sequence, sequences};
 use crate::plan::{Dependency, Plan, Step};
 use crate::topology::Topology;
@@ -24,6 +23,9 @@ use crate::url::Url;
 
 /// The steps of each member, and what must come first.
 pub type Graph<'a> = DiGraph<Sequence<'a>, &'static str>;
+
+/// Nodes in their order, each with its steps.
+pub type Order = Vec<(NodeIndex, Vec<Step>)>;
 
 /// The preferred order of changes. Each string says why its phase follows the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]

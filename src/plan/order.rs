@@ -22,8 +22,7 @@ use crate::quorum::Standing;
 use crate::safety::{Limits, Trust, assess};
 use crate::version::Version;
 
-/// Nodes in their order, each with its steps.
-pub type Order = Vec<(NodeIndex, Vec<Step>)>;
+pub use crate::plan::graph::Order;
 
 /// Finds the safest order, or reports why no order is safe.
 pub fn safest(graph: &Graph<'_>, plan: &Plan) -> Result<Order, Vec<Finding>> {

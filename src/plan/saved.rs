@@ -10,8 +10,7 @@
 
 use std::fmt::Display;
 
-use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
+use serde::Deserialize;
 
 use crate::diff::Change;
 use crate::diff::pair::fits;
@@ -26,14 +25,7 @@ const HELP: &str = "make the plan again: `etcdplan plan -o PLAN`";
 
 /// A digest of the whole plan except its id.
 pub fn digest(plan: &Plan) -> String {
-    digest_unnamed(&Plan { plan_id: String::new(), ..plan.clone() })
-}
-
-/// The digest of a document whose id is empty.
-pub(super) fn digest_unnamed(unnamed: &impl Serialize) -> String {
-    let digest = Sha256::digest(json::write(unnamed));
-    let start = digest.first_chunk().copied().unwrap_or_default();
-    format!("{:016x}", u64::from_be_bytes(start))
+    json::digest(&Plan { plan_id: String::new(), ..plan.clone() })
 }
 
 /// What is read first: in another format, all other fields may differ.
@@ -69,7 +61,7 @@ impl Document {
         // Unlike `serde_json::Map`, this keeps the order of the text.
         let Ok(mut fields) = json::read::<serde_yaml::Mapping>(text) else { return false };
         fields.insert("planID".into(), "".into());
-        digest_unnamed(&fields) == self.plan_id || json::is_same(text, &self.clone().named())
+        json::digest(&fields) == self.plan_id || json::is_same(text, &self.clone().named())
     }
 }
 

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use crate::diff::ChangeKind;
 use crate::finding::{Finding, code};
 use crate::hosts::{Drift, HostSection};
+use crate::json;
 use crate::member::Name;
 use crate::plan::document::Document;
-use crate::plan::saved;
 use crate::recording::Recording;
 use crate::topology::Topology;
 
@@ -57,7 +57,7 @@ impl SettingsSync {
             }
         }
         // The same command continues the same change, also where the settings are written by now.
-        if intent.is_some_and(|it| it.topology_digest == saved::digest_unnamed(topology)) {
+        if intent.is_some_and(|it| it.topology_digest == json::digest(topology)) {
             sync.restarts.extend(begun.into_iter().cloned());
         }
         sync

@@ -3,8 +3,9 @@
 use serde_json::Value;
 
 use crate::finding::{Finding, Severity};
-use crate::topology::findings::{Findings, Source};
+use crate::topology::findings::Findings;
 use crate::topology::places::Node;
+use crate::topology::source::Source;
 use crate::topology::{ExtraPolicy, Topology, check, deserialize, older_keys, pasted};
 
 /// The maximum size of a topology file.

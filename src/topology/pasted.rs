@@ -1,7 +1,7 @@
 //! What comes along when YAML is copied from a web page or a chat, and cannot be seen in an error about YAML.
 
 use crate::finding::Finding;
-use crate::topology::findings::Source;
+use crate::topology::source::Source;
 
 /// The first such thing in a text, and the text without any.
 pub(super) fn find(text: &str, source: &Source) -> Option<(Finding, String)> {

@@ -8,7 +8,7 @@ use std::ops::Range;
 use granit_parser::{Event, Parser, StrInput};
 
 use crate::finding::Finding;
-use crate::topology::findings::Source;
+use crate::topology::source::Source;
 
 /// The nesting limit. A topology has six levels, and a YAML parser's time per token grows with the depth.
 const DEEPEST: usize = 64;

@@ -106,5 +106,4 @@ fn digest(mut content: impl Read) -> io::Result<Sha256> {
 }
 
 #[cfg(test)]
-#[path = "../../../tests/unit/backup.rs"]
 mod tests;

@@ -3,7 +3,8 @@
 use std::fmt;
 use std::ops::Range;
 
-use crate::machines::transfer::contents::BLOCK;
+/// The unit of comparison. etcd writes to free pages all over its database, so that large blocks would all differ.
+pub(super) const BLOCK: u64 = 32 << 10;
 
 /// A host keeps a batch in memory to hash it, and waits two minutes to receive one.
 const MOST_BYTES: u64 = 256 * BLOCK;

@@ -2,11 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::machines::transfer::batch::Batch;
+use crate::machines::transfer::batch::{BLOCK, Batch};
 use crate::text::sha256;
-
-/// The unit of comparison. etcd writes to free pages all over its database, so that large blocks would all differ.
-pub(super) const BLOCK: u64 = 32 << 10;
 
 /// What is known of a directory. Files are named as in `member/`.
 #[derive(Debug, Default)]

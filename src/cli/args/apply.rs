@@ -1,0 +1,85 @@
+//! The arguments of `apply`.
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args, ValueEnum};
+use color_print::cstr;
+
+use crate::amount::TimeSpan;
+use crate::cli::args::{HostFlags, Requests, recovery};
+use crate::cli::connection::Connection;
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("what").required(true)))]
+#[command(after_help = cstr!("\
+<bold,green>Examples:</>
+  etcdplan apply prod.plan.json              exactly what was reviewed
+  etcdplan apply -f prod.yaml                plan now, ask, then perform
+  etcdplan apply -f prod.yaml --until s3     stop after the third step
+
+Ctrl-C stops after the current step. Run the same command again to continue.
+Exit codes: 0 done, 1 error, 3 refused, 4 the plan is stale, 5 stopped part-way"))]
+pub(in crate::cli) struct Apply {
+    /// Saved plan (see `plan -o`)
+    #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
+    #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
+    pub plan: Option<PathBuf>,
+    /// Topology file: plan now, and apply that
+    #[arg(short, long, group = "what")]
+    pub file: Option<PathBuf>,
+    /// Explain every step
+    #[arg(short, long)]
+    pub verbose: bool,
+    /// Do not ask. Does not imply `--allow-outage`
+    #[arg(long, alias = "auto-approve")]
+    pub yes: bool,
+    /// Never ask: fail without `--yes`
+    #[arg(long, env = "ETCDPLAN_NO_INPUT", hide_env_values = true)]
+    #[arg(value_parser = clap::builder::FalseyValueParser::new())]
+    pub no_input: bool,
+    /// Confirm without a prompt that this member is gone for good
+    #[arg(long, value_name = "NAME", help_heading = "Recovery")]
+    pub confirm_lost: Vec<String>,
+    #[command(flatten)]
+    pub host_program: recovery::HostProgram,
+    /// Do not compare hashes of the members' data
+    #[arg(long)]
+    pub no_verify: bool,
+    /// Stop after this step, for example s3
+    #[arg(long, value_name = "STEP", value_parser = step_number)]
+    pub until: Option<usize>,
+    /// Ask before each step; needs a terminal
+    #[arg(long, hide = true)]
+    pub pause: bool,
+    /// Time limit for each step, instead of the file's
+    #[arg(long, value_name = "10m")]
+    pub step_timeout: Option<TimeSpan>,
+    /// Time limit for the whole run
+    #[arg(long, value_name = "1h")]
+    pub timeout: Option<TimeSpan>,
+    /// Lock against a second apply
+    #[arg(long, default_value = "etcd")]
+    pub lock: Lock,
+    /// How long to wait for another apply to finish
+    #[arg(long, value_name = "30s", default_value = "30s")]
+    pub lock_timeout: TimeSpan,
+
+    #[command(flatten)]
+    pub hosts: HostFlags,
+    #[command(flatten)]
+    pub requests: Requests,
+    #[command(flatten)]
+    pub connection: Connection,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(in crate::cli) enum Lock {
+    Etcd,
+    None,
+}
+
+/// Reads a step as the plan names it, `s3`, or as the report counts it, `3`.
+fn step_number(text: &str) -> Result<usize, String> {
+    let number = text.strip_prefix('s').unwrap_or(text).parse();
+    number.ok().filter(|number| *number > 0).ok_or("expected a step like s3".to_owned())
+}

@@ -1,0 +1,38 @@
+//! The command line that performs a plan, or continues a run.
+
+use clap::CommandFactory as _;
+use clap::parser::ValueSource;
+
+use crate::cli::args::Cli;
+
+/// Builds a follow-up command line: `start`, then the arguments of this invocation that the new command also
+/// accepts, except those in `left_out`. The password is omitted.
+pub(in crate::cli) fn command_line(start: &[&str], left_out: &[&str]) -> String {
+    let mut words = vec!["etcdplan".to_owned()];
+    words.extend(start.iter().map(|word| (*word).to_owned()));
+    let (command, matches) = (Cli::command(), Cli::command().get_matches());
+    let target = start.first().and_then(|name| command.find_subcommand(name));
+    let arguments = target.into_iter().flat_map(clap::Command::get_arguments);
+    let Some((_, given)) = matches.subcommand() else { return shell_words::join(words) };
+    for argument in arguments {
+        let id = argument.get_id();
+        let is_given = given.ids().any(|given| given == id)
+            && given.value_source(id.as_str()) == Some(ValueSource::CommandLine);
+        if !is_given || left_out.contains(&id.as_str()) {
+            continue;
+        }
+        let short = argument.get_short().map(|short| format!("-{short}"));
+        let flag = short.or_else(|| Some(format!("--{}", argument.get_long()?)));
+        if !argument.get_action().takes_values() {
+            words.extend(flag);
+            continue;
+        }
+        for value in given.get_raw(id.as_str()).into_iter().flatten() {
+            let value = value.to_string_lossy();
+            let name = value.split(':').next().unwrap_or_default();
+            words.extend(flag.clone());
+            words.push(if id == "user" { name.to_owned() } else { value.into_owned() });
+        }
+    }
+    shell_words::join(words)
+}

@@ -1,0 +1,55 @@
+//! The arguments of the commands that write a live cluster down: `observe` and `adopt`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use color_print::cstr;
+
+use crate::cli::args::Login;
+use crate::cli::connection::Connection;
+
+/// A live cluster, by its file or its endpoints.
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Cluster {
+    /// Topology file
+    #[arg(short, long)]
+    pub file: Option<PathBuf>,
+    #[command(flatten)]
+    pub connection: Connection,
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Observe {
+    /// Also record the machines and their settings, without secrets
+    #[arg(long, requires = "file")]
+    pub check_hosts: bool,
+    /// Compare a hash of all data, as `plan --replace` does
+    #[arg(long)]
+    pub check_data: bool,
+    #[command(flatten)]
+    pub cluster: Cluster,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = cstr!("\
+<bold,green>Examples:</>
+  etcdplan adopt --endpoints https://10.0.4.11:2379 --name prod > prod.yaml
+  etcdplan adopt --endpoints https://10.0.4.11:2379 --hosts --ssh-user ops -o prod.yaml"))]
+pub(in crate::cli) struct Adopt {
+    /// Name of the cluster
+    #[arg(long)]
+    pub name: Option<String>,
+    /// Write a new file, instead of standard output
+    #[arg(short, long, value_name = "FILE")]
+    pub out: Option<PathBuf>,
+    /// Overwrite that file if it exists
+    #[arg(long, hide = true, requires = "out")]
+    pub force: bool,
+    /// Adopt a recorded cluster (see `observe`), offline
+    #[arg(long, hide = true, value_name = "FILE")]
+    pub live: Option<PathBuf>,
+    #[command(flatten)]
+    pub login: Login,
+    #[command(flatten)]
+    pub connection: Connection,
+}

@@ -1,0 +1,48 @@
+//! The flags of `plan` and `apply` that ask for more than the file says.
+
+use clap::Args;
+
+use crate::plan::upkeep;
+
+/// A plan of upkeep changes no member.
+const NOT_WITH_UPKEEP: [&str; 5] = ["restart", "replace", "trust", "bootstrap", "sync_settings"];
+
+/// Changes requested by flags, in addition to those in the file.
+#[derive(Clone, Debug, Default, Args)]
+#[command(next_help_heading = "More changes")]
+pub(in crate::cli) struct Requests {
+    /// Restart this member, or `all`
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub restart: Vec<String>,
+    /// Replace this member by a new, empty one
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub replace: Vec<String>,
+    /// Shrink the database file of this member, or of `all`
+    #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with_all = NOT_WITH_UPKEEP)]
+    pub defragment: Vec<String>,
+    /// Compact, defragment all members, and end the NOSPACE alarm
+    #[arg(long, conflicts_with_all = NOT_WITH_UPKEEP, conflicts_with = "defragment")]
+    pub free_space: bool,
+    /// If members hold different data: keep this member's
+    #[arg(long, value_name = "NAME")]
+    pub trust: Option<String>,
+    /// Allow steps that stop writes (no voter to spare)
+    #[arg(long)]
+    pub allow_outage: bool,
+    /// Create the cluster, if all hosts are empty and nothing answers
+    #[arg(long, conflicts_with_all = ["restart", "replace", "trust"])]
+    pub bootstrap: bool,
+}
+
+impl Requests {
+    /// What `--defragment` or `--free-space` asks for.
+    pub(in crate::cli) fn upkeep(&self) -> Option<upkeep::Request> {
+        match self.defragment.as_slice() {
+            [] => self.free_space.then_some(upkeep::Request::FreeSpace),
+            [all] if all == "all" => Some(upkeep::Request::DefragmentAll),
+            names => Some(upkeep::Request::Defragment(
+                names.iter().map(|it| it.as_str().into()).collect(),
+            )),
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! The text of a topology file, for findings that point into it.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::finding::{Finding, Location};
+use crate::text::Text;
+
+/// The file that findings point into.
+#[derive(Clone, Debug)]
+pub(super) struct Source {
+    file: Arc<str>,
+    text: Arc<str>,
+}
+
+impl Source {
+    pub(super) fn new(file: &str, text: &str) -> Self {
+        Self { file: file.into(), text: text.into() }
+    }
+
+    /// A finding that points at byte ranges of the text. Codes that begin with `W` are warnings.
+    pub(super) fn finding(
+        &self,
+        code: &'static str,
+        at: impl IntoIterator<Item = Range<usize>>,
+        message: impl Into<Text>,
+        help: &str,
+    ) -> Finding {
+        let told = if code.starts_with('W') { Finding::warning } else { Finding::error };
+        let mut finding = told(code, message.into());
+        finding.help.extend(Some(help).filter(|help| !help.is_empty()).map(Text::from));
+        finding.at.extend(at.into_iter().map(|at| Location::new(&self.file, &self.text, at)));
+        finding
+    }
+}
