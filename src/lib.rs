@@ -52,14 +52,30 @@
 //! | [`action`] [`finding`] [`quorum`] [`member`] | the terms that all other modules share |
 //! | [`url`] [`version`] [`amount`] [`json`] [`spelling`] [`text`] | values, and how they are read and written |
 //!
+//! # Where a question is answered
+//!
+//! | question | file |
+//! |---|---|
+//! | Which live member is an entry of the file? | `diff/pair.rs` |
+//! | Is a member moved, or replaced? | `diff/move_or_replace.rs` |
+//! | In which order? | `plan/order.rs` |
+//! | Is a step safe now? | `safety.rs` |
+//! | Is a step done? | `apply/done.rs` |
+//! | How long may etcd take? | `etcd/timeouts.rs` |
+//! | What stays out of every output? | `secret.rs` |
+//! | Which exit code? | `cli/exit.rs` |
+//!
+//! Three words are the program's own. A *look* asks all members once, and gives an observation. A *standing* is
+//! the number of voters and of healthy ones. A *finding* is an error, a refusal or a warning.
+//!
 //! # Where a change belongs
 //!
 //! | to add | edit |
 //! |---|---|
-//! | a field of the topology file | `topology.rs`, and `topology/check.rs` to validate it |
+//! | a field of the topology file | its section in `topology/`, and `topology/check.rs` to validate it |
 //! | a rule | one function in `safety/`, listed in `safety.rs` |
 //! | a kind of step | `action/maintenance.rs`; the compiler then points to the model, the report and the run |
-//! | a way to reach hosts | `DriverKind` in `topology.rs`, and `machines.rs` |
+//! | a way to reach hosts | `DriverKind` in `topology/driver.rs`, and `machines.rs` |
 //! | a place that settings are stored in | a reader and an editor in `settings/` |
 //! | a check of a host | one function in `machines/checks/`, listed in `checks.rs`; its evidence in `machines/probe/` |
 //! | something that a member reports | `observation.rs`, and `etcd/judge.rs` |

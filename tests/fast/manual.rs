@@ -13,7 +13,7 @@ use tempfile::TempDir;
 /// The path and text of every page.
 fn pages() -> Vec<(PathBuf, String)> {
     let examples = fs::read_dir("examples").unwrap().map(|entry| entry.unwrap().path());
-    let folders = ["", "schemas", "tests"].map(PathBuf::from).into_iter().chain(examples);
+    let folders = ["", "benches", "schemas", "tests"].map(PathBuf::from).into_iter().chain(examples);
     let pages = folders.map(|folder| folder.join("README.md")).filter(|page| page.exists());
     pages.map(|page| (page.clone(), fs::read_to_string(page).unwrap())).collect()
 }
@@ -61,6 +61,7 @@ fn pages_show_what_is_printed() {
 #[test]
 fn commands_are_right_usage() {
     for (page, text) in pages() {
+        let text = text.replace(" \\\n", " ");
         let blocks = text.split("```").skip(1).step_by(2).flat_map(str::lines);
         let blocks = blocks.map(|line| line.strip_prefix("watch ").unwrap_or(line));
         // In prose, two words are only a command's name, not a full invocation.
