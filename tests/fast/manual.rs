@@ -13,7 +13,8 @@ use tempfile::TempDir;
 /// The path and text of every page.
 fn pages() -> Vec<(PathBuf, String)> {
     let examples = fs::read_dir("examples").unwrap().map(|entry| entry.unwrap().path());
-    let folders = ["", "benches", "schemas", "tests"].map(PathBuf::from).into_iter().chain(examples);
+    let folders =
+        ["", "benches", "schemas", "tests"].map(PathBuf::from).into_iter().chain(examples);
     let pages = folders.map(|folder| folder.join("README.md")).filter(|page| page.exists());
     pages.map(|page| (page.clone(), fs::read_to_string(page).unwrap())).collect()
 }

@@ -41,7 +41,8 @@ fn a_cluster_is_adopted_changed_and_watched() {
         replace() { sed -i 's/infra2/infra3/; s/\.13:/.14:/' "$1"; grep ^driver: topology.yaml >>"$1"; }
         EDITOR=replace ANSWER=prod-eu
     "#;
-    let pages = ["", "schemas", "examples/hosts", "examples/ci", "examples/monitoring", "examples/upkeep"];
+    let pages =
+        ["", "schemas", "examples/hosts", "examples/ci", "examples/monitoring", "examples/upkeep"];
     let commands = pages.map(|page| blocks(page, "prod-eu.yaml").concat()).concat();
     let output = run(1, &Program::all()[0], &[PROD_EU, editor, &commands]);
     assert!(output.contains("Apply complete! 1 added, 0 changed, 1 destroyed."), "{output}");
@@ -139,7 +140,10 @@ fn run(network: u8, program: &Program, script: &[&str]) -> String {
         .replace("sandbox up", &format!("sandbox up --first-address {first}"))
         .replace("https://10.0.4.11", &format!("http://{first}"))
         // A sandbox has neither TLS nor ssh.
-        .replace("--cacert ca.crt --cert client.crt --key client.key --hosts --ssh-user ops", "--force")
+        .replace(
+            "--cacert ca.crt --cert client.crt --key client.key --hosts --ssh-user ops",
+            "--force",
+        )
         .replace("/var/", "");
     let folder = TempDir::new().unwrap();
     let programs = [Path::new(env!("CARGO_BIN_EXE_etcdplan")), &program.path("etcd")];

@@ -15,8 +15,11 @@ use crate::writers::Writers;
 /// Would be run by a shell, by Jinja or by systemd, if any of them took it for more than text.
 const TEXT: &str = r#"{{ 1 + 1 }} $(id) "a\b" %n"#;
 
-pub(crate) fn is_installed() -> bool {
-    Command::new("ansible-playbook").arg("--version").output().is_ok()
+/// The hosts' network has no mirror, so this comes before the bed.
+pub(crate) fn install() {
+    if Command::new("ansible-playbook").arg("--version").output().is_err() {
+        succeed(Command::new("tests/install").args(["a trial runs Ansible", "ansible-core"]));
+    }
 }
 
 pub(crate) fn run(_: &Layout) {

@@ -54,7 +54,13 @@ struct Story {
 
 /// The slowest come first, so that the others run beside them.
 const STORIES: &[Story] = &[
-    Story { name: "tasks", run: tasks, by_default: &[DEBIAN], by_name: &[] },
+    Story { name: "tasks", run: |_| tasks(stories::EVERYDAY), by_default: &[DEBIAN], by_name: &[] },
+    Story {
+        name: "supervisors",
+        run: |_| tasks(stories::ALL.len()),
+        by_default: &[],
+        by_name: &[DEBIAN],
+    },
     Story {
         name: "recovery",
         run: recovery::at_once,
@@ -136,7 +142,7 @@ const STORIES: &[Story] = &[
         by_default: &[AUTOBASE],
         by_name: &[HARD_WAY, CONFIG_FILE, STATIC_PODS],
     },
-    Story { name: "ansible", run: ansible::run, by_default: &[KUBESPRAY], by_name: &[] },
+    Story { name: "ansible", run: ansible::run, by_default: &[], by_name: &[KUBESPRAY] },
 ];
 
 /// Names the trial in the process that runs on the hosts' network.
@@ -156,8 +162,7 @@ fn main() {
                 return (story.run)(layout);
             }
             let is_wanted = is_chosen || story.by_default.contains(layout);
-            let can_run = (has_kubelet || *layout != STATIC_PODS)
-                && (story.name != "ansible" || ansible::is_installed());
+            let can_run = has_kubelet || *layout != STATIC_PODS;
             let trial = Trial::test(name.clone(), move || run(&name, layout, shows_output));
             trials.push(trial.with_ignored_flag(!is_wanted || !can_run));
         }
@@ -178,6 +183,9 @@ fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
     let (began, folder) = (Instant::now(), name.replace("::", "."));
     let log = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{folder}.log"));
     let file = File::create(&log)?;
+    if name.starts_with("ansible::") {
+        ansible::install();
+    }
     let bed = Bed::boot(&folder, layout.name);
     let mut inside = bed.enter();
     if !shows_output {
@@ -193,9 +201,9 @@ fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
     Err(format!("{last}\n\nThe whole output is in {}", log.display()).into())
 }
 
-/// An operator's tasks on Debian's layout. Each one builds on the previous one.
-fn tasks(_: &Layout) {
-    for (name, story) in stories::ALL {
+/// The first `count` of an operator's tasks on Debian's layout. Each one builds on the previous one.
+fn tasks(count: usize) {
+    for (name, story) in &stories::ALL[..count] {
         if *name != stories::WITH_KUBELET || has_kubelet() {
             println!("== {name}");
             story();

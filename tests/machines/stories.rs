@@ -9,6 +9,9 @@ use std::process::Command;
 use crate::bed::{address, cut, folder, reboot, run};
 use crate::supervisors;
 
+/// How many of [`ALL`] run by default.
+pub(crate) const EVERYDAY: usize = 11;
+
 /// Every story, with its name.
 pub(crate) const ALL: &[(&str, fn())] = &[
     ("a cluster is adopted", a_cluster_is_adopted),
