@@ -21,12 +21,11 @@ mod bed;
 #[path = "../tests/machines/cluster.rs"]
 #[expect(dead_code, reason = "tests ask for more")]
 mod cluster;
+mod on_hosts;
 #[path = "../tests/machines/writers.rs"]
 #[expect(dead_code, reason = "tests ask for more")]
 mod writers;
 
-use std::fs::{self, File};
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{env, thread};
@@ -35,16 +34,8 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use bed::Bed;
+use on_hosts::{fill, peak_mib, random, set_up, shell};
 use writers::{connect, runtime};
-
-/// With etcd's default, the members would keep all that is loaded in memory too.
-const SET_UP: &str = r#"
-"$ETCDPLAN" adopt --hosts --ssh-config ssh/config --name bed -o bed.yaml \
-  --endpoints https://10.77.0.11:2379 --cacert ca.crt --cert client.crt --key client.key
-for n in 1 2 3; do
-  ssh -F ssh/config "10.77.0.1$n" 'echo ETCD_SNAPSHOT_COUNT=2000 | sudo tee -a /etc/default/etcd; sudo systemctl restart etcd'
-done
-"#;
 
 /// The settings of the new host are ready before the clock starts, and so are the connections.
 const BY_HAND: &str = r#"
@@ -59,9 +50,6 @@ on "$OLD" tar -C /var/lib/etcd/default -c member | on "$NEW" tar -C /var/lib/etc
 on "$NEW" systemctl start etcd
 "#;
 
-/// The size of the values that fill the database.
-const VALUE: usize = 32 << 10;
-
 /// The load: so many clients each overwrite a key of 1 KiB 50 times a second.
 const CLIENTS: usize = 4;
 
@@ -75,9 +63,7 @@ fn main() {
 
 /// Runs on the hosts' network. h1 leads and takes the writes, and h3 moves from host to host.
 fn measure() {
-    bed::succeed(&mut shell(SET_UP));
-    let (leader, h1) = (cluster::leader(&[1, 2, 3]), cluster::status(1).id);
-    runtime().block_on(async { connect(leader).await.move_leader(h1).await.unwrap() });
+    set_up();
     fill(1, 200);
     println!("200 MiB: {}", with_etcdplan(3, 4, ""));
     fill(1, 1024);
@@ -106,28 +92,13 @@ fn with_etcdplan(old: usize, new: usize, flags: &str) -> String {
            /^members/,$s/10.77.0.1{old}/10.77.0.1{new}/g' bed.yaml"
     );
     bed::succeed(&mut shell(&edit));
-    let log = bed::folder().join("log");
-    let mut apply = shell(&format!("exec $ETCDPLAN apply -f bed.yaml --yes {flags} 2>&1"));
-    apply.stdout(File::create(&log).unwrap());
-    let began = Instant::now();
-    let (down, peak) = down_time(old, new, || {
-        let (mut child, mut peak) = (apply.spawn().unwrap(), String::new());
-        loop {
-            let about = fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
-            let line = about.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-            peak = line.map_or(peak, |line| line.trim().to_owned());
-            if let Some(status) = child.try_wait().unwrap() {
-                assert!(status.success(), "{}", fs::read_to_string(&log).unwrap());
-                return peak;
-            }
-            thread::sleep(Duration::from_millis(50));
-        }
-    });
-    let (took, said) = (began.elapsed(), fs::read_to_string(&log).unwrap());
+    let (apply, began) = (format!("apply -f bed.yaml --yes {flags}"), Instant::now());
+    let (down, peak) = down_time(old, new, || peak_mib(&format!("exec $ETCDPLAN {apply}")));
+    let (took, said) = (began.elapsed(), on_hosts::said());
     bed::run(old, "rm -r /var/lib/etcd/default");
     let steps: Vec<_> =
         said.lines().filter(|line| line.starts_with('[') || line.contains(" sent ")).collect();
-    format!("down for {down:.1?} of {took:.1?}, peak memory {peak}\n  {}", steps.join("\n  "))
+    format!("down for {down:.1?} of {took:.1?}, peak memory {peak} MiB\n  {}", steps.join("\n  "))
 }
 
 /// After a move by hand, the file says so, and the old data makes room.
@@ -177,32 +148,4 @@ async fn write(host: usize, is_over: &AtomicBool) {
         // The load goes on, whatever becomes of one write.
         let _ = timeout(Duration::from_secs(1), put).await;
     }
-}
-
-/// Writes until the database has so many MiB.
-fn fill(host: usize, mebibytes: i64) {
-    let client = async |number| {
-        let (mut client, value) = (connect(host).await, random(VALUE));
-        while client.status().await.map_or(0, |status| status.db_size()) < mebibytes << 20 {
-            for _ in 0..20 {
-                let key = format!("fill/{number}/{}", fastrand::u64(..));
-                // A busy member may time out.
-                let _ = client.put(key, value.clone(), None).await;
-            }
-        }
-    };
-    runtime().block_on(join_all((0..8).map(client)));
-}
-
-fn random(length: usize) -> Vec<u8> {
-    let mut bytes = vec![0; length];
-    fastrand::fill(&mut bytes);
-    bytes
-}
-
-fn shell(script: &str) -> Command {
-    let mut shell = Command::new("sh");
-    shell.args(["-ec", script]).current_dir(bed::folder());
-    shell.env("ETCDPLAN", env!("CARGO_BIN_EXE_etcdplan")).env("XDG_STATE_HOME", bed::folder());
-    shell
 }

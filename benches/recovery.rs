@@ -1,8 +1,8 @@
 //! Compares the recovery of a cluster that has lost two of three disks with the same job by hand, over ssh.
 //!
 //! ```sh
-//! cargo bench --bench recovery             # as root: with an empty database, and with 1 GiB
-//! cargo bench --bench recovery -- 200      # with this many MiB
+//! cargo bench --bench recovery                       # as root: with an empty database, and with 1 GiB
+//! MIB="200 2048" ROUNDS=1 cargo bench --bench recovery  # with these sizes; 2 GiB takes 10 GiB of memory
 //! ```
 //!
 //! By hand, the survivor's database is restored as it is: that skips the writes which only its log has, and all
@@ -11,119 +11,133 @@
 #![expect(
     clippy::unwrap_used,
     clippy::print_stdout,
+    clippy::indexing_slicing,
+    clippy::string_slice,
     reason = "a benchmark may panic, and prints its figures"
 )]
 
 #[path = "../tests/machines/bed.rs"]
 #[expect(dead_code, reason = "tests ask for more")]
 mod bed;
+#[path = "../tests/machines/cluster.rs"]
+#[expect(dead_code, reason = "tests ask for more")]
+mod cluster;
+mod on_hosts;
+#[path = "../tests/machines/writers.rs"]
+#[expect(dead_code, reason = "tests ask for more")]
+mod writers;
 
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
-use std::{env, fs, thread};
+use std::{env, thread};
+
+use etcdplan::machines::data::inspect;
+use tokio::time::{Instant, sleep, timeout};
 
 use bed::Bed;
-use tokio::time::Instant;
+use on_hosts::{fill, peak_mib, set_up, shell};
+use writers::{connect, runtime};
 
-/// Names the size in the process that runs on the hosts' network.
-const MIB: &str = "ETCDPLAN_BENCH_MIB";
-
-const FUNCTIONS: &str = r#"
-access="--endpoints https://10.77.0.11:2379 --cacert ca.crt --cert client.crt --key client.key"
-ctl() { ./etcdctl $access "$@"; }
-"#;
-
-const SET_UP: &str = r#"
-"$ETCDPLAN" adopt --hosts --ssh-config ssh/config --name bed $access | grep -v '^  id:' >bed.yaml
-head -c 1048576 /dev/urandom >value
-for key in $(seq "$ETCDPLAN_BENCH_MIB"); do ctl put "key$key" <value; done
-"#;
+const WITH_ETCDPLAN: [&str; 2] = [
+    r#"exec "$ETCDPLAN" recover -f bed.yaml --lost h2 --lost h3 -o plan.json"#,
+    r#"exec "$ETCDPLAN" apply plan.json --yes"#,
+];
 
 const BY_HAND: &str = r"ssh -F ssh/config 10.77.0.11 sudo sh -e <<'END'
 systemctl stop etcd
 cd /var/lib/etcd/default
 etcdutl snapshot restore member/snap/db --skip-hash-check --data-dir new --name h1 \
   --initial-cluster h1=https://10.77.0.11:2380 --initial-advertise-peer-urls https://10.77.0.11:2380
-mv member old && mv new/member . && chown -R etcd: member
+mv member member.old && mv new/member . && rmdir new && chown -R etcd: member
 systemctl start etcd
 END";
 
-fn main() {
-    if env::var_os(MIB).is_some() {
-        return measure();
-    }
-    let given = env::args().skip(1).find(|it| !it.starts_with('-'));
-    for size in given.map_or(vec!["0".to_owned(), "1024".to_owned()], |size| vec![size]) {
-        println!("{size} MiB, on Debian's layout");
-        let bed = Bed::boot("recovery", "debian");
-        assert!(bed.enter().env(MIB, size).status().unwrap().success());
-    }
-}
-
-/// Runs on the hosts' network.
-fn measure() {
-    bed::succeed(&mut shell(SET_UP));
-    let recover = r#"exec "$ETCDPLAN" recover -f bed.yaml --lost h2 --lost h3 -o plan.json"#;
-    let ours = time(&[recover, r#"exec "$ETCDPLAN" apply plan.json --yes"#]);
-    let by_hand = time(&[BY_HAND]).first_write.as_secs_f64();
-    let first_write = ours.first_write.as_secs_f64();
-    println!("  {by_hand:6.2} s  1.00  first write, by hand");
-    println!("  {first_write:6.2} s  {:.2}  first write, by etcdplan", first_write / by_hand);
-    for (name, end) in ["`recover` has ended", "the cluster is whole"].iter().zip(ours.ends) {
-        println!("  {:6.2} s        {name}", end.as_secs_f64());
-    }
-    println!("  {} MiB of memory at most", ours.peak_kib / 1024);
+/// What the survivor, which leads, was doing when the others were lost.
+#[derive(Clone, Copy, PartialEq)]
+enum Survivor {
+    /// Its log has writes that its database lacks.
+    Busy,
+    Idle,
 }
 
 struct Measured {
     first_write: Duration,
     /// When each command ended.
     ends: Vec<Duration>,
-    peak_kib: u64,
+    peak_mib: u64,
+}
+
+fn main() {
+    if env::var_os("ETCDPLAN_BENCH_INSIDE").is_some() {
+        return measure();
+    }
+    let bed = Bed::boot("recovery", "debian");
+    assert!(bed.enter().env("ETCDPLAN_BENCH_INSIDE", "1").status().unwrap().success());
+}
+
+/// Runs on the hosts' network.
+fn measure() {
+    set_up();
+    // Each recovery makes a cluster with another id.
+    bed::succeed(&mut shell("sed -i '/^  id:/d' bed.yaml"));
+    for size in env::var("MIB").unwrap_or("0 1024".to_owned()).split_whitespace() {
+        fill(1, size.parse().unwrap());
+        println!("{size} MiB   first write  ratio  `recover`    whole  memory");
+        for _ in 0..env::var("ROUNDS").map_or(3, |text| text.parse().unwrap()) {
+            let ours = [Survivor::Busy, Survivor::Idle].map(|it| time(it, &WITH_ETCDPLAN));
+            let by_hand = time(Survivor::Idle, &[BY_HAND]).first_write;
+            println!("  by hand {:9.2} s", by_hand.as_secs_f64());
+            for (name, Measured { first_write, ends, peak_mib }) in
+                ["busy", "idle"].iter().zip(ours)
+            {
+                let ratio = first_write.div_duration_f64(by_hand);
+                let [first, planned, whole] =
+                    [first_write, ends[0], ends[1]].map(|it| it.as_secs_f64());
+                println!(
+                    "  {name} {first:12.2} s {ratio:6.2} {planned:8.2} s {whole:6.1} s {peak_mib:3} MiB"
+                );
+            }
+            bed::succeed(&mut shell(r#""$ETCDPLAN" apply -f bed.yaml --yes"#));
+        }
+    }
 }
 
 /// Deletes the data of two members, and runs these commands while a client tries to write.
-fn time(commands: &[&str]) -> Measured {
+fn time(survivor: Survivor, commands: &[&str]) -> Measured {
+    bed::run(1, "rm -rf /var/lib/etcd/default/member.*");
     for host in [2, 3] {
-        bed::run(host, "systemctl disable --now etcd; rm -r /var/lib/etcd/default/member*");
+        bed::run(host, "systemctl disable --now etcd");
+    }
+    // It leads for another second.
+    if survivor == Survivor::Busy {
+        runtime().block_on(write());
+    }
+    for host in [2, 3] {
+        bed::run(host, "rm -r /var/lib/etcd/default/member*");
     }
     // The survivor finds that it has no leader.
     thread::sleep(Duration::from_secs(5));
+    let data = bed::folder().join("h1/disk/var/lib/etcd/default");
+    let log = inspect(&data, None).unwrap().unwrap().log;
+    assert_eq!(log.last > log.committed, survivor == Survivor::Busy, "{log:?}");
     let began = Instant::now();
     let client = thread::spawn(move || {
-        let write =
-            "until ctl --dial-timeout 300ms --command-timeout 300ms put a b; do sleep 0.05; done";
-        bed::succeed(&mut shell(write));
+        runtime().block_on(async {
+            while !write().await {
+                sleep(Duration::from_millis(50)).await;
+            }
+        });
         began.elapsed()
     });
-    let (mut ends, mut peak_kib) = (Vec::new(), 0);
+    let (mut ends, mut peak) = (Vec::new(), 0);
     for command in commands {
-        let log = fs::File::create(bed::folder().join("log")).unwrap();
-        let child = shell(command).stdout(Stdio::null()).stderr(log).spawn().unwrap();
-        peak_kib = peak_kib.max(peak_of(child));
+        peak = peak.max(peak_mib(command));
         ends.push(began.elapsed());
     }
-    Measured { first_write: client.join().unwrap(), ends, peak_kib }
+    Measured { first_write: client.join().unwrap(), ends, peak_mib: peak }
 }
 
-/// Waits for a process, and returns its largest resident size.
-fn peak_of(mut child: Child) -> u64 {
-    let mut peak = 0;
-    loop {
-        let status = fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
-        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-        peak = line.map_or(peak, |line| line.trim_end_matches("kB").trim().parse().unwrap());
-        if let Some(status) = child.try_wait().unwrap() {
-            assert!(status.success(), "{}", fs::read_to_string(bed::folder().join("log")).unwrap());
-            return peak;
-        }
-        thread::sleep(Duration::from_millis(20));
-    }
-}
-
-fn shell(script: &str) -> Command {
-    let mut shell = Command::new("sh");
-    shell.args(["-ec", &format!("{FUNCTIONS}{script}")]).current_dir(bed::folder());
-    shell.env("ETCDPLAN", env!("CARGO_BIN_EXE_etcdplan")).env("XDG_STATE_HOME", bed::folder());
-    shell
+/// Whether h1 takes a write on a new connection.
+async fn write() -> bool {
+    let put = async { connect(1).await.put("a", "b", None).await };
+    matches!(timeout(Duration::from_millis(300), put).await, Ok(Ok(_)))
 }
