@@ -183,7 +183,8 @@ pub(super) fn inspect_disk(args: &DataDir, console: Console) -> Result<Exit, Vec
 pub(super) fn salvage_disk(args: &Salvage, console: Console) -> Result<Exit, Vec<Finding>> {
     let DataDir { dir, wal_dir } = &args.data;
     let (wal_dir, quota) = (wal_dir.as_deref(), args.quota_backend_bytes);
-    let replay = Replay { data_dir: dir, wal_dir, etcd: &args.etcd, quota };
+    let replay =
+        Replay { data_dir: dir, wal_dir, etcd: &args.etcd, quota, may_link: args.may_link };
     let disk = block_on(until_interrupted(async {
         Ok(match &args.out {
             Some(file) => {

@@ -170,6 +170,44 @@ async fn restore(servers: &Servers, left: usize) {
     fs::rename(data, servers.data_dir(left)).unwrap();
 }
 
+/// A restore reads the survivor's own database only if a replay would add nothing to it.
+#[tokio::test]
+async fn a_database_that_lacks_nothing_is_not_copied() {
+    for program in Program::all() {
+        let mut servers = Servers::start(&program, 1, None, &["--backend-batch-interval", "1h"]);
+        let is_linked = |servers: &mut Servers, file: &str| {
+            servers.kill(1);
+            let mut salvage = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+            salvage.args(["salvage", "m1", "-o", file, "--etcd"]).arg(program.path("etcd"));
+            salvage.current_dir(servers.file("")).env("ETCDPLAN_SALVAGE_MAY_LINK", "true");
+            assert!(salvage.output().unwrap().status.success());
+            let saved = fs::read(servers.file(file)).unwrap();
+            assert!(saved.windows(12).any(|bytes| bytes == b"acknowledged"));
+            let is_linked = servers.file(file).is_symlink();
+            servers.restart(1);
+            while servers.try_etcdctl(&["get", "last"]).is_err() {}
+            is_linked
+        };
+        // A snapshot makes etcd commit to its database.
+        let commit = |servers: &Servers| {
+            servers.etcdctl(&["snapshot", "save", servers.file("snapshot").to_str().unwrap()]);
+        };
+        servers.etcdctl(&["put", "last", "acknowledged"]);
+        assert!(!is_linked(&mut servers, "behind.db"));
+
+        servers.etcdctl(&["put", "next", "entry"]);
+        commit(&servers);
+        assert_eq!(is_linked(&mut servers, "whole.db"), !program.version.starts_with("3.4."));
+
+        let mut client = Client::connect([servers.client_url(1)], None).await.unwrap();
+        let mut alarm = AlarmOptions::new();
+        alarm.with_member(disk(&servers, 1).unwrap().member.0);
+        client.alarm(AlarmAction::Activate, AlarmType::Nospace, Some(alarm)).await.unwrap();
+        commit(&servers);
+        assert!(!is_linked(&mut servers, "alarm.db"));
+    }
+}
+
 /// etcd refuses to run on some architectures without this variable.
 #[test]
 fn salvage_passes_on_what_etcd_needs() {

@@ -90,6 +90,9 @@ pub(in crate::cli) struct Salvage {
     /// Write no file, but make the directory's member the only one of its cluster
     #[arg(long, hide = true, conflicts_with = "out")]
     in_place: bool,
+    /// Link to the database if it lacks nothing. Scripts set the variable, which an older release ignores
+    #[arg(long, hide = true, env = "ETCDPLAN_SALVAGE_MAY_LINK")]
+    pub may_link: bool,
     /// The database's size limit during the replay [default: none]
     #[arg(long, hide = true, value_name = "BYTES")]
     pub quota_backend_bytes: Option<u64>,

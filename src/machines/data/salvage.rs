@@ -6,7 +6,8 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use super::wal::Wal;
 use super::{Directories, entries};
 use crate::finding::Finding;
 use crate::member::Role;
-use crate::survey::{Disk, DiskState, Flaw, ListedMember};
+use crate::survey::{Disk, DiskState, Flaw, ListedMember, LogPosition};
 use crate::v2::Inspection;
 
 /// Runs etcd until standard input is closed, which also happens if this process dies.
@@ -47,6 +48,8 @@ pub(crate) struct Replay<'a> {
     pub etcd: &'a Path,
     /// The size limit of the database, in bytes.
     pub quota: Option<u64>,
+    /// Whether the new file is only read, so that it may be a link to a database that lacks nothing.
+    pub may_link: bool,
 }
 
 /// Writes a stopped member's database to a new file, and returns a description of its data directory. `etcd`
@@ -59,7 +62,8 @@ pub async fn salvage(
     etcd: &Path,
     file: &Path,
 ) -> Result<Disk, Finding> {
-    Replay { data_dir, wal_dir, etcd, quota: None }.to_file(file).await.map(|found| found.disk)
+    let replay = Replay { data_dir, wal_dir, etcd, quota: None, may_link: false };
+    replay.to_file(file).await.map(|found| found.disk)
 }
 
 /// Reads a data directory that no etcd uses, and of which something can be saved.
@@ -93,6 +97,10 @@ impl Replay<'_> {
         let unwritten = |error: io::Error| {
             Finding::error("E0003", format!("cannot write `{}`: {error}", file.display()))
         };
+        if let Some(database) = directories.finished_database(disk).filter(|_| self.may_link) {
+            symlink(database, file).map_err(unwritten)?;
+            return Ok(found);
+        }
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
         let work = TempDir::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritten)?;
         let copy = directories.copy(work.path(), disk.flaw).map_err(unwritten)?;
@@ -197,6 +205,17 @@ impl Replay<'_> {
 }
 
 impl Directories {
+    /// The database, if it has applied the whole log and has no alarm to clear.
+    ///
+    /// That of etcd 3.4 names no term, and never counts: its restore would keep the old member list in it.
+    fn finished_database(&self, disk: &Disk) -> Option<PathBuf> {
+        let path = fs::canonicalize(self.snapshots.join("db")).ok()?;
+        let database = Database::open(&path).ok()?;
+        let applied = LogPosition { term: database.term()?, index: database.index() };
+        let lacks_nothing = disk.flaw.is_none() && applied == disk.log.end();
+        (lacks_nothing && database.keys(b"alarm").is_empty()).then_some(path)
+    }
+
     /// Copies the database and the snapshot files into a new data directory with etcd's layout.
     fn copy(&self, data_dir: &Path, flaw: Option<Flaw>) -> io::Result<Self> {
         let member = data_dir.join("member");

@@ -35,7 +35,7 @@ if [ -n "$BROUGHT" ]; then
 elif [ -z "$BACKUP" ]; then
   set -- salvage "$DATA_DIR" --etcd "$ETCD" -o "$work/db"
   [ -z "$WAL_DIR" ] || set -- "$@" --wal-dir "$WAL_DIR"
-  "$ETCDPLAN" "$@" >/dev/null
+  ETCDPLAN_SALVAGE_MAY_LINK=true "$ETCDPLAN" "$@" >/dev/null
   BACKUP=$work/db
 elif [ "$(sha256sum "$BACKUP" | cut -d ' ' -f 1)" != "$SHA256" ]; then
   fail "the backup of this plan is not on this host" "copy it here, as $BACKUP"
