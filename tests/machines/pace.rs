@@ -53,7 +53,7 @@ fn interrupt(plan: &str, line: &str, hosts: &[usize]) {
         "== {plan}: stopped after {} steps, killed in {kills} of {on_hosts} on hosts",
         steps.len()
     );
-    assert!(kills > 0, "no call was trapped");
+    assert_eq!(kills, on_hosts, "a step on a host has made no call that is trapped");
 }
 
 /// If it `kills`, that happens before the first call that renames a file, or starts or stops a unit, and that no

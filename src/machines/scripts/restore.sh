@@ -21,7 +21,7 @@ case $(data) in
 esac
 
 # etcdctl restores up to 3.5, and etcdutl from 3.5 on.
-case $ETCD in */*) PATH=$(dirname "$ETCD"):$PATH ;; esac
+[ -n "$ETCDUTL" ] || case $ETCD in */*) PATH=$(dirname "$ETCD"):$PATH ;; esac
 tool=${ETCDUTL:-$(command -v etcdutl || command -v etcdctl)} || fail "there is no etcdutl" "install etcd's client programs"
 export ETCDCTL_API=3
 work=$DATA_DIR/restored
