@@ -39,7 +39,9 @@ impl Drift {
             let has = facts.running().or(stored.as_ref()).map(|values| values.get(&key));
             let Some(has) = has.map(|has| has.map_or("", String::as_str)) else { continue };
             let present = Urls::observed(&has.split(',').collect::<Vec<_>>());
-            if !listeners.iter().all(|url| present.iter().any(|it| covers(it, url))) {
+            if !listeners.iter().all(|url| present.iter().any(|it| covers(it, url)))
+                || present.iter().any(|url| has_other_scheme(url, listeners))
+            {
                 let has = shown(Some(has));
                 drift
                     .from_file
@@ -68,6 +70,11 @@ pub(crate) fn covers(present: &Url, wanted: &Url) -> bool {
     present == wanted
         || (present.is_wildcard()
             && (present.scheme(), present.port()) == (wanted.scheme(), wanted.port()))
+}
+
+/// Whether the file names the address of a listener, but not with its scheme. One client port can serve both.
+pub(crate) fn has_other_scheme(present: &Url, wanted: &Urls) -> bool {
+    !wanted.contains(present) && wanted.iter().any(|url| url.is_at(present))
 }
 
 fn pending(stored: &Values, running: &Values, wanted: &Values) -> Vec<String> {

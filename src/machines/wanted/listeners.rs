@@ -1,6 +1,6 @@
 //! The URLs that a member listens on: those of the topology file, and the further ones that it or its peer has.
 
-use crate::hosts::{HostFacts, HostIdentity, covers};
+use crate::hosts::{HostFacts, HostIdentity, covers, has_other_scheme};
 use crate::machines::Job;
 use crate::member::Health;
 use crate::settings::{Key, Values};
@@ -73,6 +73,7 @@ impl Side<'_> {
         };
         let usable = present.iter().filter(|url| machine.has_address(url.host()));
         let mut kept: Vec<Url> = usable.filter(|url| !is_given_up(url)).cloned().collect();
+        kept.retain(|url| is_default || !has_other_scheme(url, self.wanted));
         let mut added = Vec::new();
         for wanted in self.wanted {
             // For a name or an address behind NAT, the default is only a guess.
@@ -85,7 +86,7 @@ impl Side<'_> {
                         && (url.scheme(), url.port()) == (wanted.scheme(), wanted.port()))
             };
             if !kept.iter().any(serves) {
-                kept.retain(|url| !collides(url, wanted));
+                kept.retain(|url| !collides(url, wanted) || self.wanted.contains(url));
                 added.push(wanted.clone());
             }
         }
