@@ -38,6 +38,18 @@ pub fn now() -> String {
     humantime::format_rfc3339_seconds(SystemTime::now()).to_string()
 }
 
+/// A time as written in documents, in seconds since 1970.
+pub(crate) fn seconds(time: &str) -> Option<i64> {
+    let since = humantime::parse_rfc3339(time).ok()?.duration_since(SystemTime::UNIX_EPOCH).ok()?;
+    since.as_secs().try_into().ok()
+}
+
+/// The opposite of [`seconds`], within the years 1970 to 9999.
+pub(crate) fn date(seconds: i64) -> String {
+    let since = Duration::from_secs(seconds.clamp(0, 253_402_300_799).unsigned_abs());
+    humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since).to_string()
+}
+
 impl FromStr for TimeSpan {
     type Err = String;
 

@@ -8,6 +8,7 @@
 mod alarms;
 mod backup;
 mod call;
+mod certificates;
 mod compare;
 mod connect;
 mod judge;
@@ -18,6 +19,7 @@ mod look;
 mod maintenance;
 mod metrics;
 mod obstacle;
+mod tls;
 mod v2;
 
 use std::collections::BTreeMap;

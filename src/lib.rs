@@ -45,6 +45,7 @@
 //! | [`bootstrap`] [`recovery`] [`plan`] [`diff`] | from differences to steps in a safe order |
 //! | [`safety`] [`model`] | the rule book, and the cluster as it judges it |
 //! | [`recording`] [`intent`] [`comparison`] [`databases`] | evidence beside an observation: what an apply began, whose data differs, how full it is |
+//! | `certificates` | when the certificates expire that handshakes and local files show |
 //! | `v2` | whether a cluster has keys of the v2 API, which backups lack |
 //! | `hosts` `secret` | what was seen on the hosts, and the values that stay out of every document |
 //! | `settings` | etcd's settings on a host: read and edited in units, files and manifests |
@@ -88,6 +89,7 @@ pub mod amount;
 pub mod apply;
 #[doc(hidden)]
 pub mod bootstrap;
+mod certificates;
 pub mod cli;
 #[doc(hidden)]
 pub mod comparison;

@@ -2,6 +2,7 @@
 //!
 //! One document is the truth: people review it, `apply` performs it, every output is made from it.
 
+mod certificates;
 mod corruption;
 mod divergence;
 #[doc(hidden)]

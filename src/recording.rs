@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::certificates::Certificates;
 use crate::comparison::Comparison;
 use crate::databases::Databases;
 use crate::finding::Finding;
@@ -41,6 +42,9 @@ pub struct Evidence {
     /// Former members whose CORRUPT alarm is still active.
     #[serde(rename = "removedCorrupt", skip_serializing_if = "BTreeSet::is_empty")]
     pub removed_corrupt: BTreeSet<MemberId>,
+    /// When the certificates expire. They are judged by `observedAt`.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) certificates: Certificates,
     /// What the last apply set out to do, unless it has finished.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub intent: Option<Intent>,

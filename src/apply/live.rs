@@ -1,5 +1,6 @@
 //! A run on real servers and machines.
 
+mod certificates;
 mod moves;
 mod record;
 mod strangers;
@@ -173,6 +174,7 @@ impl<O: Operator + Send> World for Live<'_, O> {
     }
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
+        self.check_certificates(action).await?;
         self.record_intent().await?;
         // The lock has shown that no other apply is at work. It would not outlast its cluster.
         if self.is_given_up()

@@ -19,7 +19,7 @@ use crate::cli::progress::{ProgressView, in_words};
 use crate::cli::verify::Outcome;
 use crate::cli::{Exit, block_on};
 use crate::etcd::{self, ApplyState, Cluster};
-use crate::finding::{Finding, code};
+use crate::finding::{Finding, code, permit};
 use crate::journal::{self, Journal};
 use crate::machines::Machines;
 use crate::member::Name;
@@ -85,6 +85,9 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         let options = options(args, &plan)?;
         let left = steps_left(&plan, &cluster).await;
         let mut warnings = machines.check_approved(&left, plan.settings()).await?;
+        if args.plan.is_some() {
+            warnings.extend(check_certificates(&plan, &cluster).await?);
+        }
         warnings.retain(|warning| !plan.findings.contains(warning));
         console.report(&warnings);
         if plan.goal().has_backup {
@@ -167,6 +170,18 @@ async fn steps_left(plan: &Plan, cluster: &Cluster) -> Plan {
         return plan.rest(&now);
     }
     plan.clone()
+}
+
+/// Certificates may have expired since a plan was saved.
+async fn check_certificates(plan: &Plan, cluster: &Cluster) -> Result<Vec<Finding>, Vec<Finding>> {
+    // The run reports a cluster that does not answer.
+    if plan.needs_certificates(&plan.base)
+        && let Ok(now) = cluster.look().await
+    {
+        let seen = cluster.certificates_now(&now, &plan.topology).await;
+        return permit(plan.rest(&now).check_certificates(&now, &seen, None));
+    }
+    Ok(Vec::new())
 }
 
 /// With nothing left to do, this plan takes the place of an unfinished earlier apply.

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use tokio::net::lookup_host;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -74,13 +74,17 @@ pub(super) async fn look_for(
     wanted: Option<&Wanted>,
     cluster: &Cluster,
 ) -> Result<Recording, Vec<Finding>> {
+    let began = Instant::now();
     let live = match look(cluster).await {
         Ok(live) => live,
         Err(why) => return look_during_move(wanted, why).await,
     };
+    let certificates = cluster.certificates(&live, wanted.map(|it| &it.topology), began.elapsed());
+    let (certificates, data) = join(certificates, cluster.compare(&live)).await;
     let evidence = Evidence {
         databases: cluster.databases(),
-        data: cluster.compare(&live).await,
+        data,
+        certificates,
         removed_corrupt: cluster.removed_corrupt(&live).await,
         intent: cluster.intent(&live).await?,
         hosts: None,

@@ -272,6 +272,7 @@ fn build(wanted: &Wanted, live: &Recording, requests: &Requests, flags: HostFlag
                 .with_policy(extra_policy)
         }),
     };
+    let plan = plan.with_certificates(live);
     let Some(sites) = live.evidence.hosts.clone() else { return plan };
     let review = review(&plan.rest(&live.live), &sites, None);
     let plan = plan.with_hosts(HostSection { sites, settings: review.settings }, review.findings);

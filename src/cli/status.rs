@@ -3,8 +3,9 @@
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
+use futures_util::future::join;
 use serde_json::json;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::amount::now;
 use crate::cli::args::{self, StatusFormat};
@@ -65,15 +66,21 @@ async fn examine(
     named: Option<&topology::Cluster>,
     verifies: bool,
 ) -> Result<Status, Vec<Finding>> {
+    let began = Instant::now();
     let live = look(cluster).await?;
     let name = named.map(|named| named.name.as_str());
     let mut status = Status::new(live.clone(), name).with_databases(cluster.databases());
     status.findings.splice(0..0, named.and_then(|named| named.check_id(&live).err()));
-    Ok(if verifies {
-        status.verified(cluster.verify(&live).await)
-    } else {
-        status.compared(cluster.compare(&live).await)
-    })
+    let certificates = cluster.certificates(&live, None, began.elapsed());
+    let compared = async {
+        if verifies {
+            status.verified(cluster.verify(&live).await)
+        } else {
+            status.compared(cluster.compare(&live).await)
+        }
+    };
+    let (certificates, status) = join(certificates, compared).await;
+    Ok(status.with_certificates(certificates))
 }
 
 /// Prints a line of JSON for each look, or the text whenever it changes. A failed look is printed too.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::io::Read as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use etcd_client::{Channel, Client};
@@ -13,10 +13,7 @@ use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper_rustls::{DefaultServerNameResolver, HttpsConnector};
 use hyper_util::client::legacy::{Client as HttpClient, connect::HttpConnector};
 use hyper_util::rt::TokioExecutor;
-use rustls::crypto::ring;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::ClientConfig;
 use tokio::time::timeout;
 use tonic::transport::Endpoint;
 use tower::util::BoxCloneSyncService;
@@ -25,6 +22,7 @@ use tower::{BoxError, ServiceExt as _};
 use super::call;
 use super::login::Login;
 use super::look::LIMIT;
+use super::tls::Tls;
 use crate::finding::Finding;
 use crate::member::ClusterId;
 use crate::observation::Observation;
@@ -92,7 +90,9 @@ pub(super) enum Encoding {
 /// Makes connections to any member.
 #[derive(Clone, Debug)]
 pub(super) struct Connector {
-    grpc: HttpsConnector<HttpConnector>,
+    pub(super) tls: Tls,
+    tcp: HttpConnector,
+    is_https_only: bool,
     pages: HttpClient<HttpsConnector<HttpConnector>, NoBody>,
 }
 
@@ -106,15 +106,10 @@ impl Connector {
         // Without this timeout the kernel retransmits a request for minutes, until the network recovers. A
         // membership change could then take effect long after another apply has started.
         tcp.set_tcp_user_timeout(Some(call::LIMIT));
-        let tls = tls(settings)?;
-        let speaking = |protocol: &[u8]| {
-            let mut tls = tls.clone();
-            tls.alpn_protocols = vec![protocol.to_vec()];
-            let names = Arc::new(DefaultServerNameResolver::default());
-            HttpsConnector::new(tcp.clone(), tls, settings.is_https_only(), names)
-        };
-        let pages = HttpClient::builder(TokioExecutor::new()).build(speaking(b"http/1.1"));
-        Ok(Self { grpc: speaking(b"h2"), pages })
+        let (tls, is_https_only) = (Tls::new(settings)?, settings.is_https_only());
+        let pages = https(&tcp, tls.config(b"http/1.1", None), is_https_only);
+        let pages = HttpClient::builder(TokioExecutor::new()).build(pages);
+        Ok(Self { tls, tcp, is_https_only, pages })
     }
 
     /// A client pinned to one member. Its calls carry the login's token. It connects on the first call.
@@ -123,8 +118,9 @@ impl Connector {
         endpoint: &Url,
         login: Option<Arc<Login>>,
     ) -> Result<Client, etcd_client::Error> {
+        let grpc = https(&self.tcp, self.tls.config(b"h2", Some(endpoint)), self.is_https_only);
         let channel = Endpoint::from_shared(endpoint.to_string())?
-            .connect_with_connector_lazy(self.grpc.clone())
+            .connect_with_connector_lazy(grpc)
             .map_request(move |request| match &login {
                 Some(login) => login.sign(request),
                 None => request,
@@ -176,55 +172,10 @@ impl Connector {
     }
 }
 
+fn https(tcp: &HttpConnector, tls: ClientConfig, is_only: bool) -> HttpsConnector<HttpConnector> {
+    HttpsConnector::new(tcp.clone(), tls, is_only, Arc::new(DefaultServerNameResolver::default()))
+}
+
 pub(super) fn is_https(url: &Url) -> bool {
     url.scheme() == Some(Scheme::Https)
-}
-
-fn tls(settings: &Settings) -> Result<ClientConfig, Finding> {
-    let mut roots = RootCertStore::empty();
-    match &settings.ca_file {
-        Some(file) => drop(roots.add_parsable_certificates(certificates(file)?)),
-        // Load the system's CAs only if needed: that takes longer than a whole look.
-        None if settings.endpoints.iter().chain(&settings.members).any(is_https) => {
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        }
-        None => {}
-    }
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .map_err(|error| Finding::error("E0450", format!("TLS is not available: {error}")))?
-        .with_root_certificates(roots);
-    let (certificate, key) = match (&settings.cert_file, &settings.key_file) {
-        (Some(certificate), Some(key)) => (certificate, key),
-        (None, None) => return Ok(config.with_no_client_auth()),
-        (one, _) => {
-            let missing = if one.is_some() { "key" } else { "certificate" };
-            return Err(Finding::error("E0455", format!("the client {missing} is missing"))
-                .help("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"));
-        }
-    };
-    let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| unusable(key, &error))?;
-    config.with_client_auth_cert(certificates(certificate)?, secret).map_err(|error| {
-        let files = format!("`{}` and `{}`", certificate.display(), key.display());
-        Finding::error("E0452", format!("cannot use {files} together: {error}"))
-            .help("name the certificate and the key that belong together")
-            .help("if they are on the curve P-521: issue others, on P-256 or P-384")
-    })
-}
-
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Finding> {
-    let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
-    let read: Vec<_> = read.map_err(|error| unusable(file, &error))?;
-    if read.is_empty() { Err(unusable(file, &"it has no certificate")) } else { Ok(read) }
-}
-
-fn unusable(file: &Path, error: &dyn fmt::Display) -> Finding {
-    let finding = Finding::error("E0450", format!("cannot use `{}`: {error}", file.display()))
-        .help("name a readable file in PEM format: `-----BEGIN ...`");
-    if file.exists() {
-        return finding;
-    }
-    finding
-        .help("if a topology file names it: the path is relative to that file")
-        .help("if it belongs to a saved plan: apply that in the folder where it was made")
 }

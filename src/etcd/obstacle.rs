@@ -1,14 +1,9 @@
 //! Why an endpoint cannot be used, and what to do about it.
-#![expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "TLS has dozens of errors, and few need a help"
-)]
 
 use std::error::Error;
 use std::{io, iter};
 
 use etcd_client::Error as ClientError;
-use rustls::{AlertDescription, CertificateError as Reason};
 use tonic::Code;
 
 use super::connect::{Encoding, is_https};
@@ -123,23 +118,8 @@ impl Cluster {
             };
         };
         answers(match error {
-            rustls::Error::InvalidCertificate(reason) => untrusted(endpoint, reason),
-            rustls::Error::AlertReceived(AlertDescription::HandshakeFailure) => Finding::error(
-                "E0414",
-                format!("`{endpoint}` has no certificate with a usable key"),
-            )
-            .help("issue one with RSA or on the curve P-256 or P-384, not P-521"),
-            rustls::Error::AlertReceived(alert) => {
-                let problem = match self.settings.cert_file {
-                    Some(_) => "does not accept our client certificate",
-                    None => "requires a client certificate",
-                };
-                Finding::error("E0417", format!("`{endpoint}` {problem}"))
-                    .detail(format!("TLS alert: {alert:?}"))
-                    .help("name one that its --trusted-ca-file has signed: `--cert` and `--key`")
-            }
             rustls::Error::InvalidMessage(_) => without_tls(endpoint),
-            other => Finding::error("E0414", format!("`{endpoint}`: TLS failed: {other}")),
+            _ => self.connector.tls.explain(endpoint, error),
         })
     }
 }
@@ -169,29 +149,6 @@ fn without_tls(endpoint: &Url) -> Finding {
     let http = endpoint.with_scheme(Scheme::Http);
     Finding::error("E0418", format!("`{endpoint}` does not speak https"))
         .help(format!("if it serves plain http, write `{http}`; else check for a proxy on the way"))
-}
-
-fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
-    let (problem, help) = match reason {
-        Reason::UnknownIssuer => {
-            ("is signed by an unknown authority", "name the CA that signed it: `--cacert`")
-        }
-        Reason::Expired
-        | Reason::ExpiredContext { .. }
-        | Reason::NotValidYet
-        | Reason::NotValidYetContext { .. } => (
-            "is not valid now",
-            "renew it on that member; if it should be valid, check this machine's clock",
-        ),
-        Reason::NotValidForName | Reason::NotValidForNameContext { .. } => (
-            "is for another name",
-            "use a name or address that the certificate has, or add this one to it",
-        ),
-        _ => ("is not accepted", "issue a new one for that member, not on the curve P-521"),
-    };
-    Finding::error("E0414", format!("`{endpoint}`: the server's certificate {problem}"))
-        .detail(reason)
-        .help(help)
 }
 
 pub(super) fn not_etcd(endpoint: &Url) -> Finding {

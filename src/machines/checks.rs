@@ -6,6 +6,7 @@ mod network;
 mod program;
 mod settings;
 mod supervisor;
+mod trust;
 
 use std::fmt::Display;
 
@@ -19,6 +20,7 @@ use crate::topology::Topology;
 pub(super) use data::can_be_put_aside;
 pub(super) use settings::{changes_warning, forced, unlike_its_peer};
 pub(super) use supervisor::stays_down;
+pub(super) use trust::{Peer, peers_accept};
 
 /// A start or restart, on its host as the earlier steps leave it.
 #[derive(Clone, Copy, Debug)]

@@ -5,6 +5,7 @@
 //! step, and reported together.
 
 mod moves;
+mod peers;
 
 use std::collections::BTreeSet;
 
@@ -264,6 +265,7 @@ impl Reviewer<'_> {
             peers: &peers,
         };
         findings.extend(start.check());
+        findings.extend(checks::peers_accept(&start, &self.peers_at(job)));
         findings.extend(model.and_then(|model| checks::unlike_its_peer(&start, &model)));
         changes
     }
@@ -313,3 +315,5 @@ mod move_tests;
 mod settings_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod trust_tests;

@@ -1,10 +1,12 @@
 //! The state of a cluster.
 
+mod certificates;
 mod databases;
 mod document;
 mod hosts;
 mod metrics;
 
+use crate::certificates::Certificates;
 use crate::comparison::{Comparison, Verification};
 use crate::databases::{Databases, nearly_full};
 use crate::finding::{Finding, Severity};
@@ -38,6 +40,7 @@ pub(crate) struct Status {
     /// Absent without `--check-data`.
     pub verification: Option<Verification>,
     databases: Databases,
+    certificates: Certificates,
     /// Empty without `--hosts`.
     pub hosts: Vec<HostStatus>,
 }
@@ -52,6 +55,7 @@ impl Status {
             data: Comparison::default(),
             verification: None,
             databases: Databases::default(),
+            certificates: Certificates::default(),
             hosts: Vec::new(),
         }
     }
@@ -73,6 +77,12 @@ impl Status {
 
     pub(crate) fn with_databases(self, databases: Databases) -> Self {
         Self { databases, ..self }
+    }
+
+    /// Adds the certificates. Their warnings leave the cluster healthy.
+    pub(crate) fn with_certificates(mut self, certificates: Certificates) -> Self {
+        self.warnings.extend(certificates.warnings(&self.live));
+        Self { certificates, ..self }
     }
 
     /// Adds what was seen on the members' hosts.

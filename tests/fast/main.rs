@@ -15,6 +15,7 @@
 )]
 
 mod advice;
+mod certificates;
 mod codes;
 mod data;
 mod documents;

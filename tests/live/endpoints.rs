@@ -14,7 +14,7 @@ use support::{Program, Servers, Tls};
 use crate::{PATIENCE, connect, first_answer, settings, until};
 
 /// The first finding of a failed look. Retries on timeouts, which a busy machine can cause.
-async fn refusal(settings: &Settings) -> Finding {
+pub(crate) async fn refusal(settings: &Settings) -> Finding {
     loop {
         let mut findings = Cluster::new(settings.clone()).unwrap().look().await.unwrap_err();
         let finding = findings.remove(0);
@@ -55,8 +55,8 @@ async fn what_stands_in_the_way() {
         let anonymous = Settings { cert_file: None, key_file: None, ..known.clone() };
         let web = server("HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n");
         let shell = server("SSH-2.0-OpenSSH_9.2p1\r\n");
-        // The TLS alert that a Go server sends if the client does not offer its key's curve.
-        let p521 = server("\x15\x03\x03\x00\x02\x02\x28");
+        // The TLS alert that a Go server sends if the client offers none of its cipher suites.
+        let picky = server("\x15\x03\x03\x00\x02\x02\x28");
         let with_http = mutual.client_url(1).replace("https", "http");
         let with_https = plain.client_url(1).replace("http", "https");
         let cases = [
@@ -66,7 +66,7 @@ async fn what_stands_in_the_way() {
             (at(format!("http://{shell}"), &none), "E0409", "is not an etcd server"),
             (at(format!("https://{shell}"), &known), "E0418", "does not speak https"),
             (at(with_https, &known), "E0418", "does not speak https"),
-            (at(format!("https://{p521}"), &known), "E0414", "not P-521"),
+            (at(format!("https://{picky}"), &known), "E0414", "no TLS settings in common"),
             (at(with_http, &none), "E0419", "speaks https"),
             (at(mutual.client_url(1), &none), "E0414", "signed by an unknown authority"),
             (settings(&expired), "E0414", "is not valid now"),

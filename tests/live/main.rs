@@ -18,6 +18,7 @@ mod access;
 mod advice;
 mod backups;
 mod calls;
+mod certificates;
 mod changes;
 mod commands;
 mod divergence;

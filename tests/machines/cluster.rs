@@ -1,14 +1,23 @@
 //! What etcd and the hosts say about the cluster, asked without etcdplan.
 
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
 
 use crate::bed::{address, folder, run, wait_for};
 
+static HAS_HTTPS: AtomicBool = AtomicBool::new(true);
+
+/// Chooses the scheme of all later connections in this trial.
+pub(crate) fn use_https(has_https: bool) {
+    HAS_HTTPS.store(has_https, Ordering::Relaxed);
+}
+
 /// A member's client URL.
 pub(crate) fn endpoint(host: usize) -> String {
-    format!("https://{}:2379", address(host))
+    let scheme = if HAS_HTTPS.load(Ordering::Relaxed) { "https" } else { "http" };
+    format!("{scheme}://{}:2379", address(host))
 }
 
 /// Waits until a member serves reads that need a quorum.

@@ -16,6 +16,7 @@
 mod ansible;
 mod apiserver;
 mod bed;
+mod certificates;
 mod cluster;
 mod cuts;
 mod hard_recoveries;
@@ -90,6 +91,12 @@ const STORIES: &[Story] = &[
         run: lifecycle::run,
         by_default: &[STATIC_PODS, KUBESPRAY, CONFIG_FILE],
         by_name: &[DEBIAN, HARD_WAY, RPM, AUTOBASE],
+    },
+    Story {
+        name: "certificates",
+        run: certificates::run,
+        by_default: &[],
+        by_name: &[DEBIAN, KUBESPRAY],
     },
     Story { name: "pods", run: pods::run, by_default: &[], by_name: &[STATIC_PODS] },
     Story { name: "apiserver", run: apiserver::run, by_default: &[], by_name: &[STATIC_PODS] },

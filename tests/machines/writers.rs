@@ -102,7 +102,8 @@ pub(crate) async fn connect(host: usize) -> Client {
     let certificate = |file| CertificateDer::from_pem_file(folder().join(file)).unwrap();
     let key = PrivateKeyDer::from_pem_file(folder().join("client.key")).unwrap();
     let mut roots = RootCertStore::empty();
-    roots.add(certificate("ca.crt")).unwrap();
+    let authorities = CertificateDer::pem_file_iter(folder().join("ca.crt")).unwrap();
+    roots.add_parsable_certificates(authorities.map(Result::unwrap));
     let tls = ClientConfig::builder().with_root_certificates(roots);
     let mut tls = tls.with_client_auth_cert(vec![certificate("client.crt")], key).unwrap();
     tls.alpn_protocols = vec![b"h2".to_vec()];

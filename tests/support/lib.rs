@@ -10,11 +10,13 @@
 
 pub mod advice;
 mod certificates;
+mod openssl;
 mod program;
 mod relay;
 mod servers;
 
 pub use certificates::Tls;
+pub use openssl::{Order, Pki};
 pub use program::Program;
 pub use relay::{Fault, Relay};
 pub use servers::{PASSWORD, Servers};

@@ -28,7 +28,11 @@ impl Inventory<'_> {
         peers: &BTreeSet<&str>,
     ) -> Result<(), Finding> {
         let values = wanted.effective(facts);
-        let paths: BTreeSet<_> = files(&values, &facts.supervisor).map(|(_, path)| path).collect();
+        // Until its own restart, a member meets its peers with the files that it has now.
+        let running = facts.process.as_ref().and_then(|it| it.settings.as_ref());
+        let named =
+            running.into_iter().chain([&values]).flat_map(|it| files(it, &facts.supervisor));
+        let paths: BTreeSet<_> = named.map(|(_, path)| path).collect();
         let is_pod = matches!(facts.supervisor, Supervisor::Kubelet(_));
         let mut questions = vec![
             account(own),
@@ -187,8 +191,8 @@ fn file(answer: &Answer, account: &Answer) -> Option<FileState> {
         // Without `setpriv`, only root has tried it.
         _ if account.get("unusable").is_some() => return None,
         _ => {
-            let body: String = lines.filter(|line| !line.starts_with("-----")).collect();
-            Certificate::parse(&body).map_or(FileState::Readable, FileState::Certificate)
+            let text = lines.collect::<Vec<_>>().join("\n");
+            Certificate::from_pem(&text).map_or(FileState::Readable, FileState::Certificate)
         }
     })
 }

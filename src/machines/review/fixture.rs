@@ -156,8 +156,13 @@ fn host(number: usize, owner: Option<Owner>) -> HostFacts {
     let settings = settings.into_iter().filter(|_| owner.is_some());
     let settings = settings.map(|(key, value)| (Key::named(key), setting(&value))).collect();
     let stored = Stored { settings, for_flags: vec![place()], for_variables: place() };
-    let certificate =
-        Certificate { begins: 0, expires: 200, names: vec![address.clone()], is_for_clients: true };
+    let certificate = Certificate {
+        begins: 0,
+        expires: 200,
+        names: vec![address.clone()],
+        is_for_clients: true,
+        ..Certificate::default()
+    };
     let path = format!("/data/m{number}");
     HostFacts {
         machine: HostIdentity {

@@ -8,6 +8,7 @@ use crate::finding::Finding;
 use crate::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::observation::LiveMember;
 use crate::quorum::Standing;
+use crate::report::status::certificates::CertificateStatus;
 use crate::report::status::hosts::HostStatus;
 use crate::report::{OUTPUT_VERSION, Status};
 use crate::text::Text;
@@ -35,6 +36,8 @@ struct StatusDocument<'s> {
     verified: Option<&'s Agreement>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     hosts: &'s [HostStatus],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    certificates: Vec<CertificateStatus<'s>>,
 }
 
 #[derive(Serialize)]
@@ -118,6 +121,7 @@ impl Status {
             members: members.collect(),
             disturbances: self.disturbances().collect(),
             hosts: &self.hosts,
+            certificates: self.listed_certificates(),
             findings: &self.findings,
             warnings: &self.warnings,
             verified: self.verification.as_ref().and_then(|it| it.agreement.as_ref()),

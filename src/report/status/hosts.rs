@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use crate::amount::Size;
+use crate::certificates::WARNING_DAYS;
 use crate::finding::Finding;
 use crate::hosts::{FileState, HostFacts, Hosts, Site, unchecked};
 use crate::member::MemberId;
@@ -11,9 +12,6 @@ use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
 use crate::version::Version;
 
 const DAY: i64 = 24 * 60 * 60;
-
-/// Fewer days than these are shown as a problem.
-const SOON: i64 = 30;
 
 /// One member's host. What is `None` was not seen.
 #[derive(Debug, Default, Serialize)]
@@ -72,7 +70,7 @@ pub(super) fn section(hosts: &[HostStatus]) -> Option<Section> {
             None if it.failure.is_some() => "not seen".to_owned(),
             None => "unknown".to_owned(),
         };
-        let is_alarming = it.certificate_days.is_some_and(|days| days < SOON);
+        let is_alarming = it.certificate_days.is_some_and(|days| days < WARNING_DAYS);
         let cells = [
             code(&it.member).into(),
             code(&it.host).into(),

@@ -23,6 +23,7 @@ impl Status {
         page.members(&self.live);
         page.databases(self);
         page.alarms(&self.live, alarms);
+        page.certificates(self);
         page.lines.join("\n") + "\n"
     }
 }
@@ -103,6 +104,23 @@ impl Gauges {
                 let is_raised = raised.any(|alarm| alarm.member.is_none_or(|id| id == member.id));
                 self.member(member, &[label("alarm", kind)], is_raised.into());
             }
+        }
+    }
+
+    fn certificates(&mut self, status: &Status) {
+        let all = status.listed_certificates();
+        if !all.is_empty() {
+            self.gauge("certificate_expiry_timestamp_seconds", "When a certificate expires.");
+        }
+        for it in all {
+            let labels = [
+                label("kind", it.kind),
+                label("member_id", it.member_id.map(|id| id.to_string()).unwrap_or_default()),
+                label("name", it.member.map_or("", |name| name)),
+                label("source", it.source.as_str()),
+                label("subject", it.subject.as_str()),
+            ];
+            self.sample(&labels, it.expires);
         }
     }
 

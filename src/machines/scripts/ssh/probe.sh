@@ -123,7 +123,7 @@ existing() {
   echo "$1"
 }
 
-# How etcd finds a file, and the first certificate in it.
+# How etcd finds a file, and the certificates in it.
 readable() {
   if [ ! -e "$1" ]; then
     echo missing
@@ -133,7 +133,7 @@ readable() {
     echo empty
   else
     echo readable
-    sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/{ p; /END CERTIFICATE/q; }' "$1"
+    sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' "$1"
   fi
 }
 

@@ -1,0 +1,137 @@
+//! Collects the certificates that handshakes and local files show.
+//!
+//! The handshakes of a look have shown those of the client URLs. Each peer URL gets a handshake of its own, which
+//! ends as soon as the certificate has arrived.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{join_all, select_ok};
+use rustls::AlertDescription;
+use rustls::pki_types::ServerName;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use super::Cluster;
+use super::connect::is_https;
+use super::look::LIMIT;
+use super::tls::{Shown, UNSUPPORTED_KEY, identity, parsed};
+use crate::certificates::{Certificates, Kind, NextStart, Validity};
+use crate::hosts::variables;
+use crate::member::Name;
+use crate::observation::{LiveMember, Observation};
+use crate::topology::{DriverKind, Topology};
+use crate::url::Url;
+
+/// The least and the most time that a port gets to accept a connection. A firewall often hides the peer ports.
+const WAIT: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(300));
+
+/// How long a handshake counts. etcd logs each one that is not completed, and `status --watch` looks often.
+const MAX_AGE: Duration = Duration::from_secs(60);
+
+impl Cluster {
+    /// The certificates of a cluster whose look `took` so long. That was five round trips or more, and a
+    /// connection needs one.
+    pub(crate) async fn certificates(
+        &self,
+        live: &Observation,
+        topology: Option<&Topology>,
+        took: Duration,
+    ) -> Certificates {
+        let (tls, wait) = (&self.connector.tls, (took / 3).clamp(WAIT.0, WAIT.1));
+        tls.handshakes.keep_younger_than(MAX_AGE);
+        // A member that does not answer would make this wait for it again.
+        let answering = live.members.iter().filter(|member| member.endpoint.is_some());
+        let urls = answering.flat_map(|it| it.peer_urls.iter().chain(&it.endpoint));
+        let unseen = urls.filter(|url| is_https(url) && tls.handshakes.get(url).is_none());
+        join_all(unseen.map(|url| self.fetch(url, wait))).await;
+
+        let mut found = Certificates::default();
+        let ca_file = path(self.settings.ca_file.as_ref());
+        let named: Vec<_> = tls.authorities().into_iter().map(|it| (it, &*ca_file)).collect();
+        for member in &live.members {
+            for (kind, url) in ports(member) {
+                match tls.handshakes.get(url) {
+                    Some(Shown::Chain(chain)) => {
+                        found.add(kind, Some(member.id), url.as_str(), &parsed(&chain), &named);
+                    }
+                    Some(Shown::InternalError) if kind == Kind::Peer => {
+                        found.unusable.insert(member.id, url.clone());
+                    }
+                    None if kind == Kind::Peer && is_https(url) && member.endpoint.is_some() => {
+                        found.unreached.insert(url.clone());
+                    }
+                    Some(Shown::InternalError) | None => {}
+                }
+            }
+        }
+        found.add(Kind::Client, None, &path(self.settings.cert_file.as_ref()), &tls.own, &named);
+        found.at_next_start = topology.map(at_next_start).unwrap_or_default();
+        found
+    }
+
+    /// [`certificates`](Self::certificates) for a decision to restart: from new handshakes, with more patience.
+    pub(crate) async fn certificates_now(
+        &self,
+        live: &Observation,
+        topology: &Topology,
+    ) -> Certificates {
+        let peers = live.members.iter().flat_map(|member| &member.peer_urls);
+        peers.for_each(|url| self.connector.tls.handshakes.remove(url));
+        self.certificates(live, Some(topology), Duration::MAX).await
+    }
+
+    /// Has a server show its certificate. `None`: there was no handshake.
+    async fn fetch(&self, url: &Url, wait: Duration) -> Option<()> {
+        let tls = &self.connector.tls;
+        let name = ServerName::try_from(url.host().to_owned()).ok()?;
+        let addresses = timeout(LIMIT, lookup_host((url.host(), url.port()?))).await.ok()?.ok()?;
+        let attempts: Vec<_> = addresses.map(|it| Box::pin(TcpStream::connect(it))).collect();
+        let attempts = Some(attempts).filter(|attempts| !attempts.is_empty())?;
+        let (stream, _) = timeout(wait, select_ok(attempts)).await.ok()?.ok()?;
+        let handshake = TlsConnector::from(Arc::new(tls.for_fetching(url))).connect(name, stream);
+        let end: io::Error = timeout(LIMIT, handshake).await.ok()?.err()?;
+        if let rustls::Error::AlertReceived(AlertDescription::InternalError) =
+            end.get_ref()?.downcast_ref()?
+        {
+            tls.handshakes.insert(url, Shown::InternalError);
+        }
+        Some(())
+    }
+}
+
+/// The URLs at which a member may have shown a certificate.
+fn ports(member: &LiveMember) -> impl Iterator<Item = (Kind, &Url)> {
+    let advertised = member.client_urls.iter().filter(|_| member.endpoint.is_none());
+    let clients = member.endpoint.iter().chain(advertised).map(|url| (Kind::Server, url));
+    clients.chain(member.peer_urls.iter().map(|url| (Kind::Peer, url)))
+}
+
+/// With the driver `process`, the files that `host.env` names are on this machine.
+fn at_next_start(topology: &Topology) -> BTreeMap<Name, NextStart> {
+    let local = topology.members.iter().filter(|_| topology.driver.kind == DriverKind::Process);
+    let found = local.filter_map(|entry| {
+        let values = variables(entry);
+        let file = |key: &str| values.get(key).map(Path::new).filter(|it| it.is_absolute());
+        let (certificate, key) = (file("ETCD_PEER_CERT_FILE")?, file("ETCD_PEER_KEY_FILE")?);
+        let next = match identity(certificate, key) {
+            Ok(found) => {
+                let source = certificate.display().to_string();
+                NextStart::Certificate(Validity::new(parsed(&found.cert).first()?, &source))
+            }
+            // etcd takes more kinds of key than we do.
+            Err(why) if why.code == UNSUPPORTED_KEY => return None,
+            Err(why) => NextStart::Unusable(why.message),
+        };
+        Some((entry.name.clone(), next))
+    });
+    found.collect()
+}
+
+fn path(file: Option<&PathBuf>) -> String {
+    file.map(|file| file.display().to_string()).unwrap_or_default()
+}

@@ -1,0 +1,111 @@
+//! TLS as etcdctl has it. Go accepts some certificates that rustls does not: see [`verifier`], [`p521`] and
+//! [`files`]. Names, dates and signatures are verified for all of them.
+
+mod files;
+mod p521;
+mod rejection;
+mod verifier;
+
+use std::sync::Arc;
+
+use rustls::client::Resumption;
+use rustls::crypto::{CryptoProvider, ring};
+use rustls::pki_types::CertificateDer;
+use rustls::sign::SingleCertAndKey;
+use rustls::{ClientConfig, RootCertStore};
+
+use super::Settings;
+use super::connect::is_https;
+use crate::finding::Finding;
+use crate::hosts::Certificate;
+use crate::url::Url;
+
+pub(super) use files::{UNSUPPORTED_KEY, identity};
+pub(super) use verifier::{Handshakes, Shown};
+use verifier::{Trust, Verifier};
+
+/// Whom this client trusts, what it shows, and what servers have shown to it.
+#[derive(Clone, Debug)]
+pub(super) struct Tls {
+    config: ClientConfig,
+    trust: Arc<Trust>,
+    /// The client certificate, and the CAs that follow it in its file.
+    pub(super) own: Vec<Certificate>,
+    pub(super) handshakes: Arc<Handshakes>,
+}
+
+impl Tls {
+    pub(super) fn new(settings: &Settings) -> Result<Self, Finding> {
+        let trust = Arc::new(trust(settings)?);
+        let provider = CryptoProvider {
+            signature_verification_algorithms: *p521::ALGORITHMS,
+            ..ring::default_provider()
+        };
+        let config = ClientConfig::builder_with_provider(Arc::new(provider))
+            .with_safe_default_protocol_versions()
+            .map_err(|error| Finding::error("E0450", format!("TLS is not available: {error}")))?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(Verifier::new(&trust, None)));
+        let (config, own) = match (&settings.cert_file, &settings.key_file) {
+            (None, None) => (config.with_no_client_auth(), Vec::new()),
+            (Some(certificate), Some(key)) => {
+                let identity = identity(certificate, key)?;
+                let own = parsed(&identity.cert);
+                (config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))), own)
+            }
+            (one, _) => {
+                let missing = if one.is_some() { "key" } else { "certificate" };
+                return Err(Finding::error("E0455", format!("the client {missing} is missing"))
+                    .help("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"));
+            }
+        };
+        Ok(Self { config, trust, own, handshakes: Arc::default() })
+    }
+
+    /// The configuration for connections that speak `protocol`. What the server shows is kept under `url`.
+    pub(super) fn config(&self, protocol: &[u8], url: Option<&Url>) -> ClientConfig {
+        let mut config = self.trusting(&self.trust, url);
+        config.alpn_protocols = vec![protocol.to_vec()];
+        config
+    }
+
+    /// The configuration for a handshake that only fetches a certificate. It trusts nobody, so the handshake
+    /// ends there, and the client certificate is never sent.
+    pub(super) fn for_fetching(&self, url: &Url) -> ClientConfig {
+        let mut config = self.trusting(&Arc::new(Trust::nobody()), Some(url));
+        config.resumption = Resumption::disabled();
+        config
+    }
+
+    /// The certificates in the CA file.
+    pub(super) fn authorities(&self) -> Vec<Certificate> {
+        parsed(&self.trust.named)
+    }
+
+    fn trusting(&self, trust: &Arc<Trust>, url: Option<&Url>) -> ClientConfig {
+        let mut config = self.config.clone();
+        let log = url.map(|url| (url.clone(), Arc::clone(&self.handshakes)));
+        config.dangerous().set_certificate_verifier(Arc::new(Verifier::new(trust, log)));
+        config
+    }
+}
+
+pub(super) fn parsed(chain: &[CertificateDer<'_>]) -> Vec<Certificate> {
+    chain.iter().filter_map(|der| Certificate::from_der(der)).collect()
+}
+
+fn trust(settings: &Settings) -> Result<Trust, Finding> {
+    let (mut roots, mut named) = (RootCertStore::empty(), Vec::new());
+    match &settings.ca_file {
+        Some(file) => {
+            named = files::certificates_in(file)?;
+            roots.add_parsable_certificates(named.iter().cloned());
+        }
+        // Load the system's CAs only if needed: that takes longer than a whole look.
+        None if settings.endpoints.iter().chain(&settings.members).any(is_https) => {
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        }
+        None => {}
+    }
+    Ok(Trust { roots, named })
+}

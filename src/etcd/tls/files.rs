@@ -1,0 +1,97 @@
+//! Reads the files of `--cacert`, `--cert` and `--key`. No message quotes them.
+
+use std::fmt::Display;
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use rustls::crypto::ring;
+use rustls::pki_types::pem::{self, PemObject as _};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SigningKey};
+use x509_parser::parse_x509_certificate;
+
+use super::p521;
+use crate::finding::Finding;
+
+pub(in crate::etcd) const UNSUPPORTED_KEY: &str = "E0445";
+
+const DAMAGED: &str = "its PEM text is damaged";
+
+/// The certificates in a file: at least one.
+pub(super) fn certificates_in(file: &Path) -> Result<Vec<CertificateDer<'static>>, Finding> {
+    let text = read(file)?;
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
+    match found {
+        Ok(found) if !found.is_empty() => Ok(found),
+        Ok(_) if has(&text, "PRIVATE KEY-----") => Err(mixed_up(file, "a key, and no certificate")),
+        Ok(_) => Err(unusable(file, "it has no certificate")),
+        Err(_) => Err(unusable(file, DAMAGED)),
+    }
+}
+
+/// A certificate with its key. rustls would compare the two by webpki, which reads only X.509 version 3.
+pub(in crate::etcd) fn identity(certificate: &Path, key: &Path) -> Result<CertifiedKey, Finding> {
+    let (chain, secret) = (certificates_in(certificate)?, private_key(key)?);
+    let own = chain.first().and_then(|der| parse_x509_certificate(der).ok());
+    let (_, own) = own.ok_or_else(|| unusable(certificate, "its certificate is damaged"))?;
+    if secret.public_key().is_some_and(|public| public.as_ref() != own.public_key().raw) {
+        let files = format!("`{}` and `{}`", certificate.display(), key.display());
+        return Err(Finding::error("E0452", format!("cannot use {files} together"))
+            .detail("the certificate is for another key")
+            .help("name the certificate and the key that belong together"));
+    }
+    Ok(CertifiedKey::new(chain, secret))
+}
+
+fn private_key(file: &Path) -> Result<Arc<dyn SigningKey>, Finding> {
+    let (text, path) = (read(file)?, file.display());
+    // PKCS #8, and OpenSSL's older format.
+    if has(&text, "BEGIN ENCRYPTED PRIVATE KEY") || has(&text, "Proc-Type: 4,ENCRYPTED") {
+        return Err(Finding::error("E0444", format!("the key `{path}` is encrypted")).help(
+            format!("name a copy without a passphrase: `openssl pkey -in {path} -out FILE`"),
+        ));
+    }
+    let der = PrivateKeyDer::from_pem_slice(&text).map_err(|error| match error {
+        pem::Error::NoItemsFound if has(&text, "BEGIN CERTIFICATE") => {
+            mixed_up(file, "a certificate, and no key")
+        }
+        pem::Error::NoItemsFound => unusable(file, "it has no private key"),
+        _ => unusable(file, DAMAGED),
+    })?;
+    if let Ok(key) = ring::sign::any_supported_type(&der) {
+        return Ok(key);
+    }
+    let key = p521::Key::from_der(der.secret_der()).ok_or_else(|| {
+        Finding::error(
+            UNSUPPORTED_KEY,
+            format!("the key `{path}` is of an unsupported kind or size"),
+        )
+        .help("use RSA with 2048 to 4096 bits, ECDSA on P-256, P-384 or P-521, or Ed25519")
+    })?;
+    Ok(Arc::new(key))
+}
+
+fn read(file: &Path) -> Result<Vec<u8>, Finding> {
+    fs::read(file).map_err(|error| unusable(file, error))
+}
+
+fn has(text: &[u8], words: &str) -> bool {
+    String::from_utf8_lossy(text).contains(words)
+}
+
+fn mixed_up(file: &Path, contents: &str) -> Finding {
+    Finding::error("E0450", format!("cannot use `{}`: it has {contents}", file.display()))
+        .help("name the certificate with `--cert`, and its key with `--key`")
+}
+
+fn unusable(file: &Path, error: impl Display) -> Finding {
+    let finding = Finding::error("E0450", format!("cannot use `{}`: {error}", file.display()))
+        .help("name a readable file in PEM format: `-----BEGIN ...`");
+    if file.exists() {
+        return finding;
+    }
+    finding
+        .help("if a topology file names it: the path is relative to that file")
+        .help("if it belongs to a saved plan: apply that in the folder where it was made")
+}

@@ -1,0 +1,120 @@
+//! ECDSA on the curve P-521, which Go has and ring lacks.
+
+use std::sync::LazyLock;
+
+use p521::SecretKey;
+use p521::ecdsa::signature::Signer as _;
+use p521::ecdsa::signature::hazmat::PrehashVerifier as _;
+use p521::ecdsa::{Signature, SigningKey, VerifyingKey};
+use rustls::crypto::{WebPkiSupportedAlgorithms, ring};
+use rustls::pki_types::{
+    AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer,
+    alg_id,
+};
+use rustls::sign::{self, public_key_to_spki};
+use rustls::{SignatureAlgorithm, SignatureScheme};
+use sha2::{Digest as _, Sha256, Sha384, Sha512};
+
+type Algorithm = &'static dyn SignatureVerificationAlgorithm;
+
+/// ring's algorithms, and then those of P-521.
+///
+/// The order matters. TLS 1.3 uses the first algorithm of a scheme. In TLS 1.2 a scheme names only the hash, and
+/// a server takes the first that it can use: that must not be SHA-512, which ring lacks for the other curves.
+pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
+    const SHA256: Algorithm = &Verification::Sha256;
+    const SHA384: Algorithm = &Verification::Sha384;
+    const SHA512: Algorithm = &Verification::Sha512;
+    let of_ring = ring::default_provider().signature_verification_algorithms;
+    let extended = of_ring.mapping.iter().map(|&(scheme, algorithms)| {
+        let more: &[Algorithm] = match scheme {
+            SignatureScheme::ECDSA_NISTP256_SHA256 => &[SHA256],
+            SignatureScheme::ECDSA_NISTP384_SHA384 => &[SHA384],
+            _ => &[],
+        };
+        (scheme, &*[algorithms, more].concat().leak())
+    });
+    let own: (_, &[Algorithm]) = (SCHEME, &[SHA512]);
+    WebPkiSupportedAlgorithms {
+        all: [of_ring.all, &[SHA256, SHA384, SHA512]].concat().leak(),
+        mapping: extended.chain([own]).collect::<Vec<_>>().leak(),
+    }
+});
+
+const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
+
+/// Verifies signatures with this hash. OpenSSL signs certificates with SHA-256 by default, and Go with SHA-512.
+#[derive(Debug)]
+enum Verification {
+    Sha256,
+    Sha384,
+    Sha512,
+}
+
+impl SignatureVerificationAlgorithm for Verification {
+    fn verify_signature(
+        &self,
+        key: &[u8],
+        message: &[u8],
+        signature: &[u8],
+    ) -> Result<(), InvalidSignature> {
+        let key = VerifyingKey::from_sec1_bytes(key).or(Err(InvalidSignature))?;
+        let signature = Signature::from_der(signature).or(Err(InvalidSignature))?;
+        let hash = match self {
+            Self::Sha256 => Sha256::digest(message).to_vec(),
+            Self::Sha384 => Sha384::digest(message).to_vec(),
+            Self::Sha512 => Sha512::digest(message).to_vec(),
+        };
+        key.verify_prehash(&hash, &signature).or(Err(InvalidSignature))
+    }
+
+    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
+        alg_id::ECDSA_P521
+    }
+
+    fn signature_alg_id(&self) -> AlgorithmIdentifier {
+        match self {
+            Self::Sha256 => alg_id::ECDSA_SHA256,
+            Self::Sha384 => alg_id::ECDSA_SHA384,
+            Self::Sha512 => alg_id::ECDSA_SHA512,
+        }
+    }
+}
+
+/// A client's private key.
+#[derive(Clone, Debug)]
+pub(super) struct Key(SigningKey);
+
+impl Key {
+    /// Reads PKCS #8 or SEC 1. `None`: it is no key on this curve.
+    pub(super) fn from_der(der: &[u8]) -> Option<Self> {
+        SecretKey::from_der(der).ok().map(|key| Self(key.into()))
+    }
+}
+
+impl sign::SigningKey for Key {
+    fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn sign::Signer>> {
+        offered.contains(&SCHEME).then(|| -> Box<dyn sign::Signer> { Box::new(self.clone()) })
+    }
+
+    fn public_key(&self) -> Option<SubjectPublicKeyInfoDer<'_>> {
+        let point = self.0.verifying_key().to_sec1_point(false);
+        Some(public_key_to_spki(&alg_id::ECDSA_P521, point))
+    }
+
+    fn algorithm(&self) -> SignatureAlgorithm {
+        SignatureAlgorithm::ECDSA
+    }
+}
+
+impl sign::Signer for Key {
+    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rustls::Error> {
+        let signed: Result<Signature, _> = self.0.try_sign(message);
+        let signature = signed.map_err(|error| rustls::Error::General(error.to_string()))?;
+        Ok(signature.to_der().as_bytes().to_vec())
+    }
+
+    fn scheme(&self) -> SignatureScheme {
+        SCHEME
+    }
+}

@@ -1,0 +1,115 @@
+//! Why a handshake failed: who rejected which certificate, and for what.
+
+use rustls::{AlertDescription as Alert, CertificateError as Reason};
+
+use super::Tls;
+use crate::amount::{date, now, seconds};
+use crate::finding::Finding;
+use crate::url::Url;
+
+impl Tls {
+    /// Explains a failed handshake with a server that speaks TLS.
+    pub(in crate::etcd) fn explain(&self, endpoint: &Url, error: &rustls::Error) -> Finding {
+        match error {
+            rustls::Error::InvalidCertificate(reason) => untrusted(endpoint, reason),
+            rustls::Error::AlertReceived(Alert::InternalError) => {
+                Finding::error("E0446", format!("`{endpoint}` shows no certificate"))
+                    .detail("TLS alert: InternalError; etcd sends it if it cannot load its files")
+                    .help("check that its certificate and key are readable, and belong together")
+            }
+            rustls::Error::AlertReceived(
+                alert @ (Alert::HandshakeFailure | Alert::ProtocolVersion),
+            ) => Finding::error(
+                "E0414",
+                format!("`{endpoint}` has no TLS settings in common with us"),
+            )
+            .detail(format!("TLS alert: {alert:?}"))
+            .help("allow a suite with ECDHE and GCM or ChaCha20 in its --cipher-suites"),
+            rustls::Error::AlertReceived(alert) => {
+                self.not_accepted(endpoint).detail(format!("TLS alert: {alert:?}"))
+            }
+            other => Finding::error("E0414", format!("`{endpoint}`: TLS failed: {other}")),
+        }
+    }
+
+    /// Older servers send one alert for every fault of a client certificate, so look at the certificate.
+    fn not_accepted(&self, endpoint: &Url) -> Finding {
+        let refusal = |problem: &str| Finding::error("E0417", format!("`{endpoint}` {problem}"));
+        let help = "name one that its --trusted-ca-file has signed: `--cert` and `--key`";
+        let Some(own) = self.own.first() else {
+            return refusal("requires a client certificate").help(help);
+        };
+        let (now, finding) = (
+            seconds(&now()).unwrap_or_default(),
+            refusal("does not accept our client certificate"),
+        );
+        if own.expires < now {
+            finding.detail(format!("it expired at {}", date(own.expires))).help("renew it")
+        } else if now < own.begins {
+            let evidence = format!("it is not valid before {}", date(own.begins));
+            finding.detail(evidence).help("wait until then, or check the clock of its CA")
+        } else if !own.is_for_clients {
+            finding
+                .detail("it has an extended key usage without clientAuth")
+                .help("name one that is made for clients: `--cert` and `--key`")
+        } else {
+            finding.detail(format!("it is signed by `{}`", own.issuer.name)).help(help)
+        }
+    }
+}
+
+fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
+    const NAME_THE_CA: &str = "name the CA that signed it: `--cacert`";
+    const RENEW: &str =
+        "renew it on that member; if it should be valid, check this machine's clock";
+    let at =
+        |time: &rustls::pki_types::UnixTime| date(time.as_secs().try_into().unwrap_or(i64::MAX));
+    let cause = match reason {
+        Reason::Other(other) => other.0.downcast_ref(),
+        _ => None,
+    };
+    let (problem, help) = match (reason, cause) {
+        (Reason::UnknownIssuer, _) => ("is signed by an unknown authority", NAME_THE_CA),
+        (Reason::BadSignature, _) => ("has a signature that does not match the key", NAME_THE_CA),
+        (
+            Reason::ExpiredContext { .. } | Reason::NotValidYetContext { .. } | Reason::Expired,
+            _,
+        ) => ("is not valid now", RENEW),
+        (Reason::NotValidForName | Reason::NotValidForNameContext { .. }, _) => (
+            "is for another name",
+            "use a name or address that the certificate has, or add this one to it",
+        ),
+        (Reason::InvalidPurpose | Reason::InvalidPurposeContext { .. }, _) => {
+            ("is not for servers", "issue one with serverAuth in its extended key usage")
+        }
+        (
+            Reason::UnsupportedSignatureAlgorithmContext { .. }
+            | Reason::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+            _,
+        ) => ("is signed with an unsupported algorithm", "have it signed with SHA-256 or SHA-384"),
+        (_, Some(webpki::Error::CaUsedAsEndEntity)) => (
+            "is marked as a CA, and is not in the CA file",
+            "name this very certificate with `--cacert`, or issue one with `CA:FALSE`",
+        ),
+        (_, Some(webpki::Error::UnsupportedCertVersion)) => (
+            "is of X.509 version 1, and so has no names",
+            "issue one with subject alternative names",
+        ),
+        _ => ("is not accepted", "issue a new one for that member"),
+    };
+    let evidence = match reason {
+        Reason::ExpiredContext { not_after, .. } => format!("it expired at {}", at(not_after)),
+        Reason::NotValidYetContext { not_before, .. } => {
+            format!("it is not valid before {}", at(not_before))
+        }
+        // These list every supported algorithm, byte by byte.
+        Reason::UnsupportedSignatureAlgorithmContext { .. }
+        | Reason::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            "SHA-1 is not supported, nor is SHA-512 with a key on P-256 or P-384".to_owned()
+        }
+        _ => reason.to_string(),
+    };
+    Finding::error("E0414", format!("`{endpoint}`: the server's certificate {problem}"))
+        .detail(evidence)
+        .help(help)
+}

@@ -1,0 +1,42 @@
+//! The certificates in a cluster's status, for programs.
+
+use serde::Serialize;
+
+use crate::amount::{date, seconds};
+use crate::certificates::Kind;
+use crate::member::{MemberId, Name};
+use crate::report::Status;
+use crate::text::Text;
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct CertificateStatus<'s> {
+    pub kind: Kind,
+    #[serde(rename = "memberID")]
+    pub member_id: Option<MemberId>,
+    pub member: Option<&'s Name>,
+    pub source: &'s Text,
+    pub subject: &'s Text,
+    expires_at: String,
+    days_left: Option<i64>,
+    /// In seconds since 1970.
+    #[serde(skip)]
+    pub expires: i64,
+}
+
+impl Status {
+    pub(super) fn listed_certificates(&self) -> Vec<CertificateStatus<'_>> {
+        let now = seconds(&self.live.observed_at);
+        let all = self.certificates.in_use.iter().map(|it| CertificateStatus {
+            kind: it.kind,
+            member_id: it.member_id,
+            member: it.member_id.and_then(|id| self.live.member(id)?.name.as_ref()),
+            source: &it.validity.source,
+            subject: &it.validity.subject,
+            expires_at: date(it.validity.expires),
+            days_left: now.map(|now| it.validity.days_left(now)),
+            expires: it.validity.expires,
+        });
+        all.collect()
+    }
+}
