@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::finding::Finding;
 use crate::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::observation::{Disturbance, LiveMember, Machine, Observation};
-use crate::safety::unreachable_version;
+use crate::safety::{goes_back, unreachable_version};
 use crate::spelling::nearest;
 use crate::topology::{DataPolicy, MemberSpec, Topology};
 use crate::url::Url;
@@ -104,7 +104,8 @@ pub fn between(
             _ => live.machine_at(old, &wanted.peer_urls, &wanted.client_urls),
         };
         let (kind, reason) = difference(wanted, old, topology, machine, asked);
-        refusals.extend(refuse(wanted, old, kind, topology, machine));
+        let refusal = refuse(wanted, old, kind, machine);
+        refusals.extend(refusal.or_else(|| refuse_version(wanted, old, topology, live)));
         changes.push(change(kind, reason, Some(wanted), Some(old)));
         // If the new member has already joined, the old one with the same name only needs removing.
         let replaced = surplus.extract_if(.., |other| other.name.as_ref() == Some(&wanted.name));
@@ -190,7 +191,6 @@ fn refuse(
     wanted: &MemberSpec,
     live: &LiveMember,
     kind: ChangeKind,
-    topology: &Topology,
     machine: Machine,
 ) -> Option<Finding> {
     let name = &wanted.name;
@@ -212,12 +212,22 @@ fn refuse(
         .help(format!("to give up its data, and let the leader send it: `--replace {name}`"))
         .into();
     }
-    if wanted.protect && kind.removes() {
+    (wanted.protect && kind.removes()).then(|| {
         let message = format!("{name} is protected, and a new member would take its place");
         let help = format!("keep {name} as it is, or delete `protect: true` from it");
-        return Some(Finding::refusal("E0207", message).help(help));
-    }
-    unreachable_version(name, live.version?, topology.cluster.version?)
+        Finding::refusal("E0207", message).help(help)
+    })
+}
+
+fn refuse_version(
+    wanted: &MemberSpec,
+    old: &LiveMember,
+    topology: &Topology,
+    live: &Observation,
+) -> Option<Finding> {
+    let (from, to) = (old.version?, topology.cluster.version?);
+    let is_back = live.version.is_some_and(|cluster| goes_back(cluster, from, to));
+    unreachable_version(&wanted.name, from, to).filter(|_| !is_back)
 }
 
 /// Refuses a new member whose peer URL is another member's address under a different host name.

@@ -20,6 +20,7 @@ mod maintenance;
 mod metrics;
 mod obstacle;
 mod tls;
+mod upgrade;
 mod v2;
 
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use etcd_client::proto::PbMember;
 use etcd_client::{Client, Error};
 use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
@@ -67,6 +69,8 @@ struct Known {
     /// The member endpoints from the last look: first the leader, which renews a lease without forwarding the
     /// request, then the healthy members.
     endpoints: Vec<Url>,
+    /// The members of the last look.
+    members: Vec<PbMember>,
     /// What the members said about their databases in the last look.
     databases: Databases,
     /// Members that we removed, and their endpoints. A removed member panics if it gets a status request

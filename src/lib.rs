@@ -46,6 +46,7 @@
 //! | [`safety`] [`model`] | the rule book, and the cluster as it judges it |
 //! | [`recording`] [`intent`] [`comparison`] [`databases`] | evidence beside an observation: what an apply began, whose data differs, how full it is |
 //! | `certificates` | when the certificates expire that handshakes and local files show |
+//! | `features` | what an upgrade depends on: authentication, the v2 API |
 //! | `v2` | whether a cluster has keys of the v2 API, which backups lack |
 //! | `hosts` `secret` | what was seen on the hosts, and the values that stay out of every document |
 //! | `settings` | etcd's settings on a host: read and edited in units, files and manifests |
@@ -97,6 +98,7 @@ pub mod comparison;
 pub mod databases;
 pub mod diff;
 pub mod etcd;
+mod features;
 pub mod finding;
 mod format1;
 mod hosts;

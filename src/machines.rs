@@ -31,6 +31,7 @@ pub mod script;
 mod ssh;
 mod transfer;
 mod unpack;
+mod upgrade;
 mod upload;
 mod wanted;
 

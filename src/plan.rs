@@ -17,6 +17,7 @@ pub mod recipe;
 mod rest;
 pub mod saved;
 pub(crate) mod settings;
+mod upgrade;
 #[doc(hidden)]
 pub mod upkeep;
 mod warnings;

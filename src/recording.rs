@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::certificates::Certificates;
 use crate::comparison::Comparison;
 use crate::databases::Databases;
+use crate::features::Features;
 use crate::finding::Finding;
 use crate::hosts::Hosts;
 use crate::intent::Intent;
@@ -51,6 +52,9 @@ pub struct Evidence {
     /// What `--check-hosts` has seen on the hosts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hosts: Option<Hosts>,
+    /// What an upgrade to the file's version depends on.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) features: Features,
 }
 
 impl Recording {

@@ -29,6 +29,7 @@ pub use disturbances::{troubles, unfinished_apply};
 pub use divergence::Trust;
 pub(crate) use maintenance::assess_databases;
 pub use quorum::missed_floor;
+pub(crate) use versions::goes_back;
 pub use versions::unreachable_version;
 
 /// What the operator allows.
@@ -86,6 +87,7 @@ const RULES: &[fn(&Case<'_>) -> Option<Finding>] = &[
     addresses::learners_keep_their_urls,
     addresses::certificates_come_first,
     versions::versions_fit_together,
+    versions::restart_fits_the_cluster,
     data::nobody_starts_without_data,
     data::data_is_used_once,
     data::only_data_of_nobody_is_cleared,

@@ -18,6 +18,7 @@ mod place;
 mod pod;
 mod program;
 mod quoting;
+mod removed;
 mod service;
 mod shell;
 mod specifiers;
@@ -47,6 +48,7 @@ pub(crate) use key::Key;
 pub(crate) use mount::Mount;
 pub(crate) use place::{Place, Syntax};
 pub(crate) use pod::Pod;
+pub(crate) use removed::Removed;
 pub(crate) use service::{Manager, Service};
 
 /// The most changes that one write may take. Each removes at most one of a setting's definitions.

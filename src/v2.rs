@@ -1,6 +1,7 @@
 //! Whether clients keep keys in etcd's v2 API. Those keys are in the log and the raft snapshots, but not in
 //! the database, so no backup has them and no restore keeps them.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::finding::Finding;
@@ -14,7 +15,7 @@ use crate::version::Version;
 pub(crate) const WITHOUT_V2: Version = Version::new(3, 6, 0);
 
 /// What a disk or a member shows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum V2Keys {
     Present,

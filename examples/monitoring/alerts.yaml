@@ -20,10 +20,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer: start or replace it"
       - alert: EtcdStaysLearner
-        expr: etcd_server_is_learner == 1
+        # Before 3.6, etcd's own metric stays 0 on a learner that joined by a snapshot. The second one is from
+        # `etcdplan status --format prometheus`.
+        expr: etcd_server_is_learner == 1 or etcdplan_member_is_learner == 1
         for: 1h
         annotations:
-          summary: "{{ $labels.instance }} still does not vote: was an apply interrupted?"
+          summary: "{{ or $labels.name $labels.instance }} still does not vote: was an apply interrupted?"
       - alert: EtcdDatabaseNearQuota
         expr: etcd_mvcc_db_total_size_in_bytes > 0.8 * etcd_server_quota_backend_bytes
         for: 10m

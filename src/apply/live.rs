@@ -4,6 +4,7 @@ mod certificates;
 mod moves;
 mod record;
 mod strangers;
+mod upgrade;
 mod upkeep;
 
 use std::collections::BTreeSet;
@@ -24,7 +25,7 @@ use crate::etcd::{Attempt, Cluster, Lock, lock_holder, lock_machine};
 use crate::finding::{Finding, Severity};
 use crate::journal::{Fact, Journal};
 use crate::machines::{CopyProgress, Job, Machines};
-use crate::member::{Health, Name};
+use crate::member::{Health, MemberId, Name};
 use crate::model::{ClusterModel, evidence};
 use crate::observation::{Disturbance, LiveMember};
 use crate::plan::Plan;
@@ -123,6 +124,7 @@ pub(crate) async fn perform_document(
         record: Record::Unread,
         lock_wanted_at: Duration::ZERO,
         begun_moves: BTreeSet::new(),
+        prepared: BTreeSet::new(),
     };
     live.read_outage().await?;
     let end = apply_document(document, options, &mut live).await;
@@ -155,6 +157,8 @@ struct Live<'a, O> {
     record: Record,
     /// The members that move, and on which this run has begun to act.
     begun_moves: BTreeSet<Name>,
+    /// The members whose logs are ready for the newer etcd.
+    prepared: BTreeSet<MemberId>,
 }
 
 impl<O: Operator + Send> World for Live<'_, O> {
@@ -211,6 +215,7 @@ impl<O: Operator + Send> World for Live<'_, O> {
     async fn pause(&mut self, before: &Action) -> Result<bool, Finding> {
         Ok(self.operator.pause(before).await?
             || self.copy_ahead(before).await?
+            || Box::pin(self.prepare_upgrade(before)).await?
             || self.verify_first(before).await)
     }
 

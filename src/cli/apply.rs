@@ -84,7 +84,9 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         console.report(&plan.check_safe_now()?);
         let options = options(args, &plan)?;
         let left = steps_left(&plan, &cluster).await;
-        let mut warnings = machines.check_approved(&left, plan.settings()).await?;
+        let checked = machines.check_approved(&left, plan.settings()).await;
+        machines.take_news().into_iter().for_each(|line| console.note(line));
+        let mut warnings = checked?;
         if args.plan.is_some() {
             warnings.extend(check_certificates(&plan, &cluster).await?);
         }

@@ -17,6 +17,7 @@ use crate::cli::console::Console;
 use crate::cli::file::Wanted;
 use crate::cli::{Exit, block_on, file, hosts};
 use crate::etcd::Cluster;
+use crate::features::Features;
 use crate::finding::{Finding, Severity, code};
 use crate::hosts::Hosts;
 use crate::member::Health;
@@ -88,6 +89,10 @@ pub(super) async fn look_for(
         removed_corrupt: cluster.removed_corrupt(&live).await,
         intent: cluster.intent(&live).await?,
         hosts: None,
+        features: match wanted.and_then(|wanted| wanted.topology.cluster.version) {
+            Some(version) => cluster.features(&live, version).await,
+            None => Features::default(),
+        },
     };
     let entries = wanted.iter().flat_map(|wanted| &wanted.topology.members);
     let entries = entries.flat_map(|member| [&member.peer_urls, &member.client_urls]);

@@ -273,6 +273,7 @@ fn build(wanted: &Wanted, live: &Recording, requests: &Requests, flags: HostFlag
         }),
     };
     let plan = plan.with_certificates(live);
+    let plan = plan.with_upgrade(live.evidence.features);
     let Some(sites) = live.evidence.hosts.clone() else { return plan };
     let review = review(&plan.rest(&live.live), &sites, None);
     let plan = plan.with_hosts(HostSection { sites, settings: review.settings }, review.findings);

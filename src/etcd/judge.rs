@@ -57,6 +57,12 @@ pub(super) fn undecided(answers: &Answers) -> Vec<PbMember> {
     evidence.listed.iter().filter(is_open).map(|member| (*member).clone()).collect()
 }
 
+/// How many members have no name in any list.
+pub(super) fn nameless(answers: &Answers) -> usize {
+    let evidence = cluster(answers).ok().and_then(|cluster| Evidence::new(answers, cluster));
+    evidence.iter().flat_map(|it| &it.listed).filter(|member| member.name.is_empty()).count()
+}
+
 /// Selects the target cluster by id, or else by endpoints. Another cluster may run at a new member's URL.
 fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
     let mut all: BTreeMap<ClusterId, Vec<&str>> = BTreeMap::new();
@@ -166,7 +172,9 @@ impl<'a> Evidence<'a> {
         let lists = ours().filter(|(_, answer)| !answer.members.is_empty());
         let (_, best) =
             lists.max_by_key(|(_, answer)| (answer.reads, answer.status.raft_applied_index))?;
-        let listed = by_id(&best.members);
+        let all: Vec<_> = ours().map(|(_, answer)| answer).collect();
+        let listed = by_id(&best.members).into_iter();
+        let listed: Vec<_> = listed.map(|it| as_published(it, &all, &answers.earlier)).collect();
         // Ignore answers from removed members.
         let is_listed = |it: &Answer| listed.iter().any(|member| member.id == it.from.member_id);
         let mut answered: Vec<_> = ours().filter(|(_, it)| is_listed(it)).collect();
@@ -407,6 +415,26 @@ impl<'a> Evidence<'a> {
 fn quota(answer: &Answer) -> Option<Size> {
     let in_status = u64::try_from(answer.status.db_size_quota).ok().filter(|bytes| *bytes > 0);
     answer.metrics.as_ref().map_or(in_status.map(Size), Metrics::quota)
+}
+
+/// A member with the name and client URLs that it has published.
+///
+/// 3.6 reads the members from the database, where 3.5 has not always written these. Until a member starts with
+/// 3.6 too, others may list it with none, or with old ones. Its own list is right.
+fn as_published<'a>(
+    member: &'a PbMember,
+    answers: &[&'a Answer],
+    earlier: &'a [PbMember],
+) -> &'a PbMember {
+    let own = answers.iter().filter(|it| it.reads && it.from.member_id == member.id);
+    let others = answers.iter().flat_map(|it| &it.members);
+    let mut entries = own.flat_map(|it| &it.members).chain([member]).chain(others).chain(earlier);
+    entries.find(|it| membership(it) == membership(member) && !it.name.is_empty()).unwrap_or(member)
+}
+
+/// What raft has agreed on about a member.
+fn membership(member: &PbMember) -> (u64, &[String], bool) {
+    (member.id, &member.peer_ur_ls, member.is_learner)
 }
 
 fn advertises(member: &PbMember, url: &Url) -> bool {

@@ -20,6 +20,7 @@ use crate::finding::Finding;
 use crate::member::{ClusterId, Health, MemberId, Role};
 use crate::observation::{LastApply, LiveMember, Observation};
 use crate::url::{Url, Urls};
+use crate::version::Version;
 
 /// How long a member may take to answer: ten times the slowest round trip around the earth, and
 /// etcd's default election timeout, after which its peers give up on a member as well.
@@ -40,6 +41,8 @@ pub(super) struct Answers {
     pub(super) clients: BTreeMap<Url, Result<Answer, Obstacle>>,
     /// The peer URLs that accept connections. Only members that need more evidence are probed.
     pub(super) open_ports: BTreeSet<Url>,
+    /// The members of the last look, for names that no list has any more.
+    pub(super) earlier: Vec<PbMember>,
 }
 
 /// One member's answer.
@@ -95,17 +98,14 @@ impl Cluster {
             clients = self.ask_all(places).await;
         }
         let (cluster, endpoints) = (*cluster, endpoints.clone());
-        let mut answers = Answers { cluster, endpoints, clients, ..Answers::default() };
-        let undecided = self.undecided(&answers);
-        let urls = |urls: fn(&PbMember) -> &Vec<String>| -> BTreeSet<Url> {
-            undecided.iter().flat_map(urls).map(|url| Url::observed(url)).collect()
-        };
-        let mut clients = urls(|member| &member.client_ur_ls);
-        clients.retain(|url| !answers.clients.contains_key(url));
-        let peers = urls(|member| &member.peer_ur_ls);
-        let (clients, open_ports) = join(self.ask_all(clients), open_ports(peers)).await;
-        answers.clients.extend(clients);
-        answers.open_ports = open_ports;
+        let earlier = self.known().members.clone();
+        let mut answers = Answers { cluster, endpoints, clients, earlier, ..Answers::default() };
+        let nameless = judge::nameless(&answers);
+        self.ask_undecided(&mut answers).await;
+        // Their lists may have the name and client URLs that the first ones lacked.
+        if judge::nameless(&answers) < nameless {
+            self.ask_undecided(&mut answers).await;
+        }
         let seen = judge::judge(&answers);
         self.remember(&answers, seen.as_ref().ok());
         seen.map(|seen| Observation { observed_at, ..seen })
@@ -121,6 +121,19 @@ impl Cluster {
     /// The cluster of the process at a peer URL. `None`: nothing answers, or it wants a peer's certificate.
     pub(crate) async fn cluster_at_peer_url(&self, url: &Url) -> Option<ClusterId> {
         self.connector.header(url, "/members", "x-etcd-cluster-id").await?.parse().ok()
+    }
+
+    async fn ask_undecided(&self, answers: &mut Answers) {
+        let undecided = self.undecided(answers);
+        let urls = |urls: fn(&PbMember) -> &Vec<String>| -> BTreeSet<Url> {
+            undecided.iter().flat_map(urls).map(|url| Url::observed(url)).collect()
+        };
+        let mut clients = urls(|member| &member.client_ur_ls);
+        clients.retain(|url| !answers.clients.contains_key(url));
+        let peers = urls(|member| &member.peer_ur_ls);
+        let (clients, open_ports) = join(self.ask_all(clients), open_ports(peers)).await;
+        answers.clients.extend(clients);
+        answers.open_ports = open_ports;
     }
 
     /// The members that need more evidence, except removed ones, which a lagging member may still list.
@@ -145,6 +158,7 @@ impl Cluster {
         if let Some(seen) = seen {
             let mut members: Vec<_> = seen.members.iter().collect();
             members.sort_by_key(|it| (Some(it.id) != seen.leader, it.health != Health::Healthy));
+            known.members = seen.members.iter().map(listed).collect();
             known.endpoints = members.into_iter().flat_map(endpoints).collect();
             // A removal that was not answered has not happened if the cluster still lists the member.
             known.removed.retain(|id, _| seen.leader.is_none() || seen.member(*id).is_none());
@@ -183,7 +197,7 @@ impl Cluster {
                 Some(status) => {
                     // The page is now the only source of this member's raft index, so do not cache it.
                     self.known().pages.remove(endpoint);
-                    (self.ask_voter(endpoint, &status).await, status)
+                    self.ask_by_page(endpoint, status).await
                 }
                 None => return Err(self.explain(endpoint, &error).await),
             },
@@ -236,6 +250,22 @@ impl Cluster {
         let read = self.read(endpoint, has_leader).await;
         let list = async |mut client: Client| client.member_list().await;
         Some(VoterAnswer { read, list: self.ask(endpoint, LIMIT, list).await })
+    }
+
+    /// [`Self::ask_voter`], for a status from the metrics. Before 3.6 they miss a change of role that came with a
+    /// snapshot, so the member's answer decides.
+    async fn ask_by_page(
+        &self,
+        endpoint: &Url,
+        mut status: PbStatusResponse,
+    ) -> (Option<VoterAnswer>, PbStatusResponse) {
+        status.is_learner &=
+            status.version.parse().is_ok_and(|it: Version| it >= Version::new(3, 6, 0));
+        let mut told = self.ask_voter(endpoint, &status).await;
+        let is_refused = |error: &Error| words(error).contains("not supported for learner");
+        told.take_if(|told| told.list.as_ref().is_err_and(is_refused));
+        status.is_learner = told.is_none();
+        (told, status)
     }
 
     /// Builds a status from the pages that need no login, if the user lacks permission for `Status`.

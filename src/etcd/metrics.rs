@@ -18,11 +18,12 @@ use crate::url::Url;
 use crate::version::Version;
 
 /// The prefixes of the series that are kept. The page has about 2,000 other lines.
-const WANTED: [&str; 10] = [
+const WANTED: [&str; 11] = [
     "etcd_cluster_version",
     "etcd_debugging_mvcc_compact_revision",
     "etcd_debugging_mvcc_current_revision",
     "etcd_debugging_mvcc_keys_total",
+    "etcd_debugging_snap_save_total_duration_seconds_count",
     "etcd_disk_defrag_inflight",
     "etcd_mvcc_db_total_size_in_",
     "etcd_network_active_peers",
@@ -133,7 +134,13 @@ impl Metrics {
         active.any(|(series, _)| GAUGES.iter().any(|gauge| series.starts_with(gauge)))
     }
 
-    /// Most fields of `Status`, which etcd 3.5.28 to 3.5.31 and 3.6.9 to 3.6.11 restrict to the role `root`.
+    /// How many raft snapshots the process has written.
+    pub(super) fn raft_snapshots(&self) -> Option<u64> {
+        self.number("etcd_debugging_snap_save_total_duration_seconds_count")
+    }
+
+    /// Most fields of `Status`, which needs the role `root` in 3.4 from 3.4.42, in 3.5.28 to 3.5.31, and in
+    /// 3.6.0 to 3.6.11.
     /// A follower's metrics do not name its leader.
     pub(super) fn status(&self) -> Option<PbStatusResponse> {
         let is_set = |name| self.number(name).map(|value| value == 1);

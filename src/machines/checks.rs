@@ -43,7 +43,7 @@ type Check = fn(&Start<'_>) -> Vec<Finding>;
 /// Without these, the other checks would only repeat the cause in other words.
 const FIRST: [Check; 2] = [supervisor::can_start, settings::are_understood];
 
-const INSTALLATION: [Check; 12] = [
+const INSTALLATION: [Check; 13] = [
     settings::allow_a_start,
     settings::timers_fit,
     settings::may_be_written,
@@ -52,6 +52,7 @@ const INSTALLATION: [Check; 12] = [
     data::is_accessible,
     program::image_is_there,
     program::takes_its_flags,
+    program::has_its_settings,
     certificates::are_configured,
     certificates::are_mounted,
     network::can_listen,

@@ -37,10 +37,13 @@ impl Machines {
             return self.check_without_ssh(plan).await;
         };
         let review = review(plan, &gathered.hosts, approved);
-        let findings =
+        let mut findings =
             if approved.is_some() { review.findings.clone() } else { review.with_diffs() };
         self.approved = Some(approved.map_or(review.settings, <[_]>::to_vec));
         self.gathered = gathered;
+        // This brings a program to the hosts, which a refused plan does not need.
+        findings = permit(findings)?;
+        findings.extend(self.check_v2_keys(plan).await);
         permit(findings)
     }
 
@@ -67,6 +70,7 @@ impl Machines {
         let looks = join_all(dead.map(|job| self.check_data(job))).await;
         let forced = join_all(jobs.iter().map(|job| self.check_not_forced(job))).await;
         findings.extend(looks.into_iter().chain(forced).filter_map(Result::err));
+        findings.extend(self.check_v2_keys(plan).await);
         permit(findings)
     }
 

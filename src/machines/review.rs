@@ -317,3 +317,5 @@ mod settings_tests;
 mod tests;
 #[cfg(test)]
 mod trust_tests;
+#[cfg(test)]
+mod upgrade_tests;

@@ -45,7 +45,7 @@ impl Script {
         Self::assemble(&Recipe::of_transfer(job, host, main), job, host)
     }
 
-    /// A read-only script that searches this machine for `force-new-cluster`.
+    /// A read-only script that searches this machine for `force-new-cluster`, and checks the version of etcd.
     pub(super) fn check_not_forced(job: &Job, host: &Host) -> Self {
         Self::assemble(&Recipe::check_not_forced(), job, host)
     }

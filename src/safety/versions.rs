@@ -23,11 +23,40 @@ pub(super) fn versions_fit_together(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
+/// The cluster version rises once the last member is upgraded. From then on, the old etcd exits with `invalid
+/// downgrade`. Before that, no member may skip ahead. This also covers members whose version is unknown.
+pub(super) fn restart_fits_the_cluster(case: &Case<'_>) -> Option<Finding> {
+    let Kind::Host(HostTask::Restart { version: Some(to), .. }) = case.action.kind else {
+        return None;
+    };
+    // A new cluster reports 3.0 for a few seconds.
+    let cluster = case.cluster.version.filter(|cluster| *cluster > v(0, 0))?;
+    when(to.is_minor_before(cluster) || !cluster.is_beside(to))?;
+    let Version { major, minor, .. } = cluster;
+    let message =
+        format!("{} cannot start with etcd {to}: the cluster runs as {major}.{minor}", case.member);
+    Finding::refusal("E0213", message)
+        .help(format!(
+            "write a release of {major}.{minor} as `cluster.version`, and apply that first"
+        ))
+        .into()
+}
+
+/// Whether a member returns to the minor version that the cluster still runs as.
+pub(crate) fn goes_back(cluster: Version, live: Version, wanted: Version) -> bool {
+    (cluster.major, cluster.minor) == (wanted.major, wanted.minor) && live.is_beside(wanted)
+}
+
 /// What keeps a member from being restarted with another version.
 pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Option<Finding> {
     if wanted.is_minor_before(live) {
         let message = format!("{name} runs etcd {live}: a restart cannot downgrade it to {wanted}");
-        return Some(Finding::refusal("E0209", message).help(format!("write {live}")));
+        return Finding::refusal("E0209", message)
+            .detail(
+                "going back is possible only while another member still runs that minor version",
+            )
+            .help(format!("write {live}"))
+            .into();
     }
     when(!live.is_beside(wanted))?;
     let (major, next) = (live.major, live.minor + 1);
@@ -101,6 +130,12 @@ const KNOWN_BUGS: &[KnownBug] = &[
         versions: &[v(5, 0)..v(5, 6)],
         what: "members can come to hold different data after a crash",
         source: "etcd issues 13766 and 13908",
+    },
+    KnownBug {
+        is_met_by: |case| case.adds(),
+        versions: &[v(4, 20)..v(4, 22), v(5, 5)..v(5, 6)],
+        what: "with authentication, a member that joins by a snapshot denies writes that the others apply",
+        source: "etcd pull requests 14648 and 14649",
     },
     KnownBug {
         is_met_by: |case| case.adds(),

@@ -83,6 +83,7 @@ pub(crate) fn inputs<'a>(live: &str, wanted: &'a str) -> Inputs<'a> {
             "free-space" => upkeep = Some(Request::FreeSpace),
             // The remaining flags stand for topology settings or observed values.
             "version" => topology.cluster.version = Some(value.parse().unwrap()),
+            "runs-as" => live.version = Some(value.parse().unwrap()),
             "backup" => topology.policy.backup_dir = Some("backups".into()),
             "ssh" => topology.driver.kind = DriverKind::Ssh,
             "exec" => topology.driver.kind = DriverKind::Exec,

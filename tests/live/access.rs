@@ -15,11 +15,11 @@ use crate::{PATIENCE, connect, log_in, name, notation, settings, until};
 
 const HEALTHY: &str = "voters=(m1 m2 m3)";
 
-/// Since 3.5.28 and 3.6.9, a look requires authentication.
+/// Since 3.4.42, 3.5.28 and 3.6.9, a look requires authentication.
 fn only_users_look(program: &Program) -> bool {
     let version: Version = program.version.parse().unwrap();
     match version.minor {
-        ..=4 => false,
+        ..=4 => version.patch >= 42,
         5 => version.patch >= 28,
         6 => version.patch >= 9,
         _ => true,
@@ -53,6 +53,22 @@ async fn attempts(servers: &Servers, settings: Settings) -> [String; 4] {
     let backup = cluster.backup(&live, &folder.path().join("backup.db")).await;
     let backup = backup.map_or_else(|finding| finding.code.to_string(), |_| String::new());
     [String::new(), lock, call, backup]
+}
+
+/// Before 3.6, the metrics of such a learner say that it votes.
+#[tokio::test]
+async fn a_reader_sees_a_learner_that_joined_by_a_snapshot() {
+    for program in Program::all() {
+        let mut servers = Servers::start(&program, 1, None, &["--snapshot-count", "1"]);
+        servers.etcdctl(&["member", "add", "m2", "--learner", "--peer-urls", &servers.peer_url(2)]);
+        servers.enable_users();
+        // A restart drops the log before the last snapshot.
+        servers.restart(1);
+        let cluster = Cluster::new(log_in("plain", settings(&servers))).unwrap();
+        crate::first_answer(&cluster).await;
+        servers.join();
+        until(&cluster, "voters=(m1) learners=(m2)").await;
+    }
 }
 
 #[tokio::test]

@@ -37,6 +37,7 @@ mod released;
 mod runs;
 mod soak;
 mod status;
+mod upgrades;
 mod upkeep;
 mod writers;
 

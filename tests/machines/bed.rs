@@ -2,6 +2,7 @@
 //!
 //! The functions work on the bed that `HOSTS` names, so each bed has a test process of its own.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,8 +27,14 @@ pub(crate) struct Bed {
 impl Bed {
     /// Boots five hosts in a folder of this name. The first three form a cluster.
     pub(crate) fn boot(name: &str, layout: &str) -> Self {
+        Self::boot_with(name, layout, None)
+    }
+
+    /// The same with the etcd in this folder.
+    pub(crate) fn boot_with(name: &str, layout: &str, etcd: Option<&Path>) -> Self {
         let bed = Self { folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(name) };
-        succeed(script("layout", &bed.folder).args(["up", layout]));
+        let etcd = etcd.map(|folder| ("ETCDPLAN_TEST_ETCD", folder));
+        succeed(script("layout", &bed.folder).args(["up", layout]).envs(etcd));
         bed
     }
 
@@ -73,6 +80,12 @@ pub(crate) fn folder() -> PathBuf {
 /// Runs a shell command on a host as root, and returns what it prints.
 pub(crate) fn run(i: usize, command: &str) -> String {
     hosts(&["in", &i.to_string(), "sh", "-c", command])
+}
+
+/// Like [`run`], with a file of this machine as standard input.
+pub(crate) fn run_with_input(i: usize, command: &str, input: &Path) {
+    let arguments = ["in", &i.to_string(), "sh", "-c", command];
+    succeed(script("hosts", &folder()).args(arguments).stdin(File::open(input).unwrap()));
 }
 
 /// Writes a file on a host. An existing file keeps its owner and mode.

@@ -32,6 +32,7 @@ mod refusals;
 mod settings;
 mod stories;
 mod supervisors;
+mod upgrades;
 mod writers;
 
 use std::env;
@@ -97,6 +98,12 @@ const STORIES: &[Story] = &[
         run: certificates::run,
         by_default: &[],
         by_name: &[DEBIAN, KUBESPRAY],
+    },
+    Story {
+        name: "upgrades",
+        run: upgrades::run,
+        by_default: &[],
+        by_name: &[HARD_WAY, DEBIAN, CONFIG_FILE],
     },
     Story { name: "pods", run: pods::run, by_default: &[], by_name: &[STATIC_PODS] },
     Story { name: "apiserver", run: apiserver::run, by_default: &[], by_name: &[STATIC_PODS] },
@@ -193,7 +200,11 @@ fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
     if name.starts_with("ansible::") {
         ansible::install();
     }
-    let bed = Bed::boot(&folder, layout.name);
+    let bed = if name.starts_with("upgrades::") {
+        Bed::boot_with(&folder, layout.name, Some(&upgrades::first_etcd()))
+    } else {
+        Bed::boot(&folder, layout.name)
+    };
     let mut inside = bed.enter();
     if !shows_output {
         inside.stdout(file.try_clone()?).stderr(file);

@@ -23,11 +23,21 @@ impl Program {
         if programs.is_empty() { vec![Self::newest()] } else { programs }
     }
 
+    /// The newest etcd of `tests/servers/get --all` whose version begins like this.
+    pub fn release(prefix: &str) -> Self {
+        Self::get(&["--all"], prefix)
+    }
+
     fn newest() -> Self {
+        Self::get(&[], "")
+    }
+
+    fn get(arguments: &[&str], prefix: &str) -> Self {
         let get = Path::new(env!("CARGO_MANIFEST_DIR")).join("../servers/get");
-        let got = Command::new(get).output().unwrap();
+        let got = Command::new(get).args(arguments).output().unwrap();
         let lines = String::from_utf8(got.stdout).unwrap();
-        let newest = lines.lines().last().and_then(|line| line.split_once(' '));
+        let newest = lines.lines().rfind(|line| line.starts_with(prefix));
+        let newest = newest.and_then(|line| line.split_once(' '));
         Self::new(newest.expect("tests/servers/get finds an etcd").1.into())
     }
 

@@ -20,6 +20,25 @@ fn a_leader_that_was_removed_does_not_lead() {
     assert_eq!(judge(&answers).unwrap().leader, None);
 }
 
+#[test]
+fn a_name_comes_from_whoever_knows_it() {
+    let forget = |answer: &mut Answer| {
+        answer.members[2].name.clear();
+        answer.members[2].client_ur_ls.clear();
+        answer.status.raft_applied_index += 1;
+    };
+    let mut answers = healthy();
+    answers.earlier.clone_from(&one(&mut answers.clone(), 1).members);
+    forget(one(&mut answers, 1));
+    one(&mut answers, 2).members[2].name = "its-old-name".into();
+    assert_eq!(judged(&answers), "voters=(m1* m2 m3)");
+    assert!(judge(&answers).unwrap().disturbances.is_empty());
+
+    forget(one(&mut answers, 2));
+    gone(&mut answers, 3, Presence::Refused, &[1, 2]);
+    assert_eq!(judged(&answers), "voters=(m1* m2 m3!)");
+}
+
 /// A description, a change to the answers, and the expected cluster.
 type Story = (&'static str, fn(&mut Answers), &'static str);
 
@@ -63,7 +82,7 @@ fn healthy() -> Answers {
         cluster: None,
         endpoints: [1, 2, 3].map(url).into_iter().collect(),
         clients: [1, 2, 3].map(|id| (url(id), Ok(answer(id)))).into(),
-        open_ports: BTreeSet::new(),
+        ..Answers::default()
     }
 }
 

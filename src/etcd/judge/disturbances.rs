@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Answer, Evidence, Following, answered, by_id, names};
+use super::{Answer, Evidence, Following, answered, by_id, membership, names};
 use crate::etcd::alarms::named_member;
 use crate::member::{Health, MemberId};
 use crate::observation::{Disturbance, Observation};
@@ -81,7 +81,7 @@ impl Evidence<'_> {
         let mut lists: BTreeMap<Vec<_>, Listing> = BTreeMap::new();
         for (url, answer) in self.lists(seen) {
             let members = by_id(&answer.members);
-            let key = members.iter().map(|it| (it.id, &it.name, &it.peer_ur_ls, it.is_learner));
+            let key = members.iter().copied().map(membership);
             let list = lists.entry(key.collect()).or_default();
             list.text = format!("`{url}` lists {}", names(&members));
             list.holders.insert(answer.from.member_id);

@@ -5,7 +5,7 @@ use crate::finding::{Finding, Severity};
 use crate::hosts::image_version;
 use crate::machines::checks::Start;
 use crate::machines::wanted::{is_flag, is_same_image};
-use crate::settings::Key;
+use crate::settings::{Key, Removed};
 use crate::version::Version;
 
 /// The kubelet stops the old etcd before it finds out that it cannot get the new image.
@@ -36,12 +36,12 @@ pub(super) fn takes_its_flags(start: &Start<'_>) -> Vec<Finding> {
         .detail(words)
         .help("correct it in `host.env`; an empty value there removes a setting");
     let unknown = words.strip_prefix("flag provided but not defined: -").map(Key::from_flag);
-    let stored = start.facts.stored.as_ref();
-    let syntax = unknown.and_then(|key| {
-        let written = start.changes.iter().find(|change| change.key == key).map(|it| &it.place);
-        Some(&written.or_else(|| Some(stored?.place_of(&key, None)))?.syntax)
-    });
-    if syntax.is_some_and(|syntax| !is_flag(syntax)) {
+    // The program of a pod's old image knows nothing about the flags of the new one.
+    let is_told = |key: &Key| is_other_image(start) || removed(start, key).is_some();
+    if unknown.as_ref().is_some_and(is_told) {
+        return Vec::new();
+    }
+    if unknown.and_then(|key| is_passed_as_flag(start, &key)) == Some(false) {
         let message =
             format!("`{}`: etcd will ignore a setting of {}", start.host(), start.job.member);
         return Finding {
@@ -55,29 +55,53 @@ pub(super) fn takes_its_flags(start: &Start<'_>) -> Vec<Finding> {
     refusal.into()
 }
 
+/// Finds all settings that the version to come has removed, wherever they are stored.
+pub(super) fn has_its_settings(start: &Start<'_>) -> Vec<Finding> {
+    let owner = format!("`{}`: {}", start.host(), start.job.member);
+    let runs = start.job.live.as_ref().and_then(|live| live.version);
+    let findings = start.values.keys().filter_map(|key| {
+        removed(start, key)?.finding(&owner, is_passed_as_flag(start, key)?, runs)
+    });
+    findings.collect()
+}
+
 /// An upgrade only restarts etcd, so the version must be installed. A new member must not be older than its
 /// peers: etcd refuses a minor version below the cluster's, and an older patch brings back fixed bugs.
 pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
-    let planned = planned_version(start);
+    let Some(installed) = installed_version(start) else { return Vec::new() };
+    let (planned, member) = (planned_version(start), &start.job.member);
     let newest = || start.peers.iter().filter_map(|peer| peer.version).max();
     let needed = planned.or_else(|| newest().filter(|_| start.job.is_new()));
-    let (Some(installed), Some(needed)) = (installed_version(start), needed) else {
+    if let Some(needed) = needed.filter(|needed| installed < *needed) {
+        let problem = format!("its etcd is {installed}, and {needed} is needed");
+        return install(start, &problem, needed).into();
+    }
+    let runs = start.members.iter().filter_map(|member| member.version).min();
+    if let Some(planned) = planned.filter(|planned| installed != *planned) {
+        let problem = format!("{member} is to run etcd {planned}, and {installed} is installed");
+        let mut refusal = install(start, &problem, planned);
+        if runs.is_none_or(|runs| runs.is_beside(installed)) {
+            refusal =
+                refusal.help(format!("to plan that upgrade: `cluster.version: \"{installed}\"`"));
+        }
+        return refusal.into();
+    }
+    // Any other start takes what is installed, which must not skip a minor version or pass the file's.
+    let pinned = start.topology.cluster.version.filter(|it| it.is_minor_before(installed));
+    let Some(needed) = pinned.or(runs.filter(|it| !it.is_beside(installed))) else {
         return Vec::new();
     };
-    if installed < needed {
-        let problem = format!("its etcd is {installed}, and {needed} is needed");
-        return start.refusal(problem).help(format!("install etcd {needed} there")).into();
+    let problem = format!("{member} is to run etcd {needed}, and {installed} is installed");
+    install(start, &problem, needed).into()
+}
+
+fn install(start: &Start<'_>, problem: &str, version: Version) -> Finding {
+    let refusal = start.refusal(problem).help(format!("install etcd {version} there"));
+    if start.job.is_new() || start.values.contains_key(&Key::IMAGE) {
+        return refusal;
     }
-    if planned.is_some_and(|planned| installed != planned) {
-        let problem =
-            format!("a restart would upgrade {} from {needed} to {installed}", start.job.member);
-        return start
-            .refusal(problem)
-            .help(format!("to plan that upgrade: `cluster.version: \"{installed}\"`"))
-            .help(format!("install etcd {needed} there"))
-            .into();
-    }
-    Vec::new()
+    refusal
+        .help("dpkg and apt restart etcd at once, without any check: see `etcdplan explain E0512`")
 }
 
 pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
@@ -96,11 +120,29 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
     if start.values.contains_key(&Key::IMAGE) && start.facts.readiness.images.is_none() {
         gaps.push("the image: neither `ctr` nor `crictl` lists the images");
     }
-    let versions = installed_version(start).zip(start.facts.readiness.version);
-    if versions.is_some_and(|(next, tried)| tried.is_minor_before(next)) {
-        gaps.push("whether the new image takes all flags: only the program that runs was asked");
+    if is_other_image(start) {
+        gaps.push(
+            "whether the new image takes all flags: only those known to be removed were looked for",
+        );
     }
     gaps.into_iter().map(str::to_owned).collect()
+}
+
+/// Whether the program that was asked has another minor version than the one that will start.
+fn is_other_image(start: &Start<'_>) -> bool {
+    let versions = installed_version(start).zip(start.facts.readiness.version);
+    versions.is_some_and(|(next, tried)| next.minor != tried.minor)
+}
+
+fn removed(start: &Start<'_>, key: &Key) -> Option<Removed> {
+    Removed::find(key, start.values.get(key)?, planned_version(start).or(installed_version(start))?)
+}
+
+/// `None`: the stored settings were not read.
+fn is_passed_as_flag(start: &Start<'_>, key: &Key) -> Option<bool> {
+    let written = start.changes.iter().find(|change| change.key == *key).map(|it| &it.place);
+    let place = written.or_else(|| Some(start.facts.stored.as_ref()?.place_of(key, None)))?;
+    Some(is_flag(&place.syntax))
 }
 
 fn planned_version(start: &Start<'_>) -> Option<Version> {

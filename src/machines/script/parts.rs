@@ -39,6 +39,7 @@ pub(super) enum Part {
     Starters,
     Settings,
     StartProcess,
+    Program,
     ForceNewCluster,
     ReportProblems,
     /// It runs before `main`, so it comes last.
@@ -123,9 +124,16 @@ impl Recipe {
     }
 
     pub(super) fn check_not_forced() -> Self {
-        use Part::{ForceNewCluster, Manifests, Member, ReportProblems, Systemd};
-        let parts = vec![Member, Systemd, Manifests, ForceNewCluster, ReportProblems];
-        Self { verb: "look at", main: "report_problems is_not_forced\necho end", parts }
+        use Part::{
+            ForceNewCluster, Manifests, Member, Program, ReadUnit, ReportProblems, Systemd,
+        };
+        let parts =
+            vec![Member, Systemd, ReadUnit, Manifests, Program, ForceNewCluster, ReportProblems];
+        Self {
+            verb: "look at",
+            main: "report_problems is_not_forced program_fits\necho end",
+            parts,
+        }
     }
 
     fn of_task(job: &Job, start: &'static str) -> (Self, Role) {
@@ -161,6 +169,7 @@ impl Recipe {
                 Part::StartUnit,
                 Part::StartProcess,
                 Settings,
+                Part::Program,
                 ForceNewCluster,
             ],
             Role::Stops => &[StopEtcd, KeepDown, KeepUnitDown, Starters],
@@ -207,6 +216,7 @@ impl Part {
             Self::Starters => file!("by_hand/starters"),
             Self::Settings => file!("by_hand/settings"),
             Self::StartProcess => file!("by_hand/start_process"),
+            Self::Program => file!("by_hand/program"),
             Self::ForceNewCluster => file!("by_hand/force_new_cluster"),
             Self::ReportProblems => file!("by_hand/report_problems"),
             Self::Find => file!("by_hand/find"),

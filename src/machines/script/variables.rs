@@ -21,6 +21,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         Some(Runner::Unit(unit)) => unit,
         Some(Runner::Process | Runner::Pod(_)) => "none",
     };
+    let version = if let HostTask::Restart { version, .. } = job.task { version } else { None };
     let starter = host.other_starter.as_ref();
     let mut all = vec![
         ("MEMBER", job.member.to_string()),
@@ -36,6 +37,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("SETTINGS", settings.collect::<Vec<_>>().join("\n")),
         ("WRITES", yes_or_no(host.writes)),
         ("ETCD", host.etcd.as_deref().unwrap_or("etcd").to_owned()),
+        ("VERSION", version.map(|version| version.to_string()).unwrap_or_default()),
         ("ETCDPLAN", host.etcdplan.as_deref().unwrap_or("etcdplan").to_owned()),
         ("IS_DISABLED", yes_or_no(host.is_disabled)),
         ("STARTER", starter.map(Starter::name).unwrap_or_default()),

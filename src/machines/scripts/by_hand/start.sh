@@ -8,6 +8,7 @@ if [ -n "$manifest" ]; then
   fail "the kubelet runs $MEMBER from $manifest, and this script does not edit that. It must have:
 $needed" "see to that, keep its other listeners, and restart the pod; or let etcdplan do it: driver: { kind: ssh }"
 fi
+program_fits
 if [ "$UNIT" != none ]; then
   for pid in $(processes); do
     grep -q "/$UNIT" "/proc/$pid/cgroup" ||

@@ -1,0 +1,123 @@
+//! What an upgrade asks of the members that still run the old version.
+
+use std::time::Duration;
+
+use etcd_client::{AlarmAction, AlarmType, Client, Error};
+use futures_util::future::join_all;
+
+use super::connect::Encoding;
+use super::{Cluster, login, within, words};
+use crate::features::{Features, NEW_AUTHENTICATION, crosses};
+use crate::finding::Finding;
+use crate::observation::{LiveMember, Observation};
+use crate::v2::{V2Keys, WITHOUT_V2};
+use crate::version::Version;
+
+/// How many entries before its snapshot a leader keeps, and sends to a new member: `DefaultSnapshotCatchUpEntries`.
+const KEPT_ENTRIES: usize = 5000;
+
+/// The largest default of `--snapshot-count`, that of 3.4 and 3.5.
+const DEFAULT_SNAPSHOT_COUNT: usize = 100_000;
+
+/// So many entries are under way at once. They share their writes to disk, and leave room for clients.
+const AT_ONCE: usize = 100;
+
+/// So many are appended between two reads of the metrics.
+const BETWEEN_READS: usize = 1000;
+
+const LIMIT: Duration = Duration::from_secs(10);
+
+impl Cluster {
+    /// Asks for what an upgrade to this version depends on, and nothing else.
+    pub(crate) async fn features(&self, live: &Observation, to: Version) -> Features {
+        let before = |first| {
+            let mut old = live.clone();
+            old.members.retain(|it| it.version.is_some_and(|from| crosses(from, to, first)));
+            old
+        };
+        let said: Vec<_> = self.v2_keys(&before(WITHOUT_V2)).await;
+        let mut worst_first = [V2Keys::Present, V2Keys::Absent, V2Keys::NotServed].into_iter();
+        let v2_keys = worst_first.find(|keys| said.iter().any(|it| it.keys == *keys));
+        let is_asked = !before(NEW_AUTHENTICATION).members.is_empty();
+        let authentication = if is_asked { self.has_authentication().await } else { None };
+        Features { authentication, v2_keys: v2_keys.unwrap_or_default() }
+    }
+
+    /// Logs in without a name. `AuthStatus` would crash every member with 3.4.
+    async fn has_authentication(&self) -> Option<bool> {
+        let log_in =
+            async |it: Client| it.auth_client().authenticate(String::new(), String::new()).await;
+        let endpoint = self.endpoints().into_iter().next()?;
+        let said = words(&self.ask(&endpoint, login::LIMIT, log_in).await.err()?);
+        let is_enabled = said.contains("authentication failed");
+        (is_enabled || said.contains("authentication is not enabled")).then_some(is_enabled)
+    }
+
+    /// Makes each of these members write a raft snapshot, so that no member replays today's log again. Returns
+    /// how many entries that took.
+    ///
+    /// etcd has no call for it, and takes a snapshot after `--snapshot-count` entries. So this appends entries
+    /// that change nothing. It may be cut off at any time.
+    pub(crate) async fn cause_raft_snapshots(
+        &self,
+        members: &[LiveMember],
+    ) -> Result<usize, Finding> {
+        let mut appended = self.append_entries(KEPT_ENTRIES).await?;
+        let mut waiting = Vec::new();
+        for member in members {
+            waiting.push((member, self.raft_snapshots(member).await));
+        }
+        while !waiting.is_empty() {
+            if appended > 3 * DEFAULT_SNAPSHOT_COUNT {
+                let names: Vec<_> = waiting.iter().map(|(member, _)| member.to_string()).collect();
+                return Err(no_snapshot(&format!(
+                    "{} wrote none in {appended} entries",
+                    names.join(", ")
+                ))
+                .help("restart it with its present etcd and a lower `ETCD_SNAPSHOT_COUNT`"));
+            }
+            appended += self.append_entries(BETWEEN_READS).await?;
+            for (member, before) in std::mem::take(&mut waiting) {
+                let has_one = match before {
+                    Some(_) => self.raft_snapshots(member).await > before,
+                    // Without metrics, the default has to do.
+                    None => appended > KEPT_ENTRIES + DEFAULT_SNAPSHOT_COUNT,
+                };
+                waiting.extend((!has_one).then_some((member, before)));
+            }
+        }
+        Ok(appended)
+    }
+
+    /// Appends at least so many entries, and returns their number.
+    async fn append_entries(&self, count: usize) -> Result<usize, Finding> {
+        let mut appended = 0;
+        while appended < count {
+            let answers = join_all((0..AT_ONCE).map(|_| self.append_entry())).await;
+            let errors: Vec<_> = answers.into_iter().filter_map(Result::err).collect();
+            if let Some(error) = errors.first().filter(|_| errors.len() == AT_ONCE) {
+                return Err(no_snapshot(&words(error)).help("run the same command again"));
+            }
+            appended += AT_ONCE - errors.len();
+        }
+        Ok(appended)
+    }
+
+    /// Listing the alarms goes through raft. It needs no permission and no space, and raises no revision.
+    async fn append_entry(&self) -> Result<(), Error> {
+        let list = async |mut it: Client| it.alarm(AlarmAction::Get, AlarmType::None, None).await;
+        self.ask_any(LIMIT, list).await.map(drop)
+    }
+
+    /// How many raft snapshots a member's process has written.
+    async fn raft_snapshots(&self, member: &LiveMember) -> Option<u64> {
+        let page = self.read_metrics(member.endpoint.as_ref()?, Encoding::Gzip);
+        within(LIMIT, async { Ok(page.await) }).await.ok()??.raft_snapshots()
+    }
+}
+
+fn no_snapshot(evidence: &str) -> Finding {
+    Finding::error("E0371", "cannot make the members write a raft snapshot")
+        .detail(evidence)
+        .detail("without one, the new etcd may panic on old entries of their logs")
+}

@@ -1,0 +1,19 @@
+# A restart begins by stopping etcd, so the program must be the planned one, and know the unit's flags.
+# Behind a wrapper, the program is unknown.
+program_fits() {
+  program=$ETCD
+  [ "$UNIT" = none ] || program=$(property ExecStart | sed -n 's/^{ path=\([^ ]*\/etcd\) .*/\1/p')
+  [ -n "$VERSION" ] && [ -n "$program" ] || return 0
+  installed=$("$program" --version 2>/dev/null | sed -n 's/^etcd Version: \([0-9.]*\).*/\1/p')
+  [ "${installed:-$VERSION}" = "$VERSION" ] ||
+    fail "$program is etcd $installed, and $MEMBER is to run $VERSION" \
+      "put etcd $VERSION there, or correct cluster.version; dpkg restarts etcd at once: see etcdplan explain E0512"
+  [ "$UNIT" != none ] || return 0
+  read_settings
+  for flag in $(flags | sed 's/^ETCD_//; s/=.*//' | tr A-Z_ a-z-); do
+    case $("$program" --version "--$flag=1" 2>&1) in "flag provided but not defined"*)
+      fail "$UNIT has --$flag, with which etcd $VERSION does not start" "remove it from the unit"
+      ;;
+    esac
+  done
+}

@@ -1,0 +1,21 @@
+//! Keys of the v2 API stay in the data after that API is switched off. Only the disks show them then.
+
+use crate::features::{crosses, has_v2_keys};
+use crate::finding::Finding;
+use crate::machines::Machines;
+use crate::plan::Plan;
+use crate::v2::{V2Keys, WITHOUT_V2};
+
+impl Machines {
+    /// Refuses an upgrade to 3.6 if a member's data has such keys, and says where it could not look.
+    pub(super) async fn check_v2_keys(&self, plan: &Plan) -> Option<Finding> {
+        plan.upgrade().filter(|(from, to)| crosses(*from, *to, WITHOUT_V2))?;
+        let remains = self.remains(&plan.topology).await;
+        let mut disks = remains.inspections.iter();
+        match disks.find(|(_, disk)| disk.as_ref().is_some_and(|it| it.v2_keys == V2Keys::Present))
+        {
+            Some((name, _)) => Some(has_v2_keys(&format!("they are in the data of {name}"))),
+            None => remains.unchecked(&plan.topology, "whether the data has keys of the v2 API"),
+        }
+    }
+}

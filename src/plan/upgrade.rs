@@ -1,0 +1,75 @@
+//! What a plan says about an upgrade to the next minor version, besides its steps.
+
+use crate::features::{Features, NEW_AUTHENTICATION, crosses};
+use crate::finding::Finding;
+use crate::plan::Plan;
+use crate::plan::document::Document;
+use crate::settings::{Key, Removed};
+use crate::version::Version;
+
+impl Document {
+    /// This plan with the findings about its upgrade, if it has one.
+    pub(crate) fn with_upgrade(self, features: Features) -> Self {
+        let Some((from, to)) = self.upgrade() else { return self };
+        let mut findings = Vec::from_iter(features.v2_refusal(from, to));
+        if crosses(from, to, NEW_AUTHENTICATION) {
+            findings.push(mixed_authentication(features.authentication));
+        }
+        findings.extend(features.need_raft_snapshots(from, to).then(|| raft_snapshots(to)));
+        // Over ssh, the hosts show all settings.
+        if !self.topology.driver.kind.has_units() {
+            findings.extend(removed_variables(&self, from, to));
+        }
+        self.with_findings(findings)
+    }
+}
+
+impl Plan {
+    /// The oldest version that runs and the file's, if a step starts a member with a later minor version.
+    pub(crate) fn upgrade(&self) -> Option<(Version, Version)> {
+        let from = self.base.members.iter().filter_map(|member| member.version).min()?;
+        let to = self.topology.cluster.version.filter(|to| from.is_minor_before(*to))?;
+        self.steps.iter().any(|step| step.action.kind.starts()).then_some((from, to))
+    }
+}
+
+/// 3.4 panics on the log entry of `AuthStatus`, and finds no password in those of 3.5 (etcd pull request 11943).
+fn mixed_authentication(is_enabled: Option<bool>) -> Finding {
+    let crash = "`etcdctl auth status` crashes the members with 3.4 while others run 3.5";
+    let unsupported = "etcd does not support a rolling upgrade from 3.4 with authentication";
+    let finding = match is_enabled {
+        Some(false) => Finding::warning("W0371", crash),
+        Some(true) => {
+            Finding::warning("W0371", format!("authentication is enabled, and {unsupported}"))
+                .detail(crash)
+        }
+        None => Finding::warning("W0371", unsupported)
+            .detail("could not check whether it is enabled")
+            .detail(crash),
+    };
+    finding.help(
+        "until all run 3.5: add no user, change no password, and run no `etcdctl auth` command",
+    )
+}
+
+fn raft_snapshots(Version { major, minor, .. }: Version) -> Finding {
+    Finding::warning(
+        "W0370",
+        "before the first start, each member is made to write a raft snapshot",
+    )
+    .detail(format!(
+        "etcd {major}.{minor} does not start on v2 requests that its log may still hold"
+    ))
+    .detail("`apply` appends up to `--snapshot-count` + 6000 entries that change no key")
+}
+
+fn removed_variables(plan: &Plan, from: Version, to: Version) -> Vec<Finding> {
+    let variables = plan.topology.members.iter().flat_map(|entry| &entry.host.env);
+    let mut variables: Vec<_> = variables.filter(|(_, value)| !value.is_empty()).collect();
+    variables.sort();
+    variables.dedup();
+    let removed = variables
+        .into_iter()
+        .filter_map(|(name, value)| Removed::find(&Key::from_variable(name), value, to));
+    removed.filter_map(|it| it.finding("the file", false, Some(from))).collect()
+}

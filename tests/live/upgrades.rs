@@ -1,0 +1,180 @@
+//! Upgrades of local processes. Each needs certain releases, so they run by name:
+//! `cargo test --test live upgrades:: -- --ignored`.
+
+use std::fs;
+use std::process::Command;
+
+use serde_yaml::Value;
+use support::{PASSWORD, Program};
+
+use crate::commands::Desk;
+
+const FILE: &str = "sandbox/topology.yaml";
+
+/// A sandbox of three members.
+struct Sandbox {
+    desk: Desk,
+    network: String,
+}
+
+impl Sandbox {
+    fn up(etcd: &Program, network: u8) -> Self {
+        let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: etcd.path("etcd") };
+        let network = format!("127.0.{network}");
+        desk.run(
+            &format!("sandbox up --first-address {network}.11 --etcd {}", desk.etcd.display()),
+            0,
+        );
+        Self { desk, network }
+    }
+
+    fn edit(&self, change: impl FnOnce(&mut Value)) {
+        let path = self.desk.folder.path().join(FILE);
+        let text = fs::read_to_string(&path).unwrap();
+        let mut topology = serde_yaml::from_str(&text).unwrap();
+        change(&mut topology);
+        // `sandbox down` knows its folder by the first line.
+        let mark = text.lines().next().unwrap();
+        fs::write(path, format!("{mark}\n{}", serde_yaml::to_string(&topology).unwrap())).unwrap();
+    }
+
+    fn set(&self, name: &str, value: &str) {
+        self.edit(|file| file["host"]["env"][name] = value.into());
+    }
+
+    fn install(&self, etcd: &Program) {
+        let path = etcd.path("etcd").display().to_string();
+        self.edit(|file| file["driver"]["process"]["etcd"] = path.into());
+    }
+
+    fn choose(&self, etcd: &Program) {
+        self.install(etcd);
+        self.edit(|file| file["cluster"]["version"] = etcd.version.clone().into());
+    }
+
+    fn apply(&self, more: &str, code: i32) -> String {
+        self.desk.run(&format!("apply -f {FILE} --yes {more}"), code)
+    }
+
+    /// Applies the file, after which all members are healthy with this etcd.
+    fn finish(&self, etcd: &Program) -> String {
+        let told = self.apply("", 0);
+        let status = self.desk.run(&format!("status -f {FILE} --format json"), 0);
+        let status: serde_json::Value = serde_json::from_str(status.trim()).unwrap();
+        let versions = status["members"].as_array().unwrap().iter().map(|it| &it["version"]);
+        assert!(versions.eq([&etcd.version; 3]), "{status}");
+        told
+    }
+
+    fn etcdctl(&self, api: &str, member: usize, line: &str) -> String {
+        let mut etcdctl = Command::new(self.desk.etcd.with_file_name("etcdctl"));
+        etcdctl.env("ETCDCTL_API", api).arg("--endpoints");
+        etcdctl.arg(format!("http://{}.{}:2379", self.network, 11 + member));
+        let ran = etcdctl.args(line.split(' ')).output().unwrap();
+        assert!(ran.status.success(), "{line}: {ran:?}");
+        String::from_utf8(ran.stdout).unwrap()
+    }
+}
+
+#[test]
+#[ignore = "needs 3.5.16, a later 3.5, and 3.6"]
+fn a_cluster_that_grew_under_3_5_16_reaches_3_6() {
+    let [old, patched, new] = ["3.5.16", "3.5.", "3.6."].map(Program::release);
+    let sandbox = Sandbox::up(&old, 61);
+    sandbox.set("ETCD_SNAPSHOT_COUNT", "10");
+    sandbox.apply("--restart all", 0);
+    sandbox.apply("--replace infra1 --replace infra2", 0);
+    sandbox.choose(&patched);
+    sandbox.finish(&patched);
+    (0..15).for_each(|_| drop(sandbox.etcdctl("3", 0, "put key value")));
+
+    sandbox.choose(&new);
+    sandbox.apply("--until 1", 0);
+    let lists: String = (0..3).map(|member| sandbox.etcdctl("3", member, "member list")).collect();
+    assert!(lists.contains("unstarted"), "3.6 lists a member without its name:\n{lists}");
+    sandbox.finish(&new);
+}
+
+#[test]
+#[ignore = "needs 3.4 to 3.7"]
+fn each_upgrade_goes_back_and_then_forward() {
+    let all = ["3.4.", "3.5.", "3.6.", "3.7."].map(Program::release);
+    let sandbox = Sandbox::up(&all[0], 62);
+    sandbox.etcdctl("3", 0, "put key value");
+    for pair in all.windows(2) {
+        let [old, new] = pair else { unreachable!() };
+        sandbox.choose(new);
+        sandbox.install(old);
+        assert!(sandbox.apply("", 3).contains("dpkg"));
+        sandbox.install(new);
+        sandbox.apply("--until 2", 0);
+        sandbox.choose(old);
+        sandbox.finish(old);
+        sandbox.choose(new);
+        sandbox.finish(new);
+        sandbox.choose(old);
+        assert!(sandbox.apply("", 3).contains("E0209"));
+    }
+    assert_eq!(sandbox.etcdctl("3", 2, "get key"), "key\nvalue\n");
+}
+
+#[test]
+#[ignore = "needs 3.5 and 3.6"]
+fn v2_keys_are_refused_until_they_are_deleted() {
+    let [old, new] = ["3.5.", "3.6."].map(Program::release);
+    let sandbox = Sandbox::up(&old, 63);
+    let serve_v2 = |value| {
+        sandbox.choose(&old);
+        sandbox.set("ETCD_ENABLE_V2", value);
+        sandbox.apply("--restart all", 0);
+        sandbox.choose(&new);
+    };
+    sandbox.set("ETCD_SNAPSHOT_COUNT", "2000");
+    serve_v2("true");
+    sandbox.etcdctl("2", 0, "set /folder/key value");
+    assert!(sandbox.apply("", 3).contains("a member lists them"));
+    serve_v2("false");
+    assert!(sandbox.apply("", 3).contains("they are in the data of"));
+    serve_v2("true");
+    sandbox.etcdctl("2", 0, "rm --recursive /folder");
+    let told = sandbox.finish(&new);
+    assert!(told.contains("W0370") && told.contains("W0526"), "{told}");
+}
+
+#[test]
+#[ignore = "needs 3.4 and 3.5"]
+fn authentication_is_seen_and_survives_the_way_to_3_5() {
+    let [old, new] = ["3.4.", "3.5."].map(Program::release);
+    let sandbox = Sandbox::up(&old, 64);
+    sandbox.choose(&new);
+    let told = sandbox.desk.run(&format!("plan -f {FILE}"), 0);
+    assert!(told.contains("W0371") && !told.contains("rolling upgrade"), "{told}");
+
+    let add = format!("user add root:{PASSWORD}");
+    for line in [&*add, "user grant-role root root", "auth enable"] {
+        sandbox.etcdctl("3", 0, line);
+    }
+    fs::write(sandbox.desk.folder.path().join("sandbox/password"), PASSWORD).unwrap();
+    sandbox.edit(|file| {
+        file["connect"]["user"] = "root".into();
+        file["connect"]["passwordFile"] = "password".into();
+    });
+    assert!(sandbox.finish(&new).contains("authentication is enabled"));
+}
+
+#[test]
+#[ignore = "needs 3.6 and 3.7, and minutes"]
+fn a_snapshot_count_out_of_reach_stops_nobody() {
+    let [old, new] = ["3.6.", "3.7."].map(Program::release);
+    let sandbox = Sandbox::up(&old, 65);
+    let restart_with = |count| {
+        sandbox.choose(&old);
+        sandbox.set("ETCD_SNAPSHOT_COUNT", count);
+        sandbox.apply("--restart all", 0);
+        sandbox.choose(&new);
+    };
+    restart_with("10000000");
+    assert!(sandbox.apply("", 1).contains("E0371"));
+    restart_with("1000");
+    sandbox.finish(&new);
+}
