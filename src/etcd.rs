@@ -6,6 +6,7 @@
 //! database.
 
 mod alarms;
+mod answers;
 mod backup;
 mod call;
 mod certificates;
@@ -19,6 +20,8 @@ mod look;
 mod maintenance;
 mod metrics;
 mod obstacle;
+mod settings;
+mod timeouts;
 mod tls;
 mod upgrade;
 mod v2;
@@ -47,10 +50,10 @@ use crate::url::Url;
 
 pub(crate) use alarms::Alarm;
 pub(crate) use backup::backup_source;
-pub use connect::{Password, Settings};
 pub(crate) use last_apply::ApplyState;
 pub(crate) use lock::Attempt;
 pub use lock::{Lock, lock_holder, lock_machine};
+pub use settings::{Password, Settings};
 
 /// A client for all members of a cluster. It does not connect until the first request.
 #[derive(Debug)]
@@ -104,7 +107,7 @@ impl Cluster {
         let began = Instant::now();
         if login.is_logged_out() {
             // Do not retry an unanswered login immediately: each attempt takes seconds.
-            let recently = began.checked_sub(login::LIMIT).unwrap_or(began);
+            let recently = began.checked_sub(timeouts::LOGIN).unwrap_or(began);
             self.log_in(&login, recently, endpoint).await?;
         }
         match within(limit, call(client.clone())).await {

@@ -1,6 +1,9 @@
 //! Which values look secret, and how they stay out of plans, recordings and journals.
 //!
 //! A topology loses them when its file is read. Only a job on its way to a host gets them back.
+//!
+//! The password for etcd is in no file of ours: `etcd::Password` prints as `<secret>`, a URL drops its user when it
+//! is read (`text::without_userinfo`), and a follow-up command line omits it (`cli/args/follow_up.rs`).
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -83,7 +83,7 @@ impl Known<'_> {
         let planned_with = self.plan.base.member(live.id).and_then(|before| before.started_at);
         let is_same = live.started_at.is_some() && live.started_at == planned_with;
         let was_started = self.has_done(&self.plan.name(live), Kind::starts);
-        if was_started && !is_same && !restarts.may_be_pending(live, self) {
+        if was_started && !is_same && !restarts.may_be_pending(live, self.plan, &self.done) {
             Process::StartedByThisPlan
         } else if observed.settled {
             Process::AsBefore

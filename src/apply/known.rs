@@ -63,7 +63,7 @@ impl Known<'_> {
                 Err(why)
             }
             _ => {
-                restarts.note_done(&cluster, self);
+                restarts.note_done(&cluster, self.plan, &self.seen, &self.done);
                 Ok(cluster)
             }
         }

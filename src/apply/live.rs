@@ -203,7 +203,7 @@ impl<O: Operator + Send> World for Live<'_, O> {
         if let Some(entry) = plan.topology.member(&action.member).filter(|_| action.kind.starts()) {
             self.access.cluster.wait_for_start(&entry.client_urls).await;
         }
-        self.restarts.asked(action, &self.known);
+        self.restarts.asked(action, plan, &self.known.seen);
         self.known.done.push(action.clone());
         // The alarm was the last trace of the removed member, whose host is not cleaned up yet.
         if action.kind.disarms(AlarmKind::Corrupt) {

@@ -7,7 +7,6 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use crate::action::Action;
-use crate::apply::known::Known;
 use crate::intent::{Intent, Restarted};
 use crate::model::{ClusterModel, is_same_process};
 use crate::observation::{LiveMember, Observation};
@@ -22,21 +21,24 @@ pub struct Restarts(Restarted);
 
 impl Restarts {
     /// Takes over the restarts of an earlier run of the same change, where their processes still run.
-    pub fn resume(&mut self, earlier: &Intent, seen: &Observation, known: &mut Known<'_>) {
+    /// Returns their actions.
+    pub fn resume(&mut self, earlier: &Intent, plan: &Plan, seen: &Observation) -> Vec<Action> {
+        let mut proven = Vec::new();
         let Restarted { done, asked } = &earlier.restarted;
-        for (step, live) in restarts(known.plan, seen) {
+        for (step, live) in restarts(plan, seen) {
             let is_proven = match (done.get(&live.id), asked.get(&live.id)) {
                 (Some(new), _) => may_be(*new, live),
                 (None, Some(old)) => {
-                    !may_be(Some(*old), live) && !shows_old_settings(known.plan, step, live)
+                    !may_be(Some(*old), live) && !shows_old_settings(plan, step, live)
                 }
                 (None, None) => false,
             };
             if is_proven && live.health.may_run() && !has_expired(live, seen) {
                 self.0.done.insert(live.id, live.started_at);
-                known.done.push(step.action.clone());
+                proven.push(step.action.clone());
             }
         }
+        proven
     }
 
     /// What the next run needs to know.
@@ -45,30 +47,35 @@ impl Restarts {
     }
 
     /// Notes the process that an action replaces, once a driver has performed it or a person has its script.
-    pub(super) fn asked(&mut self, action: &Action, known: &Known<'_>) {
-        for (_, live) in
-            restarts(known.plan, &known.seen).filter(|(step, _)| step.action == *action)
-        {
-            let planned = || known.plan.base.member(live.id)?.started_at;
+    pub(super) fn asked(&mut self, action: &Action, plan: &Plan, seen: &Observation) {
+        for (_, live) in restarts(plan, seen).filter(|(step, _)| step.action == *action) {
+            let planned = || plan.base.member(live.id)?.started_at;
             self.0.asked.extend(live.started_at.or_else(planned).map(|old| (live.id, old)));
         }
     }
 
     /// Whether a member may still run in the process that its restart was asked to replace.
-    pub(super) fn may_be_pending(&self, live: &LiveMember, known: &Known<'_>) -> bool {
+    pub(super) fn may_be_pending(&self, live: &LiveMember, plan: &Plan, done: &[Action]) -> bool {
         let Some(old) = self.0.asked.get(&live.id) else { return false };
-        reported(known).filter(|(_, it)| it.id == live.id).any(|(step, _)| match step.by {
-            // A person may not have run the script yet.
-            Performer::Hand => {
-                may_be(Some(*old), live) || shows_old_settings(known.plan, step, live)
+        reported(plan, done).filter(|step| step.member_id == Some(live.id)).any(|step| {
+            match step.by {
+                // A person may not have run the script yet.
+                Performer::Hand => may_be(Some(*old), live) || shows_old_settings(plan, step, live),
+                Performer::Driver | Performer::Api => live.started_at == Some(*old),
             }
-            Performer::Driver | Performer::Api => live.started_at == Some(*old),
         })
     }
 
     /// Notes the new process of each restart that is done.
-    pub(super) fn note_done(&mut self, cluster: &ClusterModel, known: &Known<'_>) {
-        for (_, live) in reported(known).filter(|(step, _)| cluster.satisfies(&step.action)) {
+    pub(super) fn note_done(
+        &mut self,
+        cluster: &ClusterModel,
+        plan: &Plan,
+        seen: &Observation,
+        done: &[Action],
+    ) {
+        let finished = reported(plan, done).filter(|step| cluster.satisfies(&step.action));
+        for live in finished.filter_map(|step| seen.member(step.member_id?)) {
             self.0.asked.remove(&live.id);
             self.0.done.entry(live.id).or_insert(live.started_at);
         }
@@ -76,8 +83,8 @@ impl Restarts {
 }
 
 /// The restarts that a driver has performed, or whose script a person has.
-fn reported<'k>(known: &'k Known<'_>) -> impl Iterator<Item = (&'k Step, &'k LiveMember)> {
-    restarts(known.plan, &known.seen).filter(|(step, _)| known.done.contains(&step.action))
+fn reported<'p>(plan: &'p Plan, done: &[Action]) -> impl Iterator<Item = &'p Step> {
+    plan.steps.iter().filter(|step| step.action.kind.restarts() && done.contains(&step.action))
 }
 
 /// The restarts of a plan, each with its live member.

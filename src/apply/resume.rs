@@ -175,7 +175,7 @@ impl Interrupted {
         let mut known =
             Known { plan: &plan, seen: plan.base.clone(), done: backups.cloned().collect() };
         if again.is_same_change(intent) {
-            Restarts::default().resume(intent, &now.live, &mut known);
+            known.done.extend(Restarts::default().resume(intent, &plan, &now.live));
         }
         let cluster = known.take(Ok(now.live.clone())).ok()?;
         let done = plan.position(&cluster)?;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use etcd_client::Client;
 
 use super::Cluster;
-use super::look::LIMIT;
+use super::timeouts;
 use crate::member::MemberId;
 use crate::observation::{Disturbance, Observation};
 
@@ -28,7 +28,8 @@ impl Cluster {
                 Disturbance::Corrupt | Disturbance::Inconsistent => Disturbance::Corrupt,
                 _ => continue,
             };
-            let status = self.ask_any(LIMIT, async |mut it: Client| it.status().await).await;
+            let status =
+                self.ask_any(timeouts::ANSWER, async |mut it: Client| it.status().await).await;
             let errors = status.iter().flat_map(|status| &status.0.errors);
             let raised = errors.filter(|error| error.contains(&kind.to_string()));
             let named: Vec<_> = raised.filter_map(|it| live.member(named_member(it)?)).collect();
@@ -43,7 +44,7 @@ impl Cluster {
         if !live.disturbances.contains_key(&Disturbance::Corrupt) {
             return BTreeSet::new();
         }
-        let status = self.ask_any(LIMIT, async |mut it: Client| it.status().await).await;
+        let status = self.ask_any(timeouts::ANSWER, async |mut it: Client| it.status().await).await;
         let errors = status.iter().flat_map(|status| &status.0.errors);
         let named =
             errors.filter(|error| error.contains("CORRUPT")).filter_map(|it| named_member(it));

@@ -1,22 +1,18 @@
 //! Membership calls. Each is sent once, to one member. Only the next look shows whether it took effect.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, Error, MemberAddOptions};
 use tokio::time::Instant;
 use tonic::Code;
 
 use super::login::is_about_users;
+use super::timeouts;
 use super::{Cluster, words};
 use crate::action::MemberCall;
 use crate::finding::Finding;
 use crate::member::{Health, MemberId, Name};
 use crate::observation::{LiveMember, Observation};
-
-/// The timeout of a call. etcd sets none, so without a quorum a call would wait forever. A successful call
-/// takes milliseconds, and five seconds is longer than an election.
-pub(super) const LIMIT: Duration = Duration::from_secs(5);
 
 /// Errors that a retry cannot fix. etcd's gRPC codes do not distinguish them, so the messages are matched.
 const REFUSALS: [&str; 7] = [
@@ -49,7 +45,7 @@ impl Cluster {
         if let MemberCall::UpdatePeerUrls { .. } = call {
             self.forget_pages();
         }
-        let sent = self.ask(endpoint, LIMIT, async |mut client: Client| match call {
+        let sent = self.ask(endpoint, timeouts::CHANGE, async |mut client: Client| match call {
             MemberCall::AddLearner { .. } => {
                 let as_learner = MemberAddOptions::new().with_is_learner();
                 client.member_add(urls.clone(), Some(as_learner)).await.map(drop)

@@ -17,8 +17,8 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::Cluster;
-use super::connect::is_https;
-use super::look::LIMIT;
+use super::settings::is_https;
+use super::timeouts;
 use super::tls::{Shown, UNSUPPORTED_KEY, identity, parsed};
 use crate::certificates::{Certificates, Kind, NextStart, Validity};
 use crate::hosts::variables;
@@ -89,12 +89,13 @@ impl Cluster {
     async fn fetch(&self, url: &Url, wait: Duration) -> Option<()> {
         let tls = &self.connector.tls;
         let name = ServerName::try_from(url.host().to_owned()).ok()?;
-        let addresses = timeout(LIMIT, lookup_host((url.host(), url.port()?))).await.ok()?.ok()?;
+        let addresses =
+            timeout(timeouts::ANSWER, lookup_host((url.host(), url.port()?))).await.ok()?.ok()?;
         let attempts: Vec<_> = addresses.map(|it| Box::pin(TcpStream::connect(it))).collect();
         let attempts = Some(attempts).filter(|attempts| !attempts.is_empty())?;
         let (stream, _) = timeout(wait, select_ok(attempts)).await.ok()?.ok()?;
         let handshake = TlsConnector::from(Arc::new(tls.for_fetching(url))).connect(name, stream);
-        let end: io::Error = timeout(LIMIT, handshake).await.ok()?.err()?;
+        let end: io::Error = timeout(timeouts::ANSWER, handshake).await.ok()?.err()?;
         if let rustls::Error::AlertReceived(AlertDescription::InternalError) =
             end.get_ref()?.downcast_ref()?
         {

@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep};
 
 use super::connect::Encoding;
 use super::login::is_about_users;
-use super::look::LIMIT;
 use super::metrics::Metrics;
+use super::timeouts;
 use super::{Cluster, words};
 use crate::amount::Size;
 use crate::comparison::{Comparison, DataGroup, Verification};
@@ -187,7 +187,7 @@ impl Cluster {
         self.read(witness.endpoint, true).await;
         // 0 means the current revision. By its number, etcd refuses that one once it is compacted.
         let is_past = self.sample(witness).await?.revision > revision;
-        let limit = if is_small { 3 * LIMIT } else { HASH_LIMIT };
+        let limit = if is_small { 3 * timeouts::ANSWER } else { HASH_LIMIT };
         let at = async |asked: u64| {
             let ask = async |mut client: Client| client.hash_kv(asked.cast_signed()).await;
             let answer = self.ask(witness.endpoint, limit, ask).await.map_err(|it| words(&it))?.0;

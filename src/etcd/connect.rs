@@ -1,8 +1,6 @@
 //! Connections: one TLS configuration for gRPC and for pages like `/metrics`.
 
-use std::fmt;
 use std::io::Read as _;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use etcd_client::{Channel, Client};
@@ -19,65 +17,15 @@ use tonic::transport::Endpoint;
 use tower::util::BoxCloneSyncService;
 use tower::{BoxError, ServiceExt as _};
 
-use super::call;
 use super::login::Login;
-use super::look::LIMIT;
+use super::settings::Settings;
+use super::timeouts;
 use super::tls::Tls;
 use crate::finding::Finding;
-use crate::member::ClusterId;
-use crate::observation::Observation;
-use crate::url::{Scheme, Url, Urls};
+use crate::url::Url;
 
 /// The size limit for a page. A large member's page is about 200 KB.
 const PAGE_LIMIT: usize = 8 << 20;
-
-/// How to connect to a cluster. Paths are already resolved.
-#[derive(Clone, Debug, Default)]
-pub struct Settings {
-    /// Client URLs of some members of the target cluster. The other members are discovered.
-    pub endpoints: Urls,
-    /// More client URLs where members may run. They are queried too, but need not answer.
-    pub members: Urls,
-    /// The id of the target cluster, if known.
-    pub cluster: Option<ClusterId>,
-    /// The cluster that lost its quorum. It supplies the member list if the surviving members cannot.
-    pub lost: Observation,
-    /// Whether any configured endpoint uses `https`, even one that a flag or other source overrides.
-    pub gave_https: bool,
-    /// The CAs that sign the members' certificates. `None`: the system's trust store.
-    pub ca_file: Option<PathBuf>,
-    /// The client certificate.
-    pub cert_file: Option<PathBuf>,
-    /// Its key.
-    pub key_file: Option<PathBuf>,
-    /// The etcd user to log in as.
-    pub user: Option<String>,
-    /// The user's password.
-    pub password: Option<Password>,
-}
-
-impl Settings {
-    /// Whether plain `http` is forbidden, whatever URLs the members advertise. With a user, any TLS setting
-    /// forbids it, to protect the password. Without one, it is forbidden if all configured URLs are `https`.
-    pub fn is_https_only(&self) -> bool {
-        let mut endpoints = self.endpoints.iter();
-        let has_tls = self.gave_https || self.ca_file.is_some() || self.cert_file.is_some();
-        match self.user {
-            Some(_) => has_tls || endpoints.any(is_https),
-            None => endpoints.chain(&self.members).all(is_https),
-        }
-    }
-}
-
-/// A password. It is never shown.
-#[derive(Clone)]
-pub struct Password(pub String);
-
-impl fmt::Debug for Password {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("<secret>")
-    }
-}
 
 /// How a member should send a page: HTTP's `Accept-Encoding`.
 #[derive(Clone, Copy, Debug, strum::AsRefStr)]
@@ -105,7 +53,7 @@ impl Connector {
         tcp.set_nodelay(true);
         // Without this timeout the kernel retransmits a request for minutes, until the network recovers. A
         // membership change could then take effect long after another apply has started.
-        tcp.set_tcp_user_timeout(Some(call::LIMIT));
+        tcp.set_tcp_user_timeout(Some(timeouts::CHANGE));
         let (tls, is_https_only) = (Tls::new(settings)?, settings.is_https_only());
         let pages = https(&tcp, tls.config(b"http/1.1", None), is_https_only);
         let pages = HttpClient::builder(TokioExecutor::new()).build(pages);
@@ -136,13 +84,13 @@ impl Connector {
         path: &str,
         encoding: Encoding,
     ) -> Result<String, BoxError> {
-        timeout(LIMIT, self.read_page(endpoint, path, encoding)).await?
+        timeout(timeouts::ANSWER, self.read_page(endpoint, path, encoding)).await?
     }
 
     /// A header of a page.
     pub(super) async fn header(&self, url: &Url, path: &str, name: &str) -> Option<String> {
         let request = Request::get(format!("{}{path}", url.as_str().trim_end_matches('/')));
-        let page = timeout(LIMIT, self.pages.request(request.body(Empty::new()).ok()?))
+        let page = timeout(timeouts::ANSWER, self.pages.request(request.body(Empty::new()).ok()?))
             .await
             .ok()?
             .ok()?;
@@ -174,8 +122,4 @@ impl Connector {
 
 fn https(tcp: &HttpConnector, tls: ClientConfig, is_only: bool) -> HttpsConnector<HttpConnector> {
     HttpsConnector::new(tcp.clone(), tls, is_only, Arc::new(DefaultServerNameResolver::default()))
-}
-
-pub(super) fn is_https(url: &Url) -> bool {
-    url.scheme() == Some(Scheme::Https)
 }

@@ -5,15 +5,14 @@
 
 mod disturbances;
 #[cfg(test)]
-#[path = "../../tests/unit/judge.rs"]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_client::proto::{PbMember, PbResponseHeader};
 
-use super::look::{Answer, Answers, NO_LEADER};
-use super::metrics::Metrics;
+use super::answers::{Answer, Answers};
+use super::metrics::{Metrics, NO_LEADER};
 use super::obstacle::{Obstacle, Presence};
 use crate::amount::Size;
 use crate::finding::{Finding, code};

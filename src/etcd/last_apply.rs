@@ -3,7 +3,8 @@
 use etcd_client::{Client, GetOptions};
 use serde::{Deserialize, Serialize};
 
-use super::lock::{LIMIT, unavailable};
+use super::lock::unavailable;
+use super::timeouts;
 use super::{Cluster, words};
 use crate::finding::Finding;
 use crate::intent::Intent;
@@ -64,7 +65,7 @@ impl Cluster {
         // Serializing strings and numbers cannot fail.
         let record = serde_json::to_string(&Record { apply, intent }).unwrap_or_default();
         let put = async |mut client: Client| client.put(KEY, record.clone(), None).await;
-        self.ask_any(LIMIT, put).await.map(drop).map_err(|error| unavailable(&error))
+        self.ask_any(timeouts::KEY, put).await.map(drop).map_err(|error| unavailable(&error))
     }
 
     /// The intent of the unfinished apply that a look has found. One in an unknown form is no evidence.
@@ -74,7 +75,7 @@ impl Cluster {
         }
         let local = (!seen.standing().has_quorum()).then(|| GetOptions::new().with_serializable());
         let get = async |mut client: Client| client.get(KEY, local.clone()).await;
-        let found = self.ask_any(LIMIT, get).await.map_err(|error| {
+        let found = self.ask_any(timeouts::KEY, get).await.map_err(|error| {
             Finding::not_yet("E0443", "cannot read what the unfinished apply set out to do")
                 .detail(words(&error))
                 .help("run the same command again")

@@ -16,6 +16,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
 use super::login::is_about_users;
+use super::timeouts;
 use super::{Cluster, words};
 use crate::amount::TimeSpan;
 use crate::finding::{Finding, Severity};
@@ -32,9 +33,6 @@ const RENEWAL: Duration = Duration::from_secs(3);
 
 /// The delay before retrying a failed renewal, or a lock that another run holds.
 const RETRY: Duration = Duration::from_millis(500);
-
-/// How long one member may take to answer.
-pub(super) const LIMIT: Duration = Duration::from_secs(2);
 
 /// A lock that we hold. If it is dropped without being released, it expires after 15 s.
 #[derive(Debug)]
@@ -110,7 +108,7 @@ impl Lock {
     /// Releases the lock. If no member answers, the lease expires by itself.
     pub async fn release(self) {
         let revoke = async |mut client: Client| client.lease_revoke(self.lease).await;
-        let _ = self.cluster.ask_any(LIMIT, revoke).await;
+        let _ = self.cluster.ask_any(timeouts::KEY, revoke).await;
     }
 
     async fn try_take(cluster: &Arc<Cluster>, holder: &str) -> Result<Attempt, Error> {
@@ -120,7 +118,7 @@ impl Lock {
         let sent = Instant::now();
         let grant =
             async |mut client: Client| client.lease_grant(TTL.as_secs().cast_signed(), None).await;
-        let lease = cluster.ask_any(LIMIT, grant).await?.id();
+        let lease = cluster.ask_any(timeouts::KEY, grant).await?.id();
         let (renew, renewed) = watch::channel(sent);
         let keeper = tokio::spawn(keep(Arc::clone(cluster), lease, renew)).abort_handle();
         let lock = Self { cluster: Arc::clone(cluster), lease, renewed, keeper };
@@ -140,7 +138,7 @@ impl Lock {
         let is_free = Compare::create_revision(KEY, CompareOp::Equal, 0);
         let txn = Txn::new().when([is_free]).and_then([put]);
         let written = async |mut client: Client| client.txn(txn.clone()).await;
-        if self.cluster.ask_any(LIMIT, written).await?.succeeded() {
+        if self.cluster.ask_any(timeouts::KEY, written).await?.succeeded() {
             return Ok(Some(Holder { name: holder.to_owned(), lease: self.lease }));
         }
         // An earlier attempt may have written the key and lost the response, so it may still be ours.
@@ -161,7 +159,7 @@ async fn keep(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Instant>) 
         sleep(pause).await;
         let sent = Instant::now();
         // Opening the keep-alive stream renews the lease.
-        let renewed = cluster.ask_any(LIMIT, async |mut client: Client| {
+        let renewed = cluster.ask_any(timeouts::KEY, async |mut client: Client| {
             client.lease_keep_alive(lease).await.map(drop)
         });
         let is_ours = renewed.await.is_ok()
@@ -188,8 +186,9 @@ struct Holder {
 }
 
 async fn find_holder(cluster: &Cluster) -> Result<Option<Holder>, Error> {
-    let found =
-        cluster.ask_any(LIMIT, async |mut client: Client| client.get(KEY, None).await).await?;
+    let found = cluster
+        .ask_any(timeouts::KEY, async |mut client: Client| client.get(KEY, None).await)
+        .await?;
     let key = found.kvs().first();
     Ok(key.map(|key| Holder {
         name: String::from_utf8_lossy(key.value()).into_owned(),

@@ -12,12 +12,10 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 use tonic::codegen::http::{HeaderValue, Request};
 
-use super::connect::{Password, Settings};
+use super::settings::{Password, Settings};
+use super::timeouts;
 use super::words;
 use crate::finding::Finding;
-
-/// The login timeout. A login takes 60 ms, longer during an election, and never succeeds without a quorum.
-pub(super) const LIMIT: Duration = Duration::from_secs(3);
 
 /// How long to wait for an endpoint's token before also trying the other endpoints.
 const HEAD_START: Duration = Duration::from_millis(500);
@@ -90,7 +88,7 @@ impl Login {
                 self.authenticate(member).await
             })
         });
-        if let Ok(Ok((session, _))) = timeout(LIMIT, select_ok(attempts)).await {
+        if let Ok(Ok((session, _))) = timeout(timeouts::LOGIN, select_ok(attempts)).await {
             self.session.send_replace(session?);
         }
         Ok(())

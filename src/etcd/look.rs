@@ -3,16 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use etcd_client::proto::{PbMember, PbResponseHeader, PbStatusResponse};
+use etcd_client::proto::{PbMember, PbStatusResponse};
 use etcd_client::{Client, Error, GetOptions, MemberListResponse};
 use futures_util::future::{join, join_all};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::answers::{Answer, Answers};
 use super::connect::Encoding;
 use super::login::is_about_users;
-use super::metrics::Metrics;
+use super::metrics::{Metrics, NO_LEADER};
 use super::obstacle::{Obstacle, answers, not_etcd};
+use super::timeouts;
 use super::{Cluster, Settings, judge, last_apply, within, words};
 use crate::amount::{Size, now};
 use crate::databases::{Database, Databases};
@@ -22,49 +24,9 @@ use crate::observation::{LastApply, LiveMember, Observation};
 use crate::url::{Url, Urls};
 use crate::version::Version;
 
-/// How long a member may take to answer: ten times the slowest round trip around the earth, and
-/// etcd's default election timeout, after which its peers give up on a member as well.
-pub(super) const LIMIT: Duration = Duration::from_secs(1);
-
 /// A member that answers within this time is on the local network, where compressing the metrics page takes
 /// longer than sending it. For a distant member, compression saves three round trips.
 const NEAR: Duration = Duration::from_millis(10);
-
-/// All answers collected in one look.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Answers {
-    /// The id of the target cluster, if known.
-    pub(super) cluster: Option<ClusterId>,
-    /// The configured endpoints. They identify the target cluster if its id is unknown.
-    pub(super) endpoints: Urls,
-    /// What each client URL answered.
-    pub(super) clients: BTreeMap<Url, Result<Answer, Obstacle>>,
-    /// The peer URLs that accept connections. Only members that need more evidence are probed.
-    pub(super) open_ports: BTreeSet<Url>,
-    /// The members of the last look, for names that no list has any more.
-    pub(super) earlier: Vec<PbMember>,
-}
-
-/// One member's answer.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Answer {
-    /// Its member and cluster ids. The cluster id is 0 for a learner whose status we may not read.
-    pub(super) from: PbResponseHeader,
-    pub(super) status: PbStatusResponse,
-    /// It served a linearizable read: it has a leader, and the leader has a quorum.
-    pub(super) reads: bool,
-    /// The record of the last apply, from that read or, without a leader, from the member's local data.
-    pub(super) last_apply: Option<LastApply>,
-    /// Its member list. After a linearizable read, the list is up to date.
-    pub(super) members: Vec<PbMember>,
-    pub(super) metrics: Option<Metrics>,
-}
-
-impl Answer {
-    pub(super) const fn cluster(&self) -> ClusterId {
-        ClusterId(self.from.cluster_id)
-    }
-}
 
 /// The outcome of reading the record of the last apply from one member.
 pub(super) struct Read {
@@ -185,7 +147,8 @@ impl Cluster {
         let (mut metrics, told) = join(self.metrics(endpoint, encoding), told).await;
         if metrics.is_none() && told.as_ref().is_err_and(|error| is_about_users(&words(error))) {
             // The page can stand in for the status. If it is only late, no permission is lacking.
-            let again = within(LIMIT, async { Ok(self.read_metrics(endpoint, encoding).await) });
+            let again =
+                within(timeouts::ANSWER, async { Ok(self.read_metrics(endpoint, encoding).await) });
             match again.await {
                 Ok(page) => metrics = page,
                 Err(late) => return Err(self.explain(endpoint, &late).await),
@@ -237,7 +200,7 @@ impl Cluster {
 
     pub(super) async fn status(&self, endpoint: &Url) -> Result<PbStatusResponse, Error> {
         let status = async |mut client: Client| client.status().await;
-        Ok(self.ask(endpoint, LIMIT, status).await?.0)
+        Ok(self.ask(endpoint, timeouts::ANSWER, status).await?.0)
     }
 
     /// A read and then the member list. A learner serves neither.
@@ -249,7 +212,7 @@ impl Cluster {
         let has_leader = !status.errors.iter().any(|error| error.contains(NO_LEADER));
         let read = self.read(endpoint, has_leader).await;
         let list = async |mut client: Client| client.member_list().await;
-        Some(VoterAnswer { read, list: self.ask(endpoint, LIMIT, list).await })
+        Some(VoterAnswer { read, list: self.ask(endpoint, timeouts::ANSWER, list).await })
     }
 
     /// [`Self::ask_voter`], for a status from the metrics. Before 3.6 they miss a change of role that came with a
@@ -288,7 +251,7 @@ impl Cluster {
     pub(super) async fn read(&self, endpoint: &Url, has_leader: bool) -> Read {
         let own = (!has_leader).then(|| GetOptions::new().with_serializable());
         let read = async |mut client: Client| client.get(last_apply::KEY, own.clone()).await;
-        match self.ask(endpoint, LIMIT, read).await {
+        match self.ask(endpoint, timeouts::ANSWER, read).await {
             Ok(found) => {
                 let note = found.kvs().first().map(|note| serde_json::from_slice(note.value()));
                 Read { is_linearizable: has_leader, last_apply: note.and_then(Result::ok) }
@@ -301,9 +264,6 @@ impl Cluster {
         }
     }
 }
-
-/// The error that `Status` lists when the member has no leader.
-pub(super) const NO_LEADER: &str = "etcdserver: no leader";
 
 /// Converts a member to etcd's format, for survivors of a lost cluster that cannot return a member list.
 fn listed(member: &LiveMember) -> PbMember {
@@ -342,7 +302,7 @@ fn endpoints(member: &LiveMember) -> Vec<Url> {
 async fn open_ports(urls: BTreeSet<Url>) -> BTreeSet<Url> {
     let attempts = urls.into_iter().map(async |url| {
         let address = (url.host(), url.port()?);
-        let connected = timeout(LIMIT, TcpStream::connect(address)).await;
+        let connected = timeout(timeouts::ANSWER, TcpStream::connect(address)).await;
         connected.is_ok_and(|stream| stream.is_ok()).then_some(url)
     });
     join_all(attempts).await.into_iter().flatten().collect()

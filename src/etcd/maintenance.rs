@@ -7,10 +7,10 @@ use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOption
 use futures_util::future::join_all;
 use tonic::Code;
 
-use super::call::LIMIT;
 use super::connect::Encoding;
 use super::login::is_about_users;
 use super::metrics::Metrics;
+use super::timeouts;
 use super::{Cluster, words};
 use crate::action::{Action, AlarmKind};
 use crate::databases::Databases;
@@ -84,7 +84,7 @@ impl Cluster {
             AlarmKind::NoSpace => AlarmType::Nospace,
             AlarmKind::Corrupt => AlarmType::Corrupt,
         };
-        let disarmed = self.ask_any(LIMIT, async |mut client: Client| {
+        let disarmed = self.ask_any(timeouts::CHANGE, async |mut client: Client| {
             let active = client.alarm(AlarmAction::Get, kind, None).await?;
             let named = active.alarms().iter().filter(|it| it.alarm() == kind);
             let stays =

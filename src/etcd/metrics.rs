@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::Cluster;
 use super::connect::Encoding;
-use super::look::{LIMIT, NO_LEADER};
+use super::timeouts;
 use crate::amount::Size;
 use crate::member::MemberId;
 use crate::url::Url;
@@ -32,6 +32,9 @@ const WANTED: [&str; 11] = [
     "process_start_time_seconds",
 ];
 
+/// The error that `Status` lists when the member has no leader.
+pub(super) const NO_LEADER: &str = "etcdserver: no leader";
+
 /// How long a page is cached while all members are healthy. It costs a member more than all other requests.
 const MAX_AGE: Duration = Duration::from_millis(250);
 
@@ -51,7 +54,7 @@ impl Cluster {
         if let Some((_, metrics)) = cached.filter(|(read_at, _)| read_at.elapsed() < max_age) {
             return Some(metrics);
         }
-        timeout(LIMIT, self.read_metrics(endpoint, encoding)).await.ok()?
+        timeout(timeouts::ANSWER, self.read_metrics(endpoint, encoding)).await.ok()?
     }
 
     /// Reads a member's metrics, however long that takes.

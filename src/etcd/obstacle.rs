@@ -6,8 +6,9 @@ use std::{io, iter};
 use etcd_client::Error as ClientError;
 use tonic::Code;
 
-use super::connect::{Encoding, is_https};
+use super::connect::Encoding;
 use super::login::is_about_users;
+use super::settings::is_https;
 use super::{Cluster, words};
 use crate::finding::{Finding, code};
 use crate::url::{Scheme, Url};

@@ -15,7 +15,7 @@ use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, RootCertStore};
 
 use super::Settings;
-use super::connect::is_https;
+use super::settings::is_https;
 use crate::finding::Finding;
 use crate::hosts::Certificate;
 use crate::url::Url;

@@ -6,7 +6,8 @@ use etcd_client::{AlarmAction, AlarmType, Client, Error};
 use futures_util::future::join_all;
 
 use super::connect::Encoding;
-use super::{Cluster, login, within, words};
+use super::timeouts;
+use super::{Cluster, within, words};
 use crate::features::{Features, NEW_AUTHENTICATION, crosses};
 use crate::finding::Finding;
 use crate::observation::{LiveMember, Observation};
@@ -48,7 +49,7 @@ impl Cluster {
         let log_in =
             async |it: Client| it.auth_client().authenticate(String::new(), String::new()).await;
         let endpoint = self.endpoints().into_iter().next()?;
-        let said = words(&self.ask(&endpoint, login::LIMIT, log_in).await.err()?);
+        let said = words(&self.ask(&endpoint, timeouts::LOGIN, log_in).await.err()?);
         let is_enabled = said.contains("authentication failed");
         (is_enabled || said.contains("authentication is not enabled")).then_some(is_enabled)
     }

@@ -283,7 +283,7 @@ impl<'p> State<'p> {
         let unread = self.restarts.is_none().then(|| self.intent()).flatten();
         let restarts = self.restarts.get_or_insert_default();
         if let (Some(intent), Ok(seen)) = (unread, &answer) {
-            restarts.resume(&intent, seen, known);
+            known.done.extend(restarts.resume(&intent, known.plan, seen));
         }
         known.take_with(answer, restarts)
     }

@@ -29,7 +29,7 @@ impl<O: Operator + Send> Live<'_, O> {
         let (earlier, own) =
             (self.access.cluster.intent(seen).await?, self.document.intent(Restarted::default()));
         if let Some(earlier) = earlier.as_ref().filter(|it| it.is_same_change(&own)) {
-            self.restarts.resume(earlier, seen, &mut self.known);
+            self.known.done.extend(self.restarts.resume(earlier, self.known.plan, seen));
         }
         if own.is_upkeep() && earlier.as_ref().is_some_and(|it| !it.is_upkeep()) {
             self.record = Record::Kept;

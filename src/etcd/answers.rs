@@ -1,0 +1,47 @@
+//! What the members have answered in one look, before it is judged.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use etcd_client::proto::{PbMember, PbResponseHeader, PbStatusResponse};
+
+use super::metrics::Metrics;
+use super::obstacle::Obstacle;
+use crate::member::ClusterId;
+use crate::observation::LastApply;
+use crate::url::{Url, Urls};
+
+/// All answers collected in one look.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Answers {
+    /// The id of the target cluster, if known.
+    pub(super) cluster: Option<ClusterId>,
+    /// The configured endpoints. They identify the target cluster if its id is unknown.
+    pub(super) endpoints: Urls,
+    /// What each client URL answered.
+    pub(super) clients: BTreeMap<Url, Result<Answer, Obstacle>>,
+    /// The peer URLs that accept connections. Only members that need more evidence are probed.
+    pub(super) open_ports: BTreeSet<Url>,
+    /// The members of the last look, for names that no list has any more.
+    pub(super) earlier: Vec<PbMember>,
+}
+
+/// One member's answer.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Answer {
+    /// Its member and cluster ids. The cluster id is 0 for a learner whose status we may not read.
+    pub(super) from: PbResponseHeader,
+    pub(super) status: PbStatusResponse,
+    /// It served a linearizable read: it has a leader, and the leader has a quorum.
+    pub(super) reads: bool,
+    /// The record of the last apply, from that read or, without a leader, from the member's local data.
+    pub(super) last_apply: Option<LastApply>,
+    /// Its member list. After a linearizable read, the list is up to date.
+    pub(super) members: Vec<PbMember>,
+    pub(super) metrics: Option<Metrics>,
+}
+
+impl Answer {
+    pub(super) const fn cluster(&self) -> ClusterId {
+        ClusterId(self.from.cluster_id)
+    }
+}
