@@ -3,7 +3,7 @@
 //! Planning is a pure function. So the file and the cluster of the recorded [`Intent`] give the interrupted
 //! plan again, and a run finds its place in that as in a saved plan.
 
-use crate::action::{Action, Kind, MemberCall};
+use crate::action::{Action, HostTask, Kind, MemberCall};
 use crate::apply::known::Known;
 use crate::apply::restarts::Restarts;
 use crate::diff::pair::fits;
@@ -117,10 +117,14 @@ fn with_work_left(plan: Document, intent: &Intent, now: &Observation) -> Documen
         let Some(old) = intent.base.members.iter().find(is_its) else { continue };
         let is_planned =
             plan.steps.iter().any(|it| it.member_id == Some(old.id) && it.action.kind.takes_down());
+        // The file goes back from that upgrade.
+        let is_withdrawn = matches!(step.kind, Kind::Host(HostTask::Restart { version: Some(to), .. })
+            if Some(to) != old.version && plan.topology.cluster.version == old.version);
         if now.member(old.id).is_none() {
             left.push(format!("{old} was removed, and may still run at `{}`", old.peer_urls));
         } else if step.kind.restarts()
             && !is_planned
+            && !is_withdrawn
             && !intent.restarted.done.contains_key(&old.id)
         {
             left.push(format!("{old} was to be restarted, and may have its old settings"));

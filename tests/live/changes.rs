@@ -73,6 +73,10 @@ impl Stage {
         for member in members {
             for pid in crate::runs::pids(&self.folder.path().join("hosts").join(member)) {
                 Command::new("kill").args(["-KILL", pid.trim()]).status().unwrap();
+                // It holds its files and ports until it has ended.
+                while fs::read_link(format!("/proc/{}/exe", pid.trim())).is_ok() {
+                    sleep(Duration::from_millis(10));
+                }
             }
         }
     }

@@ -84,6 +84,9 @@ impl Stage {
         };
         let told = match self.call(&member, &call).await {
             Ok(()) => "done".to_owned(),
+            Err(told) if told.message.as_str().contains("connected for 5 s") => {
+                "not yet, unhealthy cluster".to_owned()
+            }
             Err(told) => {
                 let (_, words) = told.message.as_str().split_once(": ").unwrap();
                 let is_final = told.severity == Severity::Refusal;

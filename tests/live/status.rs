@@ -28,6 +28,8 @@ async fn programs_read_the_status() {
             "id": member.id, "name": member.name, "role": "voter", "leader": live.leads(member),
             "health": "healthy", "reasons": [], "version": stage.servers.program.version,
             "dbSizeBytes": told["dbSizeBytes"], "lag": told["lag"],
+            "dbSizeInUseBytes": told["dbSizeInUseBytes"].as_u64().unwrap(),
+            "quotaBytes": 1_u64 << 31, "revision": 1,
             "endpoint": url, "clientURLs": [url], "peerURLs": member.peer_urls,
         })
     });

@@ -69,7 +69,7 @@ fn scripts_over_ssh_pass_shellcheck() {
 
 /// Base64 may well spell `END`, and a key may follow in the same file.
 #[test]
-fn the_probe_returns_the_first_certificate_and_no_key() {
+fn the_probe_returns_the_certificates_and_no_key() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let certificate = "-----BEGIN CERTIFICATE-----\nAAENDAA\nBBBB\n-----END CERTIFICATE-----\n";
     let key = "-----BEGIN PRIVATE KEY-----\nCCCC\n-----END PRIVATE KEY-----\n";
@@ -79,5 +79,8 @@ fn the_probe_returns_the_first_certificate_and_no_key() {
         probe_functions()
     );
     let said = Command::new("sh").args(["-c", &script]).arg(file.path()).output().unwrap().stdout;
-    assert_eq!(String::from_utf8(said).unwrap(), format!("readable\n{certificate}0\n"));
+    assert_eq!(
+        String::from_utf8(said).unwrap(),
+        format!("readable\n{certificate}{certificate}0\n")
+    );
 }
