@@ -23,6 +23,7 @@ use crate::finding::{Finding, code, permit};
 use crate::journal::{self, Journal};
 use crate::machines::Machines;
 use crate::member::Name;
+use crate::plan::document::Document;
 use crate::plan::{Plan, Purpose, Step, Summary};
 use crate::recovery::check_disks;
 use crate::report::status;
@@ -48,13 +49,12 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
     let mut cluster = Cluster::new(settings.clone())?;
     let mut machines = wanted.machines()?.with_host_program(args.host_program.path());
     block_on(async {
-        let plan = match saved {
-            Some(plan) => plan,
-            None => {
-                let limit = args.step_timeout.unwrap_or(wanted.topology.policy.step_timeout);
-                wait_for_defragmentation(&cluster, &args.requests, limit, console).await;
-                plan_live(&wanted, &cluster, &args.requests, args.hosts, !args.no_verify).await?
-            }
+        let plan = if let Some(plan) = saved {
+            plan
+        } else {
+            let limit = args.step_timeout.unwrap_or(wanted.topology.policy.step_timeout);
+            wait_for_defragmentation(&cluster, &args.requests, limit, console).await;
+            plan_live(&wanted, &cluster, &args.requests, args.hosts, !args.no_verify).await?
         };
         print(&plan, Format::Text, args.verbose, console)?;
         // A freshly built plan already has these warnings among its findings.
@@ -65,21 +65,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             return Ok(Exit::after(&plan.findings));
         }
         if plan.steps.is_empty() {
-            // An empty plan counts as success only if the cluster is healthy.
-            let is_healthy =
-                status(&plan.base, "").findings.is_empty() && plan.requires().divergence.is_none();
-            if is_healthy
-                && args.plan.is_none()
-                && args.requests.upkeep().is_none()
-                && let Err(why) = settle(&plan, &cluster.into()).await
-            {
-                console.note(format!(
-                    "The earlier apply still counts as unfinished: {}",
-                    why.message.as_str()
-                ));
-            }
-            name_new_cluster(&plan, args, console);
-            return Ok(if is_healthy { Exit::Done } else { Exit::Refused });
+            return Ok(without_steps(&plan, cluster, args, console).await);
         }
         console.report(&plan.check_safe_now()?);
         let options = options(args, &plan)?;
@@ -135,6 +121,24 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         }
         Ok(exit)
     })
+}
+
+/// An empty plan counts as success only if the cluster is healthy.
+async fn without_steps(plan: &Document, cluster: Cluster, args: &Apply, console: Console) -> Exit {
+    let is_healthy =
+        status(&plan.base, "").findings.is_empty() && plan.requires().divergence.is_none();
+    if is_healthy
+        && args.plan.is_none()
+        && args.requests.upkeep().is_none()
+        && let Err(why) = settle(plan, &cluster.into()).await
+    {
+        console.note(format!(
+            "The earlier apply still counts as unfinished: {}",
+            why.message.as_str()
+        ));
+    }
+    name_new_cluster(plan, args, console);
+    if is_healthy { Exit::Done } else { Exit::Refused }
 }
 
 /// Checks the disks once more, and brings what the restore needs. Returns the members that are down.

@@ -52,9 +52,9 @@ impl Outcome {
             return outcome;
         }
         tokio::select! {
-            verified = cluster.verify(&live) => {
-                outcome.verdict = Some(verified.verdict(&live));
-                let found = plan.unplanned_divergence(&verified.comparison);
+            hashes = cluster.verify(&live) => {
+                outcome.verdict = Some(hashes.verdict(&live));
+                let found = plan.unplanned_divergence(&hashes.comparison);
                 outcome.findings.extend(found.map(|divergence| divergence.finding(&live)));
             }
             Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 0) => {
@@ -67,7 +67,7 @@ impl Outcome {
     /// Prints the verdict, the last line of a run, and what qualifies that.
     pub(super) fn print(&self, last_line: &str, console: Console) -> Result<Exit, Vec<Finding>> {
         console.report(&self.findings);
-        let verdict = self.verdict.iter().map(|line| format!("{line}\n")).collect::<String>();
+        let verdict = self.verdict.as_ref().map(|line| format!("{line}\n")).unwrap_or_default();
         let differs = self.findings.iter().any(|it| it.severity > Severity::Warning);
         let but = match self.alarms.first() {
             _ if differs => "But the members hold different data.\n",

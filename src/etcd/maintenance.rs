@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, Error};
+use etcd_client::{
+    AlarmAction, AlarmMember, AlarmOptions, AlarmType, Client, CompactionOptions, Error,
+};
 use futures_util::future::join_all;
 use tonic::Code;
 
@@ -90,7 +92,7 @@ impl Cluster {
             let stays =
                 |id: &u64| alarm == AlarmKind::Corrupt && live.member(MemberId(*id)).is_some();
             let (staying, ending): (Vec<_>, Vec<_>) =
-                named.map(|it| it.member_id()).partition(stays);
+                named.map(AlarmMember::member_id).partition(stays);
             for id in ending {
                 let mut its = AlarmOptions::new();
                 its.with_member(id);

@@ -125,7 +125,7 @@ proptest! {
     fn url_is_refused_or_whole(text in URL) {
         let seen = Url::observed(&text);
         let _ = (seen.canonical_host(), seen.is_wildcard(), seen.with_scheme(Scheme::Https), seen.authority());
-        let _ = Urls::observed(&[text.clone()]).is_hidden_from(&Urls::observed(&["http://a:1".to_owned()]));
+        let _ = Urls::observed(std::slice::from_ref(&text)).is_hidden_from(&Urls::observed(&["http://a:1".to_owned()]));
         if let Ok(url) = Url::parse(&text) {
             prop_assert_eq!(url.as_str(), &text);
             prop_assert!(url.scheme().is_some() && !url.host().is_empty() && url.port() > Some(0));

@@ -78,7 +78,7 @@ pub(crate) fn inputs<'a>(live: &str, wanted: &'a str) -> Inputs<'a> {
             "trust" => trust = Some(value),
             "defragment" if value == "all" => upkeep = Some(Request::DefragmentAll),
             "defragment" => {
-                upkeep = Some(Request::Defragment(value.split(' ').map(Into::into).collect()))
+                upkeep = Some(Request::Defragment(value.split(' ').map(Into::into).collect()));
             }
             "free-space" => upkeep = Some(Request::FreeSpace),
             // The remaining flags stand for topology settings or observed values.

@@ -24,8 +24,12 @@ impl Server {
     fn start(program: &Program) -> Self {
         let mut servers = Servers::start(program, 1, Some(Tls::MUTUAL), &[]);
         let pki = Pki::new(&servers.file("pki"));
-        ["p521", "big"].into_iter().for_each(|name| pki.key(name, "P-521"));
-        ["p256", "p521"].into_iter().for_each(|ca| pki.issue(ca, Order::ca(ca)));
+        for name in ["p521", "big"] {
+            pki.key(name, "P-521");
+        }
+        for ca in ["p256", "p521"] {
+            pki.issue(ca, Order::ca(ca));
+        }
         pki.issue("client", Order::signed("client", "p256", ""));
         pki.run("cat p256.crt p521.crt >../ca.crt");
         servers.restart(1);

@@ -74,7 +74,9 @@ fn begin_with_http(layout: &Layout) {
 /// The files that the page expects in `pki/`.
 fn issue() -> Pki {
     let pki = Pki::new(&desk().join("pki"));
-    ["ca1", "ca2"].into_iter().for_each(|ca| pki.issue(ca, Order::ca(ca)));
+    for ca in ["ca1", "ca2"] {
+        pki.issue(ca, Order::ca(ca));
+    }
     // The writers keep their key, so that it always fits their certificate.
     fs::copy(folder().join("client.key"), pki.file("client.key")).unwrap();
     pki.issue("client", Order::signed("client", "ca1", ""));
@@ -130,7 +132,9 @@ fn follow(blocks: &[String]) {
 /// These edits, made at once and ahead of their turn, are refused.
 fn is_too_early(edits: &[&str], cause: &str) {
     let before = operator::topology();
-    edits.iter().for_each(|block| set_keys(block));
+    for block in edits {
+        set_keys(block);
+    }
     operator::edit(|topology| drop(topology.as_mapping_mut().unwrap().remove("unused")));
     plan("--sync-settings --allow-outage", 3).mentions(&["E0522", cause]);
     operator::edit(|topology| *topology = before);
