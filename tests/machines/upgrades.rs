@@ -27,14 +27,14 @@ pub(crate) fn run(layout: &Layout) {
     install(&v6);
     is_refused(&[&format!("{} is installed", v6.version)]);
     install(&v5);
-    set_variable("ETCD_PROXY", "off");
+    set_variable("ETCD_ENABLE_V2", "true");
     set_variable("ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK", "true");
     apply("", 0).mentions(&["auth status"]);
     assert_all_run(&v5);
 
     pin(&v6);
     install(&v6);
-    remove_setting(layout, "ETCD_PROXY");
+    remove_setting(layout, "ETCD_ENABLE_V2");
     goes_back(&v6, &v5);
     pin(&v6);
     install(&v6);
