@@ -98,7 +98,7 @@ fn kill_in_each_step(stage: &Stage, line: &str) -> (BTreeSet<String>, String) {
             if let Some(status) = apply.try_wait().unwrap() {
                 let told = fs::read_to_string(&path).unwrap();
                 // On a busy machine a member may miss the plan's look, and the plan is refused.
-                if status.code() == Some(3) && told.contains("unreachable from here") && late < 5 {
+                if status.code() == Some(3) && told.contains("within 1s") && late < 5 {
                     late += 1;
                     break;
                 }
