@@ -133,7 +133,7 @@ async fn revisions_show_it_in_a_large_database_and_to_a_user_without_a_role() {
         client.user_grant_role("root", "root").await.unwrap();
         client.auth_enable().await.unwrap();
         let told = stage.run(&format!("status -f test.yaml --user plain:{PASSWORD}"), 3);
-        assert!(told.contains("[E0338]"), "{told}");
+        assert!(told.contains(M2_DIFFERS), "{told}");
     }
 }
 
