@@ -4,6 +4,7 @@
 
 mod certificates;
 mod corruption;
+mod derived;
 mod divergence;
 #[doc(hidden)]
 pub mod document;
@@ -17,26 +18,26 @@ pub mod recipe;
 mod rest;
 pub mod saved;
 pub(crate) mod settings;
+mod stages;
 mod upgrade;
 #[doc(hidden)]
 pub mod upkeep;
 mod warnings;
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
-use std::sync::LazyLock;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::action::{Action, HostTask, Kind, MemberCall};
+use crate::action::Action;
 use crate::comparison::Divergence;
 use crate::diff::{self, Change, Requests};
-use crate::finding::{Finding, Severity, permit};
+use crate::finding::{Finding, permit};
 use crate::json;
-use crate::member::{Health, MemberId, Name};
-use crate::model::{ClusterModel, is_same_process};
+use crate::member::{MemberId, Name};
+use crate::model::ClusterModel;
 use crate::observation::{LiveMember, Observation};
 use crate::quorum::Standing;
 use crate::safety::{Limits, assess, missed_floor};
@@ -300,62 +301,6 @@ impl Plan {
         self
     }
 
-    /// Saved plans are compared with these fields, so what they mean never changes.
-    fn derive_fields(&mut self) {
-        self.created_at.clone_from(&self.base.observed_at);
-        let id = Some(self.base.cluster_id).filter(|id| !json::is_default(id));
-        self.cluster = Cluster { id, version: self.base.version, ..self.topology.cluster.clone() };
-        let ids = self.changes.iter().filter_map(|it| Some((it.member.clone(), it.member_id?)));
-        let mut ids: BTreeMap<_, _> = ids.collect();
-        for step in &mut self.steps {
-            // Every member gets a new id in a restored cluster.
-            if let Kind::Host(HostTask::Restore { new_member, .. }) = step.action.kind {
-                ids = [(step.action.member.clone(), new_member)].into();
-            }
-            step.member_id = ids.get(&step.action.member).copied();
-            step.by = match &step.action.kind {
-                Kind::Host(task) if self.topology.driver.is_by_hand(task) => Performer::Hand,
-                Kind::Host(_) => Performer::Driver,
-                Kind::Member(_) | Kind::Upkeep(_) => Performer::Api,
-            };
-        }
-        self.applyable = self.findings.iter().all(|found| found.severity == Severity::Warning);
-        self.summary = self.summarized();
-    }
-
-    fn summarized(&self) -> Summary {
-        let lowest = self.steps.iter().map(|step| step.lowest.can_lose()).min();
-        let [add, change, destroy] = self.turnover().map(|members| members.len());
-        Summary {
-            add,
-            change,
-            destroy,
-            steps: self.steps.len(),
-            manual_steps: self.steps.iter().filter(|step| step.by == Performer::Hand).count(),
-            min_can_lose: lowest.unwrap_or_else(|| self.base.standing().can_lose()),
-        }
-    }
-
-    /// The members that join, those that stay and change, and those that leave.
-    pub fn turnover(&self) -> [BTreeSet<&Name>; 3] {
-        let [mut come, mut change, mut leave] = [const { BTreeSet::new() }; 3];
-        for (step, stages) in self.steps.iter().zip(self.stages.windows(2)) {
-            let [before, after] = stages else { continue };
-            come.extend(after.members.keys().filter(|name| !before.members.contains_key(*name)));
-            leave.extend(before.members.keys().filter(|name| !after.members.contains_key(*name)));
-            match &step.action.kind {
-                Kind::Member(MemberCall::MoveLeader { .. }) => {}
-                kind @ Kind::Upkeep(_) if !kind.defragments() => {}
-                _ => drop(change.insert(&step.action.member)),
-            }
-        }
-        if self.purpose() == Purpose::Bootstrap {
-            come.extend(self.steps.first().map(|start| &start.action.member));
-        }
-        change.retain(|name| !come.contains(name) && !leave.contains(name));
-        [come, change, leave]
-    }
-
     /// The live member that a change is about.
     pub fn live(&self, change: &Change) -> Option<&LiveMember> {
         self.base.member(change.member_id?)
@@ -364,71 +309,6 @@ impl Plan {
     /// The entry of the file that a change is about.
     pub fn wanted(&self, change: &Change) -> Option<&MemberSpec> {
         self.topology.member(change.entry.as_ref()?)
-    }
-
-    /// The cluster when every step is done.
-    pub fn goal(&self) -> &ClusterModel {
-        static NOTHING: LazyLock<ClusterModel> = LazyLock::new(ClusterModel::default);
-        self.stages.last().unwrap_or(&NOTHING)
-    }
-
-    /// The cluster before the first step.
-    fn first_stage(&self) -> ClusterModel {
-        let mut cluster = self.observed(&self.base);
-        // A lagging member will have caught up by its turn, because the run waits for it.
-        let behind = cluster.members.values_mut().filter(|member| member.health == Health::Behind);
-        behind.for_each(|member| member.health = Health::Healthy);
-        cluster
-    }
-
-    /// What the plan calls a live member.
-    pub fn name(&self, member: &LiveMember) -> Name {
-        let is_it = |change: &&Change| change.member_id == Some(member.id);
-        if let Some(change) = self.changes.iter().find(is_it) {
-            return change.member.clone();
-        }
-        // Match only members that the plan adds: a stranger at a kept member's address is not that member.
-        let joined = self.steps.iter().find(|step| match &step.action.kind {
-            Kind::Member(MemberCall::AddLearner { peer_urls })
-            | Kind::Host(HostTask::Restore { peer_urls, .. }) => *peer_urls == member.peer_urls,
-            _ => false,
-        });
-        joined.map_or_else(|| member.id.to_string().into(), |step| step.action.member.clone())
-    }
-
-    /// The model of an observed cluster, using the plan's member names.
-    pub fn observed(&self, live: &Observation) -> ClusterModel {
-        let max_lag = self.topology.policy.max_learner_lag;
-        let mut cluster = ClusterModel::observed(live, max_lag, |member| self.name(member));
-        for member in &live.members {
-            let (name, before) = (self.name(member), self.base.member(member.id));
-            let Some(now) = cluster.members.get_mut(&name) else { continue };
-            // A member that crashed may have restarted with its old settings: it then publishes its old URLs.
-            let entry = self.topology.member(&name).map(|entry| &entry.client_urls);
-            let has_old_settings = |before: &LiveMember| {
-                let (old, now) = (&before.client_urls, &member.client_urls);
-                before.health.may_run() && old == now && entry.is_some_and(|it| it != now)
-            };
-            now.settled = before
-                .is_some_and(|before| is_same_process(before, member) || has_old_settings(before));
-        }
-        self.mark_restored_in_place(live, &mut cluster);
-        self.mark_given_up(&mut cluster);
-        cluster
-    }
-
-    /// The index of the first step that is not done; `None` if the cluster matches no stage of this plan.
-    ///
-    /// A run keeps no position of its own, so resuming and starting again are the same thing. It passes a
-    /// model that also has what etcd does not show (`apply/done.rs`).
-    pub fn position(&self, live: &ClusterModel) -> Option<usize> {
-        // Leadership can change at any time. The run moves it whenever a step requires that.
-        let is_done = |step: &&Step| {
-            matches!(step.action.kind, Kind::Member(MemberCall::MoveLeader { .. }))
-                || live.satisfies(&step.action)
-        };
-        let stage = self.stages.iter().position(|stage| stage.same_members(live))?;
-        Some(stage + self.steps.iter().skip(stage).take_while(is_done).count())
     }
 }
 

@@ -1,6 +1,9 @@
 //! A run on real servers and machines.
 
 mod certificates;
+mod data;
+mod hosts;
+mod lock;
 mod moves;
 mod record;
 mod strangers;
@@ -20,18 +23,17 @@ use crate::apply::data_check::DataCheck;
 use crate::apply::known::Known;
 use crate::apply::restarts::Restarts;
 use crate::apply::upkeep::Progress;
-use crate::apply::{Event, Look, MAX_AGE, RunOptions, World, apply_document};
-use crate::etcd::{Attempt, Cluster, Lock, lock_holder, lock_machine};
-use crate::finding::{Finding, Severity};
+use crate::apply::{Event, Look, RunOptions, World, apply_document};
+use crate::etcd::{Cluster, Lock, lock_holder};
+use crate::finding::Finding;
 use crate::journal::{Fact, Journal};
-use crate::machines::{CopyProgress, Job, Machines};
+use crate::machines::{CopyProgress, Machines};
 use crate::member::{Health, MemberId, Name};
 use crate::model::{ClusterModel, evidence};
 use crate::observation::{Disturbance, LiveMember};
 use crate::plan::Plan;
 use crate::plan::document::Document;
 use crate::safety::Trust;
-use crate::text::Text;
 
 use record::Record;
 
@@ -288,120 +290,8 @@ impl<O: Operator + Send> Live<'_, O> {
         self.known.take_with(look, &mut self.restarts)
     }
 
-    /// Whether this look has found a quorum, which the one before did not.
-    fn lacks_lock(&self, cluster: &ClusterModel) -> bool {
-        let has_quorum =
-            if self.is_given_up() { self.can_lock() } else { cluster.standing().has_quorum() };
-        self.access.lock.is_some() && self.lock.is_none() && has_quorum
-    }
-
-    fn can_lock(&self) -> bool {
-        let is_ending = self.is_given_up() && !self.known.done.is_empty();
-        self.known.seen.standing().has_quorum() && !is_ending
-    }
-
     /// Whether the last look has seen the cluster that a roll-back ends.
     fn is_given_up(&self) -> bool {
         self.known.plan.gives_up(self.known.seen.cluster_id)
-    }
-
-    /// Keeps the comparison of the members' data current, and says once what it could not check.
-    async fn compare_data(&mut self) {
-        let said = self.data.result.clone();
-        self.data.refresh(&self.access.cluster, &self.known.seen).await;
-        if let (None, Some(limit)) = (said.limit(), self.data.result.limit()) {
-            self.operator.show(Event::Output(&limit));
-        }
-        for why in self.data.result.unchecked.iter().filter(|why| !said.unchecked.contains(why)) {
-            let line = format!("the members' data was not compared in full: {}", why.as_str());
-            self.operator.show(Event::Output(&line.into()));
-        }
-    }
-
-    /// Compares hashes before the first action that gives up the data of a healthy member. Returns whether it did.
-    async fn verify_first(&mut self, action: &Action) -> bool {
-        if !self.data.is_due_before(action, &self.known) {
-            return false;
-        }
-        let mut interrupts = self.access.interrupts.clone();
-        tokio::select! {
-            verdict = self.data.verify(&self.access.cluster, &self.known.seen) => {
-                self.operator.show(Event::Output(&verdict.into()));
-            }
-            // The run ends at the next look.
-            Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 0) => {}
-        }
-        true
-    }
-
-    /// Whether an earlier run of this change stopped inside its approved outage. Nobody can take the lock
-    /// until the next steps bring the quorum back.
-    async fn continues_outage(&mut self) -> bool {
-        if !self.document.limits.allow_outage || self.lock.is_some() {
-            return false;
-        }
-        let Ok(seen) = self.access.cluster.look().await else { return false };
-        !seen.standing().has_quorum()
-            && self.read_intent(&seen).await.is_ok()
-            && self.record == Record::Inherited
-    }
-
-    /// Takes the lock as soon as there is a quorum, or checks that this run still holds it.
-    async fn hold_lock(&mut self) -> Result<(), Finding> {
-        let Some(wait) = self.access.lock.filter(|_| self.can_lock()) else {
-            self.lock_wanted_at = self.now();
-            return Ok(());
-        };
-        if let Some(lock) = &self.lock {
-            return lock.check(MAX_AGE);
-        }
-        let attempt = Lock::attempt(&self.access.cluster, &self.holder).await;
-        let may_wait = self.now().saturating_sub(self.lock_wanted_at) < wait;
-        let least = if may_wait { Severity::NotYet } else { Severity::Error };
-        let no_lock = |it: Finding| Finding { severity: it.severity.max(least), ..it };
-        match attempt.map_err(no_lock)? {
-            Attempt::Taken(lock) => self.lock = Some(lock),
-            Attempt::Held(by_another) => return Err(no_lock(by_another)),
-            Attempt::BlockedByAlarm(warning) => {
-                self.machine_lock =
-                    Some(lock_machine(self.known.seen.cluster_id).map_err(no_lock)?);
-                self.access.lock = None;
-                self.operator.show(Event::Output(&warning.message));
-            }
-        }
-        Ok(())
-    }
-
-    /// Does the work of a step on a machine, or has a person do it.
-    async fn work(&mut self, action: &Action) -> Result<(), Finding> {
-        let job = Job::for_action(self.known.plan, action, &self.known.seen).ok_or_else(|| {
-            Finding::error("E0426", format!("{action} is not a host task of this plan"))
-        })?;
-        self.record_outage(action).await?;
-        if action.kind.moves_data() && self.known.plan.streamed_move(&action.member).is_some() {
-            return self.move_data(&job).await;
-        }
-        let Some(script) = self.access.machines.by_hand(&job) else {
-            let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
-            return self.access.machines.perform(&job, &mut on_line).await;
-        };
-        self.note(Event::Script(&script))?;
-        // The cluster shows a new process, but not whether the script or a crash began it.
-        let is_shown = self.known.shows(action);
-        if (is_shown && !action.kind.restarts()) || self.operator.confirm().await {
-            return Ok(());
-        }
-        if is_shown {
-            let line = format!(
-                "nobody confirmed this: the next process of {} counts as its restart",
-                action.member
-            );
-            self.operator.show(Event::Output(&line.into()));
-            return Ok(());
-        }
-        Err(Finding::error("E0426", format!("{action} has to be done by hand"))
-            .detail("nothing in the cluster shows whether it is done")
-            .help(format!("run the script above on `{}`", script.host))
-            .help("to confirm it and continue: run the same command again, on a terminal"))
     }
 }

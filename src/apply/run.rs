@@ -9,25 +9,24 @@
 
 mod failed_join;
 mod failures;
+mod safe_now;
 mod stale;
+mod waiting;
 
 use std::borrow::Cow;
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::action::{Action, AlarmKind, Kind, MemberCall};
-use crate::amount::TimeSpan;
 use crate::apply::done::is_under_way;
 use crate::apply::{Look, RunOptions, upkeep};
-use crate::finding::{Finding, Severity, code, permit};
-use crate::member::{Health, Name};
-use crate::model::{ClusterModel, Member};
+use crate::finding::{Finding, Severity, code};
+use crate::model::ClusterModel;
 use crate::observation::Disturbance;
 use crate::plan::document::Document;
 use crate::plan::{Plan, Step};
 use crate::recovery::another_recovery;
-use crate::safety::{Trust, assess};
+use crate::safety::Trust;
 
 use failed_join::FailedJoin;
 use failures::Failure;
@@ -38,12 +37,6 @@ const ELECTION: Duration = Duration::from_secs(3);
 
 /// The interval between the two looks that must both find a learner in sync.
 const TWO_LOOKS: Duration = Duration::from_millis(100);
-
-/// The shortest pause between two looks. What etcd does by itself takes about this long.
-const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
-
-/// The pause between two looks of a long wait. Each look costs every member a few requests.
-const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 
 /// What a run does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -290,47 +283,6 @@ impl<'p> Run<'p> {
         }
     }
 
-    /// Checks the rule book, and that the step is as safe as in the approved plan.
-    fn check_safety(
-        &self,
-        action: &Action,
-        cluster: &ClusterModel,
-        step: &Step,
-    ) -> Result<(), Vec<Finding>> {
-        self.check_lost(cluster)?;
-        permit(Vec::from_iter(self.trust.assess(cluster, action)))?;
-        permit(assess(cluster, action, &self.plan.limits))?;
-        permit(Vec::from_iter(self.upkeep.obstacle(action)))?;
-        let lowest = cluster.lowest(action, &cluster.after(action)?);
-        // If the operator approved an outage, there is no quorum to protect.
-        let is_less = step.lowest.has_quorum() && lowest.can_lose() < step.lowest.can_lose();
-        if action.kind.takes_down() && is_less {
-            return Err(Finding::not_yet("E0424", format!("{action} is less safe than planned"))
-                .detail(format!("now: {lowest}"))
-                .detail(format!("planned: {}", step.lowest))
-                .help("bring every member back, or plan again")
-                .into());
-        }
-        Ok(())
-    }
-
-    /// A new cluster may start only while the members given up are still gone, or two clusters would serve.
-    fn check_lost(&self, cluster: &ClusterModel) -> Result<(), Finding> {
-        let planned = self.plan.stages.get(self.done()).filter(|it| it.id != self.plan.goal().id);
-        let was = |name: &Name| Some(planned?.members.get(name)?.health);
-        let is_better = |(name, voter): &(&Name, &Member)| {
-            was(name).is_some_and(|was| {
-                voter.health.may_run() && (voter.health == Health::Healthy || !was.may_run())
-            })
-        };
-        let Some((name, voter)) = cluster.voters().find(is_better) else { return Ok(()) };
-        let message = format!("there may be a quorum: `{name}` is {}", voter.health);
-        let lost = self.plan.base.cluster_id;
-        Err(Finding::refusal(code::MAY_HAVE_QUORUM, message).help("look again: `etcdplan recover`").help(format!(
-            "where data was put aside: move `member` away, and rename `member.{lost}` to `member`"
-        )))
-    }
-
     /// What the operator has to do although every step is done.
     ///
     /// A removal disarms its member's alarm by a second call, which may fail or never be sent. The step is
@@ -374,58 +326,5 @@ impl<'p> Run<'p> {
             self.turn.lasted = Duration::ZERO;
         }
         self.turn.lasted
-    }
-
-    /// Waits for findings that may clear. Others end the run, unless it can continue without this step.
-    fn wait(&mut self, mut findings: Vec<Finding>, look: &Look) -> Next {
-        findings.sort_by_key(|finding| Reverse(finding.severity));
-        if let Some(worst) = findings.first_mut() {
-            worst.details.extend_from_slice(&look.evidence);
-            if self.may_pass(worst) {
-                let pause = (self.turn.waited / 20).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
-                return Next::Wait(pause, findings);
-            }
-            if self.go_on_without(worst) {
-                return Next::Wait(Duration::ZERO, findings);
-            }
-            if worst.severity < Severity::Refusal {
-                worst.details.push(format!("waited for {}", TimeSpan(self.turn.waited)).into());
-                let advice = self.advice_after_timeout(look, !worst.help.is_empty());
-                worst.help.extend(advice.map(Into::into));
-            }
-        }
-        findings.extend(self.failures());
-        Next::End(Err(findings))
-    }
-
-    /// More time helps only where something is under way.
-    fn advice_after_timeout(&self, look: &Look, has_help: bool) -> Option<&'static str> {
-        let member = self.current().zip(look.cluster.as_ref().ok());
-        let member = member.and_then(|(step, cluster)| cluster.members.get(&step.action.member));
-        let was_started = self.turn.sent.as_ref().is_some_and(|sent| sent.kind.starts());
-        match member.map(|member| member.health) {
-            Some(Health::Behind) => {
-                Some("it is still catching up: run it again, or raise `--step-timeout`")
-            }
-            Some(Health::Unstarted) if was_started => Some(
-                "see etcd's log on its machine; only if it is still receiving data, run it again or raise `--step-timeout`",
-            ),
-            Some(health) if was_started && !health.may_run() => {
-                Some("its etcd does not run: find the cause in its log, then run it again")
-            }
-            Some(_) | None => (!has_help).then_some("if the cause has passed, run it again"),
-        }
-    }
-
-    fn may_pass(&mut self, finding: &Finding) -> bool {
-        let lasted = self.lasts(finding.into());
-        let is_over = self.options.timeout.is_some_and(|timeout| self.taken >= timeout);
-        match finding.severity {
-            Severity::Error => false,
-            Severity::NotYet | Severity::Warning if !self.is_cleaning_up() => {
-                self.turn.waited < self.options.step_timeout && !is_over
-            }
-            Severity::Refusal | Severity::NotYet | Severity::Warning => lasted < ELECTION,
-        }
     }
 }

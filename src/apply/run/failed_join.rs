@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use crate::action::{Action, HostTask, Kind, MemberCall};
 use crate::apply::Look;
-use crate::apply::run::{LONGEST_PAUSE, Next, Run};
+use crate::apply::run::waiting::LONGEST_PAUSE;
+use crate::apply::run::{Next, Run};
 use crate::finding::{Finding, code, permit};
 use crate::member::{Health, Name, Role};
 use crate::model::ClusterModel;

@@ -3,8 +3,10 @@
 use etcd_client::proto::{PbDowngradeInfo, PbStatusResponse};
 
 use super::*;
+use crate::etcd::obstacle::Obstacle;
 use crate::model::ClusterModel;
 use crate::observation::Disturbance;
+use crate::text::Text;
 
 /// Every observation in these tests must also read back equal.
 fn judge(answers: &Answers) -> Result<Observation, Vec<Finding>> {

@@ -1,0 +1,43 @@
+//! A step on a machine: by the driver, or by a person with a script.
+
+use crate::action::Action;
+use crate::apply::live::{Live, Operator};
+use crate::apply::{Event, World as _};
+use crate::finding::Finding;
+use crate::machines::Job;
+use crate::text::Text;
+
+impl<O: Operator + Send> Live<'_, O> {
+    /// Does the work of a step on a machine, or has a person do it.
+    pub(super) async fn work(&mut self, action: &Action) -> Result<(), Finding> {
+        let job = Job::for_action(self.known.plan, action, &self.known.seen).ok_or_else(|| {
+            Finding::error("E0426", format!("{action} is not a host task of this plan"))
+        })?;
+        self.record_outage(action).await?;
+        if action.kind.moves_data() && self.known.plan.streamed_move(&action.member).is_some() {
+            return self.move_data(&job).await;
+        }
+        let Some(script) = self.access.machines.by_hand(&job) else {
+            let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
+            return self.access.machines.perform(&job, &mut on_line).await;
+        };
+        self.note(Event::Script(&script))?;
+        // The cluster shows a new process, but not whether the script or a crash began it.
+        let is_shown = self.known.shows(action);
+        if (is_shown && !action.kind.restarts()) || self.operator.confirm().await {
+            return Ok(());
+        }
+        if is_shown {
+            let line = format!(
+                "nobody confirmed this: the next process of {} counts as its restart",
+                action.member
+            );
+            self.operator.show(Event::Output(&line.into()));
+            return Ok(());
+        }
+        Err(Finding::error("E0426", format!("{action} has to be done by hand"))
+            .detail("nothing in the cluster shows whether it is done")
+            .help(format!("run the script above on `{}`", script.host))
+            .help("to confirm it and continue: run the same command again, on a terminal"))
+    }
+}

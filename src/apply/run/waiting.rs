@@ -1,0 +1,71 @@
+//! How long a run waits for what blocks it, and what it says when it gives up.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use super::{ELECTION, Next, Run};
+use crate::amount::TimeSpan;
+use crate::apply::Look;
+use crate::finding::{Finding, Severity};
+use crate::member::Health;
+
+/// The shortest pause between two looks. What etcd does by itself takes about this long.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
+
+/// The pause between two looks of a long wait. Each look costs every member a few requests.
+pub(super) const LONGEST_PAUSE: Duration = Duration::from_millis(250);
+
+impl Run<'_> {
+    /// Waits for findings that may clear. Others end the run, unless it can continue without this step.
+    pub(super) fn wait(&mut self, mut findings: Vec<Finding>, look: &Look) -> Next {
+        findings.sort_by_key(|finding| Reverse(finding.severity));
+        if let Some(worst) = findings.first_mut() {
+            worst.details.extend_from_slice(&look.evidence);
+            if self.may_pass(worst) {
+                let pause = (self.turn.waited / 20).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+                return Next::Wait(pause, findings);
+            }
+            if self.go_on_without(worst) {
+                return Next::Wait(Duration::ZERO, findings);
+            }
+            if worst.severity < Severity::Refusal {
+                worst.details.push(format!("waited for {}", TimeSpan(self.turn.waited)).into());
+                let advice = self.advice_after_timeout(look, !worst.help.is_empty());
+                worst.help.extend(advice.map(Into::into));
+            }
+        }
+        findings.extend(self.failures());
+        Next::End(Err(findings))
+    }
+
+    /// More time helps only where something is under way.
+    fn advice_after_timeout(&self, look: &Look, has_help: bool) -> Option<&'static str> {
+        let member = self.current().zip(look.cluster.as_ref().ok());
+        let member = member.and_then(|(step, cluster)| cluster.members.get(&step.action.member));
+        let was_started = self.turn.sent.as_ref().is_some_and(|sent| sent.kind.starts());
+        match member.map(|member| member.health) {
+            Some(Health::Behind) => {
+                Some("it is still catching up: run it again, or raise `--step-timeout`")
+            }
+            Some(Health::Unstarted) if was_started => Some(
+                "see etcd's log on its machine; only if it is still receiving data, run it again or raise `--step-timeout`",
+            ),
+            Some(health) if was_started && !health.may_run() => {
+                Some("its etcd does not run: find the cause in its log, then run it again")
+            }
+            Some(_) | None => (!has_help).then_some("if the cause has passed, run it again"),
+        }
+    }
+
+    fn may_pass(&mut self, finding: &Finding) -> bool {
+        let lasted = self.lasts(finding.into());
+        let is_over = self.options.timeout.is_some_and(|timeout| self.taken >= timeout);
+        match finding.severity {
+            Severity::Error => false,
+            Severity::NotYet | Severity::Warning if !self.is_cleaning_up() => {
+                self.turn.waited < self.options.step_timeout && !is_over
+            }
+            Severity::Refusal | Severity::NotYet | Severity::Warning => lasted < ELECTION,
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! How a member is, and why.
+//!
+//! A member is dead only if nothing answers at its URLs *and* no peer is connected to it. Anything without
+//! evidence stays unknown.
+
+use etcd_client::proto::PbMember;
+
+use super::Evidence;
+use crate::etcd::metrics::{Metrics, NO_LEADER};
+use crate::etcd::obstacle::{Obstacle, Presence};
+use crate::member::{Health, MemberId};
+use crate::text::Text;
+use crate::url::Url;
+
+impl Evidence<'_> {
+    pub(super) fn health(&self, listed: &PbMember) -> Health {
+        match self.by_member.get(&MemberId(listed.id)) {
+            // Until a member has published its name, a process at its address does not count as that member.
+            _ if listed.name.is_empty() => Health::Unstarted,
+            Some(_) if self.raised_for("CORRUPT").contains(&Some(MemberId(listed.id))) => {
+                Health::Corrupt
+            }
+            Some(_) if listed.is_learner && self.follows_closely(listed) => Health::Healthy,
+            Some(_) if listed.is_learner => Health::Behind,
+            Some(answer) if answer.reads && self.is_isolated(listed) => Health::Isolated,
+            Some(answer) if answer.reads => Health::Healthy,
+            Some(_) => Health::Leaderless,
+            None if self.is_down(listed) => Health::Dead,
+            None => Health::Unknown,
+        }
+    }
+
+    /// Whether etcd would promote a learner, and its peers reach it: etcd checks only the former.
+    fn follows_closely(&self, learner: &PbMember) -> bool {
+        let id = MemberId(learner.id);
+        // `readyPercentThreshold` in etcd's `server.go`. A topology file may ask for more.
+        let is_in_sync =
+            self.raft_index().zip(self.lag(id)).is_some_and(|(all, lag)| lag <= all / 10);
+        self.leader.is_some()
+            && is_in_sync
+            && self.is_connected(learner)
+            && !self.is_isolated(learner)
+    }
+
+    /// Whether any peer is connected to a member. Without peer metrics: whether its peer port is open.
+    fn is_connected(&self, member: &PbMember) -> bool {
+        let (connected, apart) = self.peers(member);
+        connected > 0 || (apart == 0 && self.has_open_port(member))
+    }
+
+    /// Whether most of the peers that report metrics are not connected to a member.
+    ///
+    /// An isolated voter can still serve reads over its own outgoing connections. But two such voters cannot
+    /// reach each other, so they cannot elect a leader without the other voters.
+    ///
+    /// One peer's report is not enough. If a message to a restarted member's old process fails late, the
+    /// sender considers the new process inactive for as long as it runs (`pipeline.post` in `rafthttp`).
+    fn is_isolated(&self, member: &PbMember) -> bool {
+        let (connected, apart) = self.peers(member);
+        apart >= 2 && apart > connected
+    }
+
+    /// How many peers report that they are connected to a member, and how many that they are not.
+    fn peers(&self, member: &PbMember) -> (usize, usize) {
+        let id = MemberId(member.id);
+        let others = self.by_member.iter().filter(|(other, _)| **other != id);
+        let pages = others.filter_map(|(_, other)| other.metrics.as_ref());
+        let (connected, apart): (Vec<_>, Vec<_>) =
+            pages.partition(|page| page.active_peers().contains(&id));
+        (connected.len(), apart.len())
+    }
+
+    fn has_open_port(&self, member: &PbMember) -> bool {
+        member.peer_ur_ls.iter().any(|url| self.answers.open_ports.contains(&Url::observed(url)))
+    }
+
+    /// Whether all evidence agrees that a member that did not answer is down.
+    fn is_down(&self, member: &PbMember) -> bool {
+        // A witness without a leader may itself be partitioned. It counts only if the member's host also
+        // refuses our connection.
+        let is_refused = self.obstacles(member).any(|it| it.presence == Presence::Refused);
+        let mut witnesses = self.by_member.values().filter(|it| it.metrics.is_some());
+        !self.is_heard_of(member) && witnesses.any(|witness| witness.reads || is_refused)
+    }
+
+    /// Whether a peer is connected to a member that did not answer, or a process listens at its address.
+    pub(super) fn is_heard_of(&self, member: &PbMember) -> bool {
+        let metrics = self.by_member.values().filter_map(|witness| witness.metrics.as_ref());
+        self.has_open_port(member)
+            || self.obstacles(member).any(|it| it.presence == Presence::Answers)
+            || metrics.flat_map(Metrics::active_peers).any(|peer| peer == MemberId(member.id))
+    }
+
+    /// The obstacles found at a member's client URLs.
+    fn obstacles(&self, member: &PbMember) -> impl Iterator<Item = &Obstacle> {
+        let answers =
+            member.client_ur_ls.iter().map(|url| self.answers.clients.get(&Url::observed(url)));
+        answers.filter_map(|answer| answer?.as_ref().err())
+    }
+
+    pub(super) fn reason(&self, listed: &PbMember, health: Health) -> Option<Text> {
+        let obstacles = || {
+            let messages = self.obstacles(listed).map(|it| it.finding.message.as_str());
+            let messages = messages.collect::<Vec<_>>().join("; ");
+            if messages.is_empty() { "another process answers there".into() } else { messages }
+        };
+        match health {
+            Health::Leaderless | Health::Isolated | Health::Behind if self.is_isolated(listed) => {
+                let urls = listed.peer_ur_ls.join("`, `");
+                let advice = "if this persists, check `listenPeerURLs`, firewalls and certificates";
+                Some(format!("its peers cannot connect to it at `{urls}`: {advice}").into())
+            }
+            Health::Leaderless if self.leader.is_some() => Some(self.why_no_read(listed).into()),
+            Health::Leaderless => Some("it answers, but has no leader".into()),
+            Health::Behind if !self.is_connected(listed) => {
+                Some("no other member is connected to it".into())
+            }
+            Health::Corrupt => Some("it has an active CORRUPT alarm".into()),
+            Health::Dead => {
+                Some(format!("{}; no other member is connected to it", obstacles()).into())
+            }
+            Health::Unknown if self.is_heard_of(listed) => {
+                Some((obstacles() + "; it may be running: peers are or can be connected").into())
+            }
+            Health::Unknown => Some(obstacles().into()),
+            Health::Unstarted => {
+                Some("it has not started, or cannot join: see etcd's log on its machine".into())
+            }
+            Health::Healthy
+            | Health::Behind
+            | Health::Isolated
+            | Health::Stopped
+            | Health::Wiped => None,
+        }
+    }
+
+    /// Why a voter serves no read although the cluster has a leader.
+    fn why_no_read(&self, listed: &PbMember) -> String {
+        let status = self.by_member.get(&MemberId(listed.id)).map(|answer| &answer.status);
+        let unapplied = status.map_or(0, |it| it.raft_index.saturating_sub(it.raft_applied_index));
+        if status.is_some_and(|it| it.errors.iter().any(|error| error.contains(NO_LEADER))) {
+            "it has lost contact with the leader: if this lasts, check the network between them"
+                .to_owned()
+        } else if unapplied > 0 {
+            format!(
+                "it has received {unapplied} entries that it has not applied: its disk is slow, or it is defragmenting"
+            )
+        } else {
+            "it follows the leader, but served no read within 1s: a disk, a CPU or the network may be slow".to_owned()
+        }
+    }
+}
