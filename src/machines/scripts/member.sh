@@ -30,6 +30,13 @@ data() {
   esac
 }
 
+# etcd makes its log in a folder beside WAL_DIR, and renames that. One call makes their parent and gives it away: a
+# later run would take a folder that was left to root for the operator's.
+make_log_parent() {
+  [ -z "$WAL_DIR" ] || [ -e "$(dirname "$WAL_DIR")" ] ||
+    install -d -m 755 -o "$(stat -L -c %u "$DATA_DIR")" -g "$(stat -L -c %g "$DATA_DIR")" "$(dirname "$WAL_DIR")"
+}
+
 is_data_dir() {
   [ -n "$1" ] && [ "$(readlink -m "$1")" = "$(readlink -m "$DATA_DIR")" ]
 }

@@ -32,17 +32,17 @@ printf %s "$AT_SOURCE" | there sh ||
 
 # etcd must never start on a partial copy, so the copy is renamed only when it is complete.
 partial=$DATA_DIR/partial
-[ -e "$DATA_DIR" ] || is_made=yes
 rm -rf "$partial"
 copy "$FROM_DIR/member" "$partial/member"
 [ -z "$FROM_WAL_DIR" ] || copy "$FROM_WAL_DIR" "$partial/member/wal"
 found=$(DATA_DIR=$partial && WAL_DIR='' && data)
 [ "$found" = "its data" ] || fail "$FROM_DIR has $found, and not that of $MEMBER" "write where its data is: host.dataDir"
 if [ -e "$DATA_DIR/member" ]; then mv "$DATA_DIR/member" "$DATA_DIR/member.old-$(date +%s)"; fi
+[ "$(stat -L -c %u "$DATA_DIR")" != 0 ] || chown --reference="$partial/member" "$DATA_DIR"
+make_log_parent
 [ -z "$WAL_DIR" ] || mv -T "$partial/member/wal" "$WAL_DIR"
 mv "$partial/member" "$DATA_DIR/member"
 rmdir "$partial"
-[ -z "${is_made:-}" ] || chown --reference="$DATA_DIR/member" "$DATA_DIR"
 sync
 
 # Rename the old data, so that etcd cannot start on both copies.

@@ -53,7 +53,7 @@ fi
 [ -z "$OWNER" ] || install -d -m 700 -o "$OWNER" -g "$(id -g "$OWNER")" "$DATA_DIR"
 chown -R --reference="$DATA_DIR" "$new"
 if [ -n "$WAL_DIR" ]; then
-  [ -e "$(dirname "$WAL_DIR")" ] || { mkdir -p "$(dirname "$WAL_DIR")" && chown --reference="$DATA_DIR" "$(dirname "$WAL_DIR")"; }
+  make_log_parent
   # Move in two steps: to another disk, mv copies and is not atomic.
   rm -rf "$WAL_DIR.new"
   mv -T "$new/member/wal" "$WAL_DIR.new"

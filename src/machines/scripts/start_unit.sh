@@ -4,10 +4,8 @@ start_unit() {
   printf '[Service]\nTimeoutStartSec=infinity\n' >"/run/systemd/system/$UNIT.d/zz-long-start.conf"
   systemctl daemon-reload
   owner=$(property User)
-  own() { install -d -m "$2" -o "${owner:-root}" -g "$(id -g "${owner:-root}")" "$1"; }
-  [ -e "$DATA_DIR/member" ] || own "$DATA_DIR" 700
-  # etcd makes its log in a folder beside this one, and renames that.
-  [ -z "$WAL_DIR" ] || [ -e "$(dirname "$WAL_DIR")" ] || own "$(dirname "$WAL_DIR")" 755
+  [ -e "$DATA_DIR/member" ] || install -d -m 700 -o "${owner:-root}" -g "$(id -g "${owner:-root}")" "$DATA_DIR"
+  make_log_parent
   systemctl enable --quiet "$UNIT"
   systemctl reset-failed "$UNIT" 2>/dev/null || true
   systemctl "$HOW" --no-block "$UNIT"

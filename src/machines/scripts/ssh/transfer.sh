@@ -70,8 +70,7 @@ list_copy() {
   is_unused
   # A pod may run as any user, who then has its directory.
   [ -z "$OWNER" ] && [ -e "$DATA_DIR" ] || install -d -m 700 -o "${OWNER:-root}" -g "$(id -g "${OWNER:-root}")" "$DATA_DIR"
-  [ -z "$WAL_DIR" ] || [ -e "$(dirname "$WAL_DIR")" ] ||
-    { install -d -m 755 "$(dirname "$WAL_DIR")" && chown --reference="$DATA_DIR" "$(dirname "$WAL_DIR")"; }
+  make_log_parent
   can_be_moved
   list
 }
