@@ -122,6 +122,7 @@ impl ClusterModel {
                     self.leftover.insert(name.clone());
                 }
                 self.uncleared.insert(name.clone());
+                self.raise_version();
             }
         }
         Ok(())
@@ -141,6 +142,7 @@ impl ClusterModel {
                 let member = self.listed(name)?;
                 member.version = version.or(member.version);
                 (member.health, member.settled) = (Health::Healthy, false);
+                self.raise_version();
             }
             HostTask::MoveData { .. } => self.listed(name)?.data_moved = true,
             HostTask::Wipe { .. } => drop(self.uncleared.remove(name)),
@@ -176,6 +178,16 @@ impl ClusterModel {
             HostTask::PutAside { .. } | HostTask::Restore { .. } => {}
         }
         Ok(())
+    }
+
+    /// etcd raises the cluster version as soon as every member is known to run a later one.
+    fn raise_version(&mut self) {
+        let least = self.members.values().map(|member| member.version).min().flatten();
+        if let Some((now, least)) = self.version.zip(least)
+            && now.is_minor_before(least)
+        {
+            self.version = Some(Version::new(least.major, least.minor, 0));
+        }
     }
 
     /// The model has no sizes, so a run asks `apply/upkeep.rs` whether a database has shrunk.
