@@ -19,7 +19,7 @@ impl<O: Operator + Send> Live<'_, O> {
         };
         let Some(to) = to else { return Ok(false) };
         let mut old = seen.members.clone();
-        old.retain(|it| it.health == Health::Healthy && !self.prepared.contains(&it.id));
+        old.retain(|it| gets_entries(it.health) && !self.prepared.contains(&it.id));
         old.retain(|it| it.version.is_some_and(|from| from.is_minor_before(to)));
         let Some(from) = old.iter().filter_map(|it| it.version).min() else { return Ok(false) };
 
@@ -42,4 +42,8 @@ impl<O: Operator + Send> Live<'_, O> {
         self.prepared.extend(old.iter().map(|member| member.id));
         Ok(true)
     }
+}
+
+const fn gets_entries(health: Health) -> bool {
+    matches!(health, Health::Healthy | Health::Behind | Health::Isolated)
 }

@@ -89,10 +89,26 @@ pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
     // Any other start takes what is installed, which must not skip a minor version or pass the file's.
     let pinned = start.topology.cluster.version.filter(|it| it.is_minor_before(installed));
     let Some(needed) = pinned.or(runs.filter(|it| !it.is_beside(installed))) else {
-        return Vec::new();
+        return unplanned_upgrade(start, installed).into_iter().collect();
     };
     let problem = format!("{member} is to run etcd {needed}, and {installed} is installed");
     install(start, &problem, needed).into()
+}
+
+/// Only a plan that knows of an upgrade checks and prepares it.
+fn unplanned_upgrade(start: &Start<'_>, installed: Version) -> Option<Finding> {
+    let runs = start.members.iter().filter_map(|member| member.version).max()?;
+    let is_unplanned = start.topology.cluster.version.is_none() && runs.is_minor_before(installed);
+    let message = format!(
+        "{} will start with etcd {installed}, while the others run {runs}",
+        start.job.member
+    );
+    (is_unplanned && start.job.is_new()).then(|| {
+        Finding::warning("W0527", message)
+            .detail("nothing that an upgrade needs was checked")
+            .help(format!("install etcd {runs} there"))
+            .help(format!("to plan that upgrade: `cluster.version: \"{installed}\"`"))
+    })
 }
 
 fn install(start: &Start<'_>, problem: &str, version: Version) -> Finding {
