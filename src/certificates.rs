@@ -19,6 +19,10 @@ const DAY: i64 = 24 * 60 * 60;
 /// From how many days before its end a certificate is warned of.
 pub(crate) const WARNING_DAYS: i64 = 30;
 
+/// Running members keep the CA file of their start, so they would reject one that is restarted alone.
+pub(crate) const AFTER_THE_CA: &str =
+    "put a new CA and its certificates on all hosts, then restart all members at once, by hand";
+
 /// What handshakes and local files have shown. Whatever is absent is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -53,6 +57,9 @@ pub(crate) struct InUse {
     /// The member that has shown it; absent for a CA, and for etcdplan's own.
     #[serde(rename = "memberID", default, skip_serializing_if = "Option::is_none")]
     pub member_id: Option<MemberId>,
+    /// Whether it is a CA of a peer certificate.
+    #[serde(rename = "signsPeers", default, skip_serializing_if = "is_default")]
+    pub signs_peers: bool,
     #[serde(flatten)]
     pub validity: Validity,
 }
@@ -112,22 +119,42 @@ impl Certificates {
         if kind == Kind::Peer && last.is_automatic() {
             return;
         }
-        self.in_use.push(InUse { kind, member_id, validity: Validity::new(last, source) });
+        let validity = Validity::new(last, source);
+        self.in_use.push(InUse { kind, member_id, signs_peers: false, validity });
         let mut pool: Vec<_> = sent.iter().map(|it| (it, source)).collect();
         pool.extend(named.iter().map(|(it, file)| (it, *file)));
-        while !last.issuer.may_be(&last.subject) {
+        // A certificate may have the name of its CA, so only the key shows that it has not signed itself.
+        pool.retain(|(it, _)| it.subject != last.subject);
+        loop {
             let issuers = pool.extract_if(.., |(it, _)| last.issuer.may_be(&it.subject));
             let Some((issuer, source)) = issuers.max_by_key(|(it, _)| it.expires) else { return };
-            let validity = Validity::new(issuer, source);
-            let is_it = |it: &InUse| {
-                let Validity { subject, expires, .. } = &it.validity;
-                it.kind == Kind::Ca && *subject == validity.subject && *expires == validity.expires
-            };
-            if !self.in_use.iter().any(is_it) {
-                self.in_use.push(InUse { kind: Kind::Ca, member_id: None, validity });
+            self.add_ca(Validity::new(issuer, source), kind == Kind::Peer);
+            if issuer.issuer.may_be(&issuer.subject) {
+                return;
             }
             last = issuer;
         }
+    }
+
+    fn add_ca(&mut self, validity: Validity, signs_peers: bool) {
+        let is_it = |it: &&mut InUse| {
+            let Validity { subject, expires, .. } = &it.validity;
+            it.kind == Kind::Ca && *subject == validity.subject && *expires == validity.expires
+        };
+        match self.in_use.iter_mut().find(is_it) {
+            Some(known) => known.signs_peers |= signs_peers,
+            None => {
+                self.in_use.push(InUse { kind: Kind::Ca, member_id: None, signs_peers, validity })
+            }
+        }
+    }
+
+    /// A CA of the peer certificates that has expired.
+    pub(crate) fn expired_peer_ca(&self, now: i64) -> Option<&Validity> {
+        self.in_use
+            .iter()
+            .find(|it| it.signs_peers && it.validity.expires < now)
+            .map(|it| &it.validity)
     }
 
     /// The certificates that a member shows to its peers.
@@ -190,6 +217,7 @@ fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
             let help = "renew it";
             ("the client certificate".to_owned(), help)
         }
+        Kind::Ca if first.validity.expires < now => ("a CA certificate".to_owned(), AFTER_THE_CA),
         Kind::Ca => {
             let help = "add a new CA to the trusted files, restart all members, then renew their certificates";
             ("a CA certificate".to_owned(), help)
@@ -208,4 +236,26 @@ fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
         format!("`{}`: {}, until {}", source.as_str(), subject.as_str(), date(*expires))
     });
     Some(finding.details(evidence).help(help))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_may_have_the_name_of_its_ca() {
+        let named = |key: &str, expires| {
+            let mut certificate = Certificate { expires, ..Certificate::default() };
+            (certificate.subject.name, certificate.issuer.name) =
+                ("CN=etcd".into(), "CN=etcd".into());
+            certificate.subject.key_id = Some(key.into());
+            certificate
+        };
+        let (own, ca) = (named("own", 10), named("ca", 5));
+        for (trusted, end) in [(ca, Some(5)), (own.clone(), None)] {
+            let mut seen = Certificates::default();
+            seen.add(Kind::Peer, None, "url", std::slice::from_ref(&own), &[(trusted, "ca.crt")]);
+            assert_eq!(seen.expired_peer_ca(20).map(|ca| ca.expires), end);
+        }
+    }
 }

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use crate::action::Action;
-use crate::amount::seconds;
-use crate::certificates::{Certificates, NextStart};
+use crate::amount::{date, seconds};
+use crate::certificates::{AFTER_THE_CA, Certificates, NextStart, Validity};
 use crate::finding::Finding;
 use crate::observation::{LiveMember, Observation};
 use crate::plan::document::Document;
@@ -60,6 +60,13 @@ impl Plan {
                     && stage.is_some_and(|at| at.members.contains_key(&self.name(it)))
             };
             let others: Vec<_> = live.members.iter().filter(is_listed).collect();
+            // Over ssh, the checks of the hosts read the CA files that count.
+            if let Some(ca) = seen.expired_peer_ca(now)
+                && !others.is_empty()
+                && !self.topology.driver.kind.has_units()
+            {
+                return vec![ca_has_expired(member, ca)];
+            }
             let own = match seen.at_next_start.get(name) {
                 Some(NextStart::Unusable(why)) => Some(why.as_str().to_owned()),
                 // etcd exits at its start if it cannot load its files, and no check of a host reads a key.
@@ -111,6 +118,17 @@ fn refusal(member: &LiveMember, faults: Vec<(&LiveMember, String)>) -> Finding {
     Finding::refusal("E0360", message)
         .details(faults.collect::<BTreeSet<_>>())
         .help("renew it at the same path: etcd reads it at each handshake")
+}
+
+fn ca_has_expired(member: &LiveMember, ca: &Validity) -> Finding {
+    let Validity { source, subject, expires, .. } = ca;
+    Finding::refusal(
+        "E0360",
+        format!("{member} could not come back: the CA of its peers has expired"),
+    )
+    .detail(format!("`{}`: {}, until {}", source.as_str(), subject.as_str(), date(*expires)))
+    .help(AFTER_THE_CA)
+    .help("if the members have a renewed CA already, name that one: `--cacert`")
 }
 
 fn has_tls(member: &LiveMember) -> bool {

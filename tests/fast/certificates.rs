@@ -105,4 +105,16 @@ fn a_recording_has_the_dates() {
     assert!(plan(0).contains("within a day") && !plan(0).contains("E0360"));
     let refused = plan(-1);
     assert!(refused.contains("m2 could not come back") && refused.contains("W0361"), "{refused}");
+
+    for signs_peers in [false, true] {
+        live["certificates"] = json!({ "inUse": [{
+            "kind": "ca", "signsPeers": signs_peers, "source": "ca.crt", "subject": "CN=ca",
+            "begins": 0, "expires": OBSERVED - 1,
+        }] });
+        fs::write(desk.path().join("live.json"), live.to_string()).unwrap();
+        let said =
+            sessions::run(desk.path(), "etcdplan plan -f same.yaml --live live.json --restart m2");
+        assert_eq!(said.contains("the CA of its peers has expired"), signs_peers, "{said}");
+        assert!(said.contains("at once"), "{said}");
+    }
 }

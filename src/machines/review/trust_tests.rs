@@ -51,7 +51,15 @@ fn members_trust_a_ca_before_it_is_used() {
 
 #[test]
 fn what_another_member_lacks_forbids_a_restart() {
-    assert!(bed("/expired-ca").findings().contains("`CN=ca` in `/expired-ca` of m1 has expired"));
+    let told = bed("/expired-ca").findings();
+    assert!(told.contains("`CN=ca` in `/expired-ca` of m1 has expired"), "{told}");
+    assert!(told.contains("restart all members at once"), "{told}");
+
+    let mut chained = bed("/old-ca");
+    let between = Certificate { subject: ca("between", 0).subject, ..signed_by("old", 99) };
+    let chain = Certificate { following: vec![between], ..signed_by("between", 200) };
+    chained.host(1).readiness.files.insert("/pki/node1.pem".into(), FileState::Certificate(chain));
+    assert!(chained.findings().contains("`CN=ca` in `/pki/node1.pem` of m1 has expired"));
 
     let mut expired = bed("/old-ca");
     let old = FileState::Certificate(signed_by("old", 99));
