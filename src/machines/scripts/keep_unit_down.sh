@@ -22,8 +22,12 @@ ran_last() {
 
 disable_supervisor() {
   is_its_unit || return 0
-  # Not every kind of unit can be disabled, so the effect is checked instead.
-  said=$(systemctl disable --quiet "$UNIT" 2>&1) || true
+  said=
+  # This makes systemd read all units again, which is slow.
+  if is_in_use "$UNIT" || [ "$(systemctl is-enabled "$UNIT" 2>&1)" != disabled ]; then
+    # Not every kind of unit can be disabled, so the effect is checked instead.
+    said=$(systemctl disable --quiet "$UNIT" 2>&1) || true
+  fi
   systemctl stop "$UNIT"
   [ "$(property LoadState)" = masked ] || ! is_in_use "$UNIT" ||
     fail "cannot disable $UNIT${said:+: $said}" "on that host: systemctl mask --now $UNIT"

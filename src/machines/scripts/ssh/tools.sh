@@ -16,8 +16,10 @@ outcome() {
 # tools FOLDER...: etcd's programs in these folders and on PATH, each with what it says of its version.
 tools() {
   for name in etcd etcdutl etcdctl; do
+    asked=
     for folder in "$@" "$(dirname "$(command -v $name || echo /none/)")"; do
-      [ -x "$folder/$name" ] || continue
+      [ -x "$folder/$name" ] && [ "$folder" != "$asked" ] || continue
+      asked=$folder
       printf 'name %s\npath %s\nversion ' $name "$folder/$name"
       if [ $name = etcd ]; then ask=--version; else ask=version; fi
       ETCDCTL_API=3 timeout 10 "$folder/$name" $ask | sed -n '1s/.*: //p'
