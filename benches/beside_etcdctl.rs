@@ -169,8 +169,8 @@ async fn main() {
     let programs = env::var("ETCDPLAN_BENCH").unwrap_or(env!("CARGO_BIN_EXE_etcdplan").to_owned());
     let programs: Vec<_> = programs.split(':').collect();
     let etcd = Program::all().pop().unwrap();
-    println!("etcd {}, medians of {rounds}: how long it takes, and the longest", etcd.version);
-    println!("time between two writes");
+    println!("etcd {}, median (least to most) of {rounds}: how long it takes,", etcd.version);
+    println!("and the longest time between two writes");
     for task in TASKS.iter().filter(|task| task.name.contains(&word)) {
         let ours = programs.iter().map(|program| (*program, *program, task.etcdplan));
         let ways: Vec<_> = ours.chain([("etcdctl", programs[0], task.etcdctl)]).collect();
@@ -184,7 +184,7 @@ async fn main() {
         }
         println!("\n{}", task.name);
         for ((name, ..), (times, gaps)) in ways.iter().zip(figures) {
-            println!("  {:7.3} s  {:7.3} s  {name}", median(times), median(gaps));
+            println!("  {}  {}  {name}", spread(times), spread(gaps));
         }
     }
 }
@@ -229,8 +229,10 @@ impl Drop for Cluster<'_> {
     }
 }
 
-/// In seconds.
-fn median(mut times: Vec<Duration>) -> f64 {
+/// The median, the least and the most.
+fn spread(mut times: Vec<Duration>) -> String {
     times.sort_unstable();
-    times[times.len() / 2].as_secs_f64()
+    let [median, least, most] =
+        [times.len() / 2, 0, times.len() - 1].map(|at| times[at].as_secs_f64());
+    format!("{median:7.3} s ({least:.3} to {most:.3})")
 }
