@@ -42,7 +42,7 @@ impl Known<'_> {
         look: Result<Observation, Vec<Finding>>,
         restarts: &mut Restarts,
     ) -> Result<ClusterModel, Vec<Finding>> {
-        let silence = look.map(|seen| self.seen = seen).err();
+        let silence = look.map(|seen| self.seen = self.plan.with_unlisted(seen)).err();
         if silence.is_some() {
             self.seen.leader = None;
             for member in self.seen.members.iter_mut().filter(|member| member.health.may_run()) {

@@ -1,9 +1,10 @@
 //! What a plan is for. It follows from the plan's cluster and its steps, so it needs no field.
 
 use crate::action::{HostTask, Kind};
+use crate::diff::ChangeKind;
 use crate::member::{ClusterId, Health, Role};
 use crate::model::ClusterModel;
-use crate::observation::LiveMember;
+use crate::observation::{LiveMember, Observation};
 use crate::plan::{Plan, Step};
 
 /// What a plan begins with.
@@ -51,6 +52,28 @@ impl Plan {
     /// The token from which etcd derives the ids of a bootstrap.
     pub(crate) fn bootstrap_token(&self) -> Option<String> {
         (self.purpose() == Purpose::Bootstrap).then(|| self.base.bootstrap_token())
+    }
+
+    /// A look at the cluster that a restore replaces, with the members that the plan has only from disks. A
+    /// survivor does not list a former member whose data is still there, nor one of which it has not heard.
+    pub(crate) fn with_unlisted(&self, mut seen: Observation) -> Observation {
+        let is_replaced = self.is_recovery()
+            && seen.cluster_id == self.base.cluster_id
+            && self.goal().id != seen.cluster_id
+            && !self.is_restored_in_place(seen.members.iter().map(|member| member.id));
+        let is_lacking = |it: &&LiveMember| {
+            is_replaced
+                && seen.member(it.id).is_none()
+                && (seen.leader.is_none() || self.is_former(it))
+        };
+        let lacking: Vec<_> = self.base.members.iter().filter(is_lacking).cloned().collect();
+        seen.members.extend(lacking);
+        seen
+    }
+
+    /// Whether this member of a recovery stands for data that is in the way of a new one.
+    pub(crate) fn is_former(&self, member: &LiveMember) -> bool {
+        self.changes.iter().any(|it| it.kind == ChangeKind::Add && it.member_id == Some(member.id))
     }
 
     /// A cluster that is given up counts as one without a quorum, so a roll-back is an ordinary recovery.

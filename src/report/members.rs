@@ -23,9 +23,10 @@ pub(super) fn members(plan: &Plan) -> Section {
         } else {
             Sign::Same
         };
-        let cells = [code(live).into(), code(&live.peer_urls).into(), state(&plan.base, live)];
+        let shown = if plan.is_former(live) { name.to_string() } else { live.to_string() };
+        let cells = [code(&shown).into(), code(&live.peer_urls).into(), state_in(plan, live)];
         let reasons = live.reason.iter().cloned().collect();
-        (live.to_string(), Row { reasons, ..Row::new(sign, cells) })
+        (shown, Row { reasons, ..Row::new(sign, cells) })
     });
     let come = come.into_iter().filter_map(|name| {
         let new = plan.goal().members.get(name)?;
@@ -40,6 +41,18 @@ pub(super) fn members(plan: &Plan) -> Section {
     let columns = ["member", "peer URL", "state"].map(Column::Text).into();
     let rows = rows.into_iter().map(|(_, row)| row).collect();
     Section { title: "Members", depth, columns, rows }
+}
+
+/// A recovery counts some members as without data that may have it, and some as learners that are no members.
+fn state_in(plan: &Plan, member: &LiveMember) -> Cell {
+    let text = if plan.is_former(member) {
+        "a former member's data".to_owned()
+    } else if member.health == Health::Wiped && plan.confirm_lost.contains(&plan.name(member)) {
+        format!("{}, lost", member.role)
+    } else {
+        return state(&plan.base, member);
+    };
+    Cell { text: text.into(), is_alarming: true }
 }
 
 /// `leader`, `voter` or `learner`, and what is wrong with it.

@@ -336,3 +336,16 @@ fn a_full_cluster_comes_back() {
         run((1, |world| world.servers.cluster.disturbances = [Disturbance::NoSpace].into()));
     assert_eq!((end, world.servers.cluster.disturbances.len()), (Ok(()), 0));
 }
+
+/// m3 was removed, and its host is to take a new member. The survivor answers, and lists no m3.
+#[test]
+fn data_of_a_former_member_does_not_make_a_recovery_stale() {
+    let mut survey: Survey = "voters=(m1^@15[m1.m2] m2-- m3-@9)".parse().unwrap();
+    survey.lost = ["m2".into()].into();
+    let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
+    assert!(plan.applyable && plan.base.members.len() == 3, "{:?}", plan.findings);
+    let mut listed = plan.base.clone();
+    listed.members.retain(|member| member.id != MemberId(3));
+    let mut known = Known { plan: &plan, seen: plan.base.clone(), done: Vec::new() };
+    assert_eq!(plan.position(&known.take(Ok(listed)).unwrap()), Some(0));
+}

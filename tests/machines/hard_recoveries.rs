@@ -17,6 +17,7 @@ pub(crate) fn story(layout: &Layout) {
     hosts_that_are_off_join_later(layout);
     a_second_recovery_finds_the_data_of_the_first(layout);
     a_roll_back_does_without_a_minority(layout);
+    a_former_member_is_the_spare_host();
 }
 
 /// The survivor runs on, and the file stays as it is.
@@ -77,4 +78,27 @@ fn a_roll_back_does_without_a_minority(layout: &Layout) {
     etcdplan("apply back.json --yes", 64).mentions(&["--confirm-lost h3"]);
     name_the_cluster(&etcdplan("apply back.json --yes --confirm-lost h3", 0).all);
     assert_has(&["first", "second"]);
+}
+
+/// The survivor runs on, and does not list the member whose data is on the spare host.
+fn a_former_member_is_the_spare_host() {
+    println!("== a former member is the spare host");
+    run(4, "systemctl disable etcd");
+    cut(4);
+    operator::replace(4, 5);
+    wait_for("its death", || {
+        operator::Run::start(&format!("plan -f {TOPOLOGY}")).finish().code.filter(|code| *code == 0)
+    });
+    apply("", 0);
+    power_on(4);
+    cut(2);
+    cut(5);
+    operator::replace(2, 4);
+    let recover = format!("recover -f {TOPOLOGY} --lost h2 --lost h5 -o former.json");
+    etcdplan(&recover, 0).mentions(&["a former member's data", "voter, lost"]);
+    let confirmed = "--confirm-lost h2 --confirm-lost h5";
+    etcdplan("apply former.json --yes", 64).mentions(&[confirmed]);
+    etcdplan(&format!("apply former.json --yes {confirmed}"), 0)
+        .mentions(&["Keep etcd from starting on h2, h5"]);
+    assert_eq!(voters(1), [1, 4]);
 }
