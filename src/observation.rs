@@ -218,6 +218,19 @@ impl Observation {
         }
     }
 
+    /// The warning for another cluster at a URL by which this one is looked for.
+    pub(crate) fn another_cluster(&self) -> Option<Finding> {
+        let is_other = |id: &ClusterId| ![ClusterId::UNKNOWN, self.cluster_id].contains(id);
+        let others = self.strangers.iter().filter(|(_, id)| is_other(id));
+        let others: Vec<_> =
+            others.map(|(url, id)| format!("`{url}` has the cluster id {id}")).collect();
+        (!others.is_empty()).then(|| {
+            Finding::warning("W0345", "another cluster answers too: clients that reach it get other data")
+                .details(others)
+                .help("if a recovery has replaced it, stop its etcd for good; else take that URL out of the file")
+        })
+    }
+
     /// The size of the database: the largest that a member reports.
     pub fn db_size(&self) -> Option<Size> {
         self.members.iter().filter_map(|member| member.db_size).max()

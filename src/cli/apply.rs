@@ -117,6 +117,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         };
         let exit = conclude(&plan, ended, &progress, console)?;
         if is_over {
+            warn_of_the_lost(&plan, console);
             name_new_cluster(&plan, args, console);
         }
         Ok(exit)
@@ -154,6 +155,16 @@ async fn prepare_recovery(
     check_disks(plan, remains.disks())?;
     machines.prepare_restore(plan, &mut |line| console.note(line)).await?;
     Ok(remains.down().collect())
+}
+
+/// The lost members still have the old cluster's data and settings, as far as anybody knows.
+fn warn_of_the_lost(plan: &Plan, console: Console) {
+    let names: Vec<&str> = plan.confirm_lost.iter().map(|name| &**name).collect();
+    if !names.is_empty() && plan.goal().id != plan.base.cluster_id {
+        let names = names.join(", ");
+        console
+            .note(format!("Keep etcd from starting on {names}: it would be of the old cluster."));
+    }
 }
 
 /// Says the id of a cluster that the file does not name yet.
@@ -217,13 +228,16 @@ fn options(args: &Apply, plan: &Plan) -> Result<RunOptions, Finding> {
 /// Asks for the cluster's name if the plan removes a voter or lowers fault tolerance, otherwise for `yes`.
 fn confirm(plan: &Plan, args: &Apply, console: Console) -> Result<(), Finding> {
     let is_confirmed = |name: &str| args.confirm_lost.iter().any(|given| given == name);
-    for lost in plan.confirm_lost.iter().filter(|lost| !is_confirmed(lost)) {
-        let question = format!("Could not inspect the machine of `{lost}`.");
-        if args.yes {
-            let help = format!("if it is gone for good: `--confirm-lost {lost}`");
-            return Err(Finding::error("E0005", question).help(help));
-        }
-        ask(&format!("{question} If it is gone for good,"), lost, console)?;
+    let unconfirmed = || plan.confirm_lost.iter().filter(|lost| !is_confirmed(lost));
+    let unseen = |lost: &Name| format!("Could not inspect the machine of `{lost}`.");
+    if args.yes && unconfirmed().next().is_some() {
+        let flags = shell_words::join(unconfirmed().flat_map(|lost| ["--confirm-lost", lost]));
+        return Err(Finding::error("E0005", "`--yes` does not confirm that a member is lost")
+            .details(unconfirmed().map(unseen))
+            .help(format!("for what is gone for good: `{flags}`")));
+    }
+    for lost in unconfirmed() {
+        ask(&format!("{} If it is gone for good,", unseen(lost)), lost, console)?;
     }
     if args.yes {
         return Ok(());

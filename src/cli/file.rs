@@ -60,8 +60,11 @@ impl Wanted {
         let is_same = |now: &Self| [&now.source.sha256, &now.text_digest].contains(&&source.sha256);
         let changed = now.as_ref().filter(|now| !now.as_ref().is_ok_and(is_same)).map(|_| {
             let message = format!("`{}` has changed since this plan was made", source.file);
-            let help = format!("apply what it says now: `etcdplan apply -f {}`", source.file);
-            Finding::warning("W0422", message).help(help)
+            let changed = Finding::warning("W0422", message);
+            if plan.is_recovery() {
+                return changed.help("look again: `etcdplan recover`");
+            }
+            changed.help(format!("apply what it says now: `etcdplan apply -f {}`", source.file))
         });
         let secrets = now.and_then(Result::ok).map(|now| now.secrets).unwrap_or_default();
         if let Some(name) = secret::first_withheld(&secrets.reveal_all(&topology)) {

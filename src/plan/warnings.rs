@@ -21,7 +21,13 @@ pub(super) fn warnings(plan: &Plan) -> Vec<Finding> {
         // A recovery has its own warnings about what may be lost.
         return Vec::new();
     }
-    let of_the_plan = [no_voter_to_spare(plan), unfinished_apply(&plan.base), other_quota(plan)];
+    let is_refused = plan.findings.iter().any(|finding| finding.severity > Severity::Warning);
+    let of_the_plan = [
+        no_voter_to_spare(plan),
+        unfinished_apply(&plan.base),
+        other_quota(plan),
+        plan.base.another_cluster().filter(|_| !is_refused),
+    ];
     let members = plan.changes.iter().filter_map(|change| {
         a_member_is_down(plan, change).or_else(|| data_is_sent_anew(plan, change))
     });

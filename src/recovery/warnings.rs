@@ -18,7 +18,8 @@ pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     let damaged = unread.iter().filter_map(|old| {
         Some(format!("what is left of `{}` ends at index {}", old.name, old.data()?.log.last))
     });
-    let names: Vec<&str> = unread.iter().map(|old| &*old.name).collect();
+    let mut names: Vec<&str> = unread.iter().map(|old| &*old.name).collect();
+    names.sort_unstable();
     let message = format!("the last writes may be lost, if only {} had them", names.join(", "));
     let finding = Finding::warning("W0481", message).details(damaged);
     if standing.has_quorum() { Vec::new() } else { vec![finding] }

@@ -70,7 +70,11 @@ fn notes(plan: &Plan, is_well: bool) -> Vec<Text> {
         return Vec::new();
     }
     if plan.steps.is_empty() {
-        let state = if is_well { format!(", and {}", state(plan.summary)) } else { String::new() };
+        let state = if is_well {
+            format!(", and {}", state(plan.summary))
+        } else {
+            ", but it is not healthy".to_owned()
+        };
         let file = code(&plan.source.file);
         let differs = |finding: &Finding| [OTHER_QUOTA, OTHER_SETTINGS].contains(&&*finding.code);
         let but = if plan.findings.iter().any(differs) { " except for its settings" } else { "" };

@@ -1,5 +1,6 @@
 //! The settings that a plan writes, file by file.
 
+use crate::finding::code::OTHER_QUOTA;
 use crate::hosts::{MemberChanges, SettingChange};
 use crate::plan::Step;
 use crate::plan::document::Document;
@@ -44,11 +45,12 @@ pub(super) fn titled(plan: &Document, step: &Step, title: &Text) -> Text {
 pub(super) fn not_compared(plan: &Document) -> Option<Text> {
     let topology = &plan.topology;
     let has_settings = topology.members.iter().any(|entry| !entry.host.env.is_empty());
+    let has_quota = plan.findings.iter().any(|finding| finding.code == OTHER_QUOTA);
+    let settings = if has_quota { "Other settings" } else { "Settings" };
     match topology.driver.kind.has_units() {
         _ if !plan.applyable || !plan.steps.is_empty() || plan.settings().is_some() => None,
-        true => Some("Settings were not compared: `--check-hosts` does that.".into()),
-        false => {
-            has_settings.then(|| "Settings were not compared: that needs the driver `ssh`.".into())
-        }
+        true => Some(format!("{settings} were not compared: `--check-hosts` does that.").into()),
+        false => has_settings
+            .then(|| format!("{settings} were not compared: that needs the driver `ssh`.").into()),
     }
 }

@@ -49,7 +49,7 @@ impl Status {
     pub(crate) fn new(live: Observation, name: Option<&str>) -> Self {
         Self {
             findings: problems(&live),
-            warnings: nearly_full(&live).into_iter().collect(),
+            warnings: nearly_full(&live).into_iter().chain(live.another_cluster()).collect(),
             live,
             name: name.map(str::to_owned),
             data: Comparison::default(),
@@ -174,4 +174,5 @@ fn down(member: &LiveMember) -> Finding {
     finding
         .help(format!("start it: {}", plan("restart")))
         .help(format!("if its data is lost, replace it: {}", plan("replace")))
+        .help("if its machine is gone, write another one into the file in its place")
 }

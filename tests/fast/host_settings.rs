@@ -42,7 +42,7 @@ fn no_changes_says_what_was_not_compared() {
         "W0344",
         "infra0 has 2.0 GiB, and the file says 8.0 GiB",
         "`--restart all`",
-        "Settings were not compared",
+        "Other settings were not compared",
     ] {
         assert!(told.contains(words), "{told}");
     }

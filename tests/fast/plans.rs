@@ -205,6 +205,19 @@ fn another_cluster_runs_at_the_place_of_a_new_member() {
     }
 }
 
+/// The machines that a recovery gave up have come back, and the file still names one as an endpoint.
+#[test]
+fn no_changes_does_not_hide_another_cluster() {
+    let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+    let codes = |live: &Observation| {
+        let plan = build_simply(&"m1 m2 m3".parse().unwrap(), live).unwrap();
+        plan.findings.into_iter().map(|finding| finding.code).collect::<Vec<_>>()
+    };
+    assert_eq!(codes(&live), [""; 0]);
+    live.strangers = [(Url::observed("http://10.0.0.9:2379"), ClusterId(0xbad))].into();
+    assert_eq!(codes(&live), ["W0345"]);
+}
+
 /// Pairs of a member's live state and its wanted state.
 const FATES: [(&str, &str); 9] = [
     ("", "m#"),
