@@ -2,7 +2,7 @@
 //! empty directories.
 
 use crate::bed::{cut, power_on, run, wait_for};
-use crate::cluster::{await_health, voters};
+use crate::cluster::{await_health, processes, voters};
 use crate::layouts::Layout;
 use crate::operator::{self, TOPOLOGY, apply, edit_member, etcdplan};
 use crate::pace::Pace;
@@ -17,7 +17,6 @@ pub(crate) fn story(layout: &Layout) {
     hosts_that_are_off_join_later(layout);
     a_second_recovery_finds_the_data_of_the_first(layout);
     a_roll_back_does_without_a_minority(layout);
-    a_former_member_is_the_spare_host();
 }
 
 /// The survivor runs on, and the file stays as it is.
@@ -81,24 +80,28 @@ fn a_roll_back_does_without_a_minority(layout: &Layout) {
 }
 
 /// The survivor runs on, and does not list the member whose data is on the spare host.
-fn a_former_member_is_the_spare_host() {
-    println!("== a former member is the spare host");
-    run(4, "systemctl disable etcd");
-    cut(4);
-    operator::replace(4, 5);
-    wait_for("its death", || {
-        operator::Run::start(&format!("plan -f {TOPOLOGY}")).finish().code.filter(|code| *code == 0)
-    });
-    apply("", 0);
-    power_on(4);
+pub(crate) fn with_a_former_member(_: &Layout) {
+    operator::adopt();
+    put("first");
     cut(2);
-    cut(5);
     operator::replace(2, 4);
-    let recover = format!("recover -f {TOPOLOGY} --lost h2 --lost h5 -o former.json");
+    let plan = || operator::Run::start(&format!("plan -f {TOPOLOGY}")).finish();
+    wait_for("its death", || plan().all.contains("voter, dead").then_some(()));
+    apply("", 0);
+    power_on(2);
+    wait_for("its etcd to give up", || {
+        let log = run(2, "journalctl -b -u etcd");
+        (log.contains("permanently removed") && processes(2).is_empty()).then_some(())
+    });
+    cut(3);
+    cut(4);
+    operator::replace(3, 2);
+    operator::replace(4, 5);
+    let recover = format!("recover -f {TOPOLOGY} --lost h3 --lost h4 -o former.json");
     etcdplan(&recover, 0).mentions(&["a former member's data", "voter, lost"]);
-    let confirmed = "--confirm-lost h2 --confirm-lost h5";
+    let confirmed = "--confirm-lost h3 --confirm-lost h4";
     etcdplan("apply former.json --yes", 64).mentions(&[confirmed]);
-    etcdplan(&format!("apply former.json --yes {confirmed}"), 0)
-        .mentions(&["Keep etcd from starting on h2, h5"]);
-    assert_eq!(voters(1), [1, 4]);
+    let applied = etcdplan(&format!("apply former.json --yes {confirmed}"), 0);
+    applied.mentions(&["Keep etcd from starting on h3, h4"]);
+    assert_has(&["first"]);
 }

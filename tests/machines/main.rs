@@ -76,6 +76,12 @@ const STORIES: &[Story] = &[
         by_name: &[DEBIAN, CONFIG_FILE],
     },
     Story {
+        name: "former-member",
+        run: hard_recoveries::with_a_former_member,
+        by_default: &[],
+        by_name: &[KUBESPRAY, DEBIAN],
+    },
+    Story {
         name: "apiserver-recovery",
         run: apiserver::continues_after_a_recovery,
         by_default: &[],
