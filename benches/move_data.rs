@@ -83,6 +83,8 @@ fn measure() {
         bed::run(host, "rm -r /var/lib/etcd/default");
     }
     fill(4, 2048);
+    // The file is about to have the member's next URL.
+    bed::succeed(&mut shell("sed -i 's/10.77.0.11:2379/10.77.0.14:2379/' bed.yaml"));
     println!("2 GiB, the only voter: {}", with_etcdplan(4, 5, "--allow-outage"));
 }
 

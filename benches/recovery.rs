@@ -104,13 +104,13 @@ fn measure() {
 /// Deletes the data of two members, and runs these commands while a client tries to write.
 fn time(survivor: Survivor, commands: &[&str]) -> Measured {
     bed::run(1, "rm -rf /var/lib/etcd/default/member.*");
-    for host in [2, 3] {
-        bed::run(host, "systemctl disable --now etcd");
-    }
+    bed::run(2, "systemctl disable --now etcd");
+    bed::run(3, "systemctl disable etcd; systemctl kill --signal STOP etcd");
     // It leads for another second.
     if survivor == Survivor::Busy {
         runtime().block_on(write());
     }
+    bed::run(3, "systemctl kill --signal KILL etcd; systemctl stop etcd");
     for host in [2, 3] {
         bed::run(host, "rm -r /var/lib/etcd/default/member*");
     }
