@@ -144,7 +144,7 @@ impl Certificates {
         match self.in_use.iter_mut().find(is_it) {
             Some(known) => known.signs_peers |= signs_peers,
             None => {
-                self.in_use.push(InUse { kind: Kind::Ca, member_id: None, signs_peers, validity })
+                self.in_use.push(InUse { kind: Kind::Ca, member_id: None, signs_peers, validity });
             }
         }
     }
