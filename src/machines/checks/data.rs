@@ -66,14 +66,11 @@ pub(super) fn is_the_members(start: &Start<'_>) -> Vec<Finding> {
             ))
             .into();
         }
-        let is_removed = job.cluster == Some(owner.cluster)
-            && start.members.iter().all(|it| it.id != owner.member);
         let rename =
             shell_words::join(["mv", &format!("{path}/member"), &format!("{path}/member.old")]);
         return start
             .refusal(format!("`{path}` has the data of another member, and not that of {member}"))
             .detail(format!("it is member {} of cluster {}", owner.member, owner.cluster))
-            .details(is_removed.then_some("this cluster has removed that member"))
             .help("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`")
             .help(format!("if nobody needs that data, stop its etcd and put it aside: `{rename}`"))
             .into();
