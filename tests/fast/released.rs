@@ -50,6 +50,43 @@ fn recordings_plan() {
     }
 }
 
+/// A recording drops no intent in silence: the same command continues the plan that was stopped.
+#[test]
+fn unfinished_applies_are_continued() {
+    let release = Path::new("tests/released/eb94a4a");
+    for (name, request) in [
+        ("restart", "same.yaml --restart all"),
+        ("replace", "same.yaml --replace infra1"),
+        ("differing", "same.yaml --replace infra2"),
+        ("move", "move.yaml"),
+    ] {
+        let file = |folder| release.join(format!("{folder}/unfinished-{name}.json"));
+        let command =
+            format!("plan --format json -f {}/topologies/{request} --live", release.display());
+        let plan: Value =
+            serde_json::from_str(&output(&command, &file("recordings"), &[0])).unwrap();
+        let findings = plan["findings"].as_array().unwrap();
+        let notice = findings.iter().find(|it| it["code"] == "W0421").expect(name);
+        assert!(!notice["message"].as_str().unwrap().contains(": 0 of"), "{notice}");
+
+        let saved = json(file("plans"));
+        let steps = |plan: &Value| -> Vec<_> {
+            let steps = plan["steps"].as_array().unwrap().iter();
+            steps.map(|step| (step["kind"].clone(), step["member"].clone())).collect()
+        };
+        assert_eq!(steps(&plan), steps(&saved), "{name}");
+        assert_eq!(plan["requires"], saved["requires"], "{name}");
+    }
+}
+
+#[test]
+fn a_recording_of_format_3_shows_whose_data_differs() {
+    let file = Path::new("tests/released/eb94a4a/recordings/differing.json");
+    assert_eq!(json(file)["formatVersion"], "3");
+    let told = output("plan -f tests/released/eb94a4a/topologies/replace.yaml --live", file, &[3]);
+    assert!(told.contains("the data of infra2 differs"), "{told}");
+}
+
 #[test]
 fn plans_are_shown_as_they_were_saved() {
     for file in samples("plans") {
@@ -122,5 +159,18 @@ fn what_is_stored_on_hosts_and_in_the_cluster_is_read() {
     let last = include_str!("../released/f22ab59/last-apply.json");
     let last: LastApply = serde_json::from_str(last).unwrap();
     assert_eq!(json("tests/released/f22ab59/plans/finish.json")["planID"], last.plan_id.as_str());
+    assert!(!last.finished);
+}
+
+#[test]
+fn what_eb94a4a_stored_on_hosts_and_in_the_cluster_is_read() {
+    let file = |name: &str| Path::new("tests/released/eb94a4a").join(name);
+    let disk = fs::read_to_string(file("inspect.json")).unwrap();
+    let disk = Disk::from_json(&"infra3".into(), &disk).unwrap().unwrap();
+    assert_eq!(json(file("recordings/dead.json"))["clusterID"], disk.cluster.to_string());
+    assert_eq!(disk.lists[0].len(), 3);
+
+    let last: LastApply = serde_json::from_value(json(file("last-apply.json"))).unwrap();
+    assert_eq!(json(file("plans/finish.json"))["planID"], last.plan_id.as_str());
     assert!(!last.finished);
 }

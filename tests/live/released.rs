@@ -1,11 +1,14 @@
-//! Plans and topology files of earlier releases, on a real cluster.
+//! Plans, keys and topology files of earlier releases, on a real cluster.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 
+use serde_json::Value;
 use support::Program;
 
 use crate::commands::Desk;
@@ -18,15 +21,26 @@ fn sandbox(first_address: &str) -> Desk {
     desk
 }
 
-/// A sandbox at the address of the samples has their cluster id and member ids.
+fn etcdctl(desk: &Desk, endpoint: &str, arguments: &[&str]) {
+    let mut command = Command::new(desk.etcd.with_file_name("etcdctl"));
+    succeed(command.args(["--endpoints", endpoint]).args(arguments));
+}
+
+/// A sandbox at the address of the samples has their cluster id and member ids. One test at a time can use it.
+static SAMPLE_ADDRESS: Mutex<()> = Mutex::new(());
+
 #[test]
 fn frozen_plans_are_applied() {
-    for release in ["7931256", "f22ab59"] {
+    let _address = SAMPLE_ADDRESS.lock().unwrap_or_else(PoisonError::into_inner);
+    for (release, replace) in
+        [("7931256", "replace"), ("f22ab59", "replace"), ("eb94a4a", "failed-join")]
+    {
         let desk = sandbox("127.0.50.11");
         let folder = desk.folder.path();
         symlink("sandbox", folder.join("topologies")).unwrap();
-        for plan in ["replace.json", "shrink.json"] {
-            fs::copy(format!("tests/released/{release}/plans/{plan}"), folder.join(plan)).unwrap();
+        for (plan, copy) in [(replace, "replace.json"), ("shrink", "shrink.json")] {
+            fs::copy(format!("tests/released/{release}/plans/{plan}.json"), folder.join(copy))
+                .unwrap();
         }
         // These plans find etcd on PATH.
         let path = format!("{}:/usr/bin:/bin", desk.etcd.parent().unwrap().display());
@@ -37,6 +51,48 @@ fn frozen_plans_are_applied() {
         desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0);
         assert!(desk.run("apply shrink.json --yes", 4).contains("[E0422]"));
     }
+}
+
+#[test]
+fn frozen_keys_are_read() {
+    let _address = SAMPLE_ADDRESS.lock().unwrap_or_else(PoisonError::into_inner);
+    let desk = sandbox("127.0.50.11");
+    let etcdctl = |arguments: &[&str]| etcdctl(&desk, "127.0.50.11:2379", arguments);
+    let put = |name: &str| {
+        let file = fs::read(format!("tests/released/eb94a4a/keys/{name}.json")).unwrap();
+        let keys: BTreeMap<String, String> = serde_json::from_slice(&file).unwrap();
+        for (key, value) in &keys {
+            etcdctl(&["put", key, value]);
+        }
+        keys
+    };
+    let plan = || desk.run("plan -f sandbox/topology.yaml", 0);
+
+    let holder = &put("locked")["etcdplan/lock"];
+    let refused =
+        desk.run("apply -f sandbox/topology.yaml --restart all --yes --lock-timeout 1s", 1);
+    assert!(refused.contains(&format!("another apply is running: {holder}")), "{refused}");
+    etcdctl(&["del", "etcdplan/lock"]);
+
+    // An intent that cannot be read is passed over in silence, so look for each of its parts.
+    for name in ["restart", "defragment", "replace", "move"] {
+        let record = &put(&format!("unfinished-{name}"))["etcdplan/last-apply"];
+        let record: Value = serde_json::from_str(record).unwrap();
+        let seen = desk.run("observe -f sandbox/topology.yaml -q", 0);
+        let seen: Value = serde_json::from_str(&seen).unwrap();
+        for part in ["/base/members", "/topologyDigest", "/steps", "/restarted"] {
+            let stored = record["intent"].pointer(part).unwrap();
+            assert_eq!(seen["intent"].pointer(part), Some(stored), "{name}: {part}");
+        }
+    }
+
+    // One of the three restarts is done.
+    put("unfinished-restart");
+    let told = plan();
+    assert!(told.contains("[W0420]"), "{told}");
+    assert_eq!(told.matches("was to be restarted").count(), 2, "{told}");
+    put("finished");
+    assert!(!plan().contains("[W042"));
 }
 
 #[test]
@@ -80,18 +136,28 @@ fn a_learner_that_does_not_join_is_removed() {
     assert!(desk.run("apply -f sandbox/next.yaml --yes", 0).contains("Apply complete! 1 added"));
 }
 
+/// A command of the program in `ETCDPLAN_TEST_RELEASE`.
+fn released(desk: &Desk, line: &str) -> Command {
+    let program = fs::canonicalize(std::env::var("ETCDPLAN_TEST_RELEASE").unwrap()).unwrap();
+    let mut command = Command::new(program);
+    command.args(line.split(' ')).current_dir(&desk.folder).env_clear();
+    command.env("PATH", "/usr/bin:/bin").env("HOME", desk.folder.path());
+    command
+}
+
+/// Writes `sandbox/next.yaml`, whose plan has format 3.
+fn replace_with_a_requirement(desk: &Desk) {
+    desk.replace("next.yaml", "infra3");
+    let file = desk.folder.path().join("sandbox/next.yaml");
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(file, text.replace("policy: {", "policy: { onFailedJoin: remove,")).unwrap();
+}
+
 #[test]
-#[ignore = "needs the program of the last release in ETCDPLAN_TEST_RELEASE"]
-fn a_plan_that_the_last_release_stopped_is_finished() {
-    let released = fs::canonicalize(std::env::var("ETCDPLAN_TEST_RELEASE").unwrap()).unwrap();
+#[ignore = "needs the program of a release in ETCDPLAN_TEST_RELEASE"]
+fn a_plan_that_a_release_stopped_is_finished() {
     let desk = sandbox("127.0.52.11");
-    let folder = desk.folder.path();
-    let old = |line: &str| {
-        let mut command = Command::new(&released);
-        command.args(line.split(' ')).current_dir(folder).env_clear();
-        command.env("PATH", "/usr/bin:/bin").env("HOME", folder);
-        command
-    };
+    let old = |line: &str| released(&desk, line);
     desk.replace("next.yaml", "infra3");
     for request in ["", " --restart all"] {
         succeed(&mut old(&format!("plan -f sandbox/next.yaml -o plan.json{request}")));
@@ -99,19 +165,59 @@ fn a_plan_that_the_last_release_stopped_is_finished() {
         assert!(desk.run("plan -f sandbox/next.yaml", 0).contains("[W0420]"));
         let rest = desk.run("apply plan.json --yes", 0);
         let first = rest.lines().find(|line| line.starts_with("[1/")).unwrap();
-        // That release records no evidence of a restart, so only a restart may be repeated.
+        // f22ab59 records no evidence of a restart, so only a restart may be repeated.
         assert!(first.ends_with("nothing to do") || first.contains("] restart "), "{rest}");
         assert!(rest.contains("Apply complete!"), "{rest}");
         assert!(!desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0).contains("[W0420]"));
     }
+}
 
-    // It refuses a plan of which it would skip a part.
-    let text = fs::read_to_string(folder.join("sandbox/topology.yaml")).unwrap();
-    let text = text.replace("policy: {", "policy: { onFailedJoin: remove,");
-    fs::write(folder.join("sandbox/back.yaml"), text).unwrap();
-    desk.run("plan -f sandbox/back.yaml -o plan.json", 0);
-    let refused = old("apply plan.json --yes").output().unwrap();
+#[test]
+#[ignore = "needs the program of f22ab59 in ETCDPLAN_TEST_RELEASE"]
+fn a_release_before_format_3_refuses_a_plan_of_which_it_would_skip_a_part() {
+    let desk = sandbox("127.0.53.11");
+    replace_with_a_requirement(&desk);
+    desk.run("plan -f sandbox/next.yaml -o plan.json", 0);
+    let refused = released(&desk, "apply plan.json --yes").output().unwrap();
     assert!(String::from_utf8(refused.stderr).unwrap().contains("it has format 3"));
+}
+
+#[test]
+#[ignore = "needs the program of eb94a4a or later in ETCDPLAN_TEST_RELEASE"]
+fn what_a_release_since_format_3_began_is_finished() {
+    let desk = sandbox("127.0.54.11");
+    // The release stops after the first step of this kind. Returns its plan.
+    let begin = |request: &str, kind: &str| {
+        succeed(&mut released(&desk, &format!("plan -f sandbox/next.yaml -o plan.json{request}")));
+        let plan = fs::read(desk.folder.path().join("plan.json")).unwrap();
+        let plan: Value = serde_json::from_slice(&plan).unwrap();
+        let step = plan["steps"].as_array().unwrap().iter().find(|it| it["kind"] == kind).unwrap();
+        succeed(&mut released(&desk, &format!("apply plan.json --yes --until {}", step["id"])));
+        assert!(desk.run("plan -f sandbox/next.yaml", 0).contains("[W0420]"));
+        plan
+    };
+    let finish = |line: &str| {
+        let rest = desk.run(line, 0);
+        assert!(rest.contains("Apply complete!"), "{rest}");
+        assert!(!desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0).contains("[W042"));
+        rest
+    };
+    replace_with_a_requirement(&desk);
+    // This history gives every member space to free.
+    for _ in 0..40 {
+        etcdctl(&desk, "127.0.54.11:2379", &["put", "key", &"x".repeat(100_000)]);
+    }
+    for (request, kind) in [("", "start"), (" --free-space", "defragment")] {
+        assert_eq!(begin(request, kind)["formatVersion"], "3");
+        finish("apply plan.json --yes");
+    }
+
+    // Without the saved plan, only the intent in the cluster says what is done.
+    for (request, kind) in [(" --restart all", "restart"), (" --replace infra1", "start")] {
+        begin(request, kind);
+        let rest = finish(&format!("apply -f sandbox/next.yaml --yes{request}"));
+        assert!(rest.contains("[W0421]") && !rest.contains("finished: 0 of"), "{rest}");
+    }
 }
 
 /// Runs a command that must succeed, and returns its standard output.

@@ -37,11 +37,15 @@ fn describe(command: &Command, path: &str, lines: &mut BTreeSet<String>) {
     }
 }
 
+/// With `ETCDPLAN_TEST_FLAGS=FILE`, this also writes the list for a new release. `--help` lacks the hidden flags.
 #[test]
 fn no_command_flag_or_value_is_removed() {
     let (mut command, mut today) = (Cli::command(), BTreeSet::new());
     command.build();
     describe(&command, "etcdplan", &mut today);
+    if let Some(file) = std::env::var_os("ETCDPLAN_TEST_FLAGS") {
+        fs::write(file, Vec::from_iter(today.clone()).join("\n") + "\n").unwrap();
+    }
     assert_eq!(&released("flags.txt") - &today, BTreeSet::new());
 }
 
