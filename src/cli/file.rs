@@ -202,6 +202,7 @@ fn is_topology(file: &Path) -> bool {
 ///
 /// It overwrites only an earlier plan or an empty file.
 pub(super) fn save(plan: &Document, path: &Path) -> Result<(), Finding> {
+    read_back(plan)?;
     let folder = path.parent().filter(|folder| *folder != Path::new(""));
     let exists = path.exists();
     if exists && !is_replaceable(path) {
@@ -219,6 +220,15 @@ pub(super) fn save(plan: &Document, path: &Path) -> Result<(), Finding> {
         placed.map_err(|error| error.error)
     };
     write().map(drop).map_err(|error: io::Error| unwritable(path, &error))
+}
+
+/// Checks that `apply` will be able to read a plan that is about to be written as JSON.
+pub(super) fn read_back(plan: &Document) -> Result<(), Finding> {
+    let Err(findings) = Document::from_json(&json::write(plan)) else { return Ok(()) };
+    let reasons = findings.into_iter().flat_map(|why| [why.message].into_iter().chain(why.details));
+    Err(Finding::error("E0009", "this plan is not saved, because `apply` could not read it")
+        .details(reasons)
+        .detail("this is a bug in etcdplan; nothing was changed"))
 }
 
 /// Writes a file atomically, in place of any that is there. The umask applies to `mode`.
@@ -301,4 +311,22 @@ pub(super) fn unreadable(path: &Path, reason: &dyn Display) -> Finding {
 
 pub(super) fn unwritable(path: &Path, reason: &dyn Display) -> Finding {
     Finding::error("E0003", format!("cannot write `{}`: {reason}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::{PlanOptions, build};
+
+    #[test]
+    fn a_plan_that_cannot_be_read_is_not_saved() {
+        let (topology, live) = ("m1".parse().unwrap(), "voters=(m1*)".parse().unwrap());
+        let mut plan = build(&topology, &live, &PlanOptions::default());
+        let folder = tempfile::tempdir().unwrap();
+        assert_eq!(save(&plan.clone().into(), &folder.path().join("good.json")), Ok(()));
+        plan.summary.add += 1;
+        let path = folder.path().join("bad.json");
+        assert_eq!(save(&plan.into(), &path).unwrap_err().code, "E0009");
+        assert!(!path.exists());
+    }
 }

@@ -117,6 +117,9 @@ impl Task<'_> {
     /// Prints and saves the plan, and suggests the next command.
     fn finish(self, plan: &Document, console: Console) -> Result<Exit, Vec<Finding>> {
         let args = self.args;
+        if args.output.has_json() {
+            file::read_back(plan)?;
+        }
         if args.output.format == Format::Json && !self.is_one {
             console.print_json(&(serde_json::to_string(plan).unwrap_or_default() + "\n"))?;
         } else if !is_joined(args.output.format, self.is_one) {

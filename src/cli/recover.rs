@@ -49,6 +49,9 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     let plan = recovery::document(&wanted.topology, &found.survey, &wanted.source, &found.options)
         .with_policy(&wanted.extra_policy)
         .with_findings(about_backup.unwrap_or_default());
+    if args.output.has_json() {
+        file::read_back(&plan)?;
+    }
     Results::from(&plan).write(&args.output)?;
     print(&plan, args.output.format, args.output.verbose, console)?;
     // Other formats go to a program or a file, so repeat the reasons on standard error.

@@ -92,13 +92,18 @@ fn the_cluster_is_rolled_back(backup: &str, pace: Pace) {
     assert_has(&["first", "second"]);
 }
 
-/// Two hosts are as new, and one keeps its settings.
+/// Two hosts are as new. One keeps its settings, and its unit would start etcd at the next boot. The file does not
+/// name the lost cluster, so nothing records its id.
 fn a_backup_comes_onto_empty_machines(layout: &Layout, backup: &str, pace: Pace) {
     println!("== a backup comes onto empty machines");
     empty(layout, 1, true);
     empty(layout, 4, false);
     empty(layout, 5, true);
     plan("--bootstrap", 3).mentions(&["cluster.id", "etcdplan recover"]);
+    if layout.syntax != Syntax::Manifest {
+        run(4, "systemctl enable etcd");
+    }
+    edit(|topology| drop(topology["cluster"].as_mapping_mut().unwrap().remove("id")));
     let recover = format!("recover -f {TOPOLOGY} --backup {backup} -o empty.json");
     // A backup of etcd 3.4 still lists the members of the first cluster.
     let asked = etcdplan(&recover, 3).all;

@@ -17,6 +17,13 @@ pub(in crate::cli) struct Output {
     pub write: Vec<OutputFile>,
 }
 
+impl Output {
+    /// Whether a plan is written in the format that `apply` reads.
+    pub(in crate::cli) fn has_json(&self) -> bool {
+        self.format == Format::Json || self.write.iter().any(|file| file.format == Format::Json)
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum Format {
     Text,
