@@ -100,8 +100,11 @@ impl Kind {
 
 impl From<Maintenance> for Upkeep {
     fn from(work: Maintenance) -> Self {
-        if let Maintenance::Backup { dir } = work {
-            return Self::Backup { dir };
+        // A folder whose name looks like a carried step is carried itself, so that it stays a folder.
+        if let Maintenance::Backup { dir } = &work
+            && !dir.starts_with('\0')
+        {
+            return Self::Backup { dir: dir.clone() };
         }
         let mark = if work.interrupts() { INTERRUPTING } else { HARMLESS };
         // Serializing strings and numbers cannot fail.
@@ -136,6 +139,10 @@ mod tests {
     fn an_action_carries_each_kind_and_is_written_with_its_name() {
         let all = [
             (Maintenance::Backup { dir: "b".into() }, r#""backup","dir":"b""#),
+            (
+                Maintenance::Backup { dir: "\0.{\"kind\":\"defragment\"}".into() },
+                r#""backup","dir":"\u0000.{\"kind\":\"defragment\"}""#,
+            ),
             (Maintenance::Compact { revision: 7 }, r#""compact","revision":7"#),
             (Maintenance::Defragment { expected_size: None }, r#""defragment""#),
             (Maintenance::Disarm { alarm: AlarmKind::NoSpace }, r#""disarm","alarm":"NOSPACE""#),

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
+
 use crate::member::Role;
 use crate::observation::MEMBER_LIMIT;
 use crate::quorum::Standing;
@@ -33,6 +35,29 @@ const IDENTITY: [(&str, &str); 13] = [
 /// If a setting determines member or cluster identity, returns the reason why `host.env` must not set it.
 pub fn identity(setting: &str) -> Option<&'static str> {
     IDENTITY.iter().find(|(name, _)| setting.starts_with(name)).map(|(_, instead)| *instead)
+}
+
+/// Refuses a NUL in any text below `at`. No path, argument or variable can hold one.
+pub(super) fn no_nul(at: &str, value: &Value, out: &mut Findings) {
+    match value {
+        Value::String(text) if text.contains('\0') => {
+            let field = at.trim_start_matches('/').replace('/', ".");
+            let message = format!("`{field}` contains a NUL character");
+            out.tell("E0104", [at], message, "delete the `\\0` from the value");
+            out.refuse(at);
+        }
+        Value::Array(items) => {
+            for (index, item) in items.iter().enumerate() {
+                no_nul(&format!("{at}/{index}"), item, out);
+            }
+        }
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                no_nul(&format!("{at}/{}", escaped(name)), field, out);
+            }
+        }
+        _ => {}
+    }
 }
 
 /// Validates each section of the file.

@@ -108,6 +108,7 @@ fn lenient(file: &str, text: &str) -> Option<TopologyFile> {
 }
 
 fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, Vec<Finding>> {
+    check::no_nul("", &values, &mut findings);
     let extra_policy = older_keys::take(&mut values, &mut findings);
     let topology = read(values, &mut findings).filter(|_| findings.are_warnings());
     let list = in_order(findings.list);
