@@ -4,30 +4,27 @@
 //! without doing any I/O; [`World`] does the rest, on real servers ([`live`]) or simulated ones.
 
 mod data_check;
-mod done;
-pub mod known;
+pub(crate) mod journal;
 pub mod live;
-#[doc(hidden)]
-pub mod restarts;
-#[doc(hidden)]
-pub mod resume;
 mod run;
-#[doc(hidden)]
-pub mod upkeep;
+pub(crate) mod sandbox;
 
 use std::time::Duration;
 
-use crate::action::Action;
-use crate::finding::Finding;
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::cluster::action::Action;
+use crate::cluster::model::ClusterModel;
+use crate::cluster::quorum::Standing;
 use crate::machines::Script;
-use crate::model::ClusterModel;
 use crate::plan::Plan;
 use crate::plan::document::Document;
-use crate::quorum::Standing;
 use crate::safety::Trust;
-use crate::text::Text;
 
 pub use run::{Next, Run};
+
+// The path of earlier releases.
+pub use crate::compat::paths::known;
 
 /// The maximum age of the look and the lock when an action is sent. The lock expires 15 s after its last
 /// renewal and a membership call times out after 5 s, so the call ends before another apply can start.
@@ -64,8 +61,8 @@ pub trait World {
 
     /// How far compacting and defragmenting have come, as of the last look.
     #[doc(hidden)]
-    fn upkeep(&self) -> upkeep::Progress {
-        upkeep::Progress::default()
+    fn upkeep(&self) -> crate::plan::progress::upkeep::Progress {
+        crate::plan::progress::upkeep::Progress::default()
     }
 
     /// Why the member that was last started will never join, if the last look has shown that.

@@ -34,10 +34,10 @@ use schemars::schema_for;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::finding::{Finding, code};
-use crate::json;
+use crate::base::finding::{Finding, code};
+use crate::base::json;
+use crate::evidence::recording::Recording;
 use crate::plan as plans;
-use crate::recording::Recording;
 use crate::topology::Topology;
 
 use args::{Cli, Command, Schema};

@@ -42,11 +42,11 @@ use connect::Connector;
 use login::Login;
 use metrics::Metrics;
 
-use crate::amount::TimeSpan;
-use crate::databases::Databases;
-use crate::finding::Finding;
-use crate::member::MemberId;
-use crate::url::Url;
+use crate::base::amount::TimeSpan;
+use crate::base::finding::Finding;
+use crate::base::url::Url;
+use crate::cluster::member::MemberId;
+use crate::evidence::databases::Databases;
 
 pub(crate) use alarms::Alarm;
 pub(crate) use backup::backup_source;

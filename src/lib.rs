@@ -32,27 +32,25 @@
 //!
 //! # Layers
 //!
-//! A module imports only modules that come after it in this table. A test checks that.
+//! A folder imports only the folders below it in this table. A test checks that.
 //!
-//! | modules | purpose |
+//! | folder | holds |
 //! |---|---|
-//! | [`cli`] | arguments, console, exit codes |
-//! | `format1` | the files of the first release, converted when they are read |
-//! | [`report`] [`adopt`] | what people read: a plan in each format, a live cluster as a topology file |
-//! | [`apply`] [`sandbox`] | performing a plan, and a local cluster to try it on |
-//! | [`etcd`] [`machines`] [`journal`] | input and output: the live cluster, its hosts, the audit log |
-//! | [`sim`] | a cluster in memory, for tests and the model check |
-//! | [`bootstrap`] [`recovery`] [`plan`] [`diff`] | from differences to steps in a safe order |
-//! | [`safety`] [`model`] | the rule book, and the cluster as it judges it |
-//! | [`recording`] [`intent`] [`comparison`] [`databases`] | evidence beside an observation: what an apply began, whose data differs, how full it is |
-//! | `certificates` | when the certificates expire that handshakes and local files show |
-//! | `features` | what an upgrade depends on: authentication, the v2 API |
-//! | `v2` | whether a cluster has keys of the v2 API, which backups lack |
-//! | `hosts` `secret` | what was seen on the hosts, and the values that stay out of every document |
-//! | `settings` | etcd's settings on a host: read and edited in units, files and manifests |
-//! | [`topology`] [`survey`] [`observation`] | what is wanted, what is on the disks, what is live |
-//! | [`action`] [`finding`] [`quorum`] [`member`] | the terms that all other modules share |
-//! | [`url`] [`version`] [`amount`] [`json`] [`spelling`] [`text`] | values, and how they are read and written |
+//! | `cli/` | arguments, prompts and exit codes; it gathers evidence and prints, and does not plan |
+//! | `compat/` | only what earlier releases need: format 1, and the released functions and paths |
+//! | `apply/` | the run: `run/` decides without I/O, and `live/` performs |
+//! | `report/` | plans and status as text, Markdown, HTML and JSON |
+//! | `machines/` | the drivers, which work on hosts, and their shell scripts |
+//! | `etcd/` | the live cluster, through etcd's API |
+//! | `storage/` | etcd's files: the WAL, the database and backups |
+//! | `sim/` | a cluster in memory, for tests and the model check |
+//! | `plan/` | how a plan is made, and how far it has come |
+//! | `safety/` | every rule about one step |
+//! | `evidence/` | what was seen besides the member list |
+//! | `config/` | etcd's configuration on a host: units, pods and files |
+//! | `topology/` | the topology file |
+//! | `cluster/` | members, steps, observations, and the model of a cluster |
+//! | `base/` | findings and their codes, URLs, versions, amounts and text |
 //!
 //! # Where a question is answered
 //!
@@ -83,50 +81,27 @@
 //! | something that a member reports | `observation.rs`, and `etcd/judge.rs` |
 //! | an error code | the place that decides, and a section in `errors.md` |
 
-pub mod action;
-pub mod adopt;
-pub mod amount;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod apply;
-#[doc(hidden)]
-pub mod bootstrap;
-mod certificates;
+mod base;
 pub mod cli;
-#[doc(hidden)]
-pub mod comparison;
-#[doc(hidden)]
-pub mod databases;
-pub mod diff;
+mod cluster;
+mod compat;
+mod config;
 pub mod etcd;
-mod features;
-pub mod finding;
-mod format1;
-mod hosts;
+mod evidence;
 #[doc(hidden)]
-pub mod intent;
-pub mod journal;
-pub mod json;
+pub mod internal;
 pub mod machines;
-pub mod member;
-#[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
-pub mod model;
-pub mod observation;
 pub mod plan;
-pub mod quorum;
-#[doc(hidden)]
-pub mod recording;
-pub mod recovery;
 pub mod report;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod safety;
-pub mod sandbox;
-mod secret;
-mod settings;
 pub mod sim;
-pub mod spelling;
-pub mod survey;
-pub mod text;
+mod storage;
 pub mod topology;
-pub mod url;
-mod v2;
-pub mod version;
+
+// The paths of earlier releases. Code in this crate uses the paths through the folders.
+pub use base::{amount, finding, json, spelling, text, url, version};
+pub use cluster::{action, member, model, observation, quorum, survey};
+pub use compat::paths::{adopt, diff, journal, recovery, sandbox};

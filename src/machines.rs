@@ -10,30 +10,22 @@
 //! replace the scripts. In any case the effect is verified by observing the cluster, whatever the script or
 //! program reports.
 
-mod approved;
-mod checks;
-pub mod data;
+mod check;
 mod disks;
-mod emptiness;
 mod exec;
-pub mod facts;
 mod force_new_cluster;
 mod host_program;
-pub mod job;
-pub mod preflight;
 mod probe;
 mod process;
 mod program;
 mod remote;
 mod restore;
-mod review;
 pub mod script;
 mod ssh;
 mod transfer;
 mod unpack;
 mod upgrade;
 mod upload;
-mod wanted;
 
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
@@ -42,12 +34,13 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::action::HostTask;
-use crate::finding::Finding;
-use crate::hosts::MemberChanges;
-use crate::secret::Secrets;
-use crate::survey::{Disk, DiskState};
-use crate::text::Text;
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::cluster::action::HostTask;
+use crate::cluster::survey::{Disk, DiskState};
+use crate::evidence::hosts::MemberChanges;
+use crate::evidence::secret::Secrets;
+use crate::plan::host_settings::FIRST_START;
 use crate::topology::{DriverKind, SettingsPolicy, Topology};
 
 use disks::Inspected;
@@ -59,10 +52,12 @@ use script::{Host, MoveSource, Runner};
 use ssh::Ssh;
 use transfer::Copies;
 
-pub use job::Job;
-pub(crate) use review::review;
 pub use script::Script;
 pub use transfer::CopyProgress;
+
+// The paths of earlier releases.
+pub use crate::compat::paths::{data, facts, job, preflight};
+pub use crate::plan::job::Job;
 
 /// The machines of a topology, and how they are reached.
 #[derive(Debug)]
@@ -207,7 +202,7 @@ impl Machines {
         let (place, defaults) = (job.place(), &self.topology.host);
         let unit = job.entry.as_ref().and_then(|entry| entry.host.unit.as_ref());
         let mut settings = job.settings();
-        settings.retain(|name, _| job.is_new() || !wanted::FIRST_START.contains(&name.as_str()));
+        settings.retain(|name, _| job.is_new() || !FIRST_START.contains(&name.as_str()));
         let mut host = Host {
             runner: unit.or(defaults.unit.as_ref()).cloned().map(Runner::Unit),
             data_dir: place.data_dir.clone(),

@@ -2,26 +2,28 @@
 //!
 //! One document is the truth: people review it, `apply` performs it, every output is made from it.
 
+pub(crate) mod bootstrap;
 mod certificates;
 mod corruption;
 mod derived;
+pub(crate) mod diff;
 mod divergence;
-#[doc(hidden)]
-pub mod document;
+pub(crate) mod document;
 mod failed_joins;
-pub mod graph;
+pub(crate) mod host_settings;
 mod in_place;
+pub(crate) mod job;
 pub(crate) mod moves;
 pub mod order;
+pub(crate) mod preflight;
+#[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
+pub(crate) mod progress;
 mod purpose;
-pub mod recipe;
-mod rest;
+pub(crate) mod recovery;
 pub mod saved;
-pub(crate) mod settings;
 mod stages;
 mod upgrade;
-#[doc(hidden)]
-pub mod upkeep;
+pub(crate) mod upkeep;
 mod warnings;
 
 use std::borrow::Cow;
@@ -31,19 +33,22 @@ use std::hash::{Hash, Hasher};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::action::Action;
-use crate::comparison::Divergence;
-use crate::diff::{self, Change, Requests};
-use crate::finding::{Finding, permit};
-use crate::json;
-use crate::member::{MemberId, Name};
-use crate::model::ClusterModel;
-use crate::observation::{LiveMember, Observation};
-use crate::quorum::Standing;
+use crate::base::finding::{Finding, permit};
+use crate::base::json;
+use crate::cluster::action::Action;
+use crate::cluster::member::{MemberId, Name};
+use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+use crate::evidence::comparison::Divergence;
+use crate::plan::diff::{Change, Requests};
 use crate::safety::{Limits, assess, missed_floor};
 use crate::topology::{Cluster, MemberSpec, Topology};
 
 pub(crate) use purpose::Purpose;
+
+// The paths of earlier releases.
+pub use crate::compat::paths::{graph, recipe};
 
 /// What will be done to a cluster, and everything that people need to judge it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -246,10 +251,10 @@ impl Plan {
             self.check_consent(divergence, requests)?;
         }
         let trust = self.trust(divergence);
-        let mut graph = graph::required(self)?;
+        let mut graph = order::graph::required(self)?;
         divergence::adapt(&mut graph, self, &trust);
         let order = order::safest_with(&trust, &graph, self)?;
-        let mut steps = graph::explain(graph, order, self);
+        let mut steps = order::graph::explain(graph, order, self);
         divergence::back_up_trusted(&mut steps, &trust);
         extend(&mut steps, self);
         self.follow(steps)?;

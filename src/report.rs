@@ -10,6 +10,7 @@
 //! A report holds no markup. Untrusted strings are [`Text`] values, which each writer escapes for its format.
 //! [`dot`] and [`gitlab`] are for programs, and are built directly from the plan.
 
+pub(crate) mod adopt;
 mod aligned;
 mod chart;
 mod clients;
@@ -27,9 +28,9 @@ mod view;
 
 use std::fmt::Display;
 
-use crate::finding::{Finding, Severity};
-use crate::quorum::Standing;
-use crate::text::Text;
+use crate::base::finding::{Finding, Severity};
+use crate::base::text::Text;
+use crate::cluster::quorum::Standing;
 
 pub(crate) use aligned::bare;
 pub(crate) use diagnostics::{OUTPUT_VERSION, diagnostics};

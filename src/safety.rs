@@ -17,11 +17,11 @@ mod versions;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::action::{Action, Kind, MemberCall};
-use crate::finding::Finding;
-use crate::member::{Health, Name};
-use crate::model::{ClusterModel, Member};
-use crate::quorum::Standing;
+use crate::base::finding::Finding;
+use crate::cluster::action::{Action, Kind, MemberCall};
+use crate::cluster::member::{Health, Name};
+use crate::cluster::model::{ClusterModel, Member};
+use crate::cluster::quorum::Standing;
 use crate::topology::{MinCanLose, Policy};
 
 pub use disturbances::{troubles, unfinished_apply};

@@ -5,10 +5,10 @@ mod refusals;
 
 use std::collections::BTreeSet;
 
-use crate::action::{Action, Kind};
-use crate::finding::Finding;
-use crate::member::{Health, Name};
-use crate::model::ClusterModel;
+use crate::base::finding::Finding;
+use crate::cluster::action::{Action, Kind};
+use crate::cluster::member::{Health, Name};
+use crate::cluster::model::ClusterModel;
 
 /// Simulated servers, and the machines that they run on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

@@ -20,12 +20,12 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::action::DataLocation;
-use crate::finding::Finding;
-use crate::member::{ClusterId, Role};
-use crate::observation::{LiveMember, Observation};
-use crate::url::{Url, Urls};
-use crate::version::Version;
+use crate::base::finding::Finding;
+use crate::base::url::{Url, Urls};
+use crate::base::version::Version;
+use crate::cluster::action::DataLocation;
+use crate::cluster::member::{ClusterId, Role};
+use crate::cluster::observation::{LiveMember, Observation};
 
 pub use check::identity;
 pub use driver::{Driver, DriverKind, Exec, Process, Ssh};

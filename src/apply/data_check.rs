@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::action::{Action, HostTask, Kind, MemberCall};
-use crate::apply::known::Known;
-use crate::comparison::Comparison;
+use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::member::{Health, MemberId, Role};
+use crate::cluster::observation::Observation;
 use crate::etcd::Cluster;
-use crate::member::{Health, MemberId, Role};
-use crate::observation::Observation;
+use crate::evidence::comparison::Comparison;
+use crate::plan::progress::Known;
 
 /// How long a comparison counts while the same processes run in the same roles.
 const VALID_FOR: Duration = Duration::from_secs(30);

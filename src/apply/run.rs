@@ -10,22 +10,22 @@
 mod failed_join;
 mod failures;
 mod safe_now;
-mod stale;
 mod waiting;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::action::{Action, AlarmKind, Kind, MemberCall};
-use crate::apply::done::is_under_way;
-use crate::apply::{Look, RunOptions, upkeep};
-use crate::finding::{Finding, Severity, code};
-use crate::model::ClusterModel;
-use crate::observation::Disturbance;
+use crate::apply::{Look, RunOptions};
+use crate::base::finding::{Finding, Severity, code};
+use crate::cluster::action::{Action, AlarmKind, Kind, MemberCall};
+use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::Disturbance;
 use crate::plan::document::Document;
+use crate::plan::progress::done::is_under_way;
+use crate::plan::progress::stale::disks::another_recovery;
+use crate::plan::progress::{stale, upkeep};
 use crate::plan::{Plan, Step};
-use crate::recovery::another_recovery;
 use crate::safety::Trust;
 
 use failed_join::FailedJoin;
@@ -232,7 +232,7 @@ impl<'p> Run<'p> {
             if self.plan.is_recovery() && !is_known {
                 return Err(another_recovery(format!("its id is {}", cluster.id)));
             }
-            return Err(stale::refusal(planned, cluster));
+            return Err(stale::members::refusal(planned, cluster));
         };
         let step = self.upkeep.position(step);
         if self.step != Some(step) && !self.is_putting_back() {

@@ -7,9 +7,10 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
-use crate::action::{AlarmKind, Kind, MemberCall};
 use crate::apply::RunOptions;
+use crate::apply::journal::{self, Journal};
 use crate::apply::live::{Access, Given, perform_document};
+use crate::base::finding::{Finding, code, permit};
 use crate::cli::args::{Apply, Format, Lock, command_line};
 use crate::cli::backup::warn_of_v2_keys;
 use crate::cli::console::Console;
@@ -18,14 +19,13 @@ use crate::cli::plan::{plan_live, print, wait_for_defragmentation};
 use crate::cli::progress::{ProgressView, in_words};
 use crate::cli::verify::Outcome;
 use crate::cli::{Exit, block_on};
+use crate::cluster::action::{AlarmKind, Kind, MemberCall};
+use crate::cluster::member::Name;
 use crate::etcd::{self, ApplyState, Cluster};
-use crate::finding::{Finding, code, permit};
-use crate::journal::{self, Journal};
 use crate::machines::Machines;
-use crate::member::Name;
 use crate::plan::document::Document;
+use crate::plan::progress::stale::disks::check_disks;
 use crate::plan::{Plan, Purpose, Step, Summary};
-use crate::recovery::check_disks;
 use crate::report::status;
 
 pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> {

@@ -10,19 +10,19 @@ use std::time::Duration;
 use serde::Serialize;
 use tokio::time::sleep;
 
-use crate::amount::{Size, now};
+use crate::base::amount::{Size, now};
+use crate::base::finding::Finding;
+use crate::base::json;
 use crate::cli::args::{Backup, BackupCommand, TextOrJson};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::live::look;
 use crate::cli::{Exit, block_on, until_interrupted};
+use crate::cluster::member::{ClusterId, Health};
+use crate::cluster::observation::Observation;
 use crate::etcd::{Cluster, backup_source};
-use crate::finding::Finding;
-use crate::json;
-use crate::member::{ClusterId, Health};
-use crate::observation::Observation;
+use crate::evidence::v2;
 use crate::report::OUTPUT_VERSION;
-use crate::v2;
 
 use names::Names;
 use verify::{Verified, row};

@@ -6,14 +6,13 @@ use futures_util::future::join_all;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::amount::now;
-use crate::bootstrap;
+use crate::base::amount::now;
+use crate::base::finding::Finding;
 use crate::cli::file::Wanted;
-use crate::finding::Finding;
-use crate::hosts::HostSection;
-use crate::machines::review;
-use crate::plan::PlanOptions;
+use crate::evidence::hosts::HostSection;
 use crate::plan::document::Document;
+use crate::plan::preflight::review;
+use crate::plan::{PlanOptions, bootstrap};
 use crate::topology::Topology;
 
 pub(super) async fn plan(wanted: &Wanted) -> Result<Document, Vec<Finding>> {

@@ -7,11 +7,11 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
 
+use crate::base::finding::Finding;
+use crate::base::url::{Url, Urls};
 use crate::cli::file::{self, Wanted};
 use crate::etcd::{Cluster, Password, Settings};
-use crate::finding::Finding;
 use crate::topology::Connect;
-use crate::url::{Url, Urls};
 
 /// All fields are plain strings: an empty variable must count as unset, and clap would echo an invalid value,
 /// including any password in it.

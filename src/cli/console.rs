@@ -14,10 +14,10 @@ use anstyle::AnsiColor;
 use serde_json::json;
 use terminal_size::{Width, terminal_size_of};
 
+use crate::base::finding::Finding;
+use crate::base::text::{Style, Text, acts, escaped};
 use crate::cli::{Exit, diagnostic};
-use crate::finding::Finding;
 use crate::report::diagnostics;
-use crate::text::{Style, Text, acts, escaped};
 
 /// Wider lines are hard to read.
 const WIDTH: usize = 100;

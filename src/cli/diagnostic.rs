@@ -19,9 +19,9 @@ use miette::{
 };
 use textwrap::{WordSeparator, WordSplitter};
 
-use crate::finding::{Finding, Location, Severity};
+use crate::base::finding::{Finding, Location, Severity};
+use crate::base::text::{Text, acts, without_userinfo};
 use crate::report::label;
-use crate::text::{Text, acts, without_userinfo};
 
 /// A file with a longer line gets no excerpt: it is not hand-written, and miette would print the whole line.
 const LONGEST_LINE: usize = 400;

@@ -1,6 +1,6 @@
 //! Exit codes, and which findings lead to each.
 
-use crate::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, Severity, code};
 
 /// How a command ended. The codes never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

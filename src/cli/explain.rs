@@ -2,15 +2,15 @@
 
 use serde_json::{Value, json};
 
+use crate::base::finding::Finding;
+use crate::base::spelling::nearest;
+use crate::base::text::Text;
 use crate::cli::Exit;
 use crate::cli::args::TextOrJson;
 use crate::cli::console::{Console, paint};
-use crate::finding::Finding;
-use crate::spelling::nearest;
-use crate::text::Text;
 
 /// One heading per code: `## E0310 Quorum would be lost`.
-const PAGES: &str = include_str!("../errors.md");
+const PAGES: &str = include_str!("../base/errors.md");
 
 pub(super) fn run(
     codes: &[String],

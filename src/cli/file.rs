@@ -8,17 +8,17 @@ use std::path::{Path, PathBuf, absolute};
 
 use tempfile::NamedTempFile;
 
-use crate::finding::Finding;
-use crate::format1;
-use crate::journal::ShownLine;
-use crate::json;
+use crate::apply::journal::ShownLine;
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::base::text::sha256;
+use crate::compat::format1;
+use crate::evidence::recording::Recording;
+use crate::evidence::secret::{self, Secrets};
 use crate::machines::Machines;
 use crate::plan::document::Document;
 use crate::plan::{Plan, Source};
-use crate::recording::Recording;
 use crate::report::PlanView;
-use crate::secret::{self, Secrets};
-use crate::text::sha256;
 use crate::topology::{self, ExtraPolicy, Topology, TopologyFile};
 
 /// The size limit for input files. It is generous: a member or a step takes a few kilobytes.

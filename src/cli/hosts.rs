@@ -2,15 +2,15 @@
 
 use std::path::{Path, absolute};
 
-use crate::action::Action;
+use crate::base::finding::Finding;
 use crate::cli::args::Login;
 use crate::cli::file::{self, Wanted};
-use crate::finding::Finding;
-use crate::hosts::Hosts;
+use crate::cluster::action::Action;
+use crate::cluster::member::Health;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::hosts::Hosts;
+use crate::evidence::recording::Recording;
 use crate::machines::Machines;
-use crate::member::Health;
-use crate::observation::{LiveMember, Observation};
-use crate::recording::Recording;
 use crate::topology::{Driver, DriverKind, Ssh, Topology};
 
 /// The facts of all hosts that a plan may work on. `None`: the file's driver cannot see them.

@@ -11,20 +11,19 @@ use futures_util::future::{join, join_all};
 use tokio::net::lookup_host;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::adopt::{self, Reached};
-use crate::cli::args;
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::url::Url;
 use crate::cli::console::Console;
-use crate::cli::file::Wanted;
-use crate::cli::{Exit, block_on, file, hosts};
+use crate::cli::file::{self, Wanted};
+use crate::cli::{Exit, args, block_on, hosts};
+use crate::cluster::member::Health;
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::etcd::Cluster;
-use crate::features::Features;
-use crate::finding::{Finding, Severity, code};
-use crate::hosts::Hosts;
-use crate::member::Health;
-use crate::observation::{Disturbance, LiveMember, Observation};
-use crate::recording::{Evidence, Recording};
+use crate::evidence::features::Features;
+use crate::evidence::hosts::Hosts;
+use crate::evidence::recording::{Evidence, Recording};
+use crate::report::adopt::{self, Reached};
 use crate::topology::{Connect, Ssh};
-use crate::url::Url;
 
 /// How long an election may take. A voter waits up to two election timeouts, each 1 s by default and 5 s in
 /// deployments tuned for slow disks.

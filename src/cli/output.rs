@@ -2,9 +2,9 @@
 
 use anstream::adapter::strip_str;
 
+use crate::base::finding::Finding;
 use crate::cli::args::{Format, Output, OutputFile};
 use crate::cli::file;
-use crate::finding::Finding;
 use crate::report::{self, Depth, PlanView, Report};
 
 /// What planning gave for one or more files.

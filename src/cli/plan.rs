@@ -9,25 +9,24 @@ use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 use tokio::time::{sleep, timeout};
 
-use crate::amount::TimeSpan;
-use crate::apply::resume::continue_or_plan;
+use crate::base::amount::TimeSpan;
+use crate::base::finding::{Finding, code};
 use crate::cli::args::{self, Format, HostFlags, Requests, command_line};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::live::look_for;
 use crate::cli::output::Results;
 use crate::cli::{Exit, block_on, bootstrap, hosts};
-use crate::diff;
+use crate::cluster::member::Health;
+use crate::cluster::observation::LiveMember;
 use crate::etcd::Cluster;
-use crate::finding::{Finding, code};
-use crate::hosts::HostSection;
-use crate::machines::review;
-use crate::member::Health;
-use crate::observation::LiveMember;
-use crate::plan::PlanOptions;
+use crate::evidence::hosts::HostSection;
+use crate::evidence::recording::Recording;
 use crate::plan::document::Document;
-use crate::plan::settings::SettingsSync;
-use crate::recording::Recording;
+use crate::plan::host_settings::sync::SettingsSync;
+use crate::plan::preflight::review;
+use crate::plan::progress::resume::continue_or_plan;
+use crate::plan::{PlanOptions, diff};
 use crate::report::{PlanView, failure, github, html, markdown};
 
 /// How many clusters are planned concurrently.

@@ -18,16 +18,16 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
-use crate::action::{Action, Kind, MemberCall};
-use crate::amount::TimeSpan;
 use crate::apply::Event;
 use crate::apply::live::Operator;
+use crate::base::amount::TimeSpan;
+use crate::base::finding::{Finding, Severity};
 use crate::cli::console::Console;
 use crate::cli::diagnostic::is_unicode;
-use crate::finding::{Finding, Severity};
+use crate::cluster::action::{Action, Kind, MemberCall};
+use crate::cluster::quorum::Standing;
 use crate::machines::{CopyProgress, Script};
 use crate::plan::Plan;
-use crate::quorum::Standing;
 use crate::report::{bare, counted, title};
 
 /// How often the log repeats what a step is waiting for.

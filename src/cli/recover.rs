@@ -4,26 +4,26 @@ use std::path::absolute;
 
 use tokio::time::Instant;
 
-use crate::amount::now;
+use crate::base::amount::now;
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::json;
 use crate::cli::args::{DataDir, Format, Recover, Salvage, command_line};
 use crate::cli::backup::verify::read_back;
 use crate::cli::console::Console;
-use crate::cli::file::Wanted;
+use crate::cli::file::{self, Wanted};
 use crate::cli::live::{START, look_until_settled};
 use crate::cli::output::Results;
 use crate::cli::plan::print;
-use crate::cli::{Exit, block_on, file, until_interrupted};
+use crate::cli::{Exit, block_on, until_interrupted};
+use crate::cluster::member::Name;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+use crate::cluster::survey::{Backup, DiskState, Survey};
 use crate::etcd::{Cluster, Settings, backup_source};
-use crate::finding::{Finding, Severity, code};
-use crate::json;
-use crate::machines::data::{Contents, Replay, Unpacked, contents, inspection};
-use crate::member::Name;
-use crate::observation::{LiveMember, Observation};
-use crate::quorum::Standing;
-use crate::recovery::{self, RecoveryOptions, Revisions};
-use crate::survey::{Backup, DiskState, Survey};
+use crate::evidence::v2::{self, Inspection, Witness};
+use crate::plan::recovery::{self, RecoveryOptions, Revisions};
+use crate::storage::{Contents, Replay, Unpacked, contents, inspection};
 use crate::topology::Driver;
-use crate::v2::{self, Inspection, Witness};
 
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
 pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>> {

@@ -3,9 +3,9 @@
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 
+use crate::base::finding::Finding;
 use crate::cli::console::Console;
 use crate::cli::{Exit, block_on, until_interrupted};
-use crate::finding::Finding;
 
 pub(super) fn run(old: &str, new: &str, console: Console) -> Result<Exit, Vec<Finding>> {
     let failed = |error| Finding::error("E0492", format!("cannot listen at `{old}`: {error}"));

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
+use crate::apply::sandbox::{self, Process};
+use crate::base::finding::Finding;
+use crate::base::text::Text;
 use crate::cli::args::Sandbox;
 use crate::cli::console::Console;
 use crate::cli::{Exit, block_on};
-use crate::finding::Finding;
-use crate::sandbox::{self, Process};
-use crate::text::Text;
 
 pub(super) fn run(args: &Sandbox, console: Console) -> Result<Exit, Vec<Finding>> {
     match args {

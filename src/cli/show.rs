@@ -1,17 +1,16 @@
 //! `etcdplan show`: a saved plan, even a stale or applied one, or the journal of a run.
 
-use crate::cli::Exit;
+use crate::apply::journal::ShownLine;
+use crate::base::finding::Finding;
+use crate::base::text::Text;
 use crate::cli::args::{Format, Show};
 use crate::cli::console::Console;
-use crate::cli::file;
 use crate::cli::output::Results;
 use crate::cli::plan::{fail, print};
-use crate::finding::Finding;
-use crate::format1;
-use crate::journal::ShownLine;
+use crate::cli::{Exit, file};
+use crate::compat::format1;
 use crate::plan::document::Document;
 use crate::report::{PlanView, counted};
-use crate::text::Text;
 
 pub(super) fn run(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.plan.extension().is_some_and(|end| end == "jsonl") {

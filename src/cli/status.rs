@@ -7,14 +7,14 @@ use futures_util::future::join;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::amount::now;
+use crate::base::amount::now;
+use crate::base::finding::Finding;
+use crate::base::json;
 use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
 use crate::cli::live::look;
 use crate::cli::{Exit, block_on, file, hosts, until_interrupted};
 use crate::etcd::Cluster;
-use crate::finding::Finding;
-use crate::json;
 use crate::report::{Depth, OUTPUT_VERSION, Status, diagnostics, text};
 use crate::topology;
 

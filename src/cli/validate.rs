@@ -2,12 +2,12 @@
 
 use serde_json::json;
 
+use crate::base::finding::Finding;
+use crate::base::text::Text;
 use crate::cli::args::{Validate, ValidateFormat};
 use crate::cli::console::Console;
 use crate::cli::{Exit, file};
-use crate::finding::Finding;
 use crate::report::{Report, diagnostics, failure, github};
-use crate::text::Text;
 
 pub(super) fn run(args: &Validate, console: Console) -> Result<Exit, Vec<Finding>> {
     let mut all = Vec::new();

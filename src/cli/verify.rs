@@ -2,15 +2,15 @@
 
 use tokio::sync::watch;
 
+use crate::base::finding::{Finding, Severity};
 use crate::cli::Exit;
 use crate::cli::console::Console;
 use crate::cli::live::look;
-use crate::databases::nearly_full;
+use crate::cluster::observation::Disturbance;
+use crate::cluster::quorum::Standing;
 use crate::etcd::Cluster;
-use crate::finding::{Finding, Severity};
-use crate::observation::Disturbance;
+use crate::evidence::databases::nearly_full;
 use crate::plan::document::Document;
-use crate::quorum::Standing;
 
 /// The cluster after an apply.
 #[derive(Default)]

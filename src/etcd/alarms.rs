@@ -6,8 +6,8 @@ use etcd_client::Client;
 
 use super::Cluster;
 use super::timeouts;
-use crate::member::MemberId;
-use crate::observation::{Disturbance, Observation};
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::{Disturbance, Observation};
 
 /// An active alarm.
 #[derive(Clone, Copy, Debug)]

@@ -6,9 +6,9 @@ use etcd_client::proto::{PbMember, PbResponseHeader, PbStatusResponse};
 
 use super::metrics::Metrics;
 use super::obstacle::Obstacle;
-use crate::member::ClusterId;
-use crate::observation::LastApply;
-use crate::url::{Url, Urls};
+use crate::base::url::{Url, Urls};
+use crate::cluster::member::ClusterId;
+use crate::cluster::observation::LastApply;
 
 /// All answers collected in one look.
 #[derive(Clone, Debug, Default)]

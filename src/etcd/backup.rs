@@ -14,11 +14,11 @@ use tokio::task::spawn_blocking;
 
 use super::login::is_about_users;
 use super::{Cluster, within, words};
-use crate::finding::Finding;
-use crate::machines::data::ends_with_digest;
-use crate::member::Health;
-use crate::observation::{LiveMember, Observation};
-use crate::url::Url;
+use crate::base::finding::Finding;
+use crate::base::url::Url;
+use crate::cluster::member::Health;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::storage::ends_with_digest;
 
 /// How long the snapshot stream may stall. The member's disk may be busy with other work.
 const SILENCE: Duration = Duration::from_secs(30);

@@ -9,10 +9,10 @@ use tonic::Code;
 use super::login::is_about_users;
 use super::timeouts;
 use super::{Cluster, words};
-use crate::action::MemberCall;
-use crate::finding::Finding;
-use crate::member::{Health, MemberId, Name};
-use crate::observation::{LiveMember, Observation};
+use crate::base::finding::Finding;
+use crate::cluster::action::MemberCall;
+use crate::cluster::member::{Health, MemberId, Name};
+use crate::cluster::observation::{LiveMember, Observation};
 
 /// Errors that a retry cannot fix. etcd's gRPC codes do not distinguish them, so the messages are matched.
 const REFUSALS: [&str; 7] = [

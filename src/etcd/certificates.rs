@@ -20,12 +20,12 @@ use super::Cluster;
 use super::settings::is_https;
 use super::timeouts;
 use super::tls::{Shown, UNSUPPORTED_KEY, identity, parsed};
-use crate::certificates::{Certificates, Kind, NextStart, Validity};
-use crate::hosts::variables;
-use crate::member::Name;
-use crate::observation::{LiveMember, Observation};
+use crate::base::url::Url;
+use crate::cluster::member::Name;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::certificates::{Certificates, Kind, NextStart, Validity};
+use crate::evidence::hosts::variables;
 use crate::topology::{DriverKind, Topology};
-use crate::url::Url;
 
 /// The least and the most time that a port gets to accept a connection. A firewall often hides the peer ports.
 const WAIT: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(300));

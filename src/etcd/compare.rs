@@ -17,10 +17,10 @@ use super::login::is_about_users;
 use super::metrics::Metrics;
 use super::timeouts;
 use super::{Cluster, words};
-use crate::amount::Size;
-use crate::comparison::{Comparison, DataGroup, Verification};
-use crate::member::{Health, Role};
-use crate::observation::{LiveMember, Observation};
+use crate::base::amount::Size;
+use crate::cluster::member::{Health, Role};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::comparison::{Comparison, DataGroup, Verification};
 use witness::{
     FEWEST_SAMPLES, Hash, Sample, Witness, agreement, are_hashed, are_level, groups, suspects,
 };

@@ -21,8 +21,8 @@ use super::login::Login;
 use super::settings::Settings;
 use super::timeouts;
 use super::tls::Tls;
-use crate::finding::Finding;
-use crate::url::Url;
+use crate::base::finding::Finding;
+use crate::base::url::Url;
 
 /// The size limit for a page. A large member's page is about 200 KB.
 const PAGE_LIMIT: usize = 8 << 20;

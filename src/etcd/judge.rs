@@ -13,13 +13,13 @@ use etcd_client::proto::{PbMember, PbResponseHeader};
 use super::answers::{Answer, Answers};
 use super::metrics::Metrics;
 use super::obstacle::Presence;
-use crate::amount::Size;
-use crate::finding::Finding;
-use crate::json::FORMAT_VERSION;
-use crate::member::{ClusterId, Health, MemberId, Name, Role};
-use crate::observation::{LiveMember, Observation};
-use crate::url::{Url, Urls};
-use crate::version::Version;
+use crate::base::amount::Size;
+use crate::base::finding::Finding;
+use crate::base::json::FORMAT_VERSION;
+use crate::base::url::{Url, Urls};
+use crate::base::version::Version;
+use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
+use crate::cluster::observation::{LiveMember, Observation};
 
 use which_cluster::{cluster, no_members};
 

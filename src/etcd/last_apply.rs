@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use super::lock::unavailable;
 use super::timeouts;
 use super::{Cluster, words};
-use crate::finding::Finding;
-use crate::intent::Intent;
-use crate::observation::{LastApply, Observation};
+use crate::base::finding::Finding;
+use crate::cluster::observation::{LastApply, Observation};
+use crate::evidence::intent::Intent;
 
 /// Every look reads it.
 pub(super) const KEY: &str = "etcdplan/last-apply";

@@ -18,9 +18,9 @@ use tokio::time::{Instant, sleep};
 use super::login::is_about_users;
 use super::timeouts;
 use super::{Cluster, words};
-use crate::amount::TimeSpan;
-use crate::finding::{Finding, Severity};
-use crate::member::ClusterId;
+use crate::base::amount::TimeSpan;
+use crate::base::finding::{Finding, Severity};
+use crate::cluster::member::ClusterId;
 
 /// The lock's key. The etcd user that applies a plan needs read and write permission on it.
 const KEY: &str = "etcdplan/lock";

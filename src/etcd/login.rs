@@ -15,7 +15,7 @@ use tonic::codegen::http::{HeaderValue, Request};
 use super::settings::{Password, Settings};
 use super::timeouts;
 use super::words;
-use crate::finding::Finding;
+use crate::base::finding::Finding;
 
 /// How long to wait for an endpoint's token before also trying the other endpoints.
 const HEAD_START: Duration = Duration::from_millis(500);

@@ -16,13 +16,13 @@ use super::metrics::{Metrics, NO_LEADER};
 use super::obstacle::{Obstacle, answers, not_etcd};
 use super::timeouts;
 use super::{Cluster, Settings, judge, last_apply, within, words};
-use crate::amount::{Size, now};
-use crate::databases::{Database, Databases};
-use crate::finding::Finding;
-use crate::member::{ClusterId, Health, MemberId, Role};
-use crate::observation::{LastApply, LiveMember, Observation};
-use crate::url::{Url, Urls};
-use crate::version::Version;
+use crate::base::amount::{Size, now};
+use crate::base::finding::Finding;
+use crate::base::url::{Url, Urls};
+use crate::base::version::Version;
+use crate::cluster::member::{ClusterId, Health, MemberId, Role};
+use crate::cluster::observation::{LastApply, LiveMember, Observation};
+use crate::evidence::databases::{Database, Databases};
 
 /// A member that answers within this time is on the local network, where compressing the metrics page takes
 /// longer than sending it. For a distant member, compression saves three round trips.
@@ -45,7 +45,7 @@ impl Cluster {
     /// Observes the whole cluster once, without writing to it.
     ///
     /// A look takes milliseconds, or about a second if a member does not answer. Another look may show more
-    /// after a [`Disturbance::Election`](crate::observation::Disturbance::Election) or a *not yet* error.
+    /// after a [`Disturbance::Election`](crate::cluster::observation::Disturbance::Election) or a *not yet* error.
     pub async fn look(&self) -> Result<Observation, Vec<Finding>> {
         let observed_at = now();
         let Settings { endpoints, members, cluster, .. } = &self.settings;

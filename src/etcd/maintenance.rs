@@ -14,11 +14,11 @@ use super::login::is_about_users;
 use super::metrics::Metrics;
 use super::timeouts;
 use super::{Cluster, words};
-use crate::action::{Action, AlarmKind};
-use crate::databases::Databases;
-use crate::finding::Finding;
-use crate::member::{Health, MemberId};
-use crate::observation::{Disturbance, LiveMember, Observation};
+use crate::base::finding::Finding;
+use crate::cluster::action::{Action, AlarmKind};
+use crate::cluster::member::{Health, MemberId};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::evidence::databases::Databases;
 
 impl Cluster {
     /// What the members said about their databases in the last look.

@@ -12,10 +12,10 @@ use tokio::time::{Instant, timeout};
 use super::Cluster;
 use super::connect::Encoding;
 use super::timeouts;
-use crate::amount::Size;
-use crate::member::MemberId;
-use crate::url::Url;
-use crate::version::Version;
+use crate::base::amount::Size;
+use crate::base::url::Url;
+use crate::base::version::Version;
+use crate::cluster::member::MemberId;
 
 /// The prefixes of the series that are kept. The page has about 2,000 other lines.
 const WANTED: [&str; 11] = [

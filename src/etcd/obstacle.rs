@@ -10,8 +10,8 @@ use super::connect::Encoding;
 use super::login::is_about_users;
 use super::settings::is_https;
 use super::{Cluster, words};
-use crate::finding::{Finding, code};
-use crate::url::{Scheme, Url};
+use crate::base::finding::{Finding, code};
+use crate::base::url::{Scheme, Url};
 
 /// Why an endpoint cannot be used.
 #[derive(Clone, Debug)]

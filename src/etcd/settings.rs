@@ -3,9 +3,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::member::ClusterId;
-use crate::observation::Observation;
-use crate::url::{Scheme, Url, Urls};
+use crate::base::url::{Scheme, Url, Urls};
+use crate::cluster::member::ClusterId;
+use crate::cluster::observation::Observation;
 
 /// How to connect to a cluster. Paths are already resolved.
 #[derive(Clone, Debug, Default)]

@@ -16,9 +16,9 @@ use rustls::{ClientConfig, RootCertStore};
 
 use super::Settings;
 use super::settings::is_https;
-use crate::finding::Finding;
-use crate::hosts::Certificate;
-use crate::url::Url;
+use crate::base::finding::Finding;
+use crate::base::url::Url;
+use crate::evidence::hosts::Certificate;
 
 pub(super) use files::{UNSUPPORTED_KEY, identity};
 pub(super) use verifier::{Handshakes, Shown};

@@ -8,11 +8,11 @@ use futures_util::future::join_all;
 use super::connect::Encoding;
 use super::timeouts;
 use super::{Cluster, within, words};
-use crate::features::{Features, NEW_AUTHENTICATION, crosses};
-use crate::finding::Finding;
-use crate::observation::{LiveMember, Observation};
-use crate::v2::{V2Keys, WITHOUT_V2};
-use crate::version::Version;
+use crate::base::finding::Finding;
+use crate::base::version::Version;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses};
+use crate::evidence::v2::{V2Keys, WITHOUT_V2};
 
 /// How many entries before its snapshot a leader keeps, and sends to a new member: `DefaultSnapshotCatchUpEntries`.
 const KEPT_ENTRIES: usize = 5000;

@@ -5,8 +5,8 @@ use serde_json::Value;
 
 use super::Cluster;
 use super::connect::Encoding;
-use crate::observation::Observation;
-use crate::v2::{V2Keys, WITHOUT_V2, Witness};
+use crate::cluster::observation::Observation;
+use crate::evidence::v2::{V2Keys, WITHOUT_V2, Witness};
 
 impl Cluster {
     /// What each member says that answered in this look.

@@ -4,16 +4,18 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 
-use crate::finding::Finding;
-use crate::hosts::DataState;
+use crate::base::finding::Finding;
+use crate::cluster::member::Name;
+use crate::cluster::survey::{Disk, DiskState, HostStates};
+use crate::evidence::disks::DiskInspections;
+use crate::evidence::hosts::DataState;
+use crate::evidence::v2::Inspection;
+use crate::machines::Machines;
 use crate::machines::probe::Probed;
 use crate::machines::ssh::Ssh;
-use crate::machines::{Job, Machines, data};
-use crate::member::Name;
-use crate::survey::{Disk, DiskState, HostStates};
-use crate::text::Text;
+use crate::plan::job::Job;
+use crate::storage;
 use crate::topology::{DriverKind, Topology};
-use crate::v2::Inspection;
 
 /// What a driver finds in a data directory.
 pub(super) enum Inspected {
@@ -21,16 +23,6 @@ pub(super) enum Inspected {
     NotPossible,
     Empty,
     Found(Box<Inspection>),
-}
-
-/// The result of looking at the host of each member in the file.
-#[derive(Debug, Default)]
-pub(crate) struct Remains {
-    /// `None`: the directory has no data.
-    pub inspections: BTreeMap<Name, Option<Inspection>>,
-    pub hosts: HostStates,
-    /// Why members are missing from `inspections`.
-    pub failures: Vec<Finding>,
 }
 
 impl Machines {
@@ -42,7 +34,7 @@ impl Machines {
     }
 
     /// [`disks`](Self::disks), with all else that the hosts show.
-    pub(crate) async fn remains(&self, topology: &Topology) -> Remains {
+    pub(crate) async fn remains(&self, topology: &Topology) -> DiskInspections {
         let looks = topology.members.iter().map(async |entry| {
             let (job, mut states) = (Job::at_home(entry), HostStates::default());
             let found = match &self.ssh {
@@ -51,7 +43,7 @@ impl Machines {
             };
             (entry.name.clone(), found, states)
         });
-        let mut all = Remains::default();
+        let mut all = DiskInspections::default();
         for (name, found, HostStates { unreachable, supervised, cut_off }) in join_all(looks).await
         {
             all.hosts.unreachable.extend(unreachable);
@@ -71,7 +63,7 @@ impl Machines {
     pub(super) async fn inspect(&self, job: &Job) -> Result<Inspected, Finding> {
         let job = &self.revealed(job);
         let found = if self.topology.driver.kind == DriverKind::Process {
-            data::inspection(self.host(job).data_dir.unwrap_or_default().as_ref(), None)?
+            storage::inspection(self.host(job).data_dir.unwrap_or_default().as_ref(), None)?
         } else if let Some(output) = self.run_check(job).await? {
             Inspection::from_json(&job.member, &output)?
         } else {
@@ -128,34 +120,5 @@ impl Machines {
         let words: Vec<_> = [&*program, "inspect", &data.path].into_iter().chain(wal).collect();
         let output = probed.run(&words).await?.map_err(|said| cannot.details(said.lines()))?;
         Inspection::from_json(&job.member, &output)
-    }
-}
-
-impl Remains {
-    pub(crate) fn disks(&self) -> BTreeMap<Name, Option<Disk>> {
-        let disk = |found: &Option<Inspection>| found.as_ref().map(|it| it.disk.clone());
-        self.inspections.iter().map(|(name, found)| (name.clone(), disk(found))).collect()
-    }
-
-    /// The members that were seen to serve nobody.
-    pub(crate) fn down(&self) -> impl Iterator<Item = Name> {
-        let runs = |found: &Inspection| found.disk.state == DiskState::Runs;
-        let stopped = self.inspections.iter().filter(move |(_, it)| !it.as_ref().is_some_and(runs));
-        stopped.map(|(name, _)| name).chain(&self.hosts.cut_off).cloned()
-    }
-
-    /// The warning for a check of `what` that has to do without some disks.
-    pub(crate) fn unchecked(&self, topology: &Topology, what: &str) -> Option<Finding> {
-        let unseen = topology.members.iter().filter(|it| !self.inspections.contains_key(&it.name));
-        let unseen: Vec<_> = unseen.map(|entry| entry.name.to_string()).collect();
-        let reasons = self.failures.iter().map(|failure| {
-            let lines = [&failure.message].into_iter().chain(failure.details.first());
-            lines.map(Text::as_str).collect::<Vec<_>>().join(": ")
-        });
-        let cannot =
-            self.failures.is_empty().then_some("this driver does not read data directories");
-        let message = format!("not checked on {}: {what}", unseen.join(", "));
-        (!unseen.is_empty())
-            .then(|| Finding::warning("W0514", message).details(reasons).details(cannot))
     }
 }

@@ -9,12 +9,14 @@ use std::time::Duration;
 
 use tokio::process::Command;
 
-use crate::action::{HostTask, Origin};
-use crate::finding::Finding;
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::cluster::action::{HostTask, Origin};
+use crate::cluster::aside::aside;
+use crate::cluster::member::Name;
 use crate::machines::program::{self, OnLine, Pipe};
-use crate::machines::{Job, Machines, data, program_path};
-use crate::member::Name;
-use crate::text::Text;
+use crate::machines::{Machines, program_path};
+use crate::plan::job::Job;
 
 /// The members that the operator's program has stopped in this run, and not started since.
 #[derive(Debug, Default)]
@@ -144,8 +146,8 @@ fn environment(job: &Job) -> BTreeMap<String, String> {
         set("ETCDPLAN_CLUSTER_ID", lost.to_string());
         set("ETCDPLAN_NEW_CLUSTER_ID", new.to_string());
         for (name, dir) in [("DIR", &place.data_dir), ("WAL_DIR", &place.wal_dir)] {
-            let aside = dir.as_ref().map(|dir| data::aside(dir, lost));
-            set(&format!("ETCDPLAN_ASIDE_{name}"), aside.unwrap_or_default());
+            let renamed = dir.as_ref().map(|dir| aside(dir, lost));
+            set(&format!("ETCDPLAN_ASIDE_{name}"), renamed.unwrap_or_default());
         }
     }
     if let Some(suffix) = job.differing_suffix() {

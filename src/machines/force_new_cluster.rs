@@ -4,10 +4,10 @@
 
 use std::env;
 
-use crate::finding::Finding;
-use crate::machines::facts::Facts;
+use crate::base::finding::Finding;
 use crate::machines::script::Runner;
-use crate::machines::{Job, Machines, Script};
+use crate::machines::{Machines, Script};
+use crate::plan::job::Job;
 use crate::topology::DriverKind;
 
 impl Machines {
@@ -31,11 +31,21 @@ impl Machines {
         }
         let script = Script::check_not_forced(job, &host);
         let output = self.output(&script).await?;
-        let facts = Facts::parse(&script.host, &output).ok_or_else(|| {
+        let lines = output.strip_suffix("end\n").ok_or_else(|| {
             let message = format!("the check of `{}` was cut off", script.host);
             let last = output.lines().next_back().unwrap_or("it printed nothing");
             Finding::error("E0511", message).detail(last).help("run the same command again")
         })?;
-        facts.problems.into_iter().next().map_or(Ok(()), |problem| Err(problem.finding))
+        first_problem(&script.host, lines).map_or(Ok(()), Err)
     }
+}
+
+/// Reads the first line `problem CHECK MESSAGE` of `report_problems.sh`, and the lines `help TEXT` after it.
+fn first_problem(host: &str, output: &str) -> Option<Finding> {
+    let mut lines = output.lines();
+    let (check, message) = lines.find_map(|line| line.strip_prefix("problem "))?.split_once(' ')?;
+    let code = if check == "is_not_forced" { "E0515" } else { "E0512" };
+    let own = lines.take_while(|line| !line.starts_with("problem "));
+    let help = own.filter_map(|line| line.strip_prefix("help "));
+    Some(help.fold(Finding::refusal(code, format!("`{host}`: {message}")), Finding::help))
 }

@@ -5,11 +5,11 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use crate::finding::Finding;
+use crate::base::finding::Finding;
+use crate::base::text::Text;
 use crate::machines::probe::Probed;
 use crate::machines::ssh::Ssh;
 use crate::machines::upload::{PrivateFolder, Upload};
-use crate::text::Text;
 
 /// What `--version` prints.
 const VERSION: &str = concat!("etcdplan ", env!("CARGO_PKG_VERSION"));

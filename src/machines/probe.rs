@@ -26,12 +26,12 @@ use std::fmt;
 
 use futures_util::future::join_all;
 
-use crate::finding::Finding;
-use crate::hosts::{HostFacts, Hosts, Supervisor};
+use crate::base::finding::Finding;
+use crate::cluster::member::Name;
+use crate::cluster::observation::Observation;
+use crate::evidence::hosts::{HostFacts, Hosts, Supervisor};
 use crate::machines::ssh::Ssh;
-use crate::machines::wanted::{ModelPeer, Wanted, data_dir, wal_dir};
-use crate::member::Name;
-use crate::observation::Observation;
+use crate::plan::host_settings::{ModelPeer, Wanted, data_dir, wal_dir};
 use crate::topology::Topology;
 
 use choice::Choice;
@@ -234,7 +234,10 @@ impl Members<'_> {
             .map(|it| &it.peer_urls)
             .chain(target.member.iter().map(|it| &it.peer_urls));
         let own: Vec<_> = own.flatten().collect();
-        urls.flatten().filter(|url| !own.contains(url)).map(crate::url::Url::authority).collect()
+        urls.flatten()
+            .filter(|url| !own.contains(url))
+            .map(crate::base::url::Url::authority)
+            .collect()
     }
 }
 

@@ -7,11 +7,12 @@ use std::env;
 use std::fs;
 use std::path::PathBuf;
 
-use crate::action::HostTask;
-use crate::finding::Finding;
+use crate::base::finding::Finding;
+use crate::base::url::Urls;
+use crate::cluster::action::HostTask;
 use crate::machines::script::{Host, MoveSource, Runner, Script};
-use crate::machines::{Job, Machines, SCRIPT_TIMEOUT, program_path};
-use crate::url::Urls;
+use crate::machines::{Machines, SCRIPT_TIMEOUT, program_path};
+use crate::plan::job::Job;
 
 impl Machines {
     /// Sets the member's directories and programs for the scripts.

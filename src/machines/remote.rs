@@ -4,17 +4,18 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::action::HostTask;
-use crate::finding::{Finding, Severity};
-use crate::hosts::{DataState, Drift, HostFacts, SettingChange};
-use crate::machines::approved::still_to_write;
-use crate::machines::checks::Start;
+use crate::base::finding::{Finding, Severity};
+use crate::base::text::Text;
+use crate::cluster::action::HostTask;
+use crate::evidence::hosts::{DataState, Drift, HostFacts, SettingChange};
 use crate::machines::probe::{Probed, Target};
 use crate::machines::script::{Host, Script};
 use crate::machines::ssh::Ssh;
-use crate::machines::wanted::{CLUSTER_STATE, Wanted};
-use crate::machines::{Job, Machines, SCRIPT_TIMEOUT};
-use crate::text::Text;
+use crate::machines::{Machines, SCRIPT_TIMEOUT};
+use crate::plan::host_settings::{CLUSTER_STATE, Wanted};
+use crate::plan::job::Job;
+use crate::plan::preflight::checks::Start;
+use crate::plan::progress::stale::settings::still_to_write;
 use crate::topology::{DataPolicy, SettingsPolicy};
 
 /// How often the new process is looked for after a start, a second apart.

@@ -3,19 +3,20 @@
 
 use std::path::Path;
 
-use crate::action::{HostTask, Origin};
-use crate::amount::Size;
-use crate::finding::Finding;
-use crate::hosts::{DataState, Owner, Supervisor, image_version};
-use crate::machines::data::Unpacked;
+use crate::base::amount::Size;
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::base::version::Version;
+use crate::cluster::action::{HostTask, Origin};
+use crate::config::Key;
+use crate::evidence::hosts::{DataState, Owner, Supervisor, image_version};
+use crate::machines::Machines;
 use crate::machines::probe::{Probed, Tool};
 use crate::machines::ssh::Ssh;
 use crate::machines::upload::Upload;
-use crate::machines::{Job, Machines};
 use crate::plan::Plan;
-use crate::settings::Key;
-use crate::text::Text;
-use crate::version::Version;
+use crate::plan::job::Job;
+use crate::storage::Unpacked;
 
 /// A log's segment and the next one, for the replay and for the restored member.
 const LOGS: u64 = 4 * 64_000_000;

@@ -10,8 +10,8 @@ mod variables;
 
 use std::fmt;
 
-use crate::action::HostTask;
-use crate::machines::job::Job;
+use crate::cluster::action::HostTask;
+use crate::plan::job::Job;
 
 use parts::{Part, Recipe};
 

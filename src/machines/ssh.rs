@@ -7,7 +7,7 @@ use base64::prelude::BASE64_STANDARD;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::finding::Finding;
+use crate::base::finding::Finding;
 
 /// The ssh settings. Each host gets one shared connection, which closes a minute after the last script, even
 /// if this process is killed.

@@ -21,15 +21,16 @@ use std::sync::{Mutex, PoisonError};
 
 use futures_util::future::try_join;
 
-use crate::action::HostTask;
-use crate::amount::Size;
-use crate::finding::{Finding, Severity, code};
-use crate::hosts::{DataState, HostFacts};
+use crate::base::amount::Size;
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::text::Text;
+use crate::cluster::action::HostTask;
+use crate::cluster::member::Name;
+use crate::evidence::hosts::{DataState, HostFacts};
+use crate::machines::Machines;
 use crate::machines::script::{Host, Script, quote};
 use crate::machines::ssh::Ssh;
-use crate::machines::{Job, Machines};
-use crate::member::Name;
-use crate::text::Text;
+use crate::plan::job::Job;
 
 use batch::BLOCK;
 use contents::Contents;

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use tokio::task::spawn_blocking;
 
-use crate::action::{HostTask, Origin};
-use crate::finding::Finding;
-use crate::machines::Job;
-use crate::machines::data::Unpacked;
+use crate::base::finding::Finding;
+use crate::cluster::action::{HostTask, Origin};
+use crate::plan::job::Job;
+use crate::storage::Unpacked;
 
 /// The job with the path of a plain database, which exists for as long as the second value does.
 ///

@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::Child;
 use tokio::time::timeout;
 
-use crate::finding::Finding;
+use crate::base::finding::Finding;
 use crate::machines::SCRIPT_TIMEOUT;
 use crate::machines::program::{self, OnLine, without_password};
 use crate::machines::script::quote;

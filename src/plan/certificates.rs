@@ -6,15 +6,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::action::Action;
-use crate::amount::{date, seconds};
-use crate::certificates::{AFTER_THE_CA, Certificates, NextStart, Validity};
-use crate::finding::Finding;
-use crate::observation::{LiveMember, Observation};
+use crate::base::amount::{date, seconds};
+use crate::base::finding::Finding;
+use crate::base::url::Scheme;
+use crate::cluster::action::Action;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::certificates::{AFTER_THE_CA, Certificates, NextStart, Validity};
+use crate::evidence::recording::Recording;
 use crate::plan::document::Document;
 use crate::plan::{Plan, Purpose, Step};
-use crate::recording::Recording;
-use crate::url::Scheme;
 
 impl Document {
     /// This plan with all that the certificates in a recording mean for it.

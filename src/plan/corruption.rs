@@ -1,8 +1,8 @@
 //! The CORRUPT alarm outlasts its member and goes on blocking all writes, so a step disarms it.
 
-use crate::action::{AlarmKind, Kind, Maintenance, MemberCall};
-use crate::member::Health;
-use crate::observation::{Disturbance, LiveMember};
+use crate::cluster::action::{AlarmKind, Kind, Maintenance, MemberCall};
+use crate::cluster::member::Health;
+use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::plan::{Dependency, Plan, Step};
 
 /// Adds that step where the last corrupt member has left, unless one stays.

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::action::{HostTask, Kind, MemberCall};
-use crate::finding::Severity;
-use crate::json;
-use crate::member::Name;
+use crate::base::finding::Severity;
+use crate::base::json;
+use crate::cluster::action::{HostTask, Kind, MemberCall};
+use crate::cluster::member::Name;
 use crate::plan::{Performer, Plan, Purpose, Summary};
 use crate::topology::Cluster;
 

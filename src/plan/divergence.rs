@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::action::{HostTask, Kind};
-use crate::comparison::{Comparison, DataGroup, Divergence, names};
-use crate::diff::{Change, Requests};
-use crate::finding::{Finding, Severity};
-use crate::member::Health;
-use crate::observation::{LiveMember, Observation};
+use crate::base::finding::{Finding, Severity};
+use crate::cluster::action::{HostTask, Kind};
+use crate::cluster::member::Health;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::comparison::{Comparison, DataGroup, Divergence, names};
+use crate::plan::diff::{Change, Requests};
 use crate::plan::document::Document;
-use crate::plan::graph::Graph;
+use crate::plan::order::graph::Graph;
 use crate::plan::{Plan, Step};
 use crate::safety::Trust;
 

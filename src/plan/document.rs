@@ -5,14 +5,14 @@ use std::ops::Deref;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::comparison::Divergence;
-use crate::finding::Finding;
-use crate::hosts::{HostSection, MemberChanges};
-use crate::intent::{Intent, Restarted};
-use crate::json;
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::evidence::comparison::Divergence;
+use crate::evidence::hosts::{HostSection, MemberChanges};
+use crate::evidence::intent::{Intent, Restarted};
+use crate::evidence::recording::Recording;
+use crate::evidence::secret;
 use crate::plan::{Plan, PlanOptions, corruption};
-use crate::recording::Recording;
-use crate::secret;
 use crate::topology::Topology;
 
 /// What will be done to a cluster, and everything that people need to judge it.

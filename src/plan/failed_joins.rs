@@ -1,8 +1,8 @@
 //! `policy.onFailedJoin: remove` in a plan: a requirement, and a warning that announces it.
 
-use crate::action::{HostTask, Kind, MemberCall};
-use crate::finding::Finding;
-use crate::member::Role;
+use crate::base::finding::Finding;
+use crate::cluster::action::{HostTask, Kind, MemberCall};
+use crate::cluster::member::Role;
 use crate::plan::document::Document;
 use crate::plan::{Plan, Step};
 use crate::topology::ExtraPolicy;

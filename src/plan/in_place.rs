@@ -1,9 +1,9 @@
 //! Tells a cluster that was restored in place from the lost one, which has the same id.
 
-use crate::action::Kind;
-use crate::member::MemberId;
-use crate::model::{ClusterModel, successor};
-use crate::observation::Observation;
+use crate::cluster::action::Kind;
+use crate::cluster::member::MemberId;
+use crate::cluster::model::{ClusterModel, successor};
+use crate::cluster::observation::Observation;
 use crate::plan::Plan;
 
 impl Plan {

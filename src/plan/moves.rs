@@ -1,12 +1,12 @@
 //! Moves with data, as far as they depend on the hosts.
 
-use crate::action::{Action, HostTask, Kind, MemberCall};
-use crate::diff::pair::fits;
-use crate::hosts::{DataState, Owner};
-use crate::member::{Health, Name, Role};
-use crate::observation::{LiveMember, Observation};
+use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::hosts::{DataState, Owner};
+use crate::evidence::recording::Recording;
+use crate::plan::diff::pair::fits;
 use crate::plan::{Plan, Step};
-use crate::recording::Recording;
 use crate::topology::{DataPolicy, DriverKind, Topology};
 
 /// Whether an action on a member that moves is part of that move. A backup or a change of leader is not.

@@ -7,22 +7,25 @@
 //!
 //! So the order departs from the preferred one only for the sake of safety.
 
+pub(crate) mod graph;
+pub(crate) mod recipe;
+
 use std::collections::BTreeSet;
 
 use petgraph::Direction::Incoming;
 use petgraph::graph::NodeIndex;
 
-use crate::finding::{Finding, permit};
-use crate::member::{Health, Role};
-use crate::model::ClusterModel;
-use crate::plan::graph::Graph;
-use crate::plan::recipe::Sequence;
+use crate::base::finding::{Finding, permit};
+use crate::base::version::Version;
+use crate::cluster::member::{Health, Role};
+use crate::cluster::model::ClusterModel;
+use crate::cluster::quorum::Standing;
+use crate::plan::order::graph::Graph;
+use crate::plan::order::recipe::Sequence;
 use crate::plan::{Plan, Step};
-use crate::quorum::Standing;
 use crate::safety::{Limits, Trust, assess};
-use crate::version::Version;
 
-pub use crate::plan::graph::Order;
+pub use crate::plan::order::graph::Order;
 
 /// Finds the safest order, or reports why no order is safe.
 pub fn safest(graph: &Graph<'_>, plan: &Plan) -> Result<Order, Vec<Finding>> {

@@ -1,10 +1,10 @@
 //! What a plan is for. It follows from the plan's cluster and its steps, so it needs no field.
 
-use crate::action::{HostTask, Kind};
-use crate::diff::ChangeKind;
-use crate::member::{ClusterId, Health, Role};
-use crate::model::ClusterModel;
-use crate::observation::{LiveMember, Observation};
+use crate::cluster::action::{HostTask, Kind};
+use crate::cluster::member::{ClusterId, Health, Role};
+use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::plan::diff::ChangeKind;
 use crate::plan::{Plan, Step};
 
 /// What a plan begins with.

@@ -12,11 +12,11 @@ use std::fmt::Display;
 
 use serde::Deserialize;
 
-use crate::diff::Change;
-use crate::diff::pair::fits;
-use crate::finding::Finding;
-use crate::hosts::HostSection;
-use crate::json;
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::evidence::hosts::HostSection;
+use crate::plan::diff::Change;
+use crate::plan::diff::pair::fits;
 use crate::plan::document::{Document, Requirements};
 use crate::plan::{Plan, warnings};
 use crate::safety::Limits;

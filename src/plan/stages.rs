@@ -2,11 +2,11 @@
 
 use std::sync::LazyLock;
 
-use crate::action::{HostTask, Kind, MemberCall};
-use crate::diff::Change;
-use crate::member::{Health, Name};
-use crate::model::{ClusterModel, is_same_process};
-use crate::observation::{LiveMember, Observation};
+use crate::cluster::action::{HostTask, Kind, MemberCall};
+use crate::cluster::member::{Health, Name};
+use crate::cluster::model::{ClusterModel, is_same_process};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::plan::diff::Change;
 use crate::plan::{Plan, Step};
 
 impl Plan {

@@ -1,11 +1,11 @@
 //! What a plan says about an upgrade to the next minor version, besides its steps.
 
-use crate::features::{Features, NEW_AUTHENTICATION, crosses};
-use crate::finding::Finding;
+use crate::base::finding::Finding;
+use crate::base::version::Version;
+use crate::config::{Key, Removed};
+use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses};
 use crate::plan::Plan;
 use crate::plan::document::Document;
-use crate::settings::{Key, Removed};
-use crate::version::Version;
 
 impl Document {
     /// This plan with the findings about its upgrade, if it has one.

@@ -2,18 +2,19 @@
 //!
 //! They change no member, whatever the file says, so a full cluster gets its space back first.
 
-use crate::action::{Action, AlarmKind, Maintenance};
-use crate::amount::Size;
-use crate::comparison::names;
-use crate::databases::{Database, Databases, with_more_room};
-use crate::diff::{self, Change, ChangeKind, Requests};
-use crate::finding::{Finding, code, permit};
-use crate::intent::{Intent, is_upkeep};
-use crate::member::{Health, Name, Role};
-use crate::observation::{Disturbance, LiveMember};
+use crate::base::amount::Size;
+use crate::base::finding::{Finding, code, permit};
+use crate::cluster::action::{Action, AlarmKind, Maintenance};
+use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::observation::{Disturbance, LiveMember};
+use crate::evidence::comparison::names;
+use crate::evidence::databases::{Database, Databases, with_more_room};
+use crate::evidence::intent::{Intent, is_upkeep};
+use crate::evidence::recording::Recording;
+use crate::plan::diff::{self, Change, ChangeKind, Requests};
 use crate::plan::document::{Document, Requirements};
-use crate::plan::{Dependency, Plan, PlanOptions, Step, graph};
-use crate::recording::Recording;
+use crate::plan::order::graph;
+use crate::plan::{Dependency, Plan, PlanOptions, Step};
 use crate::topology::Topology;
 
 /// What the command line asks for.

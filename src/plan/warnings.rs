@@ -2,15 +2,15 @@
 //!
 //! They are all derived from the plan itself, so `apply` shows those that a saved plan lacks.
 
-use crate::action::Maintenance;
-use crate::amount::Size;
-use crate::diff::{Change, ChangeKind};
-use crate::finding::{Finding, Severity, code};
-use crate::member::Health;
+use crate::base::amount::Size;
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::url::Scheme;
+use crate::cluster::action::Maintenance;
+use crate::cluster::member::Health;
+use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::{Plan, Step};
 use crate::safety::{troubles, unfinished_apply};
 use crate::topology::DataPolicy;
-use crate::url::Scheme;
 
 const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
 

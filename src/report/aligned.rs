@@ -5,8 +5,8 @@ use std::iter;
 use anstyle::{AnsiColor, Style as Ink};
 use textwrap::{Options, WordSeparator, WordSplitter, core::display_width};
 
+use crate::base::text::Text;
 use crate::report::{Cell, Column, Row, Section, Sign};
-use crate::text::Text;
 
 pub(super) const ALARM: Ink = AnsiColor::Red.on_default().bold();
 

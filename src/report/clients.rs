@@ -1,7 +1,7 @@
 //! Where clients reach the cluster: applications and kube-apiservers keep lists of their own.
 
+use crate::base::url::{Url, Urls};
 use crate::plan::Plan;
-use crate::url::{Url, Urls};
 
 impl Plan {
     /// The client URLs that the plan adds, and those that it removes.

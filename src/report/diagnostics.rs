@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::finding::{Finding, Location, Severity};
+use crate::base::finding::{Finding, Location, Severity};
 
 /// The `formatVersion` of what `status` and `backup` print. Fields are only ever added.
 pub(crate) const OUTPUT_VERSION: &str = "1.0";

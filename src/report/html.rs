@@ -5,12 +5,12 @@ use base64::prelude::BASE64_STANDARD;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use sha2::{Digest as _, Sha256};
 
-use crate::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity};
+use crate::base::text::{Style, Text};
 use crate::report::aligned::bare;
 use crate::report::{
     Cell, Column, Depth, Report, Row, Section, can_lose, chart, explanation, label,
 };
-use crate::text::{Style, Text};
 
 const STYLE: &str = include_str!("style.css");
 

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use petgraph::dot::Dot;
 use petgraph::graph::DiGraph;
 
-use crate::finding::Severity;
+use crate::base::finding::Severity;
+use crate::base::text::Text;
 use crate::plan::{Plan, Summary};
 use crate::report::aligned::bare;
 use crate::report::view::graph;
 use crate::report::{GraphStep, PlanView, Report, explanation, settings};
-use crate::text::Text;
 
 /// The steps as a graph, with the reasons for their order: `etcdplan plan … --format dot | dot -Tsvg`.
 pub fn dot(plan: &Plan) -> String {

@@ -5,10 +5,10 @@ use std::iter;
 
 use anstyle::Style as Ink;
 
-use crate::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity};
+use crate::base::text::{Style, Text};
 use crate::report::aligned::aligned;
 use crate::report::{Column, Depth, Report, Section, explanation, label};
-use crate::text::{Style, Text};
 
 /// How long a comment may be, in bytes: GitHub takes 65,536 characters.
 const LIMIT: usize = 60_000;

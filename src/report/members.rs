@@ -2,13 +2,13 @@
 
 use similar::{ChangeTag, TextDiff};
 
-use crate::diff::ChangeKind;
-use crate::member::{Health, Name, Role};
-use crate::observation::{LiveMember, Observation};
+use crate::base::text::Text;
+use crate::base::url::Urls;
+use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::plan::diff::ChangeKind;
 use crate::plan::{Plan, Purpose};
 use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
-use crate::text::Text;
-use crate::url::Urls;
 
 /// The members before and after the plan.
 pub(super) fn members(plan: &Plan) -> Section {

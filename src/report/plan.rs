@@ -2,14 +2,14 @@
 
 use std::cmp::Reverse;
 
-use crate::finding::Finding;
-use crate::finding::code::{OTHER_QUOTA, OTHER_SETTINGS};
+use crate::base::finding::Finding;
+use crate::base::finding::code::{OTHER_QUOTA, OTHER_SETTINGS};
+use crate::base::text::Text;
 use crate::plan::{Plan, Purpose, Summary};
 use crate::report::members::{difference, endpoints, members};
 use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
 use crate::report::{Report, code, counted};
-use crate::text::Text;
 
 /// The report of a plan, whether it has changes, has none, or is refused.
 pub fn report(plan: &Plan) -> Report {

@@ -1,11 +1,11 @@
 //! The settings that a plan writes, file by file.
 
-use crate::finding::code::OTHER_QUOTA;
-use crate::hosts::{MemberChanges, SettingChange};
+use crate::base::finding::code::OTHER_QUOTA;
+use crate::base::text::Text;
+use crate::evidence::hosts::{MemberChanges, SettingChange};
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::report::{Column, Depth, Row, Section, Sign, code};
-use crate::text::Text;
 
 pub(super) const TITLE: &str = "Settings";
 

@@ -6,17 +6,17 @@ mod document;
 mod hosts;
 mod metrics;
 
-use crate::certificates::Certificates;
-use crate::comparison::{Comparison, Verification};
-use crate::databases::{Databases, nearly_full};
-use crate::finding::{Finding, Severity};
-use crate::hosts::Hosts;
-use crate::member::Health;
-use crate::observation::{LiveMember, Observation};
+use crate::base::finding::{Finding, Severity};
+use crate::base::text::Text;
+use crate::cluster::member::Health;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::certificates::Certificates;
+use crate::evidence::comparison::{Comparison, Verification};
+use crate::evidence::databases::{Databases, nearly_full};
+use crate::evidence::hosts::Hosts;
 use crate::report::members::state;
 use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
-use crate::text::Text;
 
 use hosts::HostStatus;
 

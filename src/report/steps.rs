@@ -1,10 +1,10 @@
 //! What is done, in order, and how many voters may fail meanwhile.
 
-use crate::action::{HostTask, Kind, Maintenance, MemberCall, Origin};
-use crate::observation::LiveMember;
+use crate::base::text::Text;
+use crate::cluster::action::{HostTask, Kind, Maintenance, MemberCall, Origin};
+use crate::cluster::observation::LiveMember;
 use crate::plan::{Performer, Plan, Purpose, Step};
 use crate::report::{Column, Depth, Row, Section, Sign, code};
-use crate::text::Text;
 
 /// The table of steps. Each row shows the lowest standing during its step.
 pub(super) fn steps(plan: &Plan) -> Option<Section> {

@@ -6,10 +6,10 @@
 use anstyle::{AnsiColor, Style as Ink};
 use textwrap::{Options, WordSeparator, WordSplitter};
 
-use crate::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity};
+use crate::base::text::{Style, Text};
 use crate::report::aligned::{ALARM, aligned, bare, colour};
 use crate::report::{Depth, Report, Section, Sign, explanation, label};
-use crate::text::{Style, Text};
 
 const WIDTH: usize = 80;
 

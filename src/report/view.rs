@@ -1,10 +1,10 @@
 //! What the output formats need of a plan.
 
-use crate::json;
+use crate::base::json;
+use crate::base::text::Text;
 use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
 use crate::report::{Report, report, settings, title};
-use crate::text::Text;
 
 /// A plan, ready for every format.
 #[derive(Clone, Debug)]

@@ -1,12 +1,12 @@
 //! Peer URLs must be valid, and reachable by the other members.
 
-use crate::action::{Kind, MemberCall};
-use crate::finding::Finding;
-use crate::member::{Name, Role};
-use crate::model::Member;
+use crate::base::finding::Finding;
+use crate::base::url::{Scheme, Urls};
+use crate::base::version::Version;
+use crate::cluster::action::{Kind, MemberCall};
+use crate::cluster::member::{Name, Role};
+use crate::cluster::model::Member;
 use crate::safety::{Case, when};
-use crate::url::{Scheme, Urls};
-use crate::version::Version;
 
 /// The peer URLs that the action sends to etcd.
 fn new_peer_urls<'a>(case: &Case<'a>) -> Option<&'a Urls> {

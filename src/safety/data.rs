@@ -1,9 +1,9 @@
 //! No data is used twice, forgotten, or cleared by mistake.
 
-use crate::action::{HostTask, Kind};
-use crate::finding::Finding;
-use crate::member::Health;
-use crate::model::Member;
+use crate::base::finding::Finding;
+use crate::cluster::action::{HostTask, Kind};
+use crate::cluster::member::Health;
+use crate::cluster::model::Member;
 use crate::safety::{Case, when};
 
 /// A member that has forgotten its votes may vote twice: two leaders, and lost writes.

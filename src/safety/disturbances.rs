@@ -1,9 +1,9 @@
 //! No member changes during an alarm, an election or a downgrade, except by the steps that end it.
 
-use crate::finding::Finding;
-use crate::member::Health;
-use crate::model::ClusterModel;
-use crate::observation::{Disturbance, LastApply, Observation};
+use crate::base::finding::Finding;
+use crate::cluster::member::Health;
+use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::{Disturbance, LastApply, Observation};
 use crate::safety::{Case, when};
 
 /// What is wrong with a live cluster as a whole.

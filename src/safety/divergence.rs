@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::action::{Action, HostTask, Kind, MemberCall};
-use crate::finding::Finding;
-use crate::member::{Health, Name};
-use crate::model::ClusterModel;
+use crate::base::finding::Finding;
+use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::member::{Health, Name};
+use crate::cluster::model::ClusterModel;
 use crate::safety::when;
 
 /// Whose data counts. The default: no difference is known.

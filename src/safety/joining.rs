@@ -1,8 +1,8 @@
 //! Members join one by one, and vote when they can.
 
-use crate::finding::Finding;
-use crate::member::Health;
-use crate::model::look_elsewhere;
+use crate::base::finding::Finding;
+use crate::cluster::member::Health;
+use crate::cluster::model::look_elsewhere;
 use crate::safety::{Case, is_down, when};
 
 /// A voter that has never started still counts towards quorum, so during another change a single failure can

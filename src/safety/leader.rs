@@ -1,8 +1,8 @@
 //! The leader hands over leadership before it goes down.
 
-use crate::action::{Kind, MemberCall};
-use crate::finding::Finding;
-use crate::member::Health;
+use crate::base::finding::Finding;
+use crate::cluster::action::{Kind, MemberCall};
+use crate::cluster::member::Health;
 use crate::safety::Case;
 
 /// Otherwise no write succeeds until a new leader is elected.

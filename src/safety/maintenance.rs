@@ -2,12 +2,12 @@
 //!
 //! A defragmentation interrupts its member, so the rules for the quorum and the leader judge it as a restart.
 
-use crate::action::{Action, AlarmKind};
-use crate::amount::Size;
-use crate::databases::{Databases, with_more_room};
-use crate::finding::Finding;
-use crate::member::{Health, Role};
-use crate::observation::{Disturbance, LiveMember, Observation};
+use crate::base::amount::Size;
+use crate::base::finding::Finding;
+use crate::cluster::action::{Action, AlarmKind};
+use crate::cluster::member::{Health, Role};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::evidence::databases::{Databases, with_more_room};
 use crate::safety::{Case, when};
 
 /// A learner refuses the call (`isRPCSupportedForLearner` in etcd's `v3rpc/util.go`).
@@ -99,8 +99,8 @@ fn all_have_room(live: &Observation, databases: &Databases, action: &Action) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::Maintenance;
-    use crate::databases::Database;
+    use crate::cluster::action::Maintenance;
+    use crate::evidence::databases::Database;
 
     #[test]
     fn an_alarm_stays_while_any_member_is_full() {

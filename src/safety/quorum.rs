@@ -1,9 +1,9 @@
 //! Enough voters are left, at every moment.
 
-use crate::action::{Kind, MemberCall};
-use crate::finding::Finding;
-use crate::member::{Health, Role};
-use crate::model::{ClusterModel, Member, look_elsewhere};
+use crate::base::finding::Finding;
+use crate::cluster::action::{Kind, MemberCall};
+use crate::cluster::member::{Health, Role};
+use crate::cluster::model::{ClusterModel, Member, look_elsewhere};
 use crate::safety::{Case, Limits, is_down, when};
 
 /// Without a quorum a membership change is never committed, and its caller waits in vain. And a

@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use crate::action::{HostTask, Kind};
-use crate::finding::Finding;
-use crate::member::Name;
+use crate::base::finding::Finding;
+use crate::base::version::Version;
+use crate::cluster::action::{HostTask, Kind};
+use crate::cluster::member::Name;
 use crate::safety::{Case, when};
-use crate::version::Version;
 
 /// Members may be at most one minor version apart, and none may be older than the cluster version: such a
 /// process exits with `incompatible with current running cluster`.

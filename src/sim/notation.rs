@@ -29,13 +29,13 @@ use std::str::FromStr;
 
 use strum::IntoEnumIterator as _;
 
-use crate::member::{ClusterId, Health, MemberId, Name, Role};
-use crate::model::{ClusterModel, Member};
-use crate::observation::{Disturbance, LiveMember, Observation};
-use crate::survey::{Disk, DiskState, Flaw, ListedMember, Log, Survey};
-use crate::text::Text;
+use crate::base::text::Text;
+use crate::base::url::{Scheme, Url, Urls};
+use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
+use crate::cluster::model::{ClusterModel, Member};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log, Survey};
 use crate::topology::{DataPolicy, Host, MemberSpec, Topology};
-use crate::url::{Scheme, Url, Urls};
 
 impl Health {
     fn mark(self) -> &'static str {

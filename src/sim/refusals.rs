@@ -2,10 +2,10 @@
 //!
 //! `tests/fast/servers.txt` holds the answers, which are also checked against real servers.
 
-use crate::action::MemberCall;
-use crate::finding::Finding;
-use crate::member::{Health, Name, Role};
-use crate::quorum::Standing;
+use crate::base::finding::Finding;
+use crate::cluster::action::MemberCall;
+use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::quorum::Standing;
 use crate::sim::Servers;
 
 impl Servers {

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::member::Role;
-use crate::observation::MEMBER_LIMIT;
-use crate::quorum::Standing;
+use crate::base::url::{Urls, canonical_host};
+use crate::base::version::Version;
+use crate::cluster::member::Role;
+use crate::cluster::observation::MEMBER_LIMIT;
+use crate::cluster::quorum::Standing;
 use crate::topology::findings::Findings;
 use crate::topology::places::escaped;
 use crate::topology::{DriverKind, MemberSpec, Topology, ZoneSpread};
-use crate::url::{Urls, canonical_host};
-use crate::version::Version;
 
 /// Prefixes of the etcd settings that determine a process's member and cluster identity, each with the reason
 /// why `host.env` must not set it.

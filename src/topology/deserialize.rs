@@ -6,8 +6,8 @@
 use serde_json::{Value, json};
 use serde_path_to_error::{Path, Segment};
 
-use crate::member::MemberId;
-use crate::spelling::nearest;
+use crate::base::spelling::nearest;
+use crate::cluster::member::MemberId;
 use crate::topology::Topology;
 use crate::topology::findings::Findings;
 use crate::topology::places::escaped;

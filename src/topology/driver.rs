@@ -3,9 +3,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::action::{Action, HostTask};
-use crate::amount::TimeSpan;
-use crate::finding::Finding;
+use crate::base::amount::TimeSpan;
+use crate::base::finding::Finding;
+use crate::cluster::action::{Action, HostTask};
 use crate::topology::older_keys;
 
 /// How etcd is started and stopped on the hosts.

@@ -1,7 +1,7 @@
 //! What is wrong with a file, and where.
 
-use crate::finding::{Finding, Severity};
-use crate::text::Text;
+use crate::base::finding::{Finding, Severity};
+use crate::base::text::Text;
 use crate::topology::places::Node;
 use crate::topology::source::Source;
 

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity};
 use crate::topology::findings::Findings;
 use crate::topology::places::Node;
 use crate::topology::source::Source;

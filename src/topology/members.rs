@@ -6,11 +6,11 @@ use std::net::IpAddr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::action::DataLocation;
-use crate::member::{MemberId, Name, Role};
-use crate::observation::LiveMember;
+use crate::base::url::{Url, Urls};
+use crate::cluster::action::DataLocation;
+use crate::cluster::member::{MemberId, Name, Role};
+use crate::cluster::observation::LiveMember;
 use crate::topology::{Topology, older_keys};
-use crate::url::{Url, Urls};
 
 /// Defaults for every member's host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -1,6 +1,6 @@
 //! What comes along when YAML is copied from a web page or a chat, and cannot be seen in an error about YAML.
 
-use crate::finding::Finding;
+use crate::base::finding::Finding;
 use crate::topology::source::Source;
 
 /// The first such thing in a text, and the text without any.

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use granit_parser::{Event, Parser, StrInput};
 
-use crate::finding::Finding;
+use crate::base::finding::Finding;
 use crate::topology::source::Source;
 
 /// The nesting limit. A topology has six levels, and a YAML parser's time per token grows with the depth.

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::amount::{Size, TimeSpan};
+use crate::base::amount::{Size, TimeSpan};
 use crate::topology::older_keys;
 
 /// Safety limits and options for plans.

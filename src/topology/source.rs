@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::finding::{Finding, Location};
-use crate::text::Text;
+use crate::base::finding::{Finding, Location};
+use crate::base::text::Text;
 
 /// The file that findings point into.
 #[derive(Clone, Debug)]

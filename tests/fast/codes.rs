@@ -1,11 +1,11 @@
-//! Every finding code has a section in `src/errors.md`, and every section's code is in use.
+//! Every finding code has a section in `src/base/errors.md`, and every section's code is in use.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 #[test]
 fn every_code_is_explained() {
-    let pages = include_str!("../../src/errors.md");
+    let pages = include_str!("../../src/base/errors.md");
     // A command must stay on one line to be highlighted and copied.
     assert!(pages.lines().all(|line| line.matches('`').count().is_multiple_of(2)));
     let sections = pages.lines().filter_map(|line| line.strip_prefix("## ")?.split(' ').next());

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use etcdplan::apply::{RunOptions, apply_document};
-use etcdplan::plan::document::{Document, Requirements};
+use etcdplan::internal::{Document, Requirements};
 use etcdplan::sim::Fault;
 
 use crate::action;

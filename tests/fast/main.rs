@@ -25,6 +25,7 @@ mod flags;
 mod format1;
 mod host_settings;
 mod laws;
+mod layers;
 mod machines;
 mod manual;
 mod new_clusters;

@@ -1,12 +1,12 @@
 //! Plans that end in another cluster than they began with: roll-backs and bootstraps.
 
-use etcdplan::bootstrap;
+use etcdplan::internal::Document;
+use etcdplan::internal::{RecoveryOptions, bootstrap, document};
 use etcdplan::json;
 use etcdplan::member::ClusterId;
 use etcdplan::observation::Observation;
-use etcdplan::plan::document::Document;
 use etcdplan::plan::{Plan, PlanOptions, Source, build};
-use etcdplan::recovery::{RecoveryOptions, check_disks, document};
+use etcdplan::recovery::check_disks;
 use etcdplan::sim::notation::split_logs;
 use etcdplan::survey::{Backup, ListedMember, Survey};
 use etcdplan::topology::{DriverKind, SettingsPolicy, Topology};
@@ -26,7 +26,7 @@ pub fn roll_back(left: &str, lost: &[&str], allow_outage: bool) -> Document {
 }
 
 pub fn bootstrapped(file: &Topology) -> Document {
-    bootstrap::plan(file, "2026-11-28T09:59:04Z", &PlanOptions::default())
+    bootstrap(file, "2026-11-28T09:59:04Z", &PlanOptions::default())
 }
 
 fn actions(plan: &Plan) -> String {

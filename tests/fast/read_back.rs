@@ -1,12 +1,12 @@
 //! A law: every document that is written reads back equal. `recovery.rs` checks it for recoveries.
 
 use etcdplan::amount::Size;
+use etcdplan::internal::Document;
+use etcdplan::internal::Recording;
 use etcdplan::json;
 use etcdplan::member::ClusterId;
 use etcdplan::observation::Observation;
-use etcdplan::plan::document::Document;
 use etcdplan::plan::{Plan, PlanOptions, build};
-use etcdplan::recording::Recording;
 use etcdplan::url::Url;
 use proptest::prelude::*;
 use proptest::sample::select;

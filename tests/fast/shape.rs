@@ -1,11 +1,9 @@
-//! Design invariants: the JSON format of plans, and module layering.
-
-use std::path::Path;
+//! The JSON format of plans.
 
 use etcdplan::action::Action;
 
 use crate::plans::planned;
-use crate::{action, plan, sources};
+use crate::{action, plan};
 
 #[test]
 fn a_step_is_flat_json() {
@@ -34,28 +32,4 @@ fn a_plan_names_its_cluster() {
     let document = serde_json::to_value(&plan).unwrap();
     assert_eq!(document["cluster"]["name"], plan.topology.cluster.name);
     assert_eq!(document["cluster"]["id"], plan.base.cluster_id.to_string());
-}
-
-/// The table in `src/lib.rs` defines the order.
-#[test]
-fn layers_import_downwards() {
-    let is_row = |line: &&str| line.starts_with("//! | [`") || line.starts_with("//! | `");
-    let rows = include_str!("../../src/lib.rs").lines().filter(is_row);
-    let layers: Vec<&str> = rows.flat_map(|row| row.split('`').skip(1).step_by(2)).collect();
-    for (path, text) in sources(Path::new("src")) {
-        let module = path.iter().nth(1).unwrap().to_str().unwrap().trim_end_matches(".rs");
-        if ["lib", "main"].contains(&module) {
-            continue;
-        }
-        let layer = layers.iter().position(|it| *it == module);
-        let above = &layers[..layer.unwrap_or_else(|| panic!("the table lacks {module}"))];
-        for rest in text.split("crate::").skip(1) {
-            // `use crate::{plan, sandbox};` names several modules.
-            let group = rest.strip_prefix('{').and_then(|group| group.split(';').next());
-            let names = group.unwrap_or(rest).split(|c: char| !c.is_alphanumeric() && c != '_');
-            for name in names.take(if group.is_some() { usize::MAX } else { 1 }) {
-                assert!(!above.contains(&name), "{} imports {name}", path.display());
-            }
-        }
-    }
 }

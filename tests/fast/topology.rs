@@ -139,8 +139,8 @@ fn what_a_file_cannot_say_is_made_up_and_told() {
 fn schemas() {
     let schemas = [
         ("topology.v1", schemars::schema_for!(etcdplan::topology::Topology)),
-        ("plan.v2", schemars::schema_for!(etcdplan::plan::document::Document)),
-        ("observation.v2", schemars::schema_for!(etcdplan::recording::Recording)),
+        ("plan.v2", schemars::schema_for!(etcdplan::internal::Document)),
+        ("observation.v2", schemars::schema_for!(etcdplan::internal::Recording)),
     ];
     for (name, schema) in schemas {
         let file = format!("../../schemas/{name}.json");

@@ -1,8 +1,8 @@
 //! Certificates may have expired or changed since a plan was made, so a run asks for them again.
 
 use super::Live;
-use crate::action::Action;
-use crate::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity};
+use crate::cluster::action::Action;
 
 impl<O> Live<'_, O> {
     /// Judges a restart just before it is performed.

@@ -1,8 +1,8 @@
 //! When a run compares the members' data.
 
-use crate::action::Action;
 use crate::apply::Event;
 use crate::apply::live::{Live, Operator};
+use crate::cluster::action::Action;
 
 impl<O: Operator + Send> Live<'_, O> {
     /// Keeps the comparison of the members' data current, and says once what it could not check.

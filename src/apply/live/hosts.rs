@@ -1,11 +1,11 @@
 //! A step on a machine: by the driver, or by a person with a script.
 
-use crate::action::Action;
 use crate::apply::live::{Live, Operator};
 use crate::apply::{Event, World as _};
-use crate::finding::Finding;
-use crate::machines::Job;
-use crate::text::Text;
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::cluster::action::Action;
+use crate::plan::job::Job;
 
 impl<O: Operator + Send> Live<'_, O> {
     /// Does the work of a step on a machine, or has a person do it.

@@ -3,9 +3,9 @@
 use crate::apply::live::record::Record;
 use crate::apply::live::{Live, Operator};
 use crate::apply::{Event, MAX_AGE, World as _};
+use crate::base::finding::{Finding, Severity};
+use crate::cluster::model::ClusterModel;
 use crate::etcd::{Attempt, Lock, lock_machine};
-use crate::finding::{Finding, Severity};
-use crate::model::ClusterModel;
 
 impl<O: Operator + Send> Live<'_, O> {
     /// Whether this look has found a quorum, which the one before did not.

@@ -1,16 +1,17 @@
 //! What a move over ssh needs besides its steps: a copy while the member runs and, for the only voter, a record
 //! that can be read while it is down.
 
-use crate::action::{Action, HostTask, Kind};
 use crate::apply::Event;
 use crate::apply::live::{Live, Operator};
-use crate::finding::{Finding, code};
-use crate::intent::Restarted;
-use crate::machines::{CopyProgress, Job};
-use crate::observation::Observation;
+use crate::base::finding::{Finding, code};
+use crate::base::text::Text;
+use crate::cluster::action::{Action, HostTask, Kind};
+use crate::cluster::observation::Observation;
+use crate::evidence::intent::Restarted;
+use crate::evidence::recording::{Evidence, Recording};
+use crate::machines::CopyProgress;
+use crate::plan::job::Job;
 use crate::plan::moves::is_of_move;
-use crate::recording::{Evidence, Recording};
-use crate::text::Text;
 
 impl<O: Operator + Send> Live<'_, O> {
     /// Copies a member's data before the first action of its move, when it no longer leads. `Ok(true)`: that took time.

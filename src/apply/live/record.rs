@@ -2,10 +2,10 @@
 
 use crate::apply::live::{Live, Operator};
 use crate::apply::{Event, MAX_AGE};
+use crate::base::finding::Finding;
+use crate::cluster::observation::Observation;
 use crate::etcd::ApplyState;
-use crate::finding::Finding;
-use crate::intent::Restarted;
-use crate::observation::Observation;
+use crate::evidence::intent::Restarted;
 
 /// What the cluster's record of the last apply says about this run's change.
 #[derive(PartialEq)]

@@ -1,9 +1,9 @@
 //! A new member that was started, and has begun a cluster of its own.
 
 use crate::apply::live::{Live, Operator};
-use crate::finding::Finding;
-use crate::member::Health;
-use crate::observation::LiveMember;
+use crate::base::finding::Finding;
+use crate::cluster::member::Health;
+use crate::cluster::observation::LiveMember;
 
 impl<O: Operator + Send> Live<'_, O> {
     /// Such a process waits for a leader for ever. It answers no client, but its peer port names its cluster.

@@ -1,10 +1,10 @@
 //! What a start with a newer etcd needs first: logs that this version can replay.
 
-use crate::action::{Action, HostTask, Kind};
 use crate::apply::Event;
 use crate::apply::live::{Live, Operator};
-use crate::finding::{Finding, code};
-use crate::member::Health;
+use crate::base::finding::{Finding, code};
+use crate::cluster::action::{Action, HostTask, Kind};
+use crate::cluster::member::Health;
 
 impl<O: Operator + Send> Live<'_, O> {
     /// Prepares all members that run an older minor version, once in a run. `Ok(true)`: that took time.

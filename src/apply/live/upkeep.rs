@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use crate::action::{Action, Maintenance};
 use crate::apply::MAX_AGE;
 use crate::apply::live::{Live, Operator};
+use crate::base::finding::Finding;
+use crate::cluster::action::{Action, Maintenance};
+use crate::cluster::observation::Observation;
 use crate::etcd::{Cluster, Lock};
-use crate::finding::Finding;
-use crate::observation::Observation;
 use crate::plan::Plan;
 
 impl<O: Operator + Send> Live<'_, O> {

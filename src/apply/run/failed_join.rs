@@ -6,13 +6,13 @@
 
 use std::time::Duration;
 
-use crate::action::{Action, HostTask, Kind, MemberCall};
 use crate::apply::Look;
 use crate::apply::run::waiting::LONGEST_PAUSE;
 use crate::apply::run::{Next, Run};
-use crate::finding::{Finding, code, permit};
-use crate::member::{Health, Name, Role};
-use crate::model::ClusterModel;
+use crate::base::finding::{Finding, code, permit};
+use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::model::ClusterModel;
 use crate::plan::Plan;
 use crate::safety::assess;
 

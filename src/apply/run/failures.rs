@@ -1,11 +1,11 @@
 //! Failed steps that do not end the run at once. A member that could not be moved is put back first.
 //! Clean-ups after removed members are retried at the end, and then left to the operator.
 
-use crate::action::{Action, HostTask, Kind, MemberCall};
 use crate::apply::run::Run;
-use crate::finding::{Finding, code};
-use crate::member::Health;
-use crate::model::ClusterModel;
+use crate::base::finding::{Finding, code};
+use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::member::Health;
+use crate::cluster::model::ClusterModel;
 use crate::plan::Step;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -1,10 +1,10 @@
 //! Whether the next action is safe in the cluster as it is now.
 
 use super::Run;
-use crate::action::Action;
-use crate::finding::{Finding, code, permit};
-use crate::member::{Health, Name};
-use crate::model::{ClusterModel, Member};
+use crate::base::finding::{Finding, code, permit};
+use crate::cluster::action::Action;
+use crate::cluster::member::{Health, Name};
+use crate::cluster::model::{ClusterModel, Member};
 use crate::plan::Step;
 use crate::safety::assess;
 

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::{ELECTION, Next, Run};
-use crate::amount::TimeSpan;
 use crate::apply::Look;
-use crate::finding::{Finding, Severity};
-use crate::member::Health;
+use crate::base::amount::TimeSpan;
+use crate::base::finding::{Finding, Severity};
+use crate::cluster::member::Health;
 
 /// The shortest pause between two looks. What etcd does by itself takes about this long.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(10);

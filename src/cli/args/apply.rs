@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, ValueEnum};
 use color_print::cstr;
 
-use crate::amount::TimeSpan;
+use crate::base::amount::TimeSpan;
 use crate::cli::args::{HostFlags, Requests, recovery};
 use crate::cli::connection::Connection;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use crate::amount::TimeSpan;
+use crate::base::amount::TimeSpan;
 use crate::cli::args::{Cluster, Login};
 
 #[derive(Debug, Args)]

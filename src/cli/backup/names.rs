@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
+use crate::base::finding::Finding;
 use crate::cli::file::unreadable;
-use crate::finding::Finding;
-use crate::machines::data::entries;
-use crate::member::ClusterId;
+use crate::cluster::member::ClusterId;
+use crate::storage::entries;
 
 /// How the names of one cluster's backups begin. Scripts rely on both forms.
 pub(super) struct Names {

@@ -9,16 +9,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::process::Command;
 
-use crate::amount::Size;
+use crate::base::amount::Size;
+use crate::base::finding::{Finding, Severity};
+use crate::base::text::Text;
+use crate::base::version::Version;
 use crate::cli::Exit;
 use crate::cli::args::{Backup, TextOrJson};
 use crate::cli::console::Console;
 use crate::cli::file::unreadable;
-use crate::finding::{Finding, Severity};
-use crate::machines::data::Unpacked;
 use crate::report::{OUTPUT_VERSION, counted};
-use crate::text::Text;
-use crate::version::Version;
+use crate::storage::Unpacked;
 
 /// A backup whose digest and pages are intact.
 #[derive(Serialize)]

@@ -13,11 +13,11 @@
 
 use etcd_client::proto::PbResponseHeader;
 
-use crate::comparison::{Agreement, DataGroup};
-use crate::member::Role;
-use crate::observation::LiveMember;
-use crate::text::Text;
-use crate::url::Url;
+use crate::base::text::Text;
+use crate::base::url::Url;
+use crate::cluster::member::Role;
+use crate::cluster::observation::LiveMember;
+use crate::evidence::comparison::{Agreement, DataGroup};
 
 /// A proof needs a sample before and after the one that it uses, and a suspicion must repeat.
 pub(super) const FEWEST_SAMPLES: usize = 3;
@@ -229,7 +229,7 @@ impl<'a> Witness<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::Observation;
+    use crate::cluster::observation::Observation;
 
     /// Each member has samples `revision@index`, and perhaps a hash `#value/compacted`.
     fn grouped(answers: [&str; 3]) -> Vec<Vec<u64>> {

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Answer, Evidence, Following, answered, by_id, membership, names};
+use crate::base::text::Text;
+use crate::base::url::Url;
+use crate::cluster::member::{Health, MemberId};
+use crate::cluster::observation::{Disturbance, Observation};
+use crate::cluster::quorum::Standing;
 use crate::etcd::alarms::named_member;
-use crate::member::{Health, MemberId};
-use crate::observation::{Disturbance, Observation};
-use crate::quorum::Standing;
-use crate::text::Text;
-use crate::url::Url;
 
 impl Evidence<'_> {
     pub(super) fn disturbances(&self, seen: &Observation) -> BTreeMap<Disturbance, Text> {

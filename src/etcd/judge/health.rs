@@ -6,11 +6,11 @@
 use etcd_client::proto::PbMember;
 
 use super::Evidence;
+use crate::base::text::Text;
+use crate::base::url::Url;
+use crate::cluster::member::{Health, MemberId};
 use crate::etcd::metrics::{Metrics, NO_LEADER};
 use crate::etcd::obstacle::{Obstacle, Presence};
-use crate::member::{Health, MemberId};
-use crate::text::Text;
-use crate::url::Url;
 
 impl Evidence<'_> {
     pub(super) fn health(&self, listed: &PbMember) -> Health {

@@ -3,15 +3,15 @@
 use etcd_client::proto::{PbDowngradeInfo, PbStatusResponse};
 
 use super::*;
+use crate::base::text::Text;
+use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::Disturbance;
 use crate::etcd::obstacle::Obstacle;
-use crate::model::ClusterModel;
-use crate::observation::Disturbance;
-use crate::text::Text;
 
 /// Every observation in these tests must also read back equal.
 fn judge(answers: &Answers) -> Result<Observation, Vec<Finding>> {
     let seen = super::judge(answers)?;
-    assert_eq!(Observation::from_json(&crate::json::write(&seen)).as_ref(), Ok(&seen));
+    assert_eq!(Observation::from_json(&crate::base::json::write(&seen)).as_ref(), Ok(&seen));
     Ok(seen)
 }
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::{Evidence, answered, names};
+use crate::base::finding::{Finding, code};
+use crate::cluster::member::ClusterId;
 use crate::etcd::answers::Answers;
 use crate::etcd::obstacle::{Obstacle, Presence};
-use crate::finding::{Finding, code};
-use crate::member::ClusterId;
 
 /// Selects the target cluster by id, or else by endpoints. Another cluster may run at a new member's URL.
 pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {

@@ -12,7 +12,7 @@ use rustls::sign::{CertifiedKey, SigningKey};
 use x509_parser::parse_x509_certificate;
 
 use super::p521;
-use crate::finding::Finding;
+use crate::base::finding::Finding;
 
 pub(in crate::etcd) const UNSUPPORTED_KEY: &str = "E0445";
 

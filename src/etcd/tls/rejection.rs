@@ -3,9 +3,9 @@
 use rustls::{AlertDescription as Alert, CertificateError as Reason};
 
 use super::Tls;
-use crate::amount::{date, now, seconds};
-use crate::finding::Finding;
-use crate::url::Url;
+use crate::base::amount::{date, now, seconds};
+use crate::base::finding::Finding;
+use crate::base::url::Url;
 
 impl Tls {
     /// Explains a failed handshake with a server that speaks TLS.

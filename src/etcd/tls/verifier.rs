@@ -15,7 +15,7 @@ use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 
 use super::p521::ALGORITHMS;
-use crate::url::Url;
+use crate::base::url::Url;
 
 /// Whose certificates are accepted.
 #[derive(Debug)]

@@ -1,11 +1,11 @@
 //! Which of a host's data directories, units and manifests are a member's.
 
-use crate::hosts::{DataState, ManifestState, Supervisor};
+use crate::config::{self, Key};
+use crate::evidence::hosts::{DataState, ManifestState, Supervisor};
 use crate::machines::probe::Target;
 use crate::machines::probe::evidence::{Directories, RawDirectory};
 use crate::machines::probe::installation::Installation;
 use crate::machines::probe::inventory::Inventory;
-use crate::settings::{self, Key};
 
 /// Where most installations have their data, for a member whose settings cannot be read.
 const USUAL: &str = "/var/lib/etcd";
@@ -24,7 +24,7 @@ impl Inventory<'_> {
     pub(super) fn candidates(&self, target: &Target) -> Vec<Directories> {
         let of_processes = self.processes.iter().map(|process| {
             let mut values =
-                settings::of_process(&process.arguments, &process.environment, |_| false);
+                config::of_process(&process.arguments, &process.environment, |_| false);
             Directories { data: process.data_dir.clone(), wal: values.remove(&Key::WAL_DIR) }
         });
         let stored = self.installations.iter().flat_map(Installation::directories);

@@ -1,11 +1,11 @@
 //! The files that a start writes, from the approved changes and the files as they are.
 
-use crate::hosts::{ManifestState, SettingChange, variables};
+use crate::config::{FileEdit, Key, NotUnderstood, Stored, Write};
+use crate::evidence::hosts::{ManifestState, SettingChange, variables};
+use crate::evidence::secret;
 use crate::machines::probe::installation::Installation;
 use crate::machines::probe::{Probed, kubelet, text};
 use crate::machines::script::FileWrite;
-use crate::secret;
-use crate::settings::{FileEdit, Key, NotUnderstood, Stored, Write};
 
 impl Probed<'_> {
     /// The files with these changes, in the order in which they are written.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::hosts::{DataDirectory, DataState, Listener};
-use crate::machines::data::with_log;
+use crate::config::File;
+use crate::evidence::hosts::{DataDirectory, DataState, Listener};
 use crate::machines::probe::session::Answer;
 use crate::machines::probe::text::decode;
-use crate::settings::File;
+use crate::storage::with_log;
 
 /// A process that has a database of etcd open.
 pub(super) struct RawProcess {

@@ -1,13 +1,13 @@
 //! Turns the raw evidence about a member into facts, which hold no secret.
 
-use crate::hosts::{HostFacts, ManifestState, RunningEtcd, Supervisor, variables};
+use crate::config::{self, Key, Stored, Syntax, Values};
+use crate::evidence::hosts::{HostFacts, ManifestState, RunningEtcd, Supervisor, variables};
+use crate::evidence::secret;
 use crate::machines::probe::Target;
 use crate::machines::probe::choice::Choice;
 use crate::machines::probe::evidence::{RawDirectory, RawProcess};
 use crate::machines::probe::installation::Installation;
 use crate::machines::probe::inventory::Inventory;
-use crate::secret;
-use crate::settings::{self, Key, Stored, Syntax, Values};
 
 const FORCE_NEW_CLUSTER: Key = Key::named("ETCD_FORCE_NEW_CLUSTER");
 
@@ -119,7 +119,7 @@ impl Inventory<'_> {
         wanted: &Values,
     ) -> Option<Values> {
         let is_wanted = |key: &Key| wanted.contains_key(key);
-        let mut values = settings::of_process(&process.arguments, &process.environment, is_wanted);
+        let mut values = config::of_process(&process.arguments, &process.environment, is_wanted);
         // A variable may only carry flags or their values, such as `ETCD_OPTS`.
         let is_stored = |key: &Key| stored.is_some_and(|stored| stored.settings.contains_key(key));
         values.retain(|key, _| key.is_known() || is_wanted(key) || is_stored(key));

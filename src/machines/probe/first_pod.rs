@@ -1,13 +1,13 @@
 //! The manifest for a host with a kubelet, where no other member has one to take after. Its paths are kubeadm's.
 
-use crate::finding::Finding;
-use crate::hosts::image_version;
+use crate::base::finding::Finding;
+use crate::base::version::Version;
+use crate::config::Values;
+use crate::evidence::hosts::image_version;
 use crate::machines::probe::installation::{Installation, Template};
 use crate::machines::probe::inventory::Inventory;
 use crate::machines::probe::kubelet;
 use crate::machines::probe::readiness::listed;
-use crate::settings::Values;
-use crate::version::Version;
 
 impl Inventory<'_> {
     /// Whether it has a kubelet, and nothing that is meant to run etcd.

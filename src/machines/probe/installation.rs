@@ -1,9 +1,9 @@
 //! A unit or a static pod that may run etcd, behind one face.
 
-use crate::hosts::{Kubelet, ManifestState, Starter, Supervisor, Unit};
+use crate::config::{FileEdit, Files, Key, Manager, NotUnderstood, Pod, Service, Stored, Write};
+use crate::evidence::hosts::{Kubelet, ManifestState, Starter, Supervisor, Unit};
 use crate::machines::probe::evidence::{Directories, RawProcess, UnitState};
-use crate::machines::wanted::{data_dir, wal_dir};
-use crate::settings::{FileEdit, Files, Key, Manager, NotUnderstood, Pod, Service, Stored, Write};
+use crate::plan::host_settings::{data_dir, wal_dir};
 
 /// A peer's manifest, rewritten for a host that has none. It may hold secrets.
 #[derive(Clone)]

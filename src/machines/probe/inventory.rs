@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::finding::Finding;
-use crate::hosts::{HostIdentity, Listener};
+use crate::base::finding::Finding;
+use crate::config::{Files, Manager};
+use crate::evidence::hosts::{HostIdentity, Listener};
 use crate::machines::probe::evidence::{self, Directories, RawDirectory, RawProcess, UnitState};
 use crate::machines::probe::installation::{Installation, Template};
 use crate::machines::probe::kubelet;
 use crate::machines::probe::session::{Session, question};
 use crate::machines::script::quote;
-use crate::settings::{Files, Manager};
 
 /// Each file names others, but no chain of them is longer.
 const MOST_ROUNDS: usize = 10;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
-use crate::hosts::ManifestState;
+use crate::config::Files;
+use crate::evidence::hosts::ManifestState;
 use crate::machines::probe::installation::{Installation, Template};
-use crate::settings::Files;
 
 /// Where kubeadm has them. A kubelet that is down shows nothing else.
 const USUAL_FOLDER: &str = "/etc/kubernetes/manifests";

@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::finding::Finding;
-use crate::hosts::{
+use crate::base::finding::Finding;
+use crate::base::version::Version;
+use crate::config::{Key, Values};
+use crate::evidence::hosts::{
     Certificate, FileState, HostFacts, Reach, Readiness, Supervisor, image_version,
 };
+use crate::evidence::secret;
 use crate::machines::probe::evidence;
 use crate::machines::probe::installation::Installation;
 use crate::machines::probe::inventory::Inventory;
 use crate::machines::probe::session::{Answer, question};
-use crate::machines::wanted::{LISTENERS, Wanted, files, is_flag, urls};
-use crate::secret;
-use crate::settings::{Key, Values};
-use crate::version::Version;
+use crate::plan::host_settings::{LISTENERS, Wanted, files, is_flag, urls};
 
 /// A question that is not asked.
 const NOTHING: &str = ":";

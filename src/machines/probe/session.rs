@@ -10,7 +10,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::time::timeout;
 
-use crate::finding::Finding;
+use crate::base::finding::Finding;
 use crate::machines::program::without_password;
 use crate::machines::script::{probe_functions, quote};
 use crate::machines::ssh::{FAILED, Ssh};

@@ -1,13 +1,13 @@
 //! Whom a probe looks for on a host, and what is known of it beforehand.
 
-use crate::action::DataLocation;
-use crate::diff::pair::fits;
-use crate::finding::Finding;
-use crate::hosts::{HostFacts, Site};
-use crate::machines::Job;
+use crate::base::finding::Finding;
+use crate::cluster::action::DataLocation;
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::hosts::{HostFacts, Site};
 use crate::machines::probe::evidence::Directories;
-use crate::member::MemberId;
-use crate::observation::{LiveMember, Observation};
+use crate::plan::diff::pair::fits;
+use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec, Topology};
 
 /// A live member, an entry of the file, or both.

@@ -1,13 +1,13 @@
 //! The questions of a recovery: which programs a host has, what they say about its data, and how much room it has.
 
-use crate::finding::Finding;
-use crate::hosts::Reach;
+use crate::base::finding::Finding;
+use crate::base::url::Url;
+use crate::base::version::Version;
+use crate::evidence::hosts::Reach;
 use crate::machines::probe::Probed;
 use crate::machines::probe::installation::Installation;
 use crate::machines::probe::readiness::reached;
 use crate::machines::probe::session::{Answer, question};
-use crate::url::Url;
-use crate::version::Version;
 
 /// The etcdplan on a host's `PATH`.
 #[derive(Debug)]

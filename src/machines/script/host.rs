@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::action::HostTask;
-use crate::hosts::{HostFacts, Kubelet, Starter, Supervisor};
-use crate::machines::Job;
+use crate::cluster::action::HostTask;
+use crate::evidence::hosts::{HostFacts, Kubelet, Starter, Supervisor};
 use crate::machines::restore::Equipment;
+use crate::plan::job::Job;
 
 /// The inputs of a script. Where a directory or the unit is `None`, a script for a person finds it there.
 #[derive(Clone, Debug, Default)]

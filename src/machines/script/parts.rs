@@ -1,8 +1,8 @@
 //! Which files of `scripts/` make up each script.
 
-use crate::action::HostTask;
-use crate::machines::Job;
+use crate::cluster::action::HostTask;
 use crate::machines::script::host::{Host, Runner};
+use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec};
 
 /// A file of `scripts/`.

@@ -3,12 +3,12 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
-use crate::action::{self, HostTask};
-use crate::hosts::{ManifestState, Starter};
-use crate::machines::Job;
+use crate::base::text::sha256;
+use crate::cluster::action::{self, HostTask};
+use crate::evidence::hosts::{ManifestState, Starter};
 use crate::machines::script::host::{FileWrite, Host, Runner};
 use crate::machines::script::{Script, quote};
-use crate::text::sha256;
+use crate::plan::job::Job;
 
 type Variables = Vec<(&'static str, String)>;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::text::sha256;
 use crate::machines::transfer::batch::{BLOCK, Batch};
-use crate::text::sha256;
 
 /// What is known of a directory. Files are named as in `member/`.
 #[derive(Debug, Default)]

@@ -1,12 +1,13 @@
 //! The move of the only voter. While it is down, nobody can read the intent in the cluster. So its new host has
 //! the last look before the stop, and that intent, for as long as the move lasts.
 
-use crate::finding::Finding;
+use crate::base::finding::Finding;
+use crate::base::text::sha256;
+use crate::cluster::observation::LiveMember;
+use crate::evidence::recording::Recording;
+use crate::machines::Machines;
 use crate::machines::transfer::shell::Shell;
-use crate::machines::{Job, Machines};
-use crate::observation::LiveMember;
-use crate::recording::Recording;
-use crate::text::sha256;
+use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec};
 
 /// The data directory is not known without a look at the old host, which only this record names.

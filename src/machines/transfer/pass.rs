@@ -2,7 +2,7 @@
 
 use futures_util::future::try_join;
 
-use crate::finding::Finding;
+use crate::base::finding::Finding;
 use crate::machines::transfer::batch::Batch;
 use crate::machines::transfer::contents::{Delta, Writer};
 use crate::machines::transfer::progress::{Meter, Stage};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::amount::{Size, TimeSpan};
+use crate::base::amount::{Size, TimeSpan};
 use crate::machines::transfer::OnProgress;
 
 /// How often progress is reported.

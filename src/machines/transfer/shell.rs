@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::process::{Child, ChildStdout};
 use tokio::time::timeout;
 
-use crate::finding::Finding;
+use crate::base::finding::Finding;
 use crate::machines::program::without_password;
 use crate::machines::ssh::{FAILED, Ssh};
 

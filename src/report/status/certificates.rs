@@ -2,11 +2,11 @@
 
 use serde::Serialize;
 
-use crate::amount::{date, seconds};
-use crate::certificates::Kind;
-use crate::member::{MemberId, Name};
+use crate::base::amount::{date, seconds};
+use crate::base::text::Text;
+use crate::cluster::member::{MemberId, Name};
+use crate::evidence::certificates::Kind;
 use crate::report::Status;
-use crate::text::Text;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]

@@ -1,7 +1,7 @@
 //! How full each member's database is.
 
-use crate::databases::Databases;
-use crate::observation::LiveMember;
+use crate::cluster::observation::LiveMember;
+use crate::evidence::databases::Databases;
 use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
 
 /// A row for each of these members that answered.

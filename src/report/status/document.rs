@@ -3,17 +3,17 @@
 use serde::Serialize;
 use strum::{Display, EnumIter};
 
-use crate::comparison::Agreement;
-use crate::finding::Finding;
-use crate::member::{ClusterId, Health, MemberId, Name, Role};
-use crate::observation::LiveMember;
-use crate::quorum::Standing;
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::base::url::{Url, Urls};
+use crate::base::version::Version;
+use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
+use crate::cluster::observation::LiveMember;
+use crate::cluster::quorum::Standing;
+use crate::evidence::comparison::Agreement;
 use crate::report::status::certificates::CertificateStatus;
 use crate::report::status::hosts::HostStatus;
 use crate::report::{OUTPUT_VERSION, Status};
-use crate::text::Text;
-use crate::url::{Url, Urls};
-use crate::version::Version;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]

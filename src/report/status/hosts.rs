@@ -2,14 +2,14 @@
 
 use serde::Serialize;
 
-use crate::amount::Size;
-use crate::certificates::WARNING_DAYS;
-use crate::finding::Finding;
-use crate::hosts::{FileState, HostFacts, Hosts, Site, unchecked};
-use crate::member::MemberId;
-use crate::observation::Observation;
+use crate::base::amount::Size;
+use crate::base::finding::Finding;
+use crate::base::version::Version;
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::Observation;
+use crate::evidence::certificates::WARNING_DAYS;
+use crate::evidence::hosts::{FileState, HostFacts, Hosts, Site, unchecked};
 use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
-use crate::version::Version;
 
 const DAY: i64 = 24 * 60 * 60;
 

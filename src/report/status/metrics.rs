@@ -5,13 +5,13 @@ use std::time::UNIX_EPOCH;
 
 use strum::IntoEnumIterator as _;
 
+use crate::base::text::Text;
+use crate::base::version::Version;
+use crate::cluster::member::Role;
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::etcd::Alarm;
-use crate::member::Role;
-use crate::observation::{Disturbance, LiveMember, Observation};
 use crate::report::Status;
 use crate::report::status::document::CoarseHealth;
-use crate::text::Text;
-use crate::version::Version;
 
 impl Status {
     /// What `status --format prometheus` prints.

@@ -2,11 +2,11 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 
 use super::*;
-use crate::action::DataLocation;
-use crate::hosts::{Kubelet, ManifestState};
+use crate::base::url::Urls;
+use crate::cluster::action::DataLocation;
+use crate::cluster::member::ClusterId;
+use crate::evidence::hosts::{Kubelet, ManifestState};
 use crate::machines::script::{FileWrite, Script, probe_functions};
-use crate::member::ClusterId;
-use crate::url::Urls;
 
 /// Every job that runs over ssh, with a unit and with a static pod.
 fn over_ssh() -> Vec<(Job, Host)> {

@@ -1,0 +1,182 @@
+//! The journal of a run: what was done and when. Each entry is one line, and is synced to disk before the run
+//! continues.
+//!
+//! The file is `$XDG_STATE_HOME/etcdplan/<cluster id>/<plan id>.jsonl`. It is only for operators: no run
+//! reads it, so losing it does not affect safety.
+
+use std::fmt;
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+use rustix::process::geteuid;
+use serde::{Deserialize, Serialize};
+
+use crate::base::amount::now;
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::base::state_folder::state_folder;
+use crate::cluster::action::Action;
+use crate::plan::Plan;
+use crate::plan::document::Document;
+
+/// A journal that is open for writing.
+#[derive(Debug)]
+pub struct Journal {
+    path: PathBuf,
+    file: File,
+    /// The entries written since the last successful action.
+    unclear: Vec<Fact>,
+}
+
+/// A line of a journal.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct JournalEntry {
+    /// When it was written: UTC, RFC 3339.
+    pub at: String,
+    /// What happened.
+    #[serde(flatten)]
+    pub fact: Fact,
+}
+
+/// What happened in a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Fact {
+    /// An operator starts or resumes this plan.
+    Begin(String, Box<Plan>),
+    /// This action is about to be performed.
+    Act(Action),
+    /// A person was asked to run this script.
+    Script(String),
+    /// The result of the action; `None` means success.
+    Answer(Option<Finding>),
+    /// The run is over: why it stopped, or what is left for a person to do.
+    End(Vec<Finding>),
+}
+
+/// [`Fact::Begin`] with the whole plan document, of which a [`Plan`] is only a part.
+#[derive(Serialize, Deserialize)]
+struct Beginning<P> {
+    at: String,
+    begin: (String, P),
+}
+
+/// Work that is no action of the plan, in words.
+#[derive(Serialize, Deserialize)]
+struct Remark {
+    at: String,
+    remark: String,
+}
+
+/// A line of a journal, as `show` prints it.
+#[derive(Debug)]
+pub(crate) struct ShownLine {
+    pub(crate) at: String,
+    pub(crate) text: String,
+    /// The plan that the line holds, as JSON.
+    pub(crate) plan: Option<String>,
+}
+
+impl Journal {
+    /// Opens a plan's journal under the given folder, normally [`folder`].
+    pub fn open(folder: &Path, plan: &Plan) -> Result<Self, Finding> {
+        let folder = folder.join(plan.base.cluster_id.to_string());
+        let path = folder.join(&plan.plan_id).with_extension("jsonl");
+        let open = || {
+            DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
+            let mut file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path)?;
+            // This also rejects a symlink, whose mode is world-writable.
+            let about = path.symlink_metadata()?;
+            if about.uid() != geteuid().as_raw() || about.mode() & 0o022 != 0 {
+                return Err(io::Error::other("somebody else can write it"));
+            }
+            // A crash may have cut off the last line.
+            if !fs::read(&path)?.ends_with(b"\n") && about.len() > 0 {
+                file.write_all(b"\n")?;
+            }
+            File::open(&folder)?.sync_all()?;
+            Ok(file)
+        };
+        let file = open().map_err(|error| unwritten(&path, &error))?;
+        Ok(Self { path, file, unclear: Vec::new() })
+    }
+
+    /// Writes an entry and syncs it to disk. A call that is retried until etcd accepts it is recorded once.
+    pub fn write(&mut self, fact: Fact) -> Result<(), Finding> {
+        if self.unclear.contains(&fact) {
+            return Ok(());
+        }
+        if let Fact::Answer(None) = fact {
+            self.unclear.clear();
+        } else {
+            self.unclear.push(fact.clone());
+        }
+        self.append(&JournalEntry { at: now(), fact })
+    }
+
+    /// Writes who starts or resumes a plan.
+    pub(crate) fn begin(&mut self, by: &str, plan: &Document) -> Result<(), Finding> {
+        self.append(&Beginning { at: now(), begin: (by.to_owned(), plan) })
+    }
+
+    /// Writes what is done besides the actions.
+    pub(crate) fn remark(&mut self, text: &str) -> Result<(), Finding> {
+        self.append(&Remark { at: now(), remark: text.to_owned() })
+    }
+
+    fn append(&mut self, entry: &impl Serialize) -> Result<(), Finding> {
+        let line = serde_json::to_string(entry).map_err(io::Error::from);
+        let written = line.and_then(|line| self.file.write_all(format!("{line}\n").as_bytes()));
+        let synced = written.and_then(|()| self.file.sync_data());
+        synced.map_err(|error| unwritten(&self.path, &error))
+    }
+}
+
+impl JournalEntry {
+    /// Parses a journal, skipping truncated lines.
+    pub fn read(text: &str) -> Vec<Self> {
+        text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    }
+}
+
+impl ShownLine {
+    /// `None`: the line is damaged, or has another format.
+    pub(crate) fn read(line: &str) -> Option<Self> {
+        if let Ok(Remark { at, remark }) = serde_json::from_str(line) {
+            return Some(Self { at, text: remark, plan: None });
+        }
+        let JournalEntry { at, fact } = serde_json::from_str(line).ok()?;
+        // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.
+        let beginning = serde_json::from_str::<Beginning<serde_yaml::Mapping>>(line).ok();
+        let plan = beginning.map(|Beginning { begin: (_, plan), .. }| json::write(&plan));
+        Some(Self { at, text: fact.to_string(), plan })
+    }
+}
+
+impl fmt::Display for Fact {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Begin(by, plan) => write!(f, "{by} applies plan {}", plan.plan_id),
+            Self::Act(action) => action.fmt(f),
+            Self::Script(script) => f.write_str(script),
+            Self::Answer(None) => f.write_str("done"),
+            Self::Answer(Some(finding)) => finding.fmt(f),
+            Self::End(findings) if findings.is_empty() => f.write_str("every step is done"),
+            Self::End(findings) => findings.iter().try_for_each(|finding| writeln!(f, "{finding}")),
+        }
+    }
+}
+
+/// Where journals are: `$XDG_STATE_HOME/etcdplan`, by default `~/.local/state/etcdplan`.
+/// `ETCDPLAN_STATE_DIR` overrides it.
+pub fn folder() -> Result<PathBuf, Finding> {
+    let nowhere = || io::Error::other("neither XDG_STATE_HOME nor HOME is set");
+    state_folder().ok_or_else(|| unwritten(Path::new("journal"), &nowhere()))
+}
+
+fn unwritten(path: &Path, error: &io::Error) -> Finding {
+    let message = format!("cannot write the journal `{}`: {error}", path.display());
+    Finding::error("E0433", message).help("make room there, or set `XDG_STATE_HOME`")
+}

@@ -1,0 +1,205 @@
+//! A cluster to practise on: etcd processes on this machine, each at an address of its own.
+//!
+//! It uses the driver `process`, so `plan` and `apply` work on it.
+
+use std::fs;
+use std::io;
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::{Path, PathBuf, absolute};
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::time::sleep;
+
+use crate::base::finding::Finding;
+use crate::etcd::{Cluster, Settings};
+use crate::machines::Machines;
+use crate::plan::job::Job;
+use crate::storage::entries;
+use crate::topology::{Topology, load};
+
+/// The first line of a sandbox's topology file. `down` never deletes an unmarked folder.
+const MARK: &str = "# An etcdplan sandbox. Change the members below, then plan and apply.\n";
+
+/// The file that the first release wrote instead of [`MARK`].
+const MARK_FILE: &str = ".etcdplan-sandbox";
+
+/// How long to wait for a leader to be elected, or for processes to exit, in tenths of a second.
+const PATIENCE: usize = 300;
+
+/// The options of a new sandbox.
+#[derive(Clone, Debug)]
+pub struct Sandbox {
+    /// Its folder, which must not exist yet.
+    pub folder: PathBuf,
+    /// The etcd program: a path, or a name on `PATH`.
+    pub etcd: String,
+    /// How many members.
+    pub members: u8,
+    /// The first member's address; the others get consecutive ones. `None`: pick a free address.
+    pub first_address: Option<Ipv4Addr>,
+}
+
+/// Starts a new cluster that keeps all its files in the sandbox folder, and returns the path of its topology
+/// file. If the cluster fails to start, the folder is deleted.
+pub async fn up(sandbox: &Sandbox) -> Result<PathBuf, Vec<Finding>> {
+    up_named(sandbox, "sandbox").await
+}
+
+/// [`up`], for a cluster with this name.
+pub(crate) async fn up_named(sandbox: &Sandbox, name: &str) -> Result<PathBuf, Vec<Finding>> {
+    let folder = &sandbox.folder;
+    let file = folder.join("topology.yaml");
+    let text = sandbox.topology(name)?;
+    let topology = load(&file.display().to_string(), text.as_bytes())?.topology;
+    fs::create_dir(folder).and_then(|()| fs::write(&file, &text)).map_err(|error| {
+        Finding::error("E0506", format!("cannot make `{}`: {error}", folder.display()))
+            .help("end an earlier sandbox: `etcdplan sandbox down`")
+            .help("or name another folder: `--dir DIR`")
+    })?;
+    if let Err(findings) = start(&topology, folder).await {
+        down(folder).await?;
+        return Err(findings);
+    }
+    Ok(file)
+}
+
+async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
+    let machines = &Machines::new(topology, &absolute(folder).unwrap_or_default())?;
+    let members = topology.members.iter();
+    let members: &Vec<_> = &members.map(|it| (it.name.clone(), it.peer_urls.clone())).collect();
+    try_join_all(topology.members.iter().map(|entry| async move {
+        let job = Job { members: members.clone(), ..Job::at_home(entry) };
+        machines.perform(&job, &mut |_| {}).await
+    }))
+    .await?;
+    let endpoints = topology.members.iter().flat_map(|member| &member.client_urls).cloned();
+    let cluster = Cluster::new(Settings { endpoints: endpoints.collect(), ..Settings::default() })?;
+    for _ in 0..PATIENCE {
+        let live = cluster.look().await;
+        if live.is_ok_and(|it| it.leader.is_some() && it.standing().healthy == members.len()) {
+            return Ok(());
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+    Err(Finding::error("E0505", "the new members did not elect a leader").into())
+}
+
+/// Stops every process of a sandbox, including members that a plan added, and deletes its folder. Returns the
+/// number of processes.
+pub async fn down(folder: &Path) -> Result<usize, Finding> {
+    let count = stop(folder).await?;
+    delete(folder).map_err(|error| {
+        Finding::error("E0506", format!("cannot delete `{}`: {error}", folder.display()))
+    })?;
+    Ok(count)
+}
+
+/// In a sandbox of the first release, files that the user has added stay.
+fn delete(folder: &Path) -> io::Result<()> {
+    if !folder.join(MARK_FILE).is_file() {
+        return fs::remove_dir_all(folder);
+    }
+    for path in ["members", "topology.yaml", MARK_FILE].map(|name| folder.join(name)) {
+        if path.is_dir() {
+            fs::remove_dir_all(path)?;
+        } else if path.exists() {
+            fs::remove_file(path)?;
+        }
+    }
+    if entries(folder)?.is_empty() { fs::remove_dir(folder.canonicalize()?) } else { Ok(()) }
+}
+
+/// [`down`], but the folder stays.
+pub(crate) async fn stop(folder: &Path) -> Result<usize, Finding> {
+    let file = fs::read_to_string(folder.join("topology.yaml")).unwrap_or_default();
+    if !file.starts_with(MARK) && !folder.join(MARK_FILE).is_file() {
+        let message = format!("`{}` is not a sandbox", folder.display());
+        return Err(Finding::refusal("E0508", message).help("name its folder: `--dir DIR`"));
+    }
+    let running = || -> Vec<_> { processes(folder).iter().filter_map(|it| it.pid).collect() };
+    let count = running().len();
+    for round in 0..PATIENCE {
+        let left = running();
+        if left.is_empty() {
+            break;
+        }
+        let signal = if round < PATIENCE / 2 { Signal::TERM } else { Signal::KILL };
+        for pid in left {
+            // Ignore errors: the process may have exited already.
+            let _ = kill_process(pid, signal);
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+    Ok(count)
+}
+
+/// A process that the driver has started.
+pub(crate) struct Process {
+    pub member: String,
+    pub host: String,
+    /// `None`: it has ended.
+    pub pid: Option<Pid>,
+}
+
+pub(crate) fn processes(folder: &Path) -> Vec<Process> {
+    let below = |folder: PathBuf| entries(&folder).unwrap_or_default();
+    let running = |place: &Path| {
+        let pid = fs::read_to_string(place.join("etcd.pid")).ok()?;
+        let pid = Pid::from_raw(pid.split_whitespace().next()?.parse().ok()?)?;
+        // The pid may have been reused, so check the working directory. The first release did not set
+        // that: its processes are known by their log.
+        let link = |name| fs::read_link(format!("/proc/{}/{name}", pid.as_raw_nonzero())).ok();
+        let place = place.canonicalize().ok()?;
+        (link("cwd")? == place || link("fd/2")? == place.join("etcd.log")).then_some(pid)
+    };
+    let name = |path: &Path| Some(path.file_name()?.to_string_lossy().into_owned());
+    let process = |place: PathBuf| {
+        Some(Process { member: name(place.parent()?)?, host: name(&place)?, pid: running(&place) })
+    };
+    below(folder.join("members")).into_iter().flat_map(below).filter_map(process).collect()
+}
+
+impl Sandbox {
+    fn topology(&self, name: &str) -> Result<String, Finding> {
+        let first = self.first_address.unwrap_or_else(free_address);
+        if !first.is_loopback() {
+            let message = format!("{first} is not a loopback address");
+            let help = "a sandbox is for this machine alone: `--first-address 127.0.0.11`";
+            return Err(Finding::error("E0506", message).help(help));
+        }
+        // Make the path absolute: in the topology file it would be relative to the sandbox folder.
+        let etcd = if self.etcd.contains('/') {
+            fs::canonicalize(&self.etcd)
+        } else {
+            Ok((&self.etcd).into())
+        };
+        let etcd = etcd.map_err(|error: io::Error| {
+            Finding::error("E0506", format!("cannot use `{}`: {error}", self.etcd))
+        })?;
+        let etcd = serde_json::Value::from(etcd.display().to_string());
+        let name =
+            if name == "sandbox" { name } else { &serde_json::Value::from(name).to_string() };
+        let member = |number: u8| {
+            let address = Ipv4Addr::from_bits(first.to_bits() + u32::from(number));
+            let urls =
+                format!("peerURLs: [http://{address}:2380], clientURLs: [http://{address}:2379]");
+            format!("  - {{ name: infra{number}, {urls} }}\n")
+        };
+        let members: String = (0..self.members).map(member).collect();
+        let is_even = self.members.is_multiple_of(2);
+        Ok(format!(
+            "{MARK}apiVersion: etcdplan/v1\ncluster: {{ name: {name} }}\n\
+             driver: {{ kind: process, process: {{ etcd: {etcd}, root: members }} }}\n\
+             policy: {{ stepTimeout: 1m, allowEvenVoters: {is_even} }}\nmembers:\n{members}"
+        ))
+    }
+}
+
+/// The first address `127.0.N.11` whose peer port is free.
+fn free_address() -> Ipv4Addr {
+    let mut addresses = (0..=u8::MAX).map(|network| Ipv4Addr::new(127, 0, network, 11));
+    let is_free = |host: &Ipv4Addr| TcpListener::bind((*host, 2380)).is_ok();
+    addresses.find(is_free).unwrap_or(Ipv4Addr::LOCALHOST)
+}

@@ -1,0 +1,10 @@
+//! Values that all other folders use, and how they are read and written.
+
+pub mod amount;
+pub mod finding;
+pub mod json;
+pub mod spelling;
+pub(crate) mod state_folder;
+pub mod text;
+pub mod url;
+pub mod version;

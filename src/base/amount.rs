@@ -1,0 +1,102 @@
+//! Amounts and times as people write them: `10m`, `50MiB`, `2026-11-28T09:59:04Z`.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::{Duration, SystemTime};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::text::written_as_text;
+
+/// A span of time, written `90s`, `10m`, or `1h 30m`.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(try_from = "String", into = "String")]
+#[schemars(with = "String")]
+pub struct TimeSpan(pub Duration);
+
+/// A number of bytes, written `50MiB`, `2GB`, or `4096`.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(try_from = "String", into = "String")]
+#[schemars(with = "String")]
+pub struct Size(pub u64);
+
+impl TimeSpan {
+    /// A span of `N` minutes.
+    pub const fn minutes<const N: u64>() -> Self {
+        Self(Duration::from_secs(60 * N))
+    }
+}
+
+/// The current time as written in documents: UTC, RFC 3339, whole seconds.
+#[expect(clippy::disallowed_methods, reason = "only what looks and acts asks for the time")]
+pub fn now() -> String {
+    humantime::format_rfc3339_seconds(SystemTime::now()).to_string()
+}
+
+/// A time as written in documents, in seconds since 1970.
+pub(crate) fn seconds(time: &str) -> Option<i64> {
+    let since = humantime::parse_rfc3339(time).ok()?.duration_since(SystemTime::UNIX_EPOCH).ok()?;
+    since.as_secs().try_into().ok()
+}
+
+/// The opposite of [`seconds`], within the years 1970 to 9999.
+pub(crate) fn date(seconds: i64) -> String {
+    let since = Duration::from_secs(seconds.clamp(0, 253_402_300_799).unsigned_abs());
+    humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since).to_string()
+}
+
+impl FromStr for TimeSpan {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let error = |_| format!("`{text}` is not a duration such as 90s or 10m");
+        humantime::parse_duration(text).map(Self).map_err(error)
+    }
+}
+
+impl FromStr for Size {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        // `bytesize` goes through a float, which would round what a document has exactly.
+        if let Some(bytes) = text.strip_suffix('B').and_then(|bytes| bytes.parse().ok()) {
+            return Ok(Self(bytes));
+        }
+        let error = |_| format!("`{text}` is not a size such as 50MiB");
+        text.parse::<bytesize::ByteSize>().map(|size| Self(size.as_u64())).map_err(error)
+    }
+}
+
+impl fmt::Display for TimeSpan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        humantime::format_duration(self.0).fmt(f)
+    }
+}
+
+impl fmt::Display for Size {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        bytesize::ByteSize(self.0).fmt(f)
+    }
+}
+
+written_as_text!(TimeSpan);
+
+impl TryFrom<String> for Size {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+impl From<Size> for String {
+    /// Exact, so that a size survives being written and read again.
+    fn from(size: Size) -> String {
+        format!("{}B", size.0)
+    }
+}

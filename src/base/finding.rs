@@ -1,0 +1,155 @@
+//! Errors, refusals and warnings reported to the user.
+//!
+//! The code that detects a problem builds the whole finding, so code, message, numbers and help are in one
+//! place. The program acts on a finding's code and severity, not on its text.
+
+pub(crate) mod code;
+
+use std::borrow::Cow;
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::text::Text;
+
+/// An error, refusal or warning reported to the user.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub struct Finding {
+    /// How bad it is.
+    pub severity: Severity,
+    /// The code to pass to `etcdplan explain`: `E0310`.
+    pub code: Cow<'static, str>,
+    /// What is wrong, and with what.
+    pub message: Text,
+    /// The evidence: numbers, names, a server's own words.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<Text>,
+    /// Alternative ways to fix it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub help: Vec<Text>,
+    /// The file locations that it refers to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub at: Vec<Location>,
+}
+
+/// How bad a finding is. It decides the exit code.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "camelCase")]
+pub enum Severity {
+    /// Worth knowing, but blocks nothing.
+    Warning,
+    /// Refused for now, but it may clear by itself, so a run waits.
+    NotYet,
+    /// A rule forbids it.
+    Refusal,
+    /// Something could not be read, reached or done.
+    Error,
+}
+
+/// A place in a file.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub struct Location {
+    /// The file as the user named it.
+    pub file: Arc<str>,
+    /// Counted from 1.
+    pub line: usize,
+    /// In characters, counted from 1.
+    pub column: usize,
+    /// The whole text of the file, to show the lines around it.
+    #[serde(skip)]
+    pub text: Arc<str>,
+    /// Its bytes in the text.
+    #[serde(skip)]
+    pub bytes: Range<usize>,
+}
+
+/// Returns `Ok` if all findings are warnings.
+pub fn permit(findings: Vec<Finding>) -> Result<Vec<Finding>, Vec<Finding>> {
+    let is_safe = findings.iter().all(|finding| finding.severity == Severity::Warning);
+    if is_safe { Ok(findings) } else { Err(findings) }
+}
+
+impl Finding {
+    /// Something that is worth knowing, but blocks nothing.
+    pub fn warning(code: &'static str, message: impl Into<Text>) -> Self {
+        Self::new(Severity::Warning, code, message)
+    }
+
+    /// Something that is refused for now, but may clear by itself.
+    pub fn not_yet(code: &'static str, message: impl Into<Text>) -> Self {
+        Self::new(Severity::NotYet, code, message)
+    }
+
+    /// Something that a rule forbids.
+    pub fn refusal(code: &'static str, message: impl Into<Text>) -> Self {
+        Self::new(Severity::Refusal, code, message)
+    }
+
+    /// Something that could not be read, reached or done.
+    pub fn error(code: &'static str, message: impl Into<Text>) -> Self {
+        Self::new(Severity::Error, code, message)
+    }
+
+    fn new(severity: Severity, code: &'static str, message: impl Into<Text>) -> Self {
+        let (details, help, at) = (Vec::new(), Vec::new(), Vec::new());
+        Self { severity, code: code.into(), message: message.into(), details, help, at }
+    }
+
+    /// Adds a line of evidence.
+    #[must_use]
+    pub fn detail(mut self, line: impl Into<Text>) -> Self {
+        self.details.push(line.into());
+        self
+    }
+
+    /// Adds a way to fix it.
+    #[must_use]
+    pub fn help(mut self, line: impl Into<Text>) -> Self {
+        self.help.push(line.into());
+        self
+    }
+
+    /// Adds lines of evidence.
+    #[must_use]
+    pub fn details(mut self, lines: impl IntoIterator<Item = impl Into<Text>>) -> Self {
+        self.details.extend(lines.into_iter().map(Into::into));
+        self
+    }
+}
+
+impl Location {
+    /// The location of a byte range in a file's text.
+    pub fn new(file: &Arc<str>, text: &Arc<str>, bytes: Range<usize>) -> Self {
+        let before = text.get(..bytes.start).unwrap_or(text);
+        let line = before.rsplit('\n').next().unwrap_or_default();
+        Self {
+            line: 1 + before.matches('\n').count(),
+            column: 1 + line.chars().count(),
+            file: Arc::clone(file),
+            text: Arc::clone(text),
+            bytes,
+        }
+    }
+}
+
+/// Lets `?` convert a single finding in a function that returns a list.
+impl From<Finding> for Vec<Finding> {
+    fn from(finding: Finding) -> Self {
+        vec![finding]
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.code, self.message.as_str())?;
+        self.details.iter().try_for_each(|line| write!(f, "\n  {}", line.as_str()))?;
+        self.help.iter().try_for_each(|line| write!(f, "\n  help: {}", line.as_str()))
+    }
+}
+
+impl std::error::Error for Finding {}

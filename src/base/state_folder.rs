@@ -1,0 +1,14 @@
+//! The folder in which etcdplan keeps its own files on this machine.
+
+use std::env;
+use std::path::PathBuf;
+
+/// `$XDG_STATE_HOME/etcdplan`, by default `~/.local/state/etcdplan`. `ETCDPLAN_STATE_DIR` overrides it.
+pub(crate) fn state_folder() -> Option<PathBuf> {
+    let path = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    if let Some(folder) = path("ETCDPLAN_STATE_DIR") {
+        return Some(folder);
+    }
+    let state = path("XDG_STATE_HOME").or_else(|| Some(path("HOME")?.join(".local/state")));
+    Some(state?.join("etcdplan"))
+}

@@ -1,0 +1,386 @@
+//! The URLs of members, as etcd reads them.
+//!
+//! etcd compares peer URLs as strings and never checks them in `MemberUpdate`:
+//! a list that `types.NewURLs` refuses makes every other member crash for ever
+//! (etcd issue 9173). So a [`Url`] that will be sent has passed [`Url::parse`],
+//! which applies the rules of `client/pkg/types/urls.go`.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::net::{IpAddr, Ipv6Addr};
+use std::ops::Deref;
+use std::sync::Arc;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::text::without_userinfo;
+
+const USER: &str = "the user belongs in `--user` or `connect.user`";
+
+/// One URL of a member: `http://10.0.4.11:2380`.
+///
+/// Two URLs are equal if they name the same address: `http://Infra0:2380/` and `http://infra0:2380`.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(from = "String", into = "String")]
+#[schemars(with = "String")]
+pub struct Url {
+    /// Without userinfo, which would leak a password into plans and messages.
+    written: Arc<str>,
+    /// The canonical form, used for comparison.
+    place: Arc<str>,
+}
+
+/// The scheme of a URL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
+#[strum(serialize_all = "lowercase")]
+pub enum Scheme {
+    /// Plain.
+    Http,
+    /// TLS.
+    Https,
+}
+
+impl Url {
+    /// Checks a URL that will be given to etcd, or says what is wrong with it.
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
+        if text.is_empty() {
+            return Err("it is empty");
+        }
+        if text.chars().any(|c| c.is_whitespace() || c.is_control()) {
+            return Err("it has a space or a control character");
+        }
+        let (_, authority) = split_scheme(text).ok_or_else(|| scheme_error(text))?;
+        if authority.contains('@') {
+            return Err(USER);
+        }
+        if authority.contains(['/', '?', '#']) {
+            return Err("only scheme, host and port are allowed");
+        }
+        let (host, port) = split_port(authority).ok_or("missing port")?;
+        if host.is_empty() || host == "[]" {
+            return Err("missing host");
+        }
+        if let Some(address) = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+            let (address, zone) = address.split_at(address.find('%').unwrap_or(address.len()));
+            if !zone.is_empty() && !zone.strip_prefix("%25").is_some_and(is_name) {
+                return Err("write a zone after %25: [fe80::1%25eth0]");
+            }
+            if address.parse::<Ipv6Addr>().is_err() {
+                return Err("invalid IPv6 address");
+            }
+        } else if host.contains(':') {
+            return Err("write an IPv6 address in brackets");
+        } else if !is_name(host) {
+            return Err("invalid host name");
+        }
+        match port.parse::<u16>() {
+            Ok(1..) if port.bytes().all(|b| b.is_ascii_digit()) => Ok(Self::observed(text)),
+            _ if port.is_empty() => Err("missing port"),
+            Ok(_) | Err(_) => Err("the port is not a number from 1 to 65535"),
+        }
+    }
+
+    /// Takes a URL as a live member advertises it, well formed or not.
+    pub fn observed(text: &str) -> Self {
+        // A second call must change nothing, or a document would not read back equal.
+        let text = text.strip_suffix('/').filter(|rest| !rest.ends_with('/')).unwrap_or(text);
+        let written: Arc<str> = without_userinfo(text).into();
+        let url = Self { place: Arc::clone(&written), written };
+        let authority = (url.scheme(), url.canonical_host(), url.port());
+        let (Some(scheme), host, Some(port)) = authority else { return url };
+        let host = if host.contains(':') { format!("[{host}]") } else { host };
+        let place = format!("{scheme}://{host}:{port}");
+        if place == text { url } else { Self { place: place.into(), ..url } }
+    }
+
+    /// The URL as text.
+    pub fn as_str(&self) -> &str {
+        &self.written
+    }
+
+    /// The scheme, if it is one that members use.
+    pub fn scheme(&self) -> Option<Scheme> {
+        split_scheme(self.as_str()).map(|(scheme, _)| scheme)
+    }
+
+    /// The host without the brackets of an IPv6 address; empty if there is none.
+    pub fn host(&self) -> &str {
+        let authority = self.authority();
+        let host = split_port(authority).map_or(authority, |(host, _)| host);
+        host.trim_start_matches('[').trim_end_matches(']')
+    }
+
+    /// The host in canonical form, for comparison.
+    pub fn canonical_host(&self) -> String {
+        canonical_host(self.host())
+    }
+
+    /// Whether both URLs have the same host and port, whatever the scheme.
+    pub fn is_at(&self, other: &Self) -> bool {
+        let [mine, theirs] = [self, other].map(|url| url.place.split("://").last());
+        mine == theirs
+    }
+
+    /// Whether the host is a wildcard address such as `0.0.0.0`, which identifies no machine.
+    pub fn is_wildcard(&self) -> bool {
+        let address = self.host().parse::<IpAddr>();
+        address.is_ok_and(|address| address.to_canonical().is_unspecified())
+    }
+
+    /// Whether the host is localhost, which etcd advertises by default.
+    pub fn is_localhost(&self) -> bool {
+        is_localhost(&self.canonical_host())
+    }
+
+    /// The same URL on another host.
+    #[must_use]
+    pub fn on_host(&self, host: &str) -> Self {
+        let scheme = self.scheme().unwrap_or(Scheme::Http);
+        let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+        let port = self.port().map(|port| format!(":{port}"));
+        Self::observed(&format!("{scheme}://{host}{}", port.unwrap_or_default()))
+    }
+
+    /// The same URL with another scheme.
+    #[must_use]
+    pub fn with_scheme(&self, scheme: Scheme) -> Self {
+        Self::observed(&format!("{scheme}://{}", self.authority()))
+    }
+
+    /// The port, if there is one.
+    pub fn port(&self) -> Option<u16> {
+        split_port(self.authority())?.1.parse().ok()
+    }
+
+    /// `host:port`, as a socket address is written.
+    pub fn authority(&self) -> &str {
+        let authority = split_scheme(self.as_str()).map_or("", |(_, authority)| authority);
+        let authority = authority.rsplit_once('@').map_or(authority, |(_, authority)| authority);
+        authority.trim_end_matches('/')
+    }
+}
+
+/// A host in canonical form, for comparison.
+pub fn canonical_host(host: &str) -> String {
+    let (address, zone) = host.split_at(host.find('%').unwrap_or(host.len()));
+    match address.parse::<IpAddr>() {
+        Ok(address) => format!("{}{zone}", address.to_canonical()),
+        Err(_) => host.trim_end_matches('.').to_ascii_lowercase(),
+    }
+}
+
+/// Whether a canonical host is one of the localhost entries in `/etc/hosts` on Debian or Red Hat.
+pub fn is_localhost(host: &str) -> bool {
+    matches!(host, "127.0.0.1" | "127.0.1.1" | "::1" | "ip6-localhost" | "ip6-loopback")
+        || host.split('.').any(|label| matches!(label, "localhost" | "localhost4" | "localhost6"))
+}
+
+fn is_name(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || matches!(c, '-' | '_' | '.'))
+}
+
+fn scheme_error(text: &str) -> &'static str {
+    let small = text.to_ascii_lowercase();
+    if split_scheme(&small).is_some() {
+        "write http in lower case"
+    } else {
+        "missing http:// or https://"
+    }
+}
+
+fn split_scheme(text: &str) -> Option<(Scheme, &str)> {
+    let plain = text.strip_prefix("http://").map(|rest| (Scheme::Http, rest));
+    plain.or_else(|| text.strip_prefix("https://").map(|rest| (Scheme::Https, rest)))
+}
+
+fn split_port(authority: &str) -> Option<(&str, &str)> {
+    let (host, port) = authority.rsplit_once(':')?;
+    // The colon of `[::1]` belongs to the address.
+    (!port.contains(']')).then_some((host, port))
+}
+
+impl fmt::Display for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+impl PartialEq for Url {
+    fn eq(&self, other: &Self) -> bool {
+        self.place == other.place
+    }
+}
+
+impl Eq for Url {}
+
+impl PartialOrd for Url {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Url {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.place.cmp(&other.place)
+    }
+}
+
+impl Hash for Url {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.place.hash(state);
+    }
+}
+
+/// Strips a trailing slash from user input: `etcdctl` accepts one, but `etcd` does not.
+impl From<String> for Url {
+    fn from(text: String) -> Self {
+        Self::observed(&text)
+    }
+}
+
+impl From<Url> for String {
+    fn from(url: Url) -> Self {
+        url.as_str().to_owned()
+    }
+}
+
+/// URLs of a member. Their order is preserved, but ignored in comparisons. Cheap to copy.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
+#[schemars(with = "Vec<Url>")]
+pub struct Urls(Arc<[Url]>);
+
+impl PartialEq for Urls {
+    fn eq(&self, other: &Self) -> bool {
+        let is_in = |urls: &Self, others: &Self| urls.iter().all(|url| others.contains(url));
+        is_in(self, other) && is_in(other, self)
+    }
+}
+
+impl Eq for Urls {}
+
+impl Hash for Urls {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.iter().collect::<BTreeSet<_>>().hash(state);
+    }
+}
+
+impl Deref for Urls {
+    type Target = [Url];
+
+    fn deref(&self) -> &[Url] {
+        &self.0
+    }
+}
+
+impl Urls {
+    /// Takes the URLs that a live member advertises.
+    pub fn observed<S: AsRef<str>>(texts: &[S]) -> Self {
+        texts.iter().map(|text| Url::observed(text.as_ref())).collect()
+    }
+
+    /// The problems in user-supplied URLs, by index. If any URL has userinfo, none is quoted: a comma in the
+    /// password may have split it across two URLs.
+    pub fn problems(&self) -> impl Iterator<Item = (usize, String)> {
+        let has_user = self.iter().any(|url| url.as_str().contains('@'));
+        self.iter().enumerate().filter_map(move |(index, url)| {
+            let error = Url::parse(url.as_str()).err()?;
+            let shown = format!(" `{url}`: {error}");
+            Some((index, if has_user { format!(": {USER}") } else { shown }))
+        })
+    }
+
+    /// The host of the first URL; empty if there is none.
+    pub fn first_host(&self) -> &str {
+        self.first().map_or("", Url::host)
+    }
+
+    /// Whether both sets have a host and port in common, whatever the scheme.
+    pub fn shares_any(&self, other: &Self) -> bool {
+        self.iter().any(|mine| other.iter().any(|theirs| mine.is_at(theirs)))
+    }
+
+    /// Whether some host of `self` is also a host of `other`.
+    pub fn shares_host(&self, other: &Self) -> bool {
+        self.iter()
+            .any(|mine| other.iter().any(|theirs| mine.canonical_host() == theirs.canonical_host()))
+    }
+
+    /// Whether these are all loopback URLs, while `others` are on another machine. Members that share a
+    /// machine may each have their own loopback address, and a host name for it.
+    pub fn is_hidden_from(&self, others: &Self) -> bool {
+        let address = |url: &Url| url.canonical_host().parse::<IpAddr>().ok();
+        let is_near =
+            |url: &Url| url.is_localhost() || address(url).is_some_and(|it| it.is_loopback());
+        let is_default = self.iter().all(Url::is_localhost);
+        let is_far = |url: &Url| !is_near(url) && (is_default || address(url).is_some());
+        self.iter().all(is_near) && others.iter().any(is_far)
+    }
+
+    /// Client URLs that several members share, which belong to a service in front of them. A member with no
+    /// URL of its own is taken for a copy-and-paste mistake, and its URLs are excluded.
+    pub fn services<'a>(members: impl Iterator<Item = &'a Self> + Clone) -> BTreeSet<Url> {
+        let mut seen = BTreeSet::new();
+        let all = members.clone().flat_map(|urls| urls.iter().collect::<BTreeSet<_>>());
+        let mut shared: BTreeSet<Url> = all.filter(|url| !seen.insert(*url)).cloned().collect();
+        let has_none = |urls: &&Self| urls.iter().all(|url| shared.contains(url));
+        let copied: BTreeSet<_> = members.filter(has_none).flatten().collect();
+        shared.retain(|url| !copied.contains(url));
+        shared
+    }
+
+    /// The URLs that are not in `others`.
+    #[must_use]
+    pub fn without(&self, others: &BTreeSet<Url>) -> Self {
+        self.iter().filter(|url| !others.contains(url)).cloned().collect()
+    }
+
+    /// The URLs as strings for etcd's API, or why they are invalid as peer URLs.
+    ///
+    /// ```
+    /// # use etcdplan::url::Urls;
+    /// assert!(Urls::observed(&["http://a:2380"]).as_peer_urls().is_ok());
+    /// for bad in [&[][..], &["http://a"], &["a:2380"], &["http://a:2380", "http://b:2380/path"]] {
+    ///     assert!(Urls::observed(bad).as_peer_urls().is_err());
+    /// }
+    /// ```
+    pub fn as_peer_urls(&self) -> Result<Vec<String>, String> {
+        if self.is_empty() {
+            return Err("there is no peer URL".to_owned());
+        }
+        let problem = self.iter().find_map(|url| {
+            let error = Url::parse(url.as_str()).err()?;
+            Some(format!("invalid peer URL `{url}`: {error}"))
+        });
+        problem.map_or_else(|| Ok(self.to_strings()), Err)
+    }
+
+    /// The URLs as they were written.
+    pub fn to_strings(&self) -> Vec<String> {
+        self.iter().map(ToString::to_string).collect()
+    }
+}
+
+impl<'a> IntoIterator for &'a Urls {
+    type Item = &'a Url;
+    type IntoIter = std::slice::Iter<'a, Url>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.iter()
+    }
+}
+
+impl FromIterator<Url> for Urls {
+    fn from_iter<I: IntoIterator<Item = Url>>(urls: I) -> Self {
+        Self(urls.into_iter().collect())
+    }
+}
+
+impl fmt::Display for Urls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.to_strings().join(","))
+    }
+}

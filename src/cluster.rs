@@ -1,0 +1,10 @@
+//! An etcd cluster as data: its members, what was observed of it, and what each kind of step does to it.
+
+pub mod action;
+pub(crate) mod aside;
+pub mod member;
+#[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
+pub mod model;
+pub mod observation;
+pub mod quorum;
+pub mod survey;

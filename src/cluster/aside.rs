@@ -1,0 +1,9 @@
+//! The name under which a recovery keeps the data of the lost cluster.
+
+use crate::cluster::member::ClusterId;
+
+/// The name that a recovery gives to the `member` directory and to a separate WAL directory (`put_aside.sh`).
+/// Both are renamed in place, because the data directory may be a mount point.
+pub fn aside(name: &str, cluster: ClusterId) -> String {
+    format!("{}.{cluster}", name.trim_end_matches('/'))
+}

@@ -1,0 +1,232 @@
+//! Basic types for members: names, ids, roles, health.
+
+use std::borrow::Borrow;
+use std::fmt;
+use std::ops::Deref;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sha1::{Digest as _, Sha1};
+
+use crate::base::text::written_as_text;
+use crate::base::url::Urls;
+
+/// The name of a member: what its process is started with as `--name`. Cheap to copy.
+///
+/// etcd does not keep names unique, so a plan refers to a leaving member by id if its name is shared.
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(transparent)]
+pub struct Name(Arc<str>);
+
+impl Name {
+    /// Why this name cannot be used in etcd's `--initial-cluster`, if it cannot.
+    pub fn problem(&self) -> Option<String> {
+        let breaks = |c: &char| matches!(c, '=' | ',') || c.is_control() || c.is_whitespace();
+        match self.0.chars().find(breaks) {
+            _ if self.0.is_empty() => Some("a member's name is empty".to_owned()),
+            Some(c) => Some(format!("a member's name cannot have `{}`", c.escape_default())),
+            None => None,
+        }
+    }
+}
+
+impl Deref for Name {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
+impl Borrow<str> for Name {
+    fn borrow(&self) -> &str {
+        &self.0
+    }
+}
+
+impl<T: Into<Arc<str>>> From<T> for Name {
+    fn from(name: T) -> Self {
+        Self(name.into())
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
+/// `etcdctl -w json` prints ids in decimal. Nearly all have more digits than a hex id can.
+fn invalid_id(text: &str) -> String {
+    match text.parse::<u64>() {
+        Ok(id) if text.len() > 16 => {
+            format!("the id `{text}` is decimal: write it in hex, as \"{id:016x}\"")
+        }
+        _ => format!("invalid id `{text}`: write up to 16 hex digits"),
+    }
+}
+
+/// Declares a 64-bit id that is written as 16 hex digits everywhere, as etcd prints it.
+macro_rules! hex_id {
+    ($(#[$doc:meta])* $name:ident) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+        #[serde(try_from = "String", into = "String")]
+        #[schemars(with = "String")]
+        pub struct $name(pub u64);
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                write!(f, "{:016x}", self.0)
+            }
+        }
+
+        impl FromStr for $name {
+            type Err = String;
+
+            fn from_str(text: &str) -> Result<Self, String> {
+                let is_hex = text.len() <= 16 && text.bytes().all(|b| b.is_ascii_hexdigit());
+                let id = u64::from_str_radix(text, 16).ok().filter(|id| is_hex && *id != 0);
+                id.map(Self).ok_or_else(|| invalid_id(text))
+            }
+        }
+
+        written_as_text!($name);
+    };
+}
+
+hex_id! {
+    /// The id that etcd gives to a member when it is added; it never changes.
+    MemberId
+}
+
+hex_id! {
+    /// The id of a cluster, which all its members share. A restored cluster gets a new one.
+    ClusterId
+}
+
+impl ClusterId {
+    /// The id of a process that does not say which cluster it belongs to. etcd never gives it to a cluster.
+    pub(crate) const UNKNOWN: Self = Self(0);
+
+    /// The id that a recovery gives to a lost cluster if no disk records one. Unlike [`Self::UNKNOWN`], a
+    /// saved step can hold it.
+    pub(crate) const UNRECORDED: Self = Self(1);
+}
+
+/// Whether a member votes.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+    strum::Display,
+)]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "camelCase")]
+pub enum Role {
+    /// It counts towards quorum.
+    #[default]
+    Voter,
+    /// It receives the log and does not vote.
+    Learner,
+}
+
+/// A member's health, judged from all available evidence. Only a healthy member counts towards quorum.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+    strum::Display,
+    strum::EnumIter,
+)]
+#[serde(rename_all = "camelCase")]
+pub enum Health {
+    /// A voter that serves linearizable reads, or a learner that follows the leader's log closely.
+    #[strum(to_string = "healthy")]
+    Healthy,
+    /// A learner that has not caught up with the leader's log, or that the leader does not reach.
+    #[strum(to_string = "behind the leader's log")]
+    Behind,
+    /// Running without a leader: too few voters are running, or it is cut off from them.
+    #[strum(to_string = "without a leader")]
+    Leaderless,
+    /// A voter that serves reads over its outgoing connections, although its peers cannot connect to it.
+    #[strum(to_string = "unreachable for its peers")]
+    Isolated,
+    /// Running with an active CORRUPT alarm: it holds different data from the others.
+    #[strum(to_string = "corrupt")]
+    Corrupt,
+    /// Listed, and never started.
+    #[strum(to_string = "not started yet")]
+    Unstarted,
+    /// We cannot reach it, but its peers may.
+    #[default]
+    #[strum(to_string = "unreachable from here")]
+    Unknown,
+    /// Down, but a restart policy or a reboot may bring it back.
+    #[strum(to_string = "dead")]
+    Dead,
+    /// Down, and it stays down.
+    #[strum(to_string = "stopped")]
+    Stopped,
+    /// Stopped, and its data directory is empty.
+    #[strum(to_string = "without data")]
+    Wiped,
+}
+
+impl Health {
+    /// Whether its process may be running. `Unknown` counts, because it is unsafe to assume that it is down.
+    pub const fn may_run(self) -> bool {
+        !matches!(self, Self::Unstarted | Self::Dead | Self::Stopped | Self::Wiped)
+    }
+}
+
+/// The ids that etcd generates when a single member bootstraps a cluster with this token.
+///
+/// They are the first eight bytes of SHA-1 over the sorted peer URLs and the token, and over the members'
+/// ids (`computeMemberID` and `genID` in etcd's `membership` package).
+pub fn first_member(peer_urls: &Urls, token: &str) -> (MemberId, ClusterId) {
+    let mut urls = peer_urls.to_strings();
+    urls.sort();
+    let member = digest(format!("{}{token}", urls.concat()).as_bytes());
+    (MemberId(member), ClusterId(digest(&member.to_be_bytes())))
+}
+
+fn digest(bytes: &[u8]) -> u64 {
+    let digest = Sha1::digest(bytes);
+    digest.iter().take(8).fold(0, |id, byte| id << 8 | u64::from(*byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// These are the ids of any etcd started with default settings.
+    #[test]
+    fn they_are_as_etcd_makes_them() {
+        let (member, cluster) =
+            first_member(&Urls::observed(&["http://localhost:2380"]), "etcd-cluster");
+        assert_eq!(member.to_string(), "8e9e05c52164694d");
+        assert_eq!(cluster.to_string(), "cdf818194e3a8c32");
+    }
+}

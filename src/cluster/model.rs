@@ -1,0 +1,390 @@
+//! The model of a cluster, and how each action changes it.
+//!
+//! [`ClusterModel::after`] is the only place that knows what an action does. The rest follows:
+//!
+//! | question | answer |
+//! |---|---|
+//! | Is a step done? | Its action would change nothing. |
+//! | Where does a run continue? | At the first step that is not done. |
+//! | Is the next step safe? | Compare the cluster before, during and after it. |
+//! | Did another operator interfere? | The members match neither the stage before the step nor after it. |
+//!
+//! Every action is therefore idempotent: repeating it changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::base::url::Urls;
+use crate::base::version::Version;
+use crate::cluster::action::{Action, HostTask, Kind, Maintenance, MemberCall};
+use crate::cluster::member::{ClusterId, Health, Name, Role};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+
+/// A cluster and its machines. It holds no index, time or float, so it can be compared, hashed and explored.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct ClusterModel {
+    /// etcd's cluster id. A restored cluster gets a new one, in the model even if it is restored in place.
+    pub id: ClusterId,
+    /// etcd's member list.
+    pub members: BTreeMap<Name, Member>,
+    /// The current leader.
+    pub leader: Option<Name>,
+    /// The cluster version.
+    pub version: Option<Version>,
+    /// Conditions that make a membership change risky.
+    pub disturbances: BTreeSet<Disturbance>,
+    /// Removed members whose process may still run.
+    pub leftover: BTreeSet<Name>,
+    /// Removed members whose data is still on their host.
+    pub uncleared: BTreeSet<Name>,
+    /// Whether the backup of this plan was saved and verified.
+    pub has_backup: bool,
+}
+
+/// A member, as far as the rule book needs to know it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Member {
+    /// Whether it votes.
+    pub role: Role,
+    /// Its health.
+    pub health: Health,
+    /// The URLs that its peers connect to.
+    pub peer_urls: Urls,
+    /// Its etcd version.
+    pub version: Option<Version>,
+    /// No step of the plan is known to have started its process, so a `start` or `restart` is still to do.
+    pub settled: bool,
+    /// Its data was moved to another host after the plan was made.
+    pub data_moved: bool,
+}
+
+impl ClusterModel {
+    /// Builds the model from an observation, using `name` to name each member.
+    pub fn observed(live: &Observation, max_lag: u64, name: impl Fn(&LiveMember) -> Name) -> Self {
+        let member = |old: &LiveMember| {
+            let is_behind = old.role == Role::Learner && old.lag.is_some_and(|lag| lag > max_lag);
+            let is_behind = is_behind && old.health == Health::Healthy;
+            let health = if is_behind { Health::Behind } else { old.health };
+            let (role, version) = (old.role, old.version);
+            let listed = Member::added(old.peer_urls.clone());
+            (name(old), Member { role, health, version, settled: true, ..listed })
+        };
+        Self {
+            id: live.cluster_id,
+            members: live.members.iter().map(member).collect(),
+            leader: live.leader.and_then(|id| live.member(id)).map(name),
+            version: live.version,
+            disturbances: live.disturbances.keys().copied().collect(),
+            ..Self::default()
+        }
+    }
+
+    /// The cluster after the action has taken effect.
+    pub fn after(&self, action: &Action) -> Result<Self, Finding> {
+        let mut next = self.clone();
+        let member = &action.member;
+        match &action.kind {
+            Kind::Member(call) => next.change_members(member, call)?,
+            Kind::Host(task) => next.change_host(member, task)?,
+            Kind::Upkeep(upkeep) => next.maintain(member, &upkeep.clone().into())?,
+        }
+        Ok(next)
+    }
+
+    /// Whether the action has already taken effect.
+    pub fn satisfies(&self, action: &Action) -> bool {
+        self.after(action).is_ok_and(|after| after == *self)
+    }
+
+    fn change_members(&mut self, name: &Name, call: &MemberCall) -> Result<(), Finding> {
+        match call {
+            MemberCall::AddLearner { peer_urls } => {
+                let added = || Member::added(peer_urls.clone());
+                self.members.entry(name.clone()).or_insert_with(added);
+            }
+            MemberCall::Promote => self.listed(name)?.role = Role::Voter,
+            MemberCall::MoveLeader { to } => {
+                self.listed(to)?;
+                if self.leads(name) {
+                    self.leader = Some(to.clone());
+                }
+            }
+            MemberCall::UpdatePeerUrls { peer_urls } => {
+                self.listed(name)?.peer_urls = peer_urls.clone();
+            }
+            MemberCall::Remove => {
+                self.leader.take_if(|leader| leader == name);
+                let Some(member) = self.members.remove(name) else { return Ok(()) };
+                // A service manager may start a dead process again.
+                if !matches!(member.health, Health::Stopped | Health::Wiped) {
+                    self.leftover.insert(name.clone());
+                }
+                self.uncleared.insert(name.clone());
+                self.raise_version();
+            }
+        }
+        Ok(())
+    }
+
+    fn change_host(&mut self, name: &Name, task: &HostTask) -> Result<(), Finding> {
+        match task {
+            HostTask::Start { .. } => {
+                let member = self.listed(name)?;
+                member.settled = false;
+                if member.health != Health::Healthy {
+                    member.health = Health::Leaderless;
+                }
+                self.elect();
+            }
+            HostTask::Restart { version, .. } => {
+                let member = self.listed(name)?;
+                member.version = version.or(member.version);
+                (member.health, member.settled) = (Health::Healthy, false);
+                self.raise_version();
+            }
+            HostTask::MoveData { .. } => self.listed(name)?.data_moved = true,
+            HostTask::Wipe { .. } => drop(self.uncleared.remove(name)),
+            HostTask::Stop { .. } => {
+                self.leader.take_if(|leader| leader == name);
+                self.leftover.remove(name);
+                if let Some(member) = self.members.get_mut(name)
+                    && member.health != Health::Wiped
+                {
+                    member.health = Health::Stopped;
+                }
+            }
+            HostTask::PutAside { cluster, .. } if self.id == *cluster => {
+                self.uncleared.remove(name);
+                if let Some(member) = self.members.get_mut(name) {
+                    member.health = Health::Wiped;
+                }
+            }
+            HostTask::Restore { cluster, peer_urls, .. } if task.restores_in_place() => {
+                if self.id == *cluster {
+                    self.begin_alone(successor(*cluster), name, peer_urls);
+                }
+            }
+            HostTask::Restore { cluster, peer_urls, .. } if self.id != *cluster => {
+                let member = self.members.get(name).filter(|it| it.health != Health::Wiped);
+                if let Some(member) = member {
+                    let message = format!("{name} must be without data: it is {}", member.health);
+                    return Err(Finding::refusal("E0341", message));
+                }
+                self.begin_alone(*cluster, name, peer_urls);
+            }
+            // The new cluster already exists: its data is neither put aside nor restored again.
+            HostTask::PutAside { .. } | HostTask::Restore { .. } => {}
+        }
+        Ok(())
+    }
+
+    /// etcd raises the cluster version as soon as every member is known to run a later one.
+    fn raise_version(&mut self) {
+        let least = self.members.values().map(|member| member.version).min().flatten();
+        if let Some((now, least)) = self.version.zip(least)
+            && now.is_minor_before(least)
+        {
+            self.version = Some(Version::new(least.major, least.minor, 0));
+        }
+    }
+
+    /// The model has no sizes, so a run asks `apply/upkeep.rs` whether a database has shrunk.
+    fn maintain(&mut self, name: &Name, work: &Maintenance) -> Result<(), Finding> {
+        match work {
+            Maintenance::Backup { .. } => self.has_backup = true,
+            Maintenance::Compact { .. } => {}
+            Maintenance::Defragment { .. } => _ = self.listed(name)?,
+            Maintenance::Disarm { alarm } => drop(self.disturbances.remove(&(*alarm).into())),
+        }
+        Ok(())
+    }
+
+    fn begin_alone(&mut self, id: ClusterId, name: &Name, peer_urls: &Urls) {
+        let (role, health) = (Role::Voter, Health::Stopped);
+        let sole = Member { role, health, ..Member::added(peer_urls.clone()) };
+        let members = [(name.clone(), sole)].into();
+        *self = Self { id, members, ..Self::default() };
+    }
+
+    /// The `moveLeader` that must come before an action that takes the leader down.
+    ///
+    /// It cuts the pause in writes from 1 to 2 s to about 10 ms. The preferred target is a voter that no
+    /// `later` action takes down, so that leadership moves only once, and then one that is `settled`: its
+    /// peers are more likely to be connected to it than to one that the plan has just started.
+    pub fn move_leader_first<'a>(
+        &self,
+        action: &Action,
+        later: impl IntoIterator<Item = &'a Action>,
+    ) -> Option<Action> {
+        let member = action.member.clone();
+        if !self.leads(&member) || !self.standing().has_quorum() || !action.kind.takes_down() {
+            return None;
+        }
+        let later = later.into_iter().filter(|later| later.kind.takes_down());
+        let going: BTreeSet<_> = later.map(|later| &later.member).collect();
+        let is_settled = |name| self.members.get(name).is_some_and(|voter| voter.settled);
+        let others = self.healthy_voters().filter(|voter| **voter != member);
+        let to = others.min_by_key(|voter| (going.contains(voter), !is_settled(*voter)))?.clone();
+        Some(Action { member, kind: Kind::Member(MemberCall::MoveLeader { to }) })
+    }
+
+    /// Models an election: if a quorum of voters is running, leaderless members become healthy.
+    pub fn elect(&mut self) {
+        let votes = |it: Health| it.may_run() && !matches!(it, Health::Corrupt | Health::Unknown);
+        let healthy = self.voters().filter(|(_, voter)| votes(voter.health)).count();
+        let standing = Standing { healthy, ..self.standing() };
+        if standing.has_quorum() {
+            let waiting = self.members.values_mut().filter(|it| it.health == Health::Leaderless);
+            waiting.for_each(|member| member.health = Health::Healthy);
+            if self.leader.is_none() && standing.voters == 1 {
+                let sole = self.voters().next().map(|(name, _)| name.clone());
+                self.leader = sole;
+            }
+        }
+    }
+
+    fn listed(&mut self, name: &Name) -> Result<&mut Member, Finding> {
+        let unlisted = || Finding::refusal("E0300", format!("{name} is not a member"));
+        self.members.get_mut(name).ok_or_else(unlisted)
+    }
+
+    /// All voters, including those that are down.
+    pub fn voters(&self) -> impl Iterator<Item = (&Name, &Member)> {
+        self.members.iter().filter(|(_, member)| member.role == Role::Voter)
+    }
+
+    /// The voters that count towards quorum.
+    pub fn healthy_voters(&self) -> impl Iterator<Item = &Name> {
+        let healthy = self.voters().filter(|(_, voter)| voter.health == Health::Healthy);
+        healthy.map(|(name, _)| name)
+    }
+
+    /// The members that do not vote.
+    pub fn learners(&self) -> impl Iterator<Item = (&Name, &Member)> {
+        self.members.iter().filter(|(_, member)| member.role == Role::Learner)
+    }
+
+    /// Whether this member leads.
+    pub fn leads(&self, name: &Name) -> bool {
+        self.leader.as_ref() == Some(name)
+    }
+
+    /// Whether both have the same members, roles and locations. Only an operator can change these.
+    pub fn same_members(&self, other: &Self) -> bool {
+        let listed = |it: &Self| -> Vec<_> {
+            let place = |it: &Member| (it.role, it.data_moved, it.peer_urls.clone());
+            it.members.iter().map(|(name, member)| (name.clone(), place(member))).collect()
+        };
+        self.id == other.id && listed(self) == listed(other)
+    }
+
+    /// Voters, and how many of them are known to be healthy.
+    pub fn standing(&self) -> Standing {
+        Standing { voters: self.voters().count(), healthy: self.healthy_voters().count() }
+    }
+
+    /// Why the cluster cannot commit, if it cannot: too few voters are known to be healthy, or none leads.
+    ///
+    /// Quorum counts as lost only if too many voters are known to be down. Voters that are unreachable from
+    /// here may still serve other clients.
+    pub fn lost_quorum(&self) -> Option<Finding> {
+        let standing = self.standing();
+        if standing.has_quorum() && self.leader.is_some() {
+            return None;
+        }
+        let most = |are: fn(Health) -> bool| {
+            let voters = self.voters().filter(|(_, voter)| are(voter.health));
+            Standing { healthy: voters.count(), ..standing }.has_quorum()
+        };
+        if self.disturbances.contains(&Disturbance::Inconsistent) {
+            return Some(Disturbance::Inconsistent.finding());
+        }
+        if standing.has_quorum() || self.disturbances.contains(&Disturbance::Election) {
+            return Some(Disturbance::Election.finding());
+        }
+        // A member serves reads only if it can reach a leader.
+        let could_work: fn(Health) -> bool = match self.leader {
+            Some(_) => |it| matches!(it, Health::Healthy | Health::Isolated),
+            None => |it| it.may_run() && it != Health::Unknown,
+        };
+        let finding = if !most(Health::may_run) {
+            Finding::not_yet("E0301", "the cluster has no quorum")
+                .help("start the members that are down: a majority brings the cluster back")
+                .help("if their data is lost for good: `etcdplan recover`")
+        } else if most(could_work) {
+            kept_apart()
+        } else if self.leader.is_some() {
+            look_elsewhere(Finding::not_yet("E0303", "too few voters can be reached from here"))
+        } else {
+            let message = "quorum may be lost: too few voters answer, and no leader was seen";
+            look_elsewhere(Finding::not_yet("E0303", message))
+                .help("start the members that are down: a majority brings the cluster back")
+                .help("if a majority is lost for good: `etcdplan recover`")
+        };
+        Some(finding.detail(standing))
+    }
+
+    /// The worst standing before, during or `after` the action.
+    pub fn lowest(&self, action: &Action, after: &Self) -> Standing {
+        let before = self.standing();
+        let goes_down =
+            action.kind.interrupts() && self.healthy_voters().any(|voter| *voter == action.member);
+        let during = Standing { healthy: before.healthy - usize::from(goes_down), ..before };
+        let moments = [after.standing(), during, before];
+        moments.into_iter().min_by_key(|moment| moment.can_lose()).unwrap_or(before)
+    }
+}
+
+impl Member {
+    /// A member as etcd lists it right after `MemberAdd`.
+    pub fn added(peer_urls: Urls) -> Self {
+        Self {
+            role: Role::Learner,
+            health: Health::Unstarted,
+            peer_urls,
+            version: None,
+            settled: false,
+            data_moved: false,
+        }
+    }
+}
+
+/// The model's id for a cluster that was restored in place. etcd keeps the id, and the members come back with
+/// the same names and URLs, so the end of such a recovery would otherwise look like its beginning.
+pub(crate) const fn successor(lost: ClusterId) -> ClusterId {
+    ClusterId(!lost.0)
+}
+
+/// Whether a member runs in the same process as before. A member that was down has a new one now.
+pub fn is_same_process(before: &LiveMember, now: &LiveMember) -> bool {
+    // Linux derives the start time of a process from the boot time in whole seconds, which can shift by one
+    // second when the clock is set.
+    let dates = before.started_at.zip(now.started_at);
+    before.health.may_run() && dates.is_none_or(|(a, b)| matches!(a.abs_diff(b), 0 | 1000))
+}
+
+/// The finding for voters that are enough for a quorum, but cannot all reach each other.
+pub fn kept_apart() -> Finding {
+    Finding::not_yet("E0481", "enough voters run, but they cannot all reach each other")
+        .help("make each peer URL reach its member: see `listenPeerURLs`, firewalls, certificates")
+        .help("if that needs a restart, and one of them answers: `--restart all --allow-outage`")
+        .help("if none of them answers: restart etcd on their machines")
+}
+
+/// Adds the help for a member that may be alive but cannot be reached from here.
+pub fn look_elsewhere(finding: Finding) -> Finding {
+    finding
+        .help("run this where every member can be reached, or name URLs that work: `--endpoints`")
+}
+
+/// Details for the operator about a member that is not healthy yet.
+pub fn evidence(member: &LiveMember) -> Option<Text> {
+    let is_learner = member.role == Role::Learner;
+    let lag = member.lag.filter(|lag| is_learner && *lag > 0);
+    let lag = lag.map(|lag| format!("{lag} entries behind the leader").into());
+    // The reason takes precedence over the lag: a learner that its peers cannot reach never catches up.
+    let reason = member.reason.clone().or(lag)?;
+    Some(format!("`{member}`: {}", reason.as_str()).into())
+}

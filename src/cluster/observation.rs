@@ -1,0 +1,398 @@
+//! The result of one look at a live cluster: everything that a plan knows about it.
+//!
+//! `etcdplan observe` writes it as JSON, and `plan --live` reads it back: the plan is the same, byte
+//! for byte. The time and all other external inputs are therefore recorded here.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::IpAddr;
+
+use schemars::JsonSchema;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::base::amount::Size;
+use crate::base::finding::{Finding, code};
+use crate::base::json;
+use crate::base::text::Text;
+use crate::base::url::{Url, Urls, is_localhost};
+use crate::base::version::Version;
+use crate::cluster::action::AlarmKind;
+use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
+use crate::cluster::quorum::Standing;
+
+/// How the `--initial-cluster-token` of a bootstrap begins.
+pub(crate) const BOOTSTRAP_TOKEN: &str = "etcdplan-";
+
+/// How many members a cluster may have, in any file: etcd's manual advises against more than seven.
+pub const MEMBER_LIMIT: usize = 100;
+
+/// One look at a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Observation {
+    /// The version of this format.
+    pub format_version: String,
+    /// When it was made: UTC, RFC 3339, whole seconds.
+    pub observed_at: String,
+    /// The cluster id that every answering member reports; absent if only a backup is left.
+    #[serde(rename = "clusterID", default, skip_serializing_if = "json::is_default")]
+    pub cluster_id: ClusterId,
+    /// The cluster version: the lowest minor version of its members.
+    pub version: Option<Version>,
+    /// The members, sorted by id.
+    pub members: Vec<LiveMember>,
+    /// The leader followed by all members that serve reads.
+    pub leader: Option<MemberId>,
+    /// Conditions that currently make a membership change risky, each with its evidence.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub disturbances: BTreeMap<Disturbance, Text>,
+    /// The leader's raft index at the time of the look.
+    pub raft_index: Option<u64>,
+    /// The DNS addresses of the members' hosts, including those in the topology file.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub addresses: BTreeMap<String, BTreeSet<String>>,
+    /// URLs where a process other than the expected member answers, with its cluster id (0 if unknown).
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "read_strangers")]
+    pub strangers: BTreeMap<Url, ClusterId>,
+    /// The most recent apply that changed the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_apply: Option<LastApply>,
+}
+
+/// Zero is not a valid cluster id anywhere else.
+fn read_strangers<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<BTreeMap<Url, ClusterId>, D::Error> {
+    let unknown = ClusterId::UNKNOWN;
+    let mut strangers = BTreeMap::new();
+    for (url, id) in BTreeMap::<Url, String>::deserialize(from)? {
+        let id = if id == unknown.to_string() { Ok(unknown) } else { id.parse() };
+        strangers.insert(url, id.map_err(D::Error::custom)?);
+    }
+    Ok(strangers)
+}
+
+/// The record that an apply writes to the cluster, before its first action and when it finishes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LastApply {
+    /// The plan that it performed.
+    #[serde(rename = "planID")]
+    pub plan_id: Text,
+    /// Who performed it, and where.
+    pub by: Text,
+    /// Raft's index at that moment.
+    pub raft_index: u64,
+    /// Whether every step was done.
+    pub finished: bool,
+}
+
+/// A member as etcd lists it, with its observed state.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LiveMember {
+    /// Its id.
+    pub id: MemberId,
+    /// Its name: absent until it has started, and not necessarily unique.
+    pub name: Option<Name>,
+    /// Where its peers reach it.
+    #[serde(rename = "peerURLs")]
+    pub peer_urls: Urls,
+    /// The client URLs that it advertises; empty until it has started.
+    #[serde(rename = "clientURLs")]
+    pub client_urls: Urls,
+    /// Whether it votes.
+    pub role: Role,
+    /// Its health, judged from all available evidence.
+    pub health: Health,
+    /// Whether it appears to be running although it does not answer: a peer is connected to it, or a process
+    /// listens at its address.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub connected: bool,
+    /// A human-readable reason why it is not healthy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<Text>,
+    /// Its etcd version.
+    pub version: Option<Version>,
+    /// Where it answered.
+    pub endpoint: Option<Url>,
+    /// How many log entries it is behind the leader.
+    pub lag: Option<u64>,
+    /// The size of its database file.
+    pub db_size: Option<Size>,
+    /// Its database size limit; absent if it has none or did not report one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<Size>,
+    /// When its process started, in milliseconds since 1970 by its own clock.
+    pub started_at: Option<u64>,
+}
+
+/// A cluster condition that makes a membership change risky.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+    strum::Display,
+    strum::EnumString,
+)]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "camelCase")]
+pub enum Disturbance {
+    /// The NOSPACE alarm is active: the cluster accepts no writes.
+    #[serde(rename = "NOSPACE")]
+    #[strum(serialize = "NOSPACE")]
+    NoSpace,
+    /// The CORRUPT alarm is active: members hold different data. The affected member has `Health::Corrupt`,
+    /// unless it was removed.
+    #[serde(rename = "CORRUPT")]
+    #[strum(serialize = "CORRUPT")]
+    Corrupt,
+    /// The CORRUPT alarm is active, and names either no member or most voters.
+    Inconsistent,
+    /// A downgrade is enabled: a new member would have to be exactly one minor version lower.
+    Downgrade,
+    /// Members follow different leaders, or the term rises: an election is going on.
+    Election,
+    /// Members disagree on the member list.
+    ListsDiffer,
+    /// Other processes form a separate cluster with the same id.
+    SecondCluster,
+}
+
+/// How the machines behind two addresses compare.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Machine {
+    /// They are one machine.
+    Same,
+    /// They are two machines.
+    Other,
+    /// A host name could not be resolved, or the evidence conflicts.
+    Unknown,
+}
+
+impl Observation {
+    /// The member with this id.
+    pub fn member(&self, id: MemberId) -> Option<&LiveMember> {
+        self.members.iter().find(|member| member.id == id)
+    }
+
+    /// Whether this member leads.
+    pub fn leads(&self, member: &LiveMember) -> bool {
+        self.leader == Some(member.id)
+    }
+
+    /// All voters, including those that are down.
+    pub fn voters(&self) -> impl Iterator<Item = &LiveMember> {
+        self.members.iter().filter(|member| member.role == Role::Voter)
+    }
+
+    /// Voters, and how many of them are healthy.
+    pub fn standing(&self) -> Standing {
+        let healthy = self.voters().filter(|member| member.health == Health::Healthy);
+        Standing { voters: self.voters().count(), healthy: healthy.count() }
+    }
+
+    /// The finding for this disturbance, with its evidence, if it was observed.
+    pub fn disturbance(&self, what: Disturbance) -> Option<Finding> {
+        self.disturbances.get(&what).map(|evidence| what.finding().detail(evidence.as_str()))
+    }
+
+    /// Describes the process that answers at a URL instead of the expected member.
+    pub fn stranger(&self, url: &Url) -> String {
+        let is_advertised = self.members.iter().flat_map(|it| &it.client_urls).any(|it| it == url);
+        match self.strangers.get(url).copied().unwrap_or_default() {
+            ClusterId::UNKNOWN => "a process that refuses our connection".to_owned(),
+            other if other != self.cluster_id => format!("a member of another cluster: {other}"),
+            _ if is_advertised => "a process other than the member that advertises it".to_owned(),
+            _ => "a process that is not a member of this cluster".to_owned(),
+        }
+    }
+
+    /// The warning for another cluster at a URL by which this one is looked for.
+    pub(crate) fn another_cluster(&self) -> Option<Finding> {
+        let is_other = |id: &ClusterId| ![ClusterId::UNKNOWN, self.cluster_id].contains(id);
+        let others = self.strangers.iter().filter(|(_, id)| is_other(id));
+        let others: Vec<_> =
+            others.map(|(url, id)| format!("`{url}` has the cluster id {id}")).collect();
+        (!others.is_empty()).then(|| {
+            Finding::warning("W0345", "another cluster answers too: clients that reach it get other data")
+                .details(others)
+                .help("if a recovery has replaced it, stop its etcd for good; else take that URL out of the file")
+        })
+    }
+
+    /// The size of the database: the largest that a member reports.
+    pub fn db_size(&self) -> Option<Size> {
+        self.members.iter().filter_map(|member| member.db_size).max()
+    }
+
+    /// How the machine of a member compares with the one that these URLs lead to.
+    pub fn machine_at(&self, member: &LiveMember, peers: &Urls, clients: &Urls) -> Machine {
+        let services = Urls::services(self.members.iter().map(|member| &member.client_urls));
+        let wanted = || clients.iter().chain(peers);
+        // A machine that was renumbered answers at its new address, and its etcd advertises the old one.
+        let answers = member.endpoint.iter().filter(|url| !services.contains(url));
+        let ran = match self.compare_hosts(wanted(), answers) {
+            Machine::Same => Machine::Same,
+            // Its client URLs show where it last ran, so a half-finished move is detected too.
+            _ => self.compare_hosts(wanted(), &member.client_urls.without(&services)),
+        };
+        let listed = self.compare_hosts(peers, &member.peer_urls);
+        match (ran, listed) {
+            (Machine::Other, _) | (Machine::Unknown, Machine::Other) => Machine::Other,
+            // Its peers cannot reach it at its listed address.
+            (Machine::Same, Machine::Other) if member.health == Health::Isolated => Machine::Same,
+            (Machine::Same, Machine::Other) => Machine::Unknown,
+            // Correcting etcd's default peer URL (localhost) does not count as a move.
+            (Machine::Unknown, Machine::Unknown)
+                if !member.peer_urls.iter().all(Url::is_localhost) =>
+            {
+                Machine::Unknown
+            }
+            _ => Machine::Same,
+        }
+    }
+
+    /// Whether URLs lead to one machine.
+    pub fn compare_hosts<'u>(
+        &self,
+        urls: impl IntoIterator<Item = &'u Url>,
+        others: impl IntoIterator<Item = &'u Url>,
+    ) -> Machine {
+        let (hosts, others) = (self.hosts(urls), self.hosts(others));
+        if !hosts.is_disjoint(&others) {
+            return Machine::Same;
+        }
+        let mut both = [hosts, others].into_iter();
+        let is_known = both.all(|hosts| hosts.iter().any(|host| host.parse::<IpAddr>().is_ok()));
+        if is_known { Machine::Other } else { Machine::Unknown }
+    }
+
+    /// The hosts of URLs, by their names and by their addresses.
+    fn hosts<'u>(&self, urls: impl IntoIterator<Item = &'u Url>) -> BTreeSet<String> {
+        let found = |url: &Url| self.addresses.get(&url.canonical_host()).into_iter().flatten();
+        // An address at which members share a port is a load balancer or a wildcard DNS answer.
+        let is_shared = |address: &String| {
+            let mut ports = BTreeSet::new();
+            let urls = self.members.iter().flat_map(|member| &member.peer_urls);
+            let mut there = urls.filter(|url| found(url).any(|found| found == address));
+            there.any(|url| !ports.insert(url.port()))
+        };
+        let hosts = urls.into_iter().flat_map(|url| {
+            let addresses = found(url).filter(|address| !is_shared(address));
+            addresses.cloned().chain([url.canonical_host()])
+        });
+        // On Debian, a machine's own name resolves to 127.0.1.1.
+        hosts.filter(|host| !is_localhost(host)).collect()
+    }
+
+    /// A refusal if another apply has changed the cluster since the `planned` observation.
+    pub fn apply_since(&self, planned: &Self, plan_id: &str) -> Option<Finding> {
+        let is_continued = |last: &&LastApply| !last.finished && last.plan_id.as_str() == plan_id;
+        let last = self.last_apply.as_ref().filter(|last| !is_continued(last))?;
+        // A restore resets the raft index, and a cluster without a leader may have reported too low an index.
+        let is_restored = self.raft_index < Some(last.raft_index);
+        let index = planned.leader.and(planned.raft_index).filter(|_| !is_restored)?;
+        (index < last.raft_index).then(|| {
+            Finding::refusal(
+                code::STALE_PLAN,
+                "the cluster has been changed since this plan was made",
+            )
+            .detail(format!("{} applied plan {}", last.by.as_str(), last.plan_id.as_str()))
+            .help("plan again")
+        })
+    }
+
+    /// The token of a cluster that begins after this observation, so that no earlier one had its ids.
+    pub(crate) fn bootstrap_token(&self) -> String {
+        format!("{BOOTSTRAP_TOKEN}{}", self.observed_at.replace(['-', ':'], ""))
+    }
+
+    /// Reads a recorded observation, with its members in any order.
+    pub fn from_json(text: &str) -> Result<Self, Finding> {
+        let mut observation: Self =
+            json::read_versioned(text).map_err(|error| invalid_recording(&error))?;
+        observation.members.sort_by_key(|member| member.id);
+        let ids: BTreeSet<_> = observation.members.iter().map(|member| member.id).collect();
+        if ids.len() < observation.members.len() {
+            return Err(invalid_recording(&"an id appears twice"));
+        }
+        if ids.len() > MEMBER_LIMIT {
+            let message = format!("no cluster has more than {MEMBER_LIMIT} members");
+            return Err(Finding::refusal("E0211", message).help(HELP));
+        }
+        if let Some(leader) = observation.leader.filter(|id| observation.member(*id).is_none()) {
+            return Err(invalid_recording(&format!("the leader {leader} is not a member")));
+        }
+        Ok(observation)
+    }
+}
+
+const HELP: &str = "record the cluster again: `etcdplan observe > live.json`";
+
+pub(crate) fn invalid_recording(reason: &dyn fmt::Display) -> Finding {
+    Finding::error("E0131", "cannot read this as a recorded observation").detail(reason).help(HELP)
+}
+
+impl Disturbance {
+    /// Describes the disturbance and how to resolve it.
+    pub fn finding(self) -> Finding {
+        match self {
+            Self::NoSpace => Finding::refusal("E0330", "the cluster is out of space")
+                .detail("the NOSPACE alarm is active: etcd takes no writes")
+                .help("free space: `etcdplan apply -f FILE --free-space`")
+                .help("to change members before that: `--allow-outage`"),
+            Self::Corrupt => Finding::refusal("E0331", "members hold different data")
+                .detail("the CORRUPT alarm is active")
+                .help("replace the member that the alarm names: `--replace NAME`")
+                .help("if that member has left the cluster, this disarms it: `etcdplan apply -f FILE`"),
+            Self::Inconsistent => Finding::refusal("E0331", "most voters may hold corrupt data")
+                .help("find the member that differs: `etcdplan status --check-data`")
+                .help("then `etcdctl alarm disarm`, and replace that member: `--replace NAME`")
+                .help(
+                    "if no member has the right data: stop all members, then `etcdplan recover --backup FILE`",
+                ),
+            Self::Downgrade => Finding::refusal("E0332", "a downgrade of etcd is enabled")
+                .detail("a new member would have to be exactly one minor version lower")
+                .help("finish the downgrade, or cancel it: `etcdctl downgrade cancel`"),
+            Self::Election => Finding::not_yet("E0333", "an election is going on")
+                .help("try again: it takes 2 s, and longer where `--election-timeout` is larger")
+                .help("if it lasts, check the members' network, clocks, certificates"),
+            Self::ListsDiffer => Finding::not_yet("E0335", "members disagree on the member list")
+                .help("wait until they agree"),
+            Self::SecondCluster => Finding::refusal("E0337", "two clusters have the same id")
+                .detail("one was split off by `--force-new-cluster`, or restarted on old data")
+                .help(
+                    "decide which one is right, and stop every process of the other one for good",
+                ),
+        }
+    }
+}
+
+impl From<AlarmKind> for Disturbance {
+    fn from(alarm: AlarmKind) -> Self {
+        match alarm {
+            AlarmKind::NoSpace => Self::NoSpace,
+            AlarmKind::Corrupt => Self::Corrupt,
+        }
+    }
+}
+
+impl fmt::Display for LiveMember {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.name {
+            Some(name) => f.pad(name),
+            None => f.pad(&self.id.to_string()),
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! What is left of a cluster that has lost its quorum, as far as it could be inspected.
+//!
+//! There are three witnesses: the members that answer, their data directories, and the operator. Anything
+//! that none of them reports is unknown, and unknown does not mean lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::base::url::Urls;
+use crate::cluster::member::{ClusterId, MemberId, Name, Role};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+
+/// All evidence.
+#[derive(Clone, Debug, Default)]
+pub struct Survey {
+    /// When the survey was made: UTC, RFC 3339, whole seconds.
+    pub observed_at: String,
+    /// The cluster as the answering members see it; `None` if no member answers.
+    pub live: Option<Observation>,
+    /// The data directory of each member in the file whose host was inspected; `None` if it has no data.
+    pub disks: BTreeMap<Name, Option<Disk>>,
+    /// The backup that the operator wants to restore.
+    pub backup: Option<Backup>,
+    /// The members that the operator has declared lost, by name or id.
+    pub lost: BTreeSet<Name>,
+}
+
+/// What the hosts of the file's members show besides their disks. Only the driver `ssh` sees it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HostStates {
+    /// Their hosts do not answer.
+    pub unreachable: BTreeSet<Name>,
+    /// A unit or a kubelet may start their etcd at any moment.
+    pub supervised: BTreeSet<Name>,
+    /// Their etcd runs, and their hosts can connect to none of the peers that their disks list.
+    pub cut_off: BTreeSet<Name>,
+}
+
+/// What a data directory holds, as `etcdplan inspect DIR` prints it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Disk {
+    /// The member that owns the data; absent if only the database is left, which does not record its owner.
+    #[serde(rename = "memberID", default, skip_serializing_if = "json::is_default")]
+    pub member: MemberId,
+    /// Its cluster, if its member is known.
+    #[serde(rename = "clusterID", default, skip_serializing_if = "json::is_default")]
+    pub cluster: ClusterId,
+    /// Whether a process uses it.
+    pub state: DiskState,
+    /// Why etcd does not start on it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flaw: Option<Flaw>,
+    /// The extent of its log.
+    pub log: Log,
+    /// The current member list, and the list after applying the rest of the log.
+    pub lists: [Vec<ListedMember>; 2],
+}
+
+/// Whether a process uses a data directory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum DiskState {
+    /// etcd runs on it.
+    Runs,
+    /// No process uses it.
+    #[default]
+    Stopped,
+    /// A recovery has renamed it, so that etcd does not start on it.
+    PutAside,
+}
+
+/// Why etcd does not start on a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum Flaw {
+    /// The log is damaged. The entries before the damage can be restored.
+    BrokenLog,
+    /// The log is missing, or does not belong to the database, which can be restored alone.
+    LostLog,
+    /// The database is missing or damaged. The log has every entry, and can be restored alone.
+    LostDatabase,
+    /// Nothing can be restored. What is left of the log still proves what was committed.
+    LostData,
+}
+
+/// A member as a log lists it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ListedMember {
+    /// Its id.
+    pub id: MemberId,
+    /// Its name, once it has started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<Name>,
+    /// Where its peers reach it.
+    #[serde(rename = "peerURLs")]
+    pub peer_urls: Urls,
+    /// Where clients reach it.
+    #[serde(rename = "clientURLs", default)]
+    pub client_urls: Urls,
+    /// Whether it votes.
+    pub role: Role,
+}
+
+/// A database file that can be restored.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Backup {
+    /// The path on the machine that runs etcdplan.
+    pub path: String,
+    /// The digest of the whole file.
+    pub sha256: String,
+    /// The index of its last entry.
+    pub index: u64,
+    /// Its member list.
+    pub members: Vec<ListedMember>,
+}
+
+/// The extent of a raft log, and its terms.
+///
+/// Raft guarantees that two logs with the same term at an index are identical up to that index. The terms are
+/// therefore enough to decide whether one log contains another.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Log {
+    /// The term that begins at each index. Older entries are in the database: they were committed.
+    pub terms: BTreeMap<u64, u64>,
+    /// The index of its last entry.
+    pub last: u64,
+    /// How much of it is known to be committed.
+    pub committed: u64,
+    /// The index and digest of the first write, which differ between clusters.
+    pub beginning: Option<(u64, u32)>,
+}
+
+/// The position of a log entry. Greater means more up to date, as in raft's voting rule.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogPosition {
+    /// The term of the leader that wrote it.
+    pub term: u64,
+    /// Its place in the log.
+    pub index: u64,
+}
+
+impl fmt::Display for LogPosition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "term {}, index {}", self.term, self.index)
+    }
+}
+
+impl Log {
+    /// Its last entry.
+    pub fn end(&self) -> LogPosition {
+        self.at(self.last).unwrap_or_default()
+    }
+
+    /// The last entry that this log proves committed. All earlier entries are committed too.
+    pub fn proves(&self) -> LogPosition {
+        self.at(self.committed).unwrap_or_default()
+    }
+
+    /// Whether this log contains the given committed entry.
+    pub fn has(&self, committed: LogPosition) -> bool {
+        let own = self.at(committed.index).unwrap_or_default();
+        // An etcd 3.4 database does not record the term.
+        let is_told = own.term > 0 && committed.term > 0;
+        let end = if is_told { self.last } else { self.committed };
+        committed.index <= end && (own == committed || !is_told)
+    }
+
+    /// The entry at this index, if the log still has its term.
+    pub fn at(&self, index: u64) -> Option<LogPosition> {
+        let (_, term) = self.terms.range(..=index).next_back()?;
+        Some(LogPosition { term: *term, index })
+    }
+}
+
+impl Disk {
+    /// The member list that is in force.
+    pub(crate) fn current_list(&self) -> &[ListedMember] {
+        &self.lists[0]
+    }
+
+    /// The member list once the rest of the log is applied.
+    pub(crate) fn list_after_log(&self) -> &[ListedMember] {
+        &self.lists[1]
+    }
+    /// Whether this disk's member would win an election among `voting`, given this member list.
+    pub fn is_elected(&self, list: &[ListedMember], voting: &[&Self]) -> bool {
+        let voters = list.iter().filter(|member| member.role == Role::Voter);
+        let voters: Vec<_> = voters.map(|voter| voter.id).collect();
+        let agrees =
+            |other: &&&Self| voters.contains(&other.member) && other.log.end() <= self.log.end();
+        let healthy = voting.iter().filter(agrees).count();
+        voters.contains(&self.member) && Standing { voters: voters.len(), healthy }.has_quorum()
+    }
+
+    /// The disk's member, or why etcd cannot go on with it in place.
+    pub(crate) fn survivor(&self) -> Result<&ListedMember, &'static str> {
+        if self.state == DiskState::PutAside {
+            return Err("its data was put aside");
+        }
+        if self.flaw.is_some() {
+            return Err("its data is damaged");
+        }
+        self.list_after_log()
+            .iter()
+            .find(|member| member.id == self.member)
+            .ok_or("its member was removed")
+    }
+
+    /// Reads what `etcdplan inspect` printed on a member's host. None: there is no data.
+    pub fn from_json(member: &Name, text: &str) -> Result<Option<Self>, Finding> {
+        json::read(text).map_err(|error| {
+            Finding::error(
+                "E0133",
+                format!("this does not describe the data directory of {member}"),
+            )
+            .detail(error)
+            .help(format!("run on the host of {member}: `etcdplan inspect DIR`"))
+        })
+    }
+}
+
+impl Survey {
+    /// The data directories that can be read.
+    pub fn disks(&self) -> impl Iterator<Item = &Disk> {
+        self.disks.values().flatten()
+    }
+
+    /// Whether a log contains every entry that any disk proves committed.
+    pub fn is_complete(&self, log: &Log) -> bool {
+        self.disks().all(|other| log.has(other.log.proves()))
+    }
+}
+
+/// Detects a second cluster bootstrapped by members that lost their disks: etcd generates the same ids again.
+pub fn second_cluster(disks: &BTreeMap<Name, Option<Disk>>) -> Result<(), Finding> {
+    let disks = disks.iter().filter_map(|(name, disk)| Some((name, disk.as_ref()?)));
+    same_beginning(disks.filter_map(|(name, disk)| {
+        Some((disk.cluster, disk.log.beginning?, format!("`{name}` up to {}", disk.log.end())))
+    }))
+}
+
+/// [`second_cluster`], for the cluster id, the [`Log::beginning`] and a description of each log.
+pub(crate) fn same_beginning(
+    logs: impl Iterator<Item = (ClusterId, (u64, u32), String)>,
+) -> Result<(), Finding> {
+    let mut clusters = BTreeMap::<_, Vec<String>>::new();
+    for (cluster, beginning, described) in logs {
+        clusters.entry((cluster, beginning)).or_default().push(described);
+    }
+    let ids: BTreeSet<_> = clusters.keys().map(|(id, _)| id).collect();
+    if ids.len() == clusters.len() {
+        return Ok(());
+    }
+    let message = "two clusters have the same id: one of them began on empty disks";
+    Err(Finding::refusal("E0487", message)
+        .details(clusters.values().map(|disks| disks.join(", ")))
+        .help("stop the members of the unwanted cluster, and move their data away"))
+}
+
+impl From<&ListedMember> for LiveMember {
+    fn from(listed: &ListedMember) -> Self {
+        Self {
+            id: listed.id,
+            name: listed.name.clone(),
+            peer_urls: listed.peer_urls.clone(),
+            client_urls: listed.client_urls.clone(),
+            role: listed.role,
+            ..Self::default()
+        }
+    }
+}
+
+impl From<&LiveMember> for ListedMember {
+    fn from(member: &LiveMember) -> Self {
+        Self {
+            id: member.id,
+            name: member.name.clone(),
+            peer_urls: member.peer_urls.clone(),
+            client_urls: member.client_urls.clone(),
+            role: member.role,
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! What only earlier releases need: their file formats, and their functions and paths in the library.
+//!
+//! A function here is a thin front of the engine, and never a copy of it. New work does not call these.
+
+pub(crate) mod format1;
+mod host_check;
+pub(crate) mod paths;

@@ -1,0 +1,34 @@
+//! The recordings, plans and journals of the first release, which have `formatVersion` 1.
+//!
+//! They are converted when a file is read. No module below this one knows the format.
+//!
+//! | file | becomes |
+//! |---|---|
+//! | a recording | an observation |
+//! | a plan that is shown | a report of what it says: it may have steps that no longer exist |
+//! | a plan that is applied | today's plan for the same file and cluster, if that has the same steps |
+//! | a journal | lines of text, and its plan |
+
+mod journal;
+mod plan;
+mod recording;
+mod replan;
+mod report;
+
+use serde::Deserialize;
+
+use crate::base::json;
+
+pub(crate) use journal::journal_line;
+pub(crate) use plan::SavedPlan;
+pub(crate) use recording::observation;
+
+/// Whether a text is a plan or a recording of this format.
+pub(crate) fn is_format_of(text: &str) -> bool {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Header {
+        format_version: String,
+    }
+    json::read::<Header>(text).is_ok_and(|it| it.format_version.split('.').next() == Some("1"))
+}

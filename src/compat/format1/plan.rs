@@ -1,0 +1,348 @@
+//! A plan of format 1: its fields, and the check that nobody has edited it.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use serde::Deserialize;
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+
+use crate::base::amount::Size;
+use crate::base::finding::{Finding, Location, Severity};
+use crate::base::json;
+use crate::base::text::Text;
+use crate::base::url::Urls;
+use crate::base::version::Version;
+use crate::cluster::member::{ClusterId, MemberId, Name, Role};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+use crate::compat::format1::recording::{Disturbance, add_disturbances};
+use crate::plan::{Performer, Source, Summary};
+use crate::topology::Cluster;
+
+pub(super) const HELP: &str = "make the plan again: `etcdplan plan -o PLAN`";
+
+/// A plan of format 1.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct SavedPlan {
+    /// The whole document.
+    #[serde(skip)]
+    pub(super) json: Value,
+    #[serde(rename = "planID")]
+    pub(super) plan_id: String,
+    pub(super) created_at: String,
+    pub(super) source: Source,
+    pub(super) topology: Value,
+    pub(super) cluster: Cluster,
+    base: Base,
+    #[serde(default)]
+    pub(super) requests: Requests,
+    overrides: Vec<Override>,
+    pub(super) applyable: bool,
+    pub(super) summary: Summary,
+    pub(super) changes: Vec<Change>,
+    pub(super) steps: Vec<Step>,
+    #[serde(default)]
+    pub(super) zones: Vec<Zone>,
+    pub(super) clients: Clients,
+    refusals: Vec<Notice>,
+    diagnostics: Vec<Notice>,
+    pub(super) recovery: Option<Recovery>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Base {
+    members: Vec<BaseMember>,
+    version: Option<Version>,
+    db_size: Option<Size>,
+    disturbances: Vec<Disturbance>,
+}
+
+#[derive(Debug, Deserialize)]
+struct BaseMember {
+    leader: bool,
+    #[serde(flatten)]
+    live: LiveMember,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Requests {
+    pub(super) restart: BTreeSet<Name>,
+    pub(super) replace: BTreeSet<Name>,
+}
+
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Override {
+    AllowOutage,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Change {
+    pub(super) member: Name,
+    pub(super) action: String,
+    pub(super) reason: String,
+    pub(super) before: Option<ChangedMember>,
+    pub(super) after: Option<ChangedMember>,
+}
+
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+pub(super) struct ChangedMember {
+    pub(super) name: Option<Name>,
+    #[serde(rename = "peerURLs")]
+    pub(super) peer_urls: Urls,
+    #[serde(rename = "clientURLs")]
+    pub(super) client_urls: Urls,
+    pub(super) role: Role,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Step {
+    pub(super) id: StepId,
+    pub(super) kind: StepKind,
+    pub(super) member: Name,
+    #[serde(rename = "memberID")]
+    pub(super) member_id: Option<MemberId>,
+    pub(super) parameters: Parameters,
+    pub(super) depends_on: Vec<Dependency>,
+    pub(super) reason: Text,
+    pub(super) by: Performer,
+    pub(super) before: Standing,
+    pub(super) lowest: Standing,
+    pub(super) after: Standing,
+}
+
+/// A step's number, written `s1`.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub(super) struct StepId(pub(super) usize);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, strum::IntoStaticStr)]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "camelCase")]
+pub(super) enum StepKind {
+    AddLearner,
+    Start,
+    Promote,
+    MoveLeader,
+    #[serde(rename = "updatePeerURLs")]
+    #[strum(serialize = "updatePeerURLs")]
+    UpdatePeerUrls,
+    MoveData,
+    Stop,
+    Restart,
+    Remove,
+    Wipe,
+    Backup,
+    PutAside,
+    Restore,
+    ForceNew,
+    Relay,
+    EndRelay,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Parameters {
+    #[serde(rename = "peerURLs")]
+    pub(super) peer_urls: Urls,
+    pub(super) to: Option<Successor>,
+    pub(super) version: Option<Version>,
+    /// When the member's process had started, as the plan saw it.
+    started_before: Option<u64>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Successor {
+    pub(super) member: Name,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Dependency {
+    pub(super) step: StepId,
+    pub(super) why: String,
+}
+
+/// How many voters the cluster can lose besides a whole zone: before, during and after the steps.
+#[derive(Debug, Deserialize)]
+pub(super) struct Zone {
+    #[serde(rename = "zone")]
+    pub(super) name: String,
+    pub(super) now: i64,
+    pub(super) steps: Vec<i64>,
+    pub(super) end: i64,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Clients {
+    pub(super) before: Urls,
+    pub(super) after: Urls,
+    pub(super) cut_off_after: Option<StepId>,
+}
+
+/// A refusal or a warning.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Notice {
+    code: Text,
+    message: Text,
+    details: Vec<Text>,
+    #[serde(default)]
+    ways_out: Vec<Text>,
+    #[serde(default)]
+    steps: Vec<StepId>,
+    line: Option<usize>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Recovery {
+    pub(super) way: String,
+    pub(super) reason: String,
+    pub(super) lost: Vec<Name>,
+    pub(super) survivors: Vec<Survivor>,
+    /// What may be missing afterwards.
+    pub(super) missing: Vec<String>,
+    #[serde(rename = "rebirth")]
+    pub(super) new_cluster: Option<NewCluster>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Survivor {
+    pub(super) name: Name,
+    pub(super) last: LogEnd,
+    pub(super) running: bool,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct LogEnd {
+    pub(super) term: u64,
+    pub(super) index: u64,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct NewCluster {
+    pub(super) from: Origin,
+    #[serde(rename = "clusterID")]
+    pub(super) id: ClusterId,
+    /// What is appended to the names of the old data directories.
+    pub(super) aside: String,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Origin {
+    Member(Name),
+    Backup { path: String, sha256: String },
+}
+
+impl SavedPlan {
+    /// Reads a plan, unless it was edited.
+    pub(crate) fn from_json(text: &str) -> Result<Self, Finding> {
+        let json: Value = json::read(text).map_err(unreadable)?;
+        if json.get("plans").is_some() {
+            return Err(unreadable("it holds several plans: `jq '.plans[0]'` prints the first"));
+        }
+        if json.get("planID").is_some_and(|id| *id != digest(&json)) {
+            let message = "the plan was changed after it was made";
+            return Err(Finding::error("E0413", message).help(HELP));
+        }
+        Self::unchecked(text)
+    }
+
+    /// Reads the plan in a journal. A recovery has a second journal in the new cluster, with only the steps
+    /// that were left, but with the id of the whole plan.
+    pub(crate) fn from_journal(text: &str) -> Result<Self, Finding> {
+        let plan = Self::unchecked(text)?;
+        if plan.is_rest_of_recovery() { Ok(plan) } else { Self::from_json(text) }
+    }
+
+    fn unchecked(text: &str) -> Result<Self, Finding> {
+        let plan: Self = serde_json::from_str(text).map_err(unreadable)?;
+        Ok(Self { json: json::read(text).map_err(unreadable)?, ..plan })
+    }
+
+    pub(super) fn is_rest_of_recovery(&self) -> bool {
+        self.steps.first().is_some_and(|step| step.id.0 > 1)
+    }
+
+    /// The cluster that the plan was made for.
+    pub(super) fn observation(&self) -> Observation {
+        let Base { members, version, db_size, disturbances } = &self.base;
+        let member = |BaseMember { live, .. }: &BaseMember| {
+            let mut steps = self.steps.iter().filter(|step| step.member_id == Some(live.id));
+            let started_at = steps.find_map(|step| step.parameters.started_before);
+            LiveMember { started_at, db_size: *db_size, ..live.clone() }
+        };
+        let mut live = Observation {
+            format_version: json::FORMAT_VERSION.to_owned(),
+            observed_at: self.created_at.clone(),
+            cluster_id: self.cluster.id.unwrap_or_default(),
+            version: *version,
+            // The plan has no index, and only later releases record an apply. So that it undoes none of
+            // them, it counts as older than all.
+            raft_index: Some(0),
+            members: members.iter().map(member).collect(),
+            leader: members.iter().find(|member| member.leader).map(|member| member.live.id),
+            ..Observation::default()
+        };
+        add_disturbances(&mut live, disturbances);
+        live
+    }
+
+    pub(super) fn allows_outage(&self) -> bool {
+        self.overrides.contains(&Override::AllowOutage)
+    }
+
+    /// Its refusals, then its warnings.
+    pub(super) fn findings(&self) -> Vec<Finding> {
+        let file = &self.source.file;
+        let refusals = self.refusals.iter().map(|it| it.finding(Severity::Refusal, file));
+        let warnings = self.diagnostics.iter().map(|it| it.finding(Severity::Warning, file));
+        refusals.chain(warnings).collect()
+    }
+}
+
+impl Notice {
+    fn finding(&self, severity: Severity, file: &str) -> Finding {
+        let at = |line| Location { line, ..Location::new(&file.into(), &"".into(), 0..0) };
+        let steps: Vec<_> = self.steps.iter().map(|step| step.0.to_string()).collect();
+        let steps = (!steps.is_empty()).then(|| format!("steps: {}", steps.join(", ")).into());
+        Finding {
+            severity,
+            code: self.code.as_str().to_owned().into(),
+            message: self.message.clone(),
+            details: self.details.iter().cloned().chain(steps).collect(),
+            help: self.ways_out.clone(),
+            at: self.line.map(at).into_iter().collect(),
+        }
+    }
+}
+
+impl TryFrom<String> for StepId {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let number = text.strip_prefix('s').and_then(|digits| digits.parse().ok());
+        number.map(Self).ok_or("expected a step such as `s1`")
+    }
+}
+
+/// The id of a plan: a digest of its compact JSON with sorted keys, without the id and the time.
+fn digest(plan: &Value) -> String {
+    let mut content = plan.clone();
+    if let Some(fields) = content.as_object_mut() {
+        fields.retain(|name, _| name != "planID" && name != "createdAt");
+    }
+    content.sort_all_objects();
+    let start = Sha256::digest(content.to_string()).first_chunk().copied().unwrap_or_default();
+    format!("{:016x}", u64::from_be_bytes(start))
+}
+
+fn unreadable(reason: impl Display) -> Finding {
+    Finding::error("E0411", "cannot read this as a saved plan").detail(reason).help(HELP)
+}

@@ -1,0 +1,216 @@
+//! A recording of format 1. It holds what each witness said, where format 2 holds the verdict.
+
+use serde::Deserialize;
+
+use crate::base::amount::Size;
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::base::text::Text;
+use crate::base::url::{Url, Urls};
+use crate::base::version::Version;
+use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
+use crate::cluster::observation::{self, LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Recording {
+    observed_at: String,
+    #[serde(rename = "clusterID")]
+    cluster_id: ClusterId,
+    members: Vec<Member>,
+    leader: Option<MemberId>,
+    disturbances: Vec<Disturbance>,
+    cluster_version: Option<Version>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Member {
+    id: MemberId,
+    name: Option<Name>,
+    #[serde(rename = "peerURLs")]
+    peer_urls: Urls,
+    #[serde(rename = "clientURLs")]
+    client_urls: Urls,
+    role: Role,
+    condition: Condition,
+    seen_by_leader: Witness,
+    seen_by_peers: Witness,
+    peer_port: Witness,
+}
+
+/// What a member's client URL answered.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Condition {
+    Unstarted,
+    Running(Status),
+    /// It refused our certificate or user.
+    Barred {
+        reason: Text,
+    },
+    Silent {
+        reason: Text,
+    },
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Status {
+    endpoint: Url,
+    version: Version,
+    leader: Option<MemberId>,
+    linearizable: Witness,
+    raft_index: u64,
+    applied_index: u64,
+    db_size: Size,
+    started_at: Option<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Witness {
+    Yes,
+    No,
+    Unknown,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", tag = "kind")]
+pub(super) enum Disturbance {
+    NoSpace { member: AlarmedMember },
+    Corrupt { member: AlarmedMember },
+    DowngradeEnabled,
+    LeaderDisputed,
+    TermMoving,
+    ListsDiffer,
+    NoQuorum,
+}
+
+/// The member that an alarm names. An alarm that names none has the id 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(from = "String")]
+pub(super) struct AlarmedMember(Option<MemberId>);
+
+impl From<String> for AlarmedMember {
+    fn from(id: String) -> Self {
+        Self(id.parse().ok())
+    }
+}
+
+/// Reads a recording.
+pub(crate) fn observation(text: &str) -> Result<Observation, Finding> {
+    let old: Recording = serde_json::from_str(text).map_err(|error| {
+        Finding::error("E0131", "cannot read this as a recorded observation")
+            .detail(error)
+            .help("record the cluster again: `etcdplan observe > live.json`")
+    })?;
+    let leader = old.members.iter().find(|member| Some(member.id) == old.leader);
+    let raft_index = leader.and_then(Member::status).map(|status| status.raft_index);
+    let mut live = Observation {
+        format_version: json::FORMAT_VERSION.to_owned(),
+        observed_at: old.observed_at,
+        cluster_id: old.cluster_id,
+        version: old.cluster_version,
+        members: old.members.iter().map(|member| member.converted(raft_index)).collect(),
+        leader: old.leader,
+        raft_index,
+        ..Observation::default()
+    };
+    add_disturbances(&mut live, &old.disturbances);
+    // It passes the same checks as every other recording.
+    Observation::from_json(&json::write(&live))
+}
+
+/// Adds disturbances with their evidence, and marks the members that are corrupt.
+pub(super) fn add_disturbances(live: &mut Observation, all: &[Disturbance]) {
+    use observation::Disturbance as Today;
+
+    let is_corrupt = |id| all.contains(&Disturbance::Corrupt { member: AlarmedMember(id) });
+    for member in &mut live.members {
+        if is_corrupt(Some(member.id)) && member.health.may_run() {
+            member.health = Health::Corrupt;
+        }
+    }
+    let sound = live.voters().filter(|voter| voter.health != Health::Corrupt).count();
+    let is_minority = Standing { healthy: sound, ..live.standing() }.has_quorum();
+    let corrupt =
+        if is_minority && !is_corrupt(None) { Today::Corrupt } else { Today::Inconsistent };
+    for disturbance in all {
+        let (kind, evidence) = match disturbance {
+            Disturbance::NoSpace { member } => (Today::NoSpace, member.evidence(live)),
+            Disturbance::Corrupt { member } => (corrupt, member.evidence(live)),
+            Disturbance::DowngradeEnabled => (Today::Downgrade, "a downgrade is enabled".into()),
+            Disturbance::LeaderDisputed => (Today::Election, "leaders differ".into()),
+            Disturbance::TermMoving => (Today::Election, "the term is rising".into()),
+            Disturbance::ListsDiffer => (Today::ListsDiffer, "member lists differ".into()),
+            // The health of the members shows it.
+            Disturbance::NoQuorum => continue,
+        };
+        live.disturbances
+            .entry(kind)
+            .and_modify(|known| *known = format!("{}; {evidence}", known.as_str()).into())
+            .or_insert_with(|| evidence.into());
+    }
+}
+
+impl AlarmedMember {
+    fn evidence(self, live: &Observation) -> String {
+        let name = |id| live.member(id).map_or_else(|| id.to_string(), ToString::to_string);
+        format!("the alarm is active for {}", self.0.map_or("an unnamed member".into(), name))
+    }
+}
+
+impl Member {
+    fn converted(&self, leader_index: Option<u64>) -> LiveMember {
+        let status = self.status();
+        let reason = match &self.condition {
+            Condition::Barred { reason } | Condition::Silent { reason } => Some(reason.clone()),
+            Condition::Unstarted | Condition::Running(_) => None,
+        };
+        LiveMember {
+            id: self.id,
+            name: self.name.clone(),
+            peer_urls: self.peer_urls.clone(),
+            client_urls: self.client_urls.clone(),
+            role: self.role,
+            health: self.health(),
+            connected: status.is_none() && self.appears_to_run(),
+            reason,
+            version: status.map(|it| it.version),
+            endpoint: status.map(|it| it.endpoint.clone()),
+            lag: status.zip(leader_index).map(|(it, index)| index.saturating_sub(it.applied_index)),
+            db_size: status.map(|it| it.db_size),
+            quota: None,
+            started_at: status.and_then(|it| it.started_at),
+        }
+    }
+
+    fn status(&self) -> Option<&Status> {
+        match &self.condition {
+            Condition::Running(status) => Some(status),
+            Condition::Unstarted | Condition::Barred { .. } | Condition::Silent { .. } => None,
+        }
+    }
+
+    fn health(&self) -> Health {
+        let is_missed = [self.seen_by_leader, self.seen_by_peers].contains(&Witness::No);
+        match &self.condition {
+            Condition::Unstarted => Health::Unstarted,
+            Condition::Running(status) => match (self.role, status.leader) {
+                (Role::Voter, Some(_)) if status.linearizable == Witness::Yes => Health::Healthy,
+                (Role::Voter, _) => Health::Leaderless,
+                (Role::Learner, Some(_)) if self.seen_by_leader != Witness::No => Health::Healthy,
+                (Role::Learner, _) => Health::Behind,
+            },
+            Condition::Silent { .. } if is_missed && !self.appears_to_run() => Health::Dead,
+            Condition::Silent { .. } | Condition::Barred { .. } => Health::Unknown,
+        }
+    }
+
+    fn appears_to_run(&self) -> bool {
+        matches!(self.condition, Condition::Barred { .. })
+            || [self.seen_by_leader, self.seen_by_peers, self.peer_port].contains(&Witness::Yes)
+    }
+}

@@ -1,0 +1,189 @@
+//! A plan of format 1 is applied by planning again, with the topology and the cluster that it holds.
+//!
+//! The result is an ordinary plan, so a run finds out as usual whether it is stale or partly done.
+
+use serde_json::{Value, json};
+
+use crate::base::finding::{Finding, Severity};
+use crate::base::json;
+use crate::base::url::Urls;
+use crate::cluster::action::{Kind, MemberCall};
+use crate::cluster::member::{MemberId, Name};
+use crate::cluster::observation::Observation;
+use crate::compat::format1::plan::{HELP, SavedPlan, Step, StepKind};
+use crate::plan::diff::Requests;
+use crate::plan::document::Document;
+use crate::plan::{self, Plan, PlanOptions};
+use crate::topology::{TopologyFile, load_values};
+
+impl SavedPlan {
+    /// Today's plan with the same steps. Without one, this plan is stale.
+    pub(crate) fn planned_again(&self) -> Result<Document, Vec<Finding>> {
+        if !self.applyable {
+            let refusals = self.findings().into_iter().filter(|it| it.severity > Severity::Warning);
+            let refused = Finding::refusal("E0415", "this plan was refused when it was made");
+            return Err(refused.details(refusals.map(|it| it.message)).help(HELP).into());
+        }
+        if self.recovery.is_some() {
+            return Err(stale()
+                .detail("a recovery is planned from the members' disks, which it does not describe")
+                .help("look again: `etcdplan recover`")
+                .into());
+        }
+        let TopologyFile { topology, mut warnings, extra_policy } =
+            load_values(&self.source.file, &as_file(&self.topology)).map_err(|it| refused(&it))?;
+        let id = &self.plan_id;
+        let message = format!("plan {id} has format 1, and was planned again with the same steps");
+        warnings.push(Finding::warning("W0410", message));
+        let options = PlanOptions {
+            source: self.source.clone(),
+            warnings,
+            requests: Requests {
+                restart: self.requests.restart.clone(),
+                replace: self.requests.replace.clone(),
+            },
+            allow_outage: self.allows_outage(),
+        };
+        let live = Observation::from_json(&json::write(&self.observation()))?;
+        let today = plan::build(&topology, &live, &options);
+        self.check_same_steps(&today)?;
+        Ok(Document::from(today).with_policy(&extra_policy))
+    }
+
+    fn check_same_steps(&self, today: &Plan) -> Result<(), Finding> {
+        if !today.applyable {
+            return Err(refused(&today.findings));
+        }
+        let saved: Vec<_> = self.steps.iter().map(Effect::saved).collect();
+        let planned: Vec<_> = today.steps.iter().map(Effect::planned).collect();
+        if saved == planned {
+            return Ok(());
+        }
+        Err(stale()
+            .detail(format!("saved: {}", listed(&saved, &today.base)))
+            .detail(format!("now: {}", listed(&planned, &today.base)))
+            .help(HELP))
+    }
+}
+
+/// What is compared of a step. Any healthy voter is as good a next leader as the one that was saved.
+#[derive(PartialEq, Eq)]
+struct Effect<'a> {
+    kind: &'static str,
+    target: Target<'a>,
+    /// The peer URLs that the step gives to etcd.
+    peer_urls: Option<&'a Urls>,
+}
+
+#[derive(PartialEq, Eq)]
+enum Target<'a> {
+    Live(MemberId),
+    New(&'a Name),
+    /// A run chooses the member that a backup is read from.
+    Cluster,
+}
+
+impl<'a> Effect<'a> {
+    fn saved(step: &'a Step) -> Self {
+        let mut effect = Self::new(step.kind.into(), step.member_id, &step.member);
+        match step.kind {
+            StepKind::Backup => effect.target = Target::Cluster,
+            StepKind::AddLearner | StepKind::UpdatePeerUrls => {
+                effect.peer_urls = Some(&step.parameters.peer_urls);
+            }
+            _ => {}
+        }
+        effect
+    }
+
+    fn planned(step: &'a plan::Step) -> Self {
+        let mut effect = Self::new((&step.action.kind).into(), step.member_id, &step.action.member);
+        match &step.action.kind {
+            Kind::Upkeep(_) => effect.target = Target::Cluster,
+            Kind::Member(
+                MemberCall::AddLearner { peer_urls } | MemberCall::UpdatePeerUrls { peer_urls },
+            ) => effect.peer_urls = Some(peer_urls),
+            _ => {}
+        }
+        effect
+    }
+
+    fn new(kind: &'static str, id: Option<MemberId>, name: &'a Name) -> Self {
+        Self { kind, target: id.map_or(Target::New(name), Target::Live), peer_urls: None }
+    }
+}
+
+/// `addLearner infra3, start infra3`
+fn listed(effects: &[Effect<'_>], live: &Observation) -> String {
+    let words = effects.iter().map(|Effect { kind, target, .. }| match target {
+        Target::Live(id) => {
+            format!("{kind} {}", live.member(*id).map_or(id.to_string(), ToString::to_string))
+        }
+        Target::New(name) => format!("{kind} {name}"),
+        Target::Cluster => (*kind).to_owned(),
+    });
+    if effects.is_empty() { "no step".to_owned() } else { words.collect::<Vec<_>>().join(", ") }
+}
+
+/// A plan's topology as the values of a file, which has no `null` and writes the driver differently.
+fn as_file(topology: &Value) -> Value {
+    let driver = if let Some(process) = topology.pointer("/driver/process") {
+        json!({ "kind": "process", "process": process })
+    } else if let Some(Value::Object(exec)) = topology.pointer("/driver/exec") {
+        let mut exec = exec.clone();
+        if let Some(Value::Object(programs)) = exec.remove("actions") {
+            exec.extend(programs);
+        }
+        json!({ "kind": "exec", "exec": exec })
+    } else {
+        json!({ "kind": topology.get("driver") })
+    };
+    let mut file = topology.as_object().cloned().unwrap_or_default();
+    file.insert("apiVersion".to_owned(), "etcdplan/v1".into());
+    file.insert("driver".to_owned(), driver);
+    without_nulls(file.into())
+}
+
+fn without_nulls(value: Value) -> Value {
+    match value {
+        Value::Array(items) => items.into_iter().map(without_nulls).collect(),
+        Value::Object(fields) => {
+            let given = fields.into_iter().filter(|(_, value)| !value.is_null());
+            given.map(|(name, value)| (name, without_nulls(value))).collect()
+        }
+        other => other,
+    }
+}
+
+fn refused(findings: &[Finding]) -> Finding {
+    let refusals = findings.iter().filter(|it| it.severity > Severity::Warning);
+    let reasons = refusals.map(|it| format!("now: {} [{}]", it.message.as_str(), it.code));
+    stale().details(reasons).help(HELP)
+}
+
+fn stale() -> Finding {
+    Finding::refusal(
+        "E0422",
+        "this plan has format 1, and this etcdplan does not find the same steps",
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Observation, SavedPlan};
+    use crate::cluster::observation::LastApply;
+
+    #[test]
+    fn another_apply_makes_the_plan_stale() {
+        let text = std::fs::read_to_string("tests/released/7931256/plans/policy.json").unwrap();
+        let plan = SavedPlan::from_json(&text).unwrap().planned_again().unwrap();
+        let is_stale_after = |id: &str, finished| {
+            let last = LastApply { plan_id: id.into(), by: "ci".into(), raft_index: 9, finished };
+            let now =
+                Observation { raft_index: Some(10), last_apply: Some(last), ..plan.base.clone() };
+            now.apply_since(&plan.base, &plan.plan_id).is_some()
+        };
+        assert!(is_stale_after("another", true));
+        assert!(!is_stale_after(&plan.plan_id, false));
+    }
+}

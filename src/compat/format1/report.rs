@@ -1,0 +1,229 @@
+//! The report of a plan of format 1. Every step, number and finding is the one that was saved.
+
+use serde_json::Value;
+
+use crate::base::json;
+use crate::base::text::Text;
+use crate::base::url::Urls;
+use crate::cluster::member::Health;
+use crate::compat::format1::plan::{
+    Change, ChangedMember, NewCluster, Origin, SavedPlan, Step, StepKind, Survivor,
+};
+use crate::plan::{Dependency, Performer};
+use crate::report::{
+    Column, Depth, GraphStep, PlanView, Report, Row, Section, Sign, code, headline, outlook,
+};
+
+impl From<&SavedPlan> for PlanView {
+    fn from(plan: &SavedPlan) -> Self {
+        Self {
+            cluster: plan.cluster.name.clone(),
+            json: json::write(&plan.json),
+            json_line: plan.json.to_string(),
+            report: plan.report(),
+            steps: plan.graph(),
+            summary: plan.summary,
+        }
+    }
+}
+
+impl SavedPlan {
+    fn report(&self) -> Report {
+        let facts = [
+            ("cluster", (&self.cluster.name).into()),
+            ("id", self.cluster.id.map_or("unknown".into(), Text::from)),
+            ("plan", (&self.plan_id).into()),
+            ("file", (&self.source.file).into()),
+            ("seen", (&self.created_at).into()),
+        ];
+        let sections = [
+            self.members(),
+            self.survivors(),
+            self.changes(),
+            self.steps(),
+            self.zones(),
+            self.endpoints(),
+        ];
+        Report {
+            subject: code(&self.cluster.name).into(),
+            facts: facts.into(),
+            headline: headline(self.summary, self.applyable),
+            notes: self.notes().into_iter().map(Text::from).collect(),
+            findings: self.findings(),
+            sections: sections.into_iter().filter(|section| !section.rows.is_empty()).collect(),
+        }
+    }
+
+    fn graph(&self) -> Vec<GraphStep> {
+        let steps = self.steps.iter().map(|step| {
+            let earlier = step.depends_on.iter();
+            let earlier =
+                earlier.map(|it| Dependency { step: it.step.0, reason: it.why.clone().into() });
+            GraphStep { id: step.id.0, title: step.title(), depends_on: earlier.collect() }
+        });
+        steps.collect()
+    }
+
+    fn members(&self) -> Section {
+        let mut live = self.observation();
+        live.members.sort_by_cached_key(ToString::to_string);
+        let rows = live.members.iter().map(|it| {
+            let role = if live.leads(it) { "leader".to_owned() } else { it.role.to_string() };
+            let state = match it.health {
+                Health::Healthy => role,
+                // In format 1, this includes members that answer but have no leader.
+                Health::Unknown => format!("{role}, not healthy"),
+                health => format!("{role}, {health}"),
+            };
+            Row::new(Sign::Same, [code(it), code(&it.peer_urls), state])
+        });
+        section("Members", ["member", "peer URL", "state"].map(Column::Text), rows)
+    }
+
+    fn survivors(&self) -> Section {
+        let survivors = self.recovery.iter().flat_map(|recovery| &recovery.survivors);
+        let rows = survivors.map(|Survivor { name, last, running }| {
+            let process = if *running { "running" } else { "stopped" }.to_owned();
+            let [term, index] = [last.term, last.index]
+                .map(|number| if number == 0 { "unknown".to_owned() } else { number.to_string() });
+            Row::new(Sign::Same, [code(name), process, term, index])
+        });
+        let [member, process] = ["member", "process"].map(Column::Text);
+        let columns = [member, process, Column::Number("term"), Column::Number("index")];
+        section("Surviving data", columns, rows)
+    }
+
+    fn changes(&self) -> Section {
+        let mut rows = Vec::new();
+        for Change { member, action, reason, before, after } in &self.changes {
+            rows.push(Row::new(Sign::Same, [format!("{action} {}: {reason}", code(member))]));
+            if before != after {
+                rows.extend(before.iter().map(|it| it.row(Sign::Remove)));
+                rows.extend(after.iter().map(|it| it.row(Sign::Add)));
+            }
+        }
+        section("Changes", [Column::Text("")], rows)
+    }
+
+    fn steps(&self) -> Section {
+        let moment = |when: &str| Row::new(Sign::Same, ["", when]);
+        let now = self.steps.first().map(|first| moment("now").at(first.before));
+        let last = self.steps.last().filter(|last| last.after != last.lowest);
+        let afterwards = last.map(|last| moment("afterwards").at(last.after));
+        let rows = now.into_iter().chain(self.steps.iter().map(Step::row)).chain(afterwards);
+        section("Steps", [Column::Number(""), Column::Text("step")], rows)
+    }
+
+    fn zones(&self) -> Section {
+        let rows = self.zones.iter().map(|zone| {
+            let worst = zone.steps.iter().copied().fold(zone.now.min(zone.end), i64::min);
+            let [now, worst, end] = [zone.now, worst, zone.end]
+                .map(|voters| if voters < 0 { "no quorum".to_owned() } else { voters.to_string() });
+            Row::new(Sign::Same, [code(&zone.name), now, worst, end])
+        });
+        let [now, worst, end] = ["can lose now", "at worst", "afterwards"].map(Column::Number);
+        section("If a zone is lost", [Column::Text("without zone"), now, worst, end], rows)
+    }
+
+    fn endpoints(&self) -> Section {
+        let only_in = |urls: &Urls, others: &Urls, sign| -> Vec<Row> {
+            let urls = urls.iter().filter(|url| !self.steps.is_empty() && !others.contains(url));
+            urls.map(|url| Row::new(sign, [code(url)])).collect()
+        };
+        let (before, after) = (&self.clients.before, &self.clients.after);
+        let rows = [only_in(before, after, Sign::Remove), only_in(after, before, Sign::Add)];
+        section("Client endpoints", [Column::Text("")], rows.concat())
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::from_iter((!self.steps.is_empty()).then(|| outlook(self.summary)));
+        if let Some(recovery) = &self.recovery {
+            notes.push(format!("Recovery by {}: {}.", code(&recovery.way), recovery.reason));
+            notes.extend(recovery.lost.iter().map(|name| format!("{} is lost.", code(name))));
+            notes.extend(recovery.missing.iter().map(|what| format!("May be missing: {what}.")));
+            notes.extend(recovery.new_cluster.iter().map(NewCluster::note));
+        }
+        if let Some(step) = self.clients.cut_off_after {
+            notes.push(format!("After step {}, no old client endpoint is left.", step.0));
+        }
+        if self.is_rest_of_recovery() {
+            notes.push(
+                "These are the last steps of a recovery, so the plan's id cannot be checked."
+                    .to_owned(),
+            );
+        }
+        if self.allows_outage() {
+            notes.push("It was made with `--allow-outage`.".to_owned());
+        }
+        if self.topology.pointer("/policy/onFailedJoin").and_then(Value::as_str) == Some("remove") {
+            notes.push("A learner that does not join in time is removed again.".to_owned());
+        }
+        notes.push("This plan has format 1. Its codes are those of the first release.".to_owned());
+        notes
+    }
+}
+
+impl Step {
+    fn row(&self) -> Row {
+        let sign = match self.kind {
+            StepKind::AddLearner => Sign::Add,
+            StepKind::Promote | StepKind::UpdatePeerUrls => Sign::Change,
+            StepKind::Remove => Sign::Remove,
+            _ => Sign::Same,
+        };
+        let order =
+            self.depends_on.iter().map(|it| format!("after step {}: {}", it.step.0, it.why));
+        let reasons = [self.reason.clone()].into_iter().chain(order.map(Text::from)).collect();
+        Row { reasons, ..Row::new(sign, [self.id.0.into(), self.title()]).at(self.lowest) }
+    }
+
+    fn title(&self) -> Text {
+        let member = code(&self.member);
+        let what = match self.kind {
+            StepKind::AddLearner => format!("add {member} as a learner"),
+            StepKind::Promote => format!("promote {member} when it is in sync"),
+            StepKind::MoveLeader => format!("move leadership from {member}"),
+            StepKind::UpdatePeerUrls => format!("set the peer URLs of {member}"),
+            StepKind::MoveData => format!("copy the data of {member}"),
+            StepKind::Wipe => format!("delete the data of {member}"),
+            StepKind::Backup => format!("save a backup from {member}"),
+            StepKind::PutAside => format!("rename the data directory of {member}"),
+            StepKind::ForceNew => format!("make {member} the only member"),
+            StepKind::Relay => format!("relay the old address of {member}"),
+            StepKind::EndRelay => format!("end the relay to {member}"),
+            verb => format!("{} {member}", <&str>::from(verb)),
+        };
+        let to = self.parameters.to.as_ref().map(|to| format!(" to {}", code(&to.member)));
+        let version = self.parameters.version.filter(|_| self.kind == StepKind::Restart);
+        let version = version.map(|version| format!(" with etcd {version}"));
+        let by_hand = (self.by == Performer::Hand).then(|| " (by hand)".to_owned());
+        [Some(what), to, version, by_hand].into_iter().flatten().collect::<String>().into()
+    }
+}
+
+impl ChangedMember {
+    fn row(&self, sign: Sign) -> Row {
+        let name = self.name.as_ref().map_or("(not started)".to_owned(), code);
+        let [peers, clients] = [&self.peer_urls, &self.client_urls].map(code);
+        Row::new(sign, [format!("{name}  {}  {peers}  {clients}", self.role)])
+    }
+}
+
+impl NewCluster {
+    fn note(&self) -> String {
+        let from = match &self.from {
+            Origin::Member(name) => format!("the data of {}", code(name)),
+            Origin::Backup { path, sha256 } => format!("{} (SHA-256 {sha256})", code(path)),
+        };
+        let (id, aside) = (self.id, code(&self.aside));
+        format!("Cluster {id} starts from {from}. Renamed data directories end in {aside}.")
+    }
+}
+
+fn section(
+    title: &'static str,
+    columns: impl Into<Vec<Column>>,
+    rows: impl IntoIterator<Item = Row>,
+) -> Section {
+    Section { title, depth: Depth::Normal, columns: columns.into(), rows: Vec::from_iter(rows) }
+}

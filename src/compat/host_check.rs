@@ -1,0 +1,60 @@
+//! `machines::preflight`: judges the results of a host check that the caller has run.
+
+pub(super) mod facts;
+
+use std::collections::BTreeMap;
+
+use crate::base::finding::Finding;
+use crate::cluster::action::{HostTask, Kind};
+use crate::cluster::member::MemberId;
+use crate::compat::host_check::facts::{Check, Facts};
+use crate::config::{Key, Values};
+use crate::evidence::hosts::HostFacts;
+use crate::plan::job::Job;
+use crate::plan::preflight::checks::Start;
+use crate::plan::{Plan, Step};
+
+/// What was found on the hosts of the members.
+pub type Peers = BTreeMap<MemberId, Facts>;
+
+/// All findings about a host on which a job will start etcd, from the results of a check of one's own.
+pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Finding> {
+    let host = &job.place().host;
+    let makes_room = |step: &Step| {
+        let kind = &step.action.kind;
+        matches!(kind, Kind::Host(HostTask::Stop { at } | HostTask::Wipe { at } | HostTask::PutAside { at, .. }) if at.host == *host)
+    };
+    let is_cleared = plan.steps.iter().take(job.step).any(makes_room);
+    let obstacles = facts.problems.iter().filter(|problem| match problem.check {
+        Check::Room => !is_cleared,
+        Check::Settings => false,
+        Check::Other => true,
+    });
+    let mut findings: Vec<_> = obstacles.map(|problem| problem.finding.clone()).collect();
+    let settings = facts.settings.iter().chain(&facts.new_settings);
+    let values: Values =
+        settings.map(|(name, value)| (Key::from_variable(name), value.clone())).collect();
+    let start = Start {
+        topology: &plan.topology,
+        members: &plan.base.members,
+        job,
+        facts: &HostFacts { readiness: facts.readiness.clone(), ..HostFacts::default() },
+        values: &values,
+        changes: &[],
+        peers: &peers.values().map(|peer| &peer.readiness).collect::<Vec<_>>(),
+    };
+    findings.extend(start.check_readiness());
+    findings.extend(changed_settings(host, facts));
+    findings
+}
+
+fn changed_settings(host: &str, facts: &Facts) -> Option<Finding> {
+    let refused = facts.problems.iter().find(|problem| problem.check == Check::Settings);
+    let change = || Finding::warning("W0511", format!("the settings of etcd on `{host}` change"));
+    let lines = facts.new_settings.iter().flat_map(|(name, new)| {
+        let old = facts.settings.get(name).map(|old| format!("- {name}={old}"));
+        old.into_iter().chain([format!("+ {name}={new}")])
+    });
+    let finding = refused.map_or_else(change, |problem| problem.finding.clone()).details(lines);
+    (!facts.new_settings.is_empty()).then_some(finding)
+}

@@ -1,0 +1,78 @@
+//! The results of a host check in the form of lines, for [`judge`](super::preflight::judge).
+
+use std::collections::BTreeMap;
+
+use crate::base::finding::Finding;
+use crate::evidence::hosts::{Certificate, FileState, Reach, Readiness};
+
+/// The results of a read-only check of one host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Facts {
+    /// What keeps etcd from starting there.
+    pub(crate) problems: Vec<Problem>,
+    /// The settings that etcd has there, without secrets.
+    pub(crate) settings: BTreeMap<String, String>,
+    /// The settings that will be written.
+    pub(crate) new_settings: BTreeMap<String, String>,
+    pub(crate) readiness: Readiness,
+}
+
+/// What a check on the host has refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Problem {
+    pub check: Check,
+    pub finding: Finding,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Check {
+    /// The data directory and the ports, which an earlier step may free.
+    Room,
+    /// Settings are lacking, and may not be written.
+    Settings,
+    Other,
+}
+
+impl Facts {
+    /// Parses lines of the form `name value`, of which the last is `end`. `None`: the output is incomplete.
+    pub fn parse(host: &str, output: &str) -> Option<Self> {
+        let mut facts = Self::default();
+        let lines = output.strip_suffix("end\n")?.lines();
+        for (name, value) in lines.map(|line| line.split_once(' ').unwrap_or((line, ""))) {
+            let (first, rest) = value.split_once(' ').unwrap_or((value, ""));
+            let setting = || value.split_once('=').map(|(name, value)| (name.into(), value.into()));
+            let readiness = &mut facts.readiness;
+            match name {
+                "problem" => facts.problems.push(Problem::new(host, first, rest)),
+                "help" => facts.problems.last_mut()?.finding.help.push(value.into()),
+                "setting" => facts.settings.extend(setting()),
+                "new" => facts.new_settings.extend(setting()),
+                "version" => readiness.version = value.parse().ok(),
+                "used" => readiness.used_kib = value.parse().ok()?,
+                "free" => readiness.free_kib = Some(value.parse().ok()?),
+                "time" => readiness.time = value.parse().ok()?,
+                "reach" => {
+                    drop(readiness.reach.insert(first.to_owned(), rest.parse::<Reach>().ok()?));
+                }
+                "certificate" => {
+                    let found = Certificate::parse(rest).map(FileState::Certificate);
+                    readiness.files.extend(found.map(|file| (first.to_owned(), file)));
+                }
+                _ => {}
+            }
+        }
+        Some(facts)
+    }
+}
+
+impl Problem {
+    fn new(host: &str, check: &str, words: &str) -> Self {
+        let code = if check == "is_not_forced" { "E0515" } else { "E0512" };
+        let check = match check {
+            "may_start" | "ports_are_free" => Check::Room,
+            "may_write" => Check::Settings,
+            _ => Check::Other,
+        };
+        Self { check, finding: Finding::refusal(code, format!("`{host}`: {words}")) }
+    }
+}

@@ -1,0 +1,63 @@
+//! The modules of earlier releases whose items live elsewhere now. `lib.rs` and the folders export them.
+
+/// Writes a topology file for an existing cluster.
+pub mod adopt {
+    pub use crate::report::adopt::adopt;
+}
+
+/// Reads data directories and backups.
+pub mod data {
+    pub use crate::cluster::aside::aside;
+    pub use crate::storage::{inspect, read_backup, salvage};
+}
+
+/// What happens to each member.
+pub mod diff {
+    pub use crate::plan::diff::{Change, ChangeKind, Requests, between, pair};
+}
+
+/// The results of a host check.
+pub mod facts {
+    pub use crate::compat::host_check::facts::Facts;
+}
+
+/// The dependencies between steps.
+pub mod graph {
+    pub use crate::plan::order::graph::{Graph, Order, explain, required};
+}
+
+/// The work on a host for one step.
+pub mod job {
+    pub use crate::plan::job::Job;
+}
+
+/// The journal of a run.
+pub mod journal {
+    pub use crate::apply::journal::{Fact, Journal, JournalEntry, folder};
+}
+
+/// What a run knows about its cluster.
+pub mod known {
+    pub use crate::plan::progress::Known;
+}
+
+/// Judges the results of a host check.
+pub mod preflight {
+    pub use crate::compat::host_check::{Peers, judge};
+}
+
+/// The steps of each change.
+pub mod recipe {
+    pub use crate::plan::order::recipe::{Sequence, sequences};
+}
+
+/// Recovery from a lost quorum.
+pub mod recovery {
+    pub use crate::plan::progress::stale::disks::check_disks;
+    pub use crate::plan::recovery::recover;
+}
+
+/// A local cluster to practise on.
+pub mod sandbox {
+    pub use crate::apply::sandbox::{Sandbox, down, up};
+}

@@ -1,0 +1,164 @@
+//! etcd's settings on a host: what it gets, from where, and how one of them is changed there.
+//!
+//! Everything here is a pure function of [`Files`], which the probe has fetched. [`Service`] reads a systemd
+//! unit, and [`Pod`] a static pod's manifest. An edit replaces byte ranges, and is read again before it counts.
+
+mod config_file;
+mod disk;
+mod files;
+mod flags;
+mod key;
+mod kind;
+mod place;
+mod pod;
+mod program;
+mod removed_flags;
+mod systemd;
+mod text;
+
+#[cfg(test)]
+mod fixture;
+#[cfg(test)]
+mod laws;
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+pub(crate) use files::{File, FileEdit, Files};
+pub(crate) use flags::of_process;
+pub(crate) use key::Key;
+pub(crate) use place::{Place, Syntax};
+pub(crate) use pod::Pod;
+pub(crate) use pod::mount::Mount;
+pub(crate) use removed_flags::Removed;
+pub(crate) use systemd::service::{Manager, Service};
+
+/// The most changes that one write may take. Each removes at most one of a setting's definitions.
+const MOST_STEPS: usize = 16;
+
+/// Settings without their origin. An empty value is no setting, as for etcd.
+pub(crate) type Values = BTreeMap<Key, String>;
+
+/// The settings that etcd gets at its next start.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Stored {
+    /// Each setting that takes effect. One with an empty value only tells where a value must be written.
+    pub settings: BTreeMap<Key, Setting>,
+    /// Where a further setting of etcd can be written. The first place is the usual one on this host.
+    pub for_flags: Vec<Place>,
+    /// Where a further variable without a flag is written, such as `GOGC`.
+    pub for_variables: Place,
+}
+
+/// A setting as it is stored.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Setting {
+    /// The value, as the process gets it.
+    pub value: String,
+    /// The file that has it.
+    pub file: String,
+    /// Where another value is written. For a file of a package, that is another file.
+    pub place: Place,
+}
+
+/// One setting to write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Write {
+    pub key: Key,
+    /// `None` removes the setting.
+    pub value: Option<String>,
+    pub place: Place,
+}
+
+/// Why settings cannot be read or written. It never quotes a value.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct NotUnderstood {
+    /// The file.
+    pub file: String,
+    /// What it has: "`/opt/run-etcd` is a wrapper script".
+    pub why: String,
+}
+
+impl Stored {
+    pub(crate) fn get(&self, key: &Key) -> Option<&str> {
+        self.settings.get(key).map(|setting| setting.value.as_str()).filter(|it| !it.is_empty())
+    }
+
+    pub(crate) fn values(&self) -> Values {
+        let set = self.settings.iter().filter(|(_, setting)| !setting.value.is_empty());
+        set.map(|(key, setting)| (key.clone(), setting.value.clone())).collect()
+    }
+
+    /// Where a setting is written. A new one has the syntax `like`, if this host allows that.
+    pub(crate) fn place_of(&self, key: &Key, like: Option<&Syntax>) -> &Place {
+        if let Some(setting) = self.settings.get(key) {
+            return &setting.place;
+        }
+        let alike = self.for_flags.iter().find(|place| Some(&place.syntax) == like);
+        key.flag().and(alike.or(self.for_flags.first())).unwrap_or(&self.for_variables)
+    }
+
+    /// The first setting in which `edited` is not this plus the writes.
+    fn unexpected_in(&self, edited: &Self, writes: &[Write], ignored: &[String]) -> Option<Key> {
+        let is_expected = |key: &Key| match writes.iter().rfind(|write| write.key == *key) {
+            Some(write) => key.is_same(write.value.as_deref(), edited.get(key)),
+            None => self.get(key) == edited.get(key) || ignored.iter().any(|it| it == key.as_str()),
+        };
+        let written = writes.iter().map(|write| &write.key);
+        let mut keys = written.chain(self.settings.keys()).chain(edited.settings.keys());
+        keys.find(|key| !is_expected(key)).cloned()
+    }
+
+    /// Checks the settings that were read again after an edit. The variables `ignored` may change.
+    fn verify(
+        &self,
+        edited: &Self,
+        writes: &[Write],
+        ignored: &[String],
+    ) -> Result<(), NotUnderstood> {
+        let Some(key) = self.unexpected_in(edited, writes, ignored) else { return Ok(()) };
+        if let Some(write) = writes.iter().rfind(|write| write.key == key) {
+            return Err(write.without_effect());
+        }
+        let why = format!("the edit would also change `{key}`");
+        Err(NotUnderstood::new(&self.place_of(&key, None).file, why))
+    }
+}
+
+impl Write {
+    /// The new value. An empty one removes the setting too.
+    fn wanted(&self) -> Option<&str> {
+        self.value.as_deref().filter(|value| !value.is_empty())
+    }
+
+    /// A value that means the same is still written, but need not be read back letter by letter.
+    fn is_done(&self, stored: &Stored, steps: usize) -> bool {
+        let value = stored.get(&self.key);
+        value == self.wanted() || steps > 0 && self.key.is_same(value, self.wanted())
+    }
+
+    fn without_effect(&self) -> NotUnderstood {
+        let why = format!("`{}` cannot be changed there so that etcd gets the new value", self.key);
+        NotUnderstood::new(&self.place.file, why)
+    }
+}
+
+impl NotUnderstood {
+    fn new(file: &str, why: impl Into<String>) -> Self {
+        Self { file: file.to_owned(), why: why.into() }
+    }
+}
+
+/// Fails if an edit has added a reason for which etcd cannot start.
+fn verify_faults(before: &[NotUnderstood], after: &[NotUnderstood]) -> Result<(), NotUnderstood> {
+    // An argument's number may change, and its file may become a drop-in.
+    let gist = |fault: &NotUnderstood| fault.why.replace(|c: char| c.is_ascii_digit(), "");
+    match after.iter().find(|fault| !before.iter().any(|old| gist(old) == gist(fault))) {
+        Some(new) => Err(NotUnderstood::new(&new.file, format!("after the edit, {}", new.why))),
+        None => Ok(()),
+    }
+}

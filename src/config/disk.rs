@@ -1,0 +1,106 @@
+//! The files of a host as they will be after some edits.
+
+use std::collections::BTreeMap;
+
+use crate::config::{File, FileEdit, Files, NotUnderstood};
+
+pub(super) struct Disk<'a> {
+    files: &'a Files,
+    /// The edited files by their real path, so that a link shows the edit too.
+    edited: BTreeMap<String, FileEdit>,
+    /// The edited files that did not exist.
+    created: Vec<String>,
+}
+
+impl<'a> Disk<'a> {
+    pub(super) fn new(files: &'a Files) -> Self {
+        Self { files, edited: BTreeMap::new(), created: Vec::new() }
+    }
+
+    pub(super) fn get(&self, path: &str) -> Option<File> {
+        self.matching(&Files::literal(path)).into_iter().next()
+    }
+
+    pub(super) fn matching(&self, pattern: &str) -> Vec<File> {
+        let mut files = self.files.matching(pattern).to_vec();
+        for path in self.created.iter().filter(|path| matches(pattern, path)) {
+            let (path, real_path) = (path.clone(), path.clone());
+            files.push(File { path, real_path, text: None, modified: 0 });
+        }
+        for file in &mut files {
+            if let Some(edit) = self.edited.get(&file.real_path) {
+                file.text = Some(edit.text.clone());
+            }
+        }
+        files.sort_by(|one, other| one.path.cmp(&other.path));
+        files
+    }
+
+    /// `old` is the file that was read at this path, if there is one.
+    pub(super) fn write(
+        &mut self,
+        edit: FileEdit,
+        old: Option<&File>,
+    ) -> Result<(), NotUnderstood> {
+        let real_path = old.map_or(&edit.path, |old| &old.real_path).clone();
+        if !may_edit(&real_path) {
+            let why = "it belongs to a package or is generated, and no other file overrides it";
+            return Err(NotUnderstood::new(&edit.path, why));
+        }
+        if old.is_none() && !self.created.contains(&edit.path) {
+            self.created.push(edit.path.clone());
+        }
+        self.edited.insert(real_path, edit);
+        Ok(())
+    }
+
+    pub(super) fn into_edits(self) -> Vec<FileEdit> {
+        self.edited.into_values().collect()
+    }
+}
+
+impl File {
+    pub(super) fn readable(&self) -> Result<&str, NotUnderstood> {
+        let why = "it is not text, is very large, or holds a private key";
+        self.text.as_deref().ok_or_else(|| NotUnderstood::new(&self.path, why))
+    }
+}
+
+/// Whether an edit would last. An upgrade replaces the files of a package, and a boot those of `/run`.
+pub(super) fn may_edit(real_path: &str) -> bool {
+    real_path.starts_with("/usr/local/")
+        || !["/usr/", "/lib/", "/run/", "/dev/", "/nix/"].iter().any(|it| real_path.starts_with(it))
+}
+
+/// A path as a process in `directory` understands it.
+pub(super) fn absolute(directory: &str, path: &str) -> String {
+    if path.starts_with('/') {
+        return path.to_owned();
+    }
+    format!("{}/{}", directory.trim_end_matches('/'), path.trim_start_matches("./"))
+}
+
+pub(super) fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or_default()
+}
+
+/// Whether a pattern of the shell matches a path. Classes in brackets match nothing.
+pub(super) fn matches(pattern: &str, path: &str) -> bool {
+    let (mut pattern_rest, mut path_rest) = (pattern.chars(), path.chars());
+    match (pattern_rest.next(), path_rest.next()) {
+        (None, next) => next.is_none(),
+        (Some('*'), next) => {
+            matches(pattern_rest.as_str(), path)
+                || next.is_some_and(|c| c != '/' && matches(pattern, path_rest.as_str()))
+        }
+        (Some(wanted), Some(c)) => {
+            let is_same = match wanted {
+                '\\' => pattern_rest.next() == Some(c),
+                '?' => c != '/',
+                _ => wanted == c,
+            };
+            is_same && matches(pattern_rest.as_str(), path_rest.as_str())
+        }
+        (Some(_), None) => false,
+    }
+}

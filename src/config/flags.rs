@@ -1,0 +1,138 @@
+//! etcd's command line, by the rules of Go's `flag` package, and how it ranks against variables.
+
+use std::collections::BTreeMap;
+
+use crate::config::kind::Kind;
+use crate::config::{Key, Values};
+
+/// The arguments after the program.
+pub(super) struct Flags {
+    /// In their order. The last one of a key wins.
+    pub all: Vec<Flag>,
+    /// Why etcd refuses these arguments.
+    pub faults: Vec<String>,
+}
+
+pub(super) struct Flag {
+    pub key: Key,
+    pub value: String,
+    /// The argument that has its name.
+    pub index: usize,
+    pub form: Form,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    /// `--name=m1`.
+    Joined,
+    /// `--name m1`.
+    Separate,
+    /// `--auto-tls`.
+    Bare,
+}
+
+impl Flags {
+    pub(super) fn parse(arguments: &[String]) -> Self {
+        let mut flags = Self { all: Vec::new(), faults: Vec::new() };
+        let mut rest = arguments.iter().enumerate().peekable();
+        while let Some((index, argument)) = rest.next() {
+            if argument == "--" && rest.peek().is_none() {
+                break;
+            }
+            let flag = argument.strip_prefix("--").or(argument.strip_prefix('-')).unwrap_or("");
+            let (name, joined) = flag.split_once('=').map_or((flag, None), |(n, v)| (n, Some(v)));
+            // etcd stops here. The flags after it still tell what was meant.
+            if !is_flag_name(name) {
+                flags.faults.push(format!("argument {} of etcd is not a flag", index + 1));
+                continue;
+            }
+            let kind = Kind::of_flag(name);
+            // A flag of a later release is taken as a boolean if no value follows it.
+            let is_value = |(_, next): &(usize, &String)| match kind {
+                Some(kind) => kind != Kind::Boolean,
+                None => !next.starts_with('-'),
+            };
+            let (value, form) = if let Some(value) = joined {
+                (value, Form::Joined)
+            } else if let Some((_, value)) = rest.next_if(is_value) {
+                (value.as_str(), Form::Separate)
+            } else if kind.is_none_or(|kind| kind == Kind::Boolean) {
+                ("true", Form::Bare)
+            } else {
+                ("", Form::Bare)
+            };
+            if value.is_empty() && (form == Form::Bare || kind.is_some_and(Kind::needs_value)) {
+                flags.faults.push(format!("the flag `--{name}` has no value"));
+            }
+            flags.all.push(Flag { key: Key::from_flag(name), value: value.into(), index, form });
+        }
+        flags
+    }
+
+    pub(super) fn last(&self, key: &Key) -> Option<&Flag> {
+        self.all.iter().rfind(|flag| flag.key == *key)
+    }
+
+    /// The configuration file, which makes etcd ignore all other flags and their variables.
+    pub(super) fn config_file(&self, variable: Option<String>) -> Option<String> {
+        let flag = self.last(&Key::CONFIG_FILE).map(|flag| flag.value.clone());
+        flag.into_iter().chain(variable).find(|path| !path.is_empty())
+    }
+
+    /// One fault for each flag whose variable is set too, even to nothing. That is fatal since etcd 3.4.
+    pub(super) fn conflicts(&self, is_set: impl Fn(&Key) -> bool) -> BTreeMap<Key, String> {
+        let conflict = |flag: &Flag| {
+            let (key, name) = (flag.key.clone(), flag.key.flag()?);
+            let why = format!("`{key}` is set beside the flag `--{name}`, which etcd refuses");
+            is_set(&key).then_some((key, why))
+        };
+        self.all.iter().filter_map(conflict).collect()
+    }
+
+    /// The arguments for a further flag, in the form of the last one that has a value.
+    pub(super) fn arguments_for(&self, flag: &str, value: &str) -> Vec<String> {
+        let may_be_separate = |kind: Option<Kind>| kind.is_some_and(|kind| kind != Kind::Boolean);
+        let last = self.all.iter().rfind(|flag| may_be_separate(flag.key.kind()));
+        if last.is_some_and(|it| it.form == Form::Separate) && may_be_separate(Kind::of_flag(flag))
+        {
+            return vec![format!("--{flag}"), value.to_owned()];
+        }
+        vec![format!("--{flag}={value}")]
+    }
+}
+
+impl Flag {
+    /// The argument that has its value.
+    pub(super) fn last_index(&self) -> usize {
+        self.index + usize::from(self.form == Form::Separate)
+    }
+}
+
+/// The settings of a process, from its command line (with the program) and its environment. They are `ETCD_*`
+/// only, and every other variable for which `is_wanted` holds. A configuration file is not read.
+pub(crate) fn of_process(
+    arguments: &[String],
+    environment: &BTreeMap<String, String>,
+    is_wanted: impl Fn(&Key) -> bool,
+) -> Values {
+    let flags = Flags::parse(arguments.get(1..).unwrap_or_default());
+    let config_file = flags.config_file(environment.get(Key::CONFIG_FILE.as_str()).cloned());
+    let mut values: Values =
+        environment.iter().map(|(name, value)| (Key::from_variable(name), value.clone())).collect();
+    values.retain(|key, _| key.as_str().starts_with("ETCD_") || is_wanted(key));
+    values.extend(flags.all.into_iter().map(|flag| (flag.key, flag.value)));
+    if let Some(path) = config_file {
+        values.retain(|key, _| key.flag().is_none());
+        values.insert(Key::CONFIG_FILE, path);
+    }
+    values.retain(|_, value| !value.is_empty());
+    values
+}
+
+fn is_flag_name(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_lowercase())
+        && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,124 @@
+//! The name of a setting, and when two of its values mean the same.
+
+use std::borrow::{Borrow, Cow};
+use std::collections::BTreeSet;
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::url::Url;
+use crate::config::kind::{self, Kind};
+
+/// Variables that etcd reads although it has no flag for them. It ignores `ETCD_VERSION`.
+const WITHOUT_FLAG: [&str; 4] =
+    ["ETCD_CLIENT_DEBUG", "ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY", "ETCD_VERSION"];
+
+/// The name of a setting, in the form of its variable: `ETCD_DATA_DIR`.
+#[derive(
+    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+pub(crate) struct Key(Cow<'static, str>);
+
+impl Key {
+    pub(crate) const CONFIG_FILE: Self = Self::named("ETCD_CONFIG_FILE");
+    pub(crate) const DATA_DIR: Self = Self::named("ETCD_DATA_DIR");
+    pub(crate) const WAL_DIR: Self = Self::named("ETCD_WAL_DIR");
+    pub(crate) const NAME: Self = Self::named("ETCD_NAME");
+    pub(crate) const ADVERTISE_CLIENT_URLS: Self = Self::named("ETCD_ADVERTISE_CLIENT_URLS");
+    /// The image of a static pod.
+    pub(crate) const IMAGE: Self = Self::named("image");
+    /// How often the startup probe of a static pod may fail.
+    pub(crate) const STARTUP_FAILURES: Self = Self::named("startupProbe.failureThreshold");
+
+    pub(crate) const fn named(variable: &'static str) -> Self {
+        Self(Cow::Borrowed(variable))
+    }
+
+    pub(crate) fn from_variable(variable: &str) -> Self {
+        Self(variable.to_owned().into())
+    }
+
+    /// The key of a flag without its dashes: `data-dir`.
+    pub(crate) fn from_flag(flag: &str) -> Self {
+        Self(format!("ETCD_{}", flag.to_uppercase().replace('-', "_")).into())
+    }
+
+    pub(crate) fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// The flag without its dashes. `None`: this can only be a variable.
+    pub(crate) fn flag(&self) -> Option<String> {
+        let name = self.0.strip_prefix("ETCD_")?;
+        let has_flag = name.starts_with(|c: char| c.is_ascii_uppercase())
+            && name == name.to_uppercase()
+            && !WITHOUT_FLAG.contains(&self.as_str());
+        has_flag.then(|| name.to_lowercase().replace('_', "-"))
+    }
+
+    /// Whether etcd does the same with both values. `None` is a setting that is absent.
+    pub(crate) fn is_same(&self, one: Option<&str>, other: Option<&str>) -> bool {
+        let (one, other) = (one.unwrap_or_default(), other.unwrap_or_default());
+        if one == other || one.is_empty() || other.is_empty() {
+            return one == other;
+        }
+        match self.kind() {
+            Some(Kind::Boolean) => means_same(one, other, kind::boolean),
+            Some(Kind::Number) => means_same(one, other, kind::number),
+            Some(Kind::Duration) => means_same(one, other, kind::nanoseconds),
+            Some(Kind::Directory) => one.trim_end_matches('/') == other.trim_end_matches('/'),
+            Some(Kind::Urls) => urls(one) == urls(other),
+            _ if self.as_str() == "ETCD_INITIAL_CLUSTER" => means_same(one, other, peers),
+            // The configuration file has a duration as a number.
+            None if self.flag().is_some() => {
+                means_same(one, other, |it| kind::nanoseconds(it).or(it.parse().ok()))
+                    && kind::nanoseconds(one).or(kind::nanoseconds(other)).is_some()
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether Go reads this value as `true`.
+    pub(crate) fn is_true(value: &str) -> bool {
+        kind::boolean(value) == Some(true)
+    }
+
+    /// Whether a release of etcd has this flag.
+    pub(crate) fn is_known(&self) -> bool {
+        *self == Self::CONFIG_FILE || self.kind().is_some()
+    }
+
+    /// `None`: no known release of etcd has this flag.
+    pub(super) fn kind(&self) -> Option<Kind> {
+        Kind::of_flag(&self.flag()?)
+    }
+}
+
+fn means_same<'a, T: Eq>(one: &'a str, other: &'a str, read: fn(&'a str) -> Option<T>) -> bool {
+    read(one).is_some_and(|one| read(other) == Some(one))
+}
+
+fn urls(list: &str) -> BTreeSet<Url> {
+    list.split(',').map(|url| Url::observed(url.trim())).collect()
+}
+
+fn peers(list: &str) -> Option<BTreeSet<(&str, Url)>> {
+    let peers = list.split(',').filter(|peer| !peer.is_empty()).map(|peer| peer.split_once('='));
+    peers.map(|peer| peer.map(|(name, url)| (name, Url::observed(url.trim())))).collect()
+}
+
+impl Borrow<str> for Key {
+    fn borrow(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests;

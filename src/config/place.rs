@@ -1,0 +1,100 @@
+//! Where a setting is written, and how it looks there.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::config::text::quoting::{Quote, Quoting};
+use crate::config::text::yaml;
+use crate::config::{Key, config_file};
+
+/// Where a setting is written.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Place {
+    /// The file on the host, which may not exist yet.
+    pub file: String,
+    /// The form that it has there.
+    pub syntax: Syntax,
+}
+
+/// The form of a setting in its file.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Syntax {
+    /// `ETCD_NAME=m1` in a file that `EnvironmentFile=` names.
+    EnvironmentFile,
+    /// `Environment=ETCD_NAME=m1` in a unit or a drop-in.
+    Environment,
+    /// `--name=m1` in `ExecStart=`.
+    ExecStart,
+    /// `ETCD_NAME=m1` before the program in `ExecStart=`, after `env` or `sh -c`.
+    Assignment,
+    /// `NAME=m1`, where `ExecStart=` has `--name=${NAME}`.
+    Variable {
+        /// The variable.
+        name: String,
+        /// How the variable is set.
+        syntax: Box<Self>,
+    },
+    /// `DAEMON_ARGS=--name=m1`, where `ExecStart=` has `$DAEMON_ARGS`.
+    FlagInVariable {
+        /// The variable.
+        name: String,
+        /// How the variable is set.
+        syntax: Box<Self>,
+    },
+    /// `name: m1` in the file of `--config-file`.
+    ConfigFile,
+    /// `- --name=m1` in the manifest of a static pod, or another field of its container.
+    Manifest,
+    /// An item of `env` in the manifest of a static pod.
+    ManifestVariable,
+}
+
+impl Place {
+    pub(super) fn new(file: &str, syntax: Syntax) -> Self {
+        Self { file: file.to_owned(), syntax }
+    }
+}
+
+impl Syntax {
+    /// The setting as a person would write it there, on one line.
+    pub(crate) fn line(&self, key: &Key, value: &str) -> String {
+        let in_unit = |text: &str| {
+            Quoting::UnitWord.word(Quote::None, &Quoting::Specifiers.word(Quote::None, text))
+        };
+        let unexpanded = Quoting::Variables.word(Quote::None, value);
+        let flag = key.flag().map_or_else(|| key.to_string(), |flag| format!("--{flag}"));
+        match self {
+            Self::EnvironmentFile => {
+                format!("{key}={}", Quoting::FileValue.word(Quote::None, value))
+            }
+            Self::Environment => format!("Environment={}", in_unit(&format!("{key}={value}"))),
+            Self::ExecStart => format!("{flag}={}", in_unit(&unexpanded)),
+            Self::Assignment => format!("{key}={}", in_unit(&unexpanded)),
+            Self::Variable { name, syntax } => syntax.line(&Key::from_variable(name), value),
+            Self::FlagInVariable { name, syntax } => {
+                let flags = format!("... {flag}={}", Quoting::SplitWord.word(Quote::None, value));
+                syntax.line(&Key::from_variable(name), &flags)
+            }
+            Self::ConfigFile => config_file::line(key, value),
+            Self::Manifest if *key == Key::IMAGE => format!("image: {}", yaml::string(value)),
+            Self::Manifest if *key == Key::STARTUP_FAILURES => {
+                format!("startupProbe: {{ failureThreshold: {value} }}")
+            }
+            Self::Manifest if key.flag().is_some() => {
+                format!("- {}", yaml::string(&format!("{flag}={unexpanded}")))
+            }
+            Self::Manifest | Self::ManifestVariable => {
+                format!("- {{ name: {key}, value: {} }}", yaml::double_quoted(&unexpanded))
+            }
+        }
+    }
+
+    /// The variable that `ExecStart=` takes the setting from.
+    pub(super) fn variable(&self) -> Option<&str> {
+        match self {
+            Self::Variable { name, .. } | Self::FlagInVariable { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The manifest of a static pod that runs etcd.
+
+mod container;
+mod edit;
+pub(super) mod mount;
+mod probes;
+
+use crate::base::url::Urls;
+use crate::config::disk::Disk;
+use crate::config::pod::container::Container;
+use crate::config::text::yaml::Document;
+use crate::config::{FileEdit, Files, Mount, NotUnderstood, Stored, Write, program};
+
+/// A static pod with a container that runs etcd.
+#[derive(Clone, Debug)]
+pub(crate) struct Pod {
+    /// Paths in the settings are the container's.
+    pub mounts: Vec<Mount>,
+    /// The URLs that the kubelet asks whether etcd is well.
+    pub probes: Urls,
+    pub stored: Result<Stored, NotUnderstood>,
+}
+
+impl Pod {
+    /// Reads a manifest that is, or will be, at `path`. `None`: it has nothing to do with etcd.
+    pub(crate) fn read(path: &str, text: &str, files: &Files) -> Option<Self> {
+        let document = match Document::read(text) {
+            Ok(document) => document,
+            Err(error) => {
+                let stored = Err(NotUnderstood::new(path, error.why()));
+                return looks_like_etcd(text).then_some(Self {
+                    mounts: Vec::new(),
+                    probes: Urls::default(),
+                    stored,
+                });
+            }
+        };
+        let (mounts, container) = Container::find(path, &document, &Disk::new(files))?;
+        Some(Self {
+            mounts,
+            probes: probes::urls(text),
+            stored: container.map(|container| container.stored),
+        })
+    }
+
+    /// The files with these settings. The manifest comes last, and only if it changes.
+    pub(crate) fn edit(
+        path: &str,
+        text: &str,
+        files: &Files,
+        writes: &[Write],
+    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        edit::edit(path, text, files, writes)
+    }
+}
+
+/// Whether a text that cannot be parsed has etcd as an image, or as an item of a command.
+fn looks_like_etcd(text: &str) -> bool {
+    let is_telling = |line: &&str| {
+        let line = line.trim_start();
+        line.contains("image")
+            || line.contains("command")
+            || line.starts_with("- ") && !line.contains([':', '='])
+    };
+    text.lines().filter(is_telling).any(program::mentions_etcd)
+}
+
+#[cfg(test)]
+mod tests;

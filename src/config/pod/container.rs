@@ -1,0 +1,179 @@
+//! The container that runs etcd, as the kubelet starts it.
+
+use std::collections::BTreeMap;
+
+use crate::config::config_file::ConfigFile;
+use crate::config::disk::{Disk, absolute, file_name};
+use crate::config::flags::Flags;
+use crate::config::program::{self, Program};
+use crate::config::text::yaml::{Document, Node};
+use crate::config::{Key, Mount, NotUnderstood, Place, Setting, Stored, Syntax};
+
+/// The kubelet's `failureThreshold` for a probe that has none.
+const USUAL_FAILURES: &str = "3";
+
+pub(super) struct Container<'d> {
+    pub node: &'d Node,
+    pub flags: Flags,
+    pub config: Option<ConfigFile>,
+    pub stored: Stored,
+    pub faults: Vec<NotUnderstood>,
+}
+
+/// The variables of `env`. The value is `None` for one with `valueFrom`, and for those that refer to it.
+type Variables<'d> = BTreeMap<&'d str, Option<String>>;
+
+impl<'d> Container<'d> {
+    /// `None`: no container may run etcd.
+    pub(super) fn find(
+        path: &str,
+        document: &'d Document,
+        disk: &Disk,
+    ) -> Option<(Vec<Mount>, Result<Self, NotUnderstood>)> {
+        let root = &document.root;
+        let spec = root.get("spec").filter(|_| root.text_of("kind") == Some("Pod"))?;
+        let mut containers = spec.list("containers").iter().filter(|node| may_run_etcd(node));
+        let node = containers.next()?;
+        let mounts = Mount::of_container(spec, node);
+        let container = match containers.next() {
+            Some(_) => Err(NotUnderstood::new(path, "several of its containers may run etcd")),
+            None => Self::read(path, node, &mounts, disk),
+        };
+        Some((mounts, container))
+    }
+
+    fn read(
+        path: &str,
+        node: &'d Node,
+        mounts: &[Mount],
+        disk: &Disk,
+    ) -> Result<Self, NotUnderstood> {
+        let refusal = |why: String| NotUnderstood::new(path, why);
+        let variables = variables(node).map_err(refusal)?;
+        let flags = Flags::parse(&arguments(node, &variables).map_err(refusal)?);
+        let mut stored = stored(path, node, &variables, &flags);
+        let mut faults: Vec<_> = flags.faults.iter().cloned().map(refusal).collect();
+
+        let variable = variables.get(Key::CONFIG_FILE.as_str()).cloned().flatten();
+        let Some(config) = flags.config_file(variable) else {
+            let conflicts = flags.conflicts(|key| variables.contains_key(key.as_str()));
+            faults.extend(conflicts.into_values().map(refusal));
+            return Ok(Self { node, flags, config: None, stored, faults });
+        };
+        let config = absolute(node.text_of("workingDir").unwrap_or("/"), &config);
+        let why = "etcd's configuration file is in no `hostPath` volume";
+        let config = Mount::on_host(mounts, &config).ok_or_else(|| refusal(why.to_owned()))?;
+        let config = ConfigFile::read(&config, disk)?;
+        config.take_over(&mut stored);
+        faults.extend(config.faults.clone());
+        Ok(Self { node, flags, config: Some(config), stored, faults })
+    }
+}
+
+/// The program and its arguments.
+pub(super) fn command_line(container: &Node) -> impl Iterator<Item = &Node> {
+    container.list("command").iter().chain(container.list("args"))
+}
+
+fn may_run_etcd(container: &Node) -> bool {
+    let words: Vec<&str> = command_line(container).filter_map(Node::text).collect();
+    let has_image =
+        container.text_of("image").is_some_and(|image| program::mentions_etcd(file_name(image)));
+    if words.iter().any(|word| program::is_proxy(word)) {
+        return false;
+    }
+    match words.first().map(|word| Program::named(word)) {
+        Some(Program::Etcd) => true,
+        Some(Program::Tool) => false,
+        Some(Program::Shell | Program::Env | Program::Scheduler) if words.len() > 2 => {
+            program::mentions_etcd(&words.join(" "))
+        }
+        _ => has_image,
+    }
+}
+
+fn variables(container: &Node) -> Result<Variables<'_>, String> {
+    if !container.list("envFrom").is_empty() {
+        return Err("etcd's container has `envFrom`".to_owned());
+    }
+    let mut variables = Variables::new();
+    for item in container.list("env") {
+        let name = item.text_of("name").unwrap_or_default();
+        let value = expanded(item.text_of("value").unwrap_or_default(), &variables);
+        let value = value.filter(|_| item.get("valueFrom").is_none());
+        if value.is_none() && name.starts_with("ETCD_") {
+            return Err(format!("`{name}` depends on `valueFrom`"));
+        }
+        variables.insert(name, value);
+    }
+    Ok(variables)
+}
+
+fn arguments(container: &Node, variables: &Variables) -> Result<Vec<String>, String> {
+    let mut words = command_line(container).map(|word| word.text().unwrap_or_default());
+    let Some(program) = words.next().filter(|word| !word.starts_with('-')) else {
+        return Err(
+            "etcd's container has no `command`, so only its image tells what runs".to_owned()
+        );
+    };
+    if Program::named(program) != Program::Etcd {
+        return Err(format!("the container starts etcd through `{}`", file_name(program)));
+    }
+    let arguments: Option<_> = words.map(|word| expanded(word, variables)).collect();
+    arguments.ok_or_else(|| "an argument of etcd depends on `valueFrom`".to_owned())
+}
+
+/// Puts in `$(NAME)`, and leaves it as it is if there is no such variable. `None`: a value is not known.
+fn expanded(text: &str, variables: &Variables) -> Option<String> {
+    let mut expanded = String::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once('$') {
+        expanded.push_str(before);
+        let Some((name, after)) = after.strip_prefix('(').and_then(|it| it.split_once(')')) else {
+            expanded.push('$');
+            rest = after.strip_prefix('$').unwrap_or(after);
+            continue;
+        };
+        match variables.get(name) {
+            Some(value) => expanded.push_str(value.as_ref()?),
+            None => expanded.extend(["$(", name, ")"]),
+        }
+        rest = after;
+    }
+    Some(expanded + rest)
+}
+
+fn stored(path: &str, container: &Node, variables: &Variables, flags: &Flags) -> Stored {
+    let mut settings = BTreeMap::new();
+    let mut add = |key: Key, value: &str, syntax: Syntax| {
+        let (value, file) = (value.to_owned(), path.to_owned());
+        settings.insert(key, Setting { value, file, place: Place::new(path, syntax) });
+    };
+    let mut of_etcd = 0;
+    for (name, value) in variables {
+        let key = Key::from_variable(name);
+        of_etcd += usize::from(key.kind().is_some());
+        // One that is only there for `$(NAME)` is not a setting.
+        let reference = format!("$({name})");
+        let is_carrier = key.kind().is_none()
+            && command_line(container).filter_map(Node::text).any(|it| it.contains(&reference));
+        if let Some(value) = value.as_ref().filter(|_| !is_carrier) {
+            add(key, value, Syntax::ManifestVariable);
+        }
+    }
+    for flag in &flags.all {
+        add(flag.key.clone(), &flag.value, Syntax::Manifest);
+    }
+    add(Key::IMAGE, container.text_of("image").unwrap_or_default(), Syntax::Manifest);
+    if let Some(probe) = container.get("startupProbe") {
+        let failures = probe.text_of("failureThreshold").unwrap_or(USUAL_FAILURES);
+        add(Key::STARTUP_FAILURES, failures, Syntax::Manifest);
+    }
+
+    let for_variables = Place::new(path, Syntax::ManifestVariable);
+    let mut for_flags = vec![Place::new(path, Syntax::Manifest), for_variables.clone()];
+    if of_etcd > flags.all.len() {
+        for_flags.reverse();
+    }
+    Stored { settings, for_flags, for_variables }
+}

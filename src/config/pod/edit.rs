@@ -1,0 +1,148 @@
+//! Writes settings into a manifest. Each step makes one change, and the manifest is read again after it.
+
+use serde_json::{Value, json};
+
+use crate::config::disk::Disk;
+use crate::config::flags::{Flag, Form};
+use crate::config::pod::container::{Container, command_line};
+use crate::config::text::quoting::{Quote, Quoting};
+use crate::config::text::yaml::{Document, Node};
+use crate::config::{
+    FileEdit, Files, Key, MOST_STEPS, NotUnderstood, Syntax, Write, verify_faults,
+};
+
+/// By this annotation kubeadm finds the members.
+const CLIENT_URLS: [&str; 3] =
+    ["metadata", "annotations", "kubeadm.kubernetes.io/etcd.advertise-client-urls"];
+
+pub(super) fn edit(
+    path: &str,
+    original: &str,
+    files: &Files,
+    writes: &[Write],
+) -> Result<Vec<FileEdit>, NotUnderstood> {
+    let mut disk = Disk::new(files);
+    let document = parse(path, original)?;
+    let before = container(path, &document, &disk)?;
+    let mut text = original.to_owned();
+    for write in writes {
+        for step in 0..MOST_STEPS {
+            let document = parse(path, &text).map_err(|_| write.without_effect())?;
+            let container = container(path, &document, &disk)?;
+            if write.is_done(&container.stored, step) {
+                text = annotated(&document, write).unwrap_or(text.clone());
+                break;
+            }
+            match &container.config {
+                Some(config) if config.place == write.place => {
+                    disk.write(config.edit(write)?, config.file.as_ref())?;
+                }
+                _ => {
+                    let changed = changed(&document, &container, write);
+                    text = changed
+                        .filter(|_| write.place.file == path)
+                        .ok_or_else(|| write.without_effect())?;
+                }
+            }
+        }
+    }
+
+    let document = parse(path, &text)?;
+    let after = container(path, &document, &disk)?;
+    // A variable becomes a setting of its own when its last reference is overwritten.
+    let names = before.node.list("env").iter().filter_map(|item| item.text_of("name"));
+    let carriers = names.filter(|name| !before.stored.settings.contains_key(*name));
+    before.stored.verify(
+        &after.stored,
+        writes,
+        &carriers.map(str::to_owned).collect::<Vec<_>>(),
+    )?;
+    verify_faults(&before.faults, &after.faults)?;
+    let manifest =
+        (text != original).then(|| FileEdit { path: path.to_owned(), text: text.clone() });
+    Ok(disk.into_edits().into_iter().chain(manifest).collect())
+}
+
+fn parse<'t>(path: &str, text: &'t str) -> Result<Document<'t>, NotUnderstood> {
+    Document::read(text).map_err(|error| NotUnderstood::new(path, error.why()))
+}
+
+fn container<'d>(
+    path: &str,
+    document: &'d Document,
+    disk: &Disk,
+) -> Result<Container<'d>, NotUnderstood> {
+    let found = Container::find(path, document, disk);
+    found.ok_or_else(|| NotUnderstood::new(path, "none of its containers runs etcd"))?.1
+}
+
+fn annotated(document: &Document, write: &Write) -> Option<String> {
+    let urls = write.wanted().filter(|_| write.key == Key::ADVERTISE_CLIENT_URLS)?;
+    let old = document.root.at(&CLIENT_URLS)?;
+    (old.text() != Some(urls)).then(|| document.set(&document.root, &CLIENT_URLS, &urls.into()))
+}
+
+/// `None`: a manifest cannot have this write.
+fn changed(document: &Document, container: &Container, write: &Write) -> Option<String> {
+    let Container { node, flags, .. } = container;
+    if write.key == Key::IMAGE {
+        return Some(document.set(node, &["image"], &write.wanted()?.into()));
+    }
+    if write.key == Key::STARTUP_FAILURES {
+        let failures: u32 = write.wanted()?.parse().ok()?;
+        let probe = node.get("startupProbe")?;
+        return Some(document.set(probe, &["failureThreshold"], &failures.into()));
+    }
+    let new = write.wanted().map(|value| Quoting::Variables.word(Quote::None, value));
+    match (flags.last(&write.key), &write.place.syntax) {
+        (Some(flag), _) => change_flag(document, node, flag, new),
+        (None, Syntax::Manifest) if new.is_some() => {
+            let words = flags.arguments_for(&write.key.flag()?, &new?);
+            let list = if node.list("args").is_empty() { "command" } else { "args" };
+            Some(
+                document
+                    .push(node.get(list)?, &words.into_iter().map(Value::from).collect::<Vec<_>>()),
+            )
+        }
+        (None, _) => set_variable(document, node, write.key.as_str(), new),
+    }
+}
+
+fn change_flag(
+    document: &Document,
+    container: &Node,
+    flag: &Flag,
+    new: Option<String>,
+) -> Option<String> {
+    // The program comes before the arguments.
+    let (first, last) = (flag.index + 1, flag.last_index() + 1);
+    let in_command = container.list("command").len();
+    let (items, offset) = if last < in_command { ("command", 0) } else { ("args", in_command) };
+    let items = container.get(items)?;
+    let Some(new) = new else {
+        return Some(document.remove_items(items, first.checked_sub(offset)?..last - offset + 1));
+    };
+    let old = command_line(container).nth(last)?;
+    let new = match flag.form {
+        Form::Separate => new,
+        Form::Joined | Form::Bare => format!("{}={new}", old.text()?.split('=').next()?),
+    };
+    Some(document.replace(items, old, &new.into()))
+}
+
+fn set_variable(
+    document: &Document,
+    container: &Node,
+    name: &str,
+    new: Option<String>,
+) -> Option<String> {
+    let items = container.list("env");
+    let index = items.iter().rposition(|item| item.text_of("name") == Some(name));
+    let item = |value: String| json!({ "name": name, "value": value });
+    Some(match (index, new) {
+        (Some(index), Some(new)) => document.set(items.get(index)?, &["value"], &new.into()),
+        (Some(index), None) => document.remove_items(container.get("env")?, index..index + 1),
+        (None, new) if items.is_empty() => document.set(container, &["env"], &json!([item(new?)])),
+        (None, new) => document.push(container.get("env")?, &[item(new?)]),
+    })
+}

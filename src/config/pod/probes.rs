@@ -1,0 +1,41 @@
+//! Where the kubelet asks whether etcd is well.
+
+use std::collections::BTreeSet;
+
+use serde_yaml::Value;
+
+use crate::base::url::{Url, Urls};
+
+/// The URLs of the probes of etcd's container. A port may be named, and no host means the node's address.
+pub(super) fn urls(manifest: &str) -> Urls {
+    let pod: Value = serde_yaml::from_str(manifest).unwrap_or_default();
+    let containers = pod.get("spec").and_then(|spec| spec.get("containers")?.as_sequence());
+    let containers = containers.map(Vec::as_slice).unwrap_or_default();
+    let is_etcd =
+        |it: &&Value| containers.len() == 1 || it.get("name").is_some_and(|name| name == "etcd");
+    let Some(etcd) = containers.iter().find(is_etcd) else { return Urls::default() };
+    let url = |probe: &str| {
+        let request = etcd.get(probe)?.get("httpGet")?;
+        let (port, text) = (request.get("port")?, |name| request.get(name).and_then(Value::as_str));
+        let named =
+            || etcd.get("ports")?.as_sequence()?.iter().find(|it| it.get("name") == Some(port));
+        let port = port.as_u64().or_else(|| named()?.get("containerPort")?.as_u64())?;
+        let scheme = text("scheme").unwrap_or("http").to_lowercase();
+        Some(
+            Url::observed(&format!("{scheme}://0.0.0.0:{port}"))
+                .on_host(text("host").unwrap_or("0.0.0.0")),
+        )
+    };
+    let urls: BTreeSet<_> =
+        ["livenessProbe", "readinessProbe", "startupProbe"].into_iter().filter_map(url).collect();
+    urls.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn kubeadm_asks_the_metrics_listener() {
+        let probes = super::urls(include_str!("kubeadm.yaml"));
+        assert_eq!(probes.to_string(), "http://127.0.0.1:2381");
+    }
+}

@@ -1,0 +1,84 @@
+//! Tells etcd from other programs, by their names.
+
+use crate::config::File;
+use crate::config::disk::file_name;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Program {
+    Etcd,
+    /// A program that talks to etcd or reads its files.
+    Tool,
+    Shell,
+    Env,
+    /// It runs a command unchanged, with another priority or on other processors.
+    Scheduler,
+    ContainerRuntime,
+    Other,
+}
+
+impl Program {
+    pub(super) fn named(path: &str) -> Self {
+        match file_name(path) {
+            "etcdctl" | "etcdutl" | "etcdplan" => Self::Tool,
+            "sh" | "bash" | "dash" | "ash" => Self::Shell,
+            "env" => Self::Env,
+            "nice" | "ionice" | "taskset" | "chrt" | "numactl" => Self::Scheduler,
+            "docker" | "podman" | "nerdctl" | "ctr" | "rkt" => Self::ContainerRuntime,
+            name if is_etcd(name) => Self::Etcd,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// Whether this first argument makes etcd a proxy, which is not a member.
+pub(super) fn is_proxy(argument: &str) -> bool {
+    matches!(argument, "gateway" | "grpc-proxy")
+}
+
+/// The text of a program that is a script.
+pub(super) fn script(file: &File) -> Option<&str> {
+    file.text.as_deref().filter(|text| text.starts_with("#!"))
+}
+
+pub(super) fn why_not_etcd(
+    path: &str,
+    file: Option<&File>,
+    arguments: &[String],
+) -> Option<String> {
+    let name = file_name(path);
+    let why = match (Program::named(path), arguments.first()) {
+        _ if file.and_then(script).is_some() => format!("`{path}` is a wrapper script"),
+        (Program::Etcd, Some(mode)) if is_proxy(mode) => format!("`etcd {mode}` is not a member"),
+        (Program::Etcd, _) => return None,
+        (Program::ContainerRuntime, _) => format!("`ExecStart=` runs a container with `{name}`"),
+        _ => format!("`ExecStart=` runs `{name}`, not etcd"),
+    };
+    Some(why)
+}
+
+/// The words of a command or a script that is not understood, without its comments.
+pub(super) fn rough_words(text: &str) -> impl Iterator<Item = &str> {
+    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let is_separator = |c: char| c.is_whitespace() || "\"'`\\=,;:|&<>(){}".contains(c);
+    lines.flat_map(move |line| line.split(is_separator)).filter(|word| !word.is_empty())
+}
+
+/// Whether a command or a script names etcd as a program or an image. `/var/lib/etcd` is neither.
+pub(super) fn mentions_etcd(text: &str) -> bool {
+    let words: Vec<&str> = rough_words(text).collect();
+    let is_program = |word: &&str| {
+        let is_data = word.starts_with('/')
+            && !["/opt/", "/usr/", "/home/"].iter().any(|folder| word.starts_with(folder))
+            && !word.contains("bin/");
+        Program::named(word.split('@').next().unwrap_or_default()) == Program::Etcd && !is_data
+    };
+    words.iter().any(is_program) && !words.iter().any(|word| is_proxy(word))
+}
+
+/// `etcd`, also with a version: `etcd3`, `etcd-3.5.21`, `etcd-v3.5.21-linux-amd64`.
+fn is_etcd(name: &str) -> bool {
+    name.strip_prefix("etcd").is_some_and(|rest| {
+        let version = rest.trim_start_matches(['-', '_', '.']).trim_start_matches('v');
+        rest.is_empty() || version.starts_with(|c: char| c.is_ascii_digit())
+    })
+}

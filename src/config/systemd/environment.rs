@@ -1,0 +1,230 @@
+//! The variables that systemd gives a unit's command.
+//!
+//! The manager's come first, then `Environment=`, then the environment files, wherever their lines stand in
+//! the unit. The last definition wins, and `UnsetEnvironment=` removes it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::rc::Rc;
+
+use crate::config::disk::{Disk, may_edit};
+use crate::config::systemd::environment_file::{EnvironmentFile, is_name};
+use crate::config::systemd::unit::Unit;
+use crate::config::systemd::unit_file::Directive;
+use crate::config::text::traced::{Char, NOTHING, Reference, Traced};
+use crate::config::{File, NotUnderstood, Place, Syntax};
+
+/// What stands for the file of a variable that systemd itself sets.
+const MANAGER: &str = "systemctl show-environment";
+
+/// Variables that systemd may set to something that no file tells.
+const SET_AT_START: [&str; 8] = [
+    "HOME",
+    "SHELL",
+    "USER",
+    "LOGNAME",
+    "INVOCATION_ID",
+    "JOURNAL_STREAM",
+    "NOTIFY_SOCKET",
+    "SYSTEMD_EXEC_PID",
+];
+
+#[derive(Clone, Default)]
+pub(crate) struct Environment {
+    pub variables: BTreeMap<String, Variable>,
+    /// The names that are removed, whatever a file says.
+    pub unset: BTreeSet<String>,
+    /// The environment files in their order, also those that are missing.
+    pub files: Vec<NamedFile>,
+    /// The files that could not be read. The rest is still of use for a search.
+    pub errors: Vec<NotUnderstood>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Variable {
+    pub value: Traced,
+    pub file: String,
+    pub origin: Origin,
+}
+
+#[derive(Clone)]
+pub(crate) enum Origin {
+    Manager,
+    /// A word of `Environment=`.
+    Unit {
+        directive: Directive,
+        word: Traced,
+    },
+    EnvironmentFile,
+    /// `NAME=value` before the program.
+    Command {
+        word: Traced,
+    },
+}
+
+/// A file that `EnvironmentFile=` names.
+#[derive(Clone)]
+pub(crate) struct NamedFile {
+    /// For a wildcard without a match, this is the pattern.
+    pub path: String,
+    pub found: Option<File>,
+    pub is_required: bool,
+}
+
+impl Environment {
+    pub(crate) fn read(unit: &Unit, disk: &Disk) -> Self {
+        let mut environment = Self::default();
+        environment.add_of_manager(unit);
+        for directive in unit.list("Environment") {
+            for word in unit.words_of(directive) {
+                if let Some((name, value)) = word.assignment().filter(|(name, _)| is_name(name)) {
+                    let origin = Origin::Unit { directive: directive.clone(), word };
+                    environment.set(name, value, &directive.file, origin);
+                }
+            }
+        }
+        for directive in unit.list("EnvironmentFile") {
+            environment.add_files(unit, directive, disk);
+        }
+        for word in unit.words("UnsetEnvironment") {
+            match word.split_once('=') {
+                None => environment.remove(word),
+                Some((name, value)) if environment.text(name).as_deref() == Some(value) => {
+                    environment.variables.remove(name);
+                }
+                Some(_) => {}
+            }
+        }
+        environment
+    }
+
+    pub(crate) fn set(&mut self, name: String, value: Traced, file: &str, origin: Origin) {
+        self.variables.insert(name, Variable { value, file: file.to_owned(), origin });
+    }
+
+    pub(crate) fn remove(&mut self, name: String) {
+        self.variables.remove(&name);
+        self.unset.insert(name);
+    }
+
+    pub(crate) fn text(&self, name: &str) -> Option<String> {
+        self.variables.get(name).map(|variable| variable.value.text())
+    }
+
+    /// What the reference to a variable at `at` stands for.
+    pub(crate) fn expand(&self, name: &str, at: Range<usize>) -> Vec<Char> {
+        let chars = match self.variables.get(name) {
+            Some(variable) => variable.value.chars(),
+            None if SET_AT_START.contains(&name) => {
+                return vec![Char::unknown("a variable that systemd sets at the start", at)];
+            }
+            None => &[Char::new(NOTHING, 0..0)],
+        };
+        let variable: Rc<str> = name.into();
+        let referred = |(index, c): (usize, &Char)| {
+            let reference = Some(Reference { variable: Rc::clone(&variable), index });
+            Char { reference, unknown: c.unknown, ..Char::new(c.value, at.clone()) }
+        };
+        chars.iter().enumerate().map(referred).collect()
+    }
+
+    /// Where another value of a variable is written, or its first.
+    pub(crate) fn place_of(&self, name: &str, unit: &Unit) -> Place {
+        let Some(Variable { file, origin, .. }) = self.variables.get(name) else {
+            return self.place_for_new(unit);
+        };
+        match origin {
+            Origin::Unit { .. } if unit.may_edit(file) => Place::new(file, Syntax::Environment),
+            // Only a later file overrides an environment file.
+            Origin::EnvironmentFile => {
+                let mut from_here = self.files.iter().skip_while(|named| named.path != *file);
+                let editable = from_here.find(|named| named.may_edit());
+                Place::new(editable.map_or(file, |named| &named.path), Syntax::EnvironmentFile)
+            }
+            _ => self.place_for_new(unit),
+        }
+    }
+
+    /// The last environment file that is in use, or else the last that could be, or else `Environment=`.
+    pub(crate) fn place_for_new(&self, unit: &Unit) -> Place {
+        let mut editable = self.files.iter().filter(|named| named.may_edit());
+        let in_use = editable.clone().rfind(|named| named.found.is_some() || named.is_required);
+        match in_use.or(editable.next_back()) {
+            Some(named) => Place::new(&named.path, Syntax::EnvironmentFile),
+            None => Self::place_in_unit(unit),
+        }
+    }
+
+    /// Where a further `Environment=` overrides all others.
+    pub(crate) fn place_in_unit(unit: &Unit) -> Place {
+        let last = unit.directives().filter(|directive| directive.name == "Environment").last();
+        let file = last.map(|last| last.file.clone()).filter(|file| unit.may_edit(file));
+        Place::new(&file.unwrap_or_else(|| unit.last_drop_in()), Syntax::Environment)
+    }
+
+    fn add_of_manager(&mut self, unit: &Unit) {
+        let mut all = unit.specifiers.manager.environment.clone();
+        if let Some(path) = unit.value("ExecSearchPath") {
+            all.insert("PATH".to_owned(), path);
+        }
+        for (directive, variable, parent) in [
+            ("StateDirectory", "STATE_DIRECTORY", "/var/lib"),
+            ("RuntimeDirectory", "RUNTIME_DIRECTORY", "/run"),
+            ("CacheDirectory", "CACHE_DIRECTORY", "/var/cache"),
+            ("LogsDirectory", "LOGS_DIRECTORY", "/var/log"),
+            ("ConfigurationDirectory", "CONFIGURATION_DIRECTORY", "/etc"),
+        ] {
+            let names = unit.words(directive);
+            let names = names.iter().filter_map(|name| name.split(':').next());
+            let paths: Vec<_> = names.map(|name| format!("{parent}/{name}")).collect();
+            if !paths.is_empty() {
+                all.insert(variable.to_owned(), paths.join(":"));
+            }
+        }
+        if unit.directives().any(|directive| directive.name.contains("Credential")) {
+            let path = format!("/run/credentials/{}", unit.specifiers.unit);
+            all.insert("CREDENTIALS_DIRECTORY".to_owned(), path);
+        }
+        for (name, value) in all {
+            let value = Traced::file(MANAGER, &value);
+            self.set(name, value.slice(0..value.len()), MANAGER, Origin::Manager);
+        }
+    }
+
+    fn add_files(&mut self, unit: &Unit, directive: &Directive, disk: &Disk) {
+        let value = unit.specifiers.expand(&directive.value);
+        if let Some(what) = value.unknown() {
+            let why = format!("`EnvironmentFile=` has {what}");
+            return self.errors.push(NotUnderstood::new(&directive.file, why));
+        }
+        let value = value.text();
+        let pattern = value.strip_prefix('-').unwrap_or(&value);
+        let is_required = pattern == value;
+        // systemd ignores any other path, also one in quotes.
+        if !pattern.starts_with('/') {
+            return;
+        }
+        let found = disk.matching(pattern);
+        if found.is_empty() {
+            self.files.push(NamedFile { path: pattern.to_owned(), found: None, is_required });
+        }
+        for file in found {
+            match file.readable().and_then(|text| EnvironmentFile::read(&file.path, text)) {
+                Ok(read) => read.assignments.into_iter().for_each(|it| {
+                    self.set(it.name, it.value, &file.path, Origin::EnvironmentFile);
+                }),
+                Err(error) => self.errors.push(error),
+            }
+            self.files.push(NamedFile { path: file.path.clone(), found: Some(file), is_required });
+        }
+    }
+}
+
+impl NamedFile {
+    fn may_edit(&self) -> bool {
+        match &self.found {
+            Some(file) => may_edit(&file.real_path),
+            None => may_edit(&self.path) && !self.path.contains(['*', '?', '[', '\\']),
+        }
+    }
+}

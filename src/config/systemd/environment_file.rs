@@ -1,0 +1,160 @@
+//! The file of `EnvironmentFile=`, by the rules of systemd's `src/basic/env-file.c`.
+//!
+//! It only looks like a shell script. Nothing is expanded, `export A=1` sets nothing, a `#` after a value is
+//! part of it, and quotes count only at its start or right after other quotes.
+
+use std::ops::Range;
+
+use crate::config::text::lines::{self, BLANKS, is_space};
+use crate::config::text::quoting::{Quote, Quoting};
+use crate::config::text::traced::{Char, NOTHING, Traced};
+use crate::config::{FileEdit, NotUnderstood};
+
+pub(crate) struct EnvironmentFile {
+    path: String,
+    text: Traced,
+    pub assignments: Vec<Assignment>,
+}
+
+pub(crate) struct Assignment {
+    pub name: String,
+    pub value: Traced,
+    /// Its lines, with the last line break.
+    lines: Range<usize>,
+}
+
+impl EnvironmentFile {
+    pub(crate) fn read(path: &str, text: &str) -> Result<Self, NotUnderstood> {
+        let text = Traced::file(path, text);
+        let mut assignments = Vec::new();
+        let mut follows_continued_comment = false;
+        let mut start = 0;
+        while start < text.len() {
+            let first = text.find(start, |c| !BLANKS.contains(&c));
+            let mut end = text.find(first, is_line_break);
+            let equals = text.find(first + 1, |c| c == '=' || is_line_break(c));
+            let name = text.part(first..equals).trim_end_matches(BLANKS).to_owned();
+            if matches!(text.get(first), Some('#' | ';')) {
+                follows_continued_comment = is_continued(&text, first..end);
+            } else if first < end && text.get(equals) == Some('=') {
+                if follows_continued_comment {
+                    let why = "a comment ends with a backslash, which hides the next line from \
+                               systemd before version 254";
+                    return Err(NotUnderstood::new(path, why));
+                }
+                let value;
+                (value, end) = read_value(&text, equals + 1);
+                if is_name(&name) {
+                    assignments.push(Assignment {
+                        name,
+                        value,
+                        lines: start..next_line(&text, end),
+                    });
+                }
+            } else {
+                follows_continued_comment &= is_continued(&text, first..end);
+            }
+            start = next_line(&text, end);
+        }
+        Ok(Self { path: path.to_owned(), text, assignments })
+    }
+
+    /// The file with a further line, which looks like the last assignment.
+    pub(crate) fn with(&self, name: &str, value: &str) -> FileEdit {
+        let text = self.text.text();
+        let newline = lines::newline(&text);
+        let last = self.assignments.last();
+        let last_lines = last.map(|last| self.text.part(last.lines.clone())).unwrap_or_default();
+        let mut quoted = self.assignments.iter().filter(|it| it.value.quote() != Quote::None);
+        let is_usual = 2 * quoted.clone().count() > self.assignments.len();
+        let quote =
+            quoted.next_back().filter(|_| is_usual).map_or(Quote::None, |it| it.value.quote());
+        let value = Quoting::FileValue.word(quote, value);
+        let (text, indentation) = (lines::ended(&text, newline), lines::indentation(&last_lines));
+        self.edit(format!("{text}{indentation}{name}={value}{newline}"))
+    }
+
+    /// The file without the last assignment to a variable.
+    pub(crate) fn without(&self, name: &str) -> FileEdit {
+        let last = self.assignments.iter().rfind(|assignment| assignment.name == name);
+        self.edit(self.text.with(last.map_or(0..0, |last| last.lines.clone()), ""))
+    }
+
+    fn edit(&self, text: String) -> FileEdit {
+        FileEdit { path: self.path.clone(), text }
+    }
+}
+
+/// Whether systemd and shells take this as the name of a variable.
+pub(crate) fn is_name(text: &str) -> bool {
+    text.starts_with(|c: char| !c.is_ascii_digit()) && text.chars().all(is_in_name)
+}
+
+pub(crate) fn is_in_name(c: char) -> bool {
+    c.is_ascii_alphanumeric() || c == '_'
+}
+
+fn is_line_break(c: char) -> bool {
+    matches!(c, '\n' | '\r')
+}
+
+fn next_line(text: &Traced, end: usize) -> usize {
+    let is_pair = text.get(end) == Some('\r') && text.get(end + 1) == Some('\n');
+    text.len().min(end + 1 + usize::from(is_pair))
+}
+
+fn is_continued(text: &Traced, line: Range<usize>) -> bool {
+    let is_pair = next_line(text, line.end) == line.end + 2;
+    !is_pair && line.rev().take_while(|&at| text.get(at) == Some('\\')).count() % 2 == 1
+}
+
+/// The value that begins at `start`, and where its last line ends.
+fn read_value(text: &Traced, start: usize) -> (Traced, usize) {
+    let skip_blanks = |at| text.find(at, |c| !BLANKS.contains(&c));
+    let mut chars = Vec::new();
+    let mut at = skip_blanks(start);
+    let mut raw = at..at;
+    while let Some(quote) = text.get(at).and_then(Quote::opened_by) {
+        raw.end = read_quoted(text, at + 1, quote, &mut chars);
+        at = skip_blanks(raw.end);
+    }
+
+    // Blanks at the end do not count, unless a backslash follows them.
+    let mut kept = chars.len();
+    while let Some(c) = text.get(at).filter(|&c| !is_line_break(c)) {
+        let end = text.len().min(at + if c == '\\' { 2 } else { 1 });
+        let value = if c == '\\' { text.get(at + 1) } else { Some(c) };
+        chars.extend(value.filter(|&c| !is_line_break(c)).map(|c| Char::new(c, at..end)));
+        if !is_space(c) {
+            kept = chars.len();
+            raw.end = end;
+        }
+        at = end;
+    }
+    chars.truncate(kept);
+    (text.derive(Quoting::FileValue, raw, chars), at)
+}
+
+/// Reads up to the closing quote, or the end of the file, and returns the position after it.
+fn read_quoted(text: &Traced, start: usize, quote: Quote, chars: &mut Vec<Char>) -> usize {
+    let mut at = start;
+    while let Some(c) = text.get(at).filter(|&c| Quote::opened_by(c) != Some(quote)) {
+        let is_escape = c == '\\' && quote == Quote::Double;
+        match text.get(at + 1) {
+            Some('\n') | None if is_escape => at += 1,
+            Some(next @ ('"' | '\\' | '`' | '$')) if is_escape => {
+                chars.push(Char::new(next, at..at + 2).quoted(quote));
+                at += 1;
+            }
+            _ => chars.push(Char::new(c, at..at + 1).quoted(quote)),
+        }
+        at += 1;
+    }
+    if at == start {
+        chars.push(Char::new(NOTHING, at..at).quoted(quote));
+    }
+    text.len().min(at + 1)
+}
+
+#[cfg(test)]
+mod tests;

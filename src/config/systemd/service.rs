@@ -1,0 +1,147 @@
+//! A systemd unit that runs etcd, as its next start will see it.
+
+mod edit;
+mod start;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::config::disk::Disk;
+use crate::config::program::{self, Program};
+use crate::config::systemd::environment::Environment;
+use crate::config::systemd::exec_start::find_program;
+use crate::config::systemd::service::start::Start;
+use crate::config::systemd::unit::Unit;
+use crate::config::{File, FileEdit, Files, NotUnderstood, Stored, Write};
+
+/// What systemd itself adds to the text of a unit.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Manager {
+    pub host_name: String,
+    pub machine_id: String,
+    /// `systemctl show-environment`.
+    pub environment: BTreeMap<String, String>,
+}
+
+/// A unit with its drop-ins, read from the disk: systemd may not have loaded them yet.
+#[derive(Clone, Debug)]
+pub(crate) struct Service {
+    /// The unit's file and its drop-ins, in the order in which they apply.
+    pub files: Vec<String>,
+    /// `User=`; `None` is root, or a `DynamicUser=`.
+    pub user: Option<String>,
+    /// `Group=`.
+    pub group: Option<String>,
+    /// `SupplementaryGroups=`.
+    pub groups: Vec<String>,
+    /// Where relative paths begin.
+    pub working_directory: String,
+    /// Whether `ExecStart=` runs etcd itself, or something whose words show that it may run etcd.
+    pub may_run_etcd: bool,
+    /// The absolute paths in the unit, its environment and its wrapper script, for a cautious search.
+    pub named_paths: Vec<String>,
+    /// The program and its settings.
+    pub etcd: Result<Etcd, NotUnderstood>,
+}
+
+/// What a unit starts.
+#[derive(Clone, Debug)]
+pub(crate) struct Etcd {
+    /// The absolute path of the binary, also behind `bash -c` and `env`. It may not exist.
+    pub program: String,
+    pub stored: Stored,
+    /// Why this unit cannot start etcd as it is, such as a variable beside the same flag.
+    pub faults: Vec<NotUnderstood>,
+}
+
+impl Service {
+    /// Reads the unit with these names, its own first. `None`: it has no file, or is masked.
+    pub(crate) fn read(names: &[String], manager: &Manager, files: &Files) -> Option<Self> {
+        let disk = Disk::new(files);
+        let unit = Unit::find(names, manager, &disk)?;
+        let environment = Environment::read(&unit, &disk);
+        let directory = start::working_directory(&unit);
+        let etcd = Start::read(&unit, &environment, &disk).map(Start::into_etcd);
+
+        let commands = unit.list("ExecStart").into_iter();
+        let commands: Vec<_> =
+            commands.map(|it| unit.specifiers.expand(&it.value).text()).collect();
+        let may_run_etcd = |command: &String| may_run_etcd(command, &directory, &disk);
+        let programs = commands.iter().filter_map(|it| program_of(it, &directory, &disk).1);
+        let programs: Vec<File> = programs.collect();
+        let is_dynamic = unit.value("DynamicUser").is_some_and(|value| is_yes(&value));
+        Some(Self {
+            files: unit.files.iter().map(|file| file.path.clone()).collect(),
+            user: unit.value("User").filter(|_| !is_dynamic),
+            group: unit.value("Group").filter(|_| !is_dynamic),
+            groups: unit.words("SupplementaryGroups"),
+            may_run_etcd: etcd.is_ok() || commands.iter().any(may_run_etcd),
+            named_paths: named_paths(&unit, &environment, &programs, etcd.as_ref().ok()),
+            working_directory: directory,
+            etcd,
+        })
+    }
+
+    /// The files with these settings, in an order that is safe to write in.
+    pub(crate) fn edit(
+        names: &[String],
+        manager: &Manager,
+        files: &Files,
+        writes: &[Write],
+    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        edit::edit(names, manager, files, writes)
+    }
+}
+
+fn is_yes(value: &str) -> bool {
+    matches!(value.to_lowercase().as_str(), "1" | "yes" | "y" | "true" | "t" | "on")
+}
+
+/// A guess from the words of a command that is not understood, and from those of its script.
+fn may_run_etcd(command: &str, directory: &str, disk: &Disk) -> bool {
+    let (path, file) = program_of(command, directory, disk);
+    let is_proxy = program::rough_words(command).any(program::is_proxy);
+    match Program::named(&path) {
+        Program::Tool if !command.contains(['&', ';', '|']) => false,
+        Program::Etcd => !is_proxy,
+        _ => {
+            let script = file.as_ref().and_then(|file| file.text.as_deref());
+            !is_proxy && script.into_iter().chain([command]).any(program::mentions_etcd)
+        }
+    }
+}
+
+/// The first word of a command that looks like a program and not like a step on the way to one.
+fn program_of(command: &str, directory: &str, disk: &Disk) -> (String, Option<File>) {
+    let words = program::rough_words(command).map(|it| it.trim_start_matches(['@', '-', '+', '!']));
+    let mut words = words.enumerate().filter(|(index, word)| *index == 0 || word.contains('/'));
+    let is_step =
+        |word| matches!(Program::named(word), Program::Shell | Program::Env | Program::Scheduler);
+    match words.find(|(_, word)| !is_step(word)) {
+        Some((_, name)) => find_program(name, None, directory, disk),
+        None => (String::new(), None),
+    }
+}
+
+fn named_paths(
+    unit: &Unit,
+    environment: &Environment,
+    programs: &[File],
+    etcd: Option<&Etcd>,
+) -> Vec<String> {
+    let mut texts: Vec<String> = Vec::new();
+    texts.extend(unit.directives().map(|it| unit.specifiers.expand(&it.value).text()));
+    let variables = environment.variables.iter().filter(|(name, _)| *name != "PATH");
+    texts.extend(variables.map(|(_, variable)| variable.value.text()));
+    // A script that a shell is given needs no `#!`.
+    texts.extend(programs.iter().filter_map(|file| file.text.clone()));
+    texts.extend(etcd.into_iter().flat_map(|etcd| etcd.stored.values().into_values()));
+
+    let words = texts.iter().flat_map(|text| program::rough_words(text));
+    let words = words.map(|word| word.trim_start_matches(['@', '-', '+', '!']));
+    // What follows the colon of a URL begins with two slashes.
+    let paths = words.filter(|word| word.starts_with('/') && !word.starts_with("//"));
+    paths.map(str::to_owned).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests;

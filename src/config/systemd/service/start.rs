@@ -1,0 +1,268 @@
+//! What etcd gets at a unit's next start: its flags, its variables and its configuration file, taken together.
+
+use std::collections::BTreeMap;
+
+use crate::config::config_file::ConfigFile;
+use crate::config::disk::{Disk, absolute};
+use crate::config::flags::{Flag, Flags, Form};
+use crate::config::systemd::environment::{Environment, Origin, Variable};
+use crate::config::systemd::exec_start::ExecStart;
+use crate::config::systemd::service::Etcd;
+use crate::config::systemd::unit::Unit;
+use crate::config::text::traced::Traced;
+use crate::config::{Key, NotUnderstood, Place, Setting, Stored, Syntax};
+
+pub(super) struct Start {
+    pub command: CommandLine,
+    pub config: Option<ConfigFile>,
+    pub stored: Stored,
+    pub faults: Vec<NotUnderstood>,
+}
+
+/// The command, with its arguments read as flags.
+pub(super) struct CommandLine {
+    pub exec_start: ExecStart,
+    pub arguments: Vec<Traced>,
+    pub flags: Flags,
+}
+
+/// Finds the place of each setting.
+struct Reader<'a> {
+    unit: &'a Unit<'a>,
+    /// The variables as systemd has them, before the command changes any.
+    environment: &'a Environment,
+    command: &'a CommandLine,
+}
+
+impl Start {
+    pub(super) fn read(
+        unit: &Unit,
+        environment: &Environment,
+        disk: &Disk,
+    ) -> Result<Self, NotUnderstood> {
+        let directory = working_directory(unit);
+        let exec_start = ExecStart::read(unit, environment, &directory, disk)?;
+        refuse_what_is_unknown(unit, environment)?;
+        let arguments = exec_start.arguments();
+        let flags = Flags::parse(&arguments.iter().map(Traced::text).collect::<Vec<_>>());
+        let command = CommandLine { exec_start, arguments, flags };
+        let reader = Reader { unit, environment, command: &command };
+
+        let mut settings = reader.variables()?;
+        settings.extend(command.flags.all.iter().map(|flag| (flag.key.clone(), reader.flag(flag))));
+        let for_variables = environment.place_for_new(unit);
+        let mut stored = Stored { for_flags: reader.for_flags(&settings), settings, for_variables };
+
+        let variable = command.exec_start.environment.text(Key::CONFIG_FILE.as_str());
+        let config = command.flags.config_file(variable);
+        let config = config.map(|it| ConfigFile::read(&absolute(&directory, &it), disk));
+        let config = config.transpose()?;
+        let mut faults = reader.faults(&stored, config.is_some());
+        if let Some(config) = &config {
+            config.take_over(&mut stored);
+            faults.extend(config.faults.clone());
+        }
+        let is_absolute = |key| stored.get(&key).map(|path| path.starts_with('/'));
+        let has_relative_path = is_absolute(Key::DATA_DIR) != Some(true)
+            || [Key::WAL_DIR, Key::CONFIG_FILE].map(is_absolute).contains(&Some(false));
+        if has_relative_path && !directory.starts_with('/') {
+            let why = "`WorkingDirectory=` is a home directory, and etcd has a relative path";
+            return Err(NotUnderstood::new(unit.path(), why));
+        }
+        Ok(Self { command, config, stored, faults })
+    }
+
+    pub(super) fn into_etcd(self) -> Etcd {
+        Etcd { program: self.command.exec_start.program, stored: self.stored, faults: self.faults }
+    }
+}
+
+impl CommandLine {
+    /// A flag's value. `None`: it is a boolean without one.
+    pub(super) fn value_of(&self, flag: &Flag) -> Option<Traced> {
+        let word = self.arguments.get(flag.last_index())?;
+        match flag.form {
+            Form::Joined => word.assignment().map(|(_, value)| value),
+            Form::Separate => Some(word.clone()),
+            Form::Bare => None,
+        }
+    }
+}
+
+impl Reader<'_> {
+    /// The variables that are settings. Those that only carry arguments are not, nor are systemd's own.
+    fn variables(&self) -> Result<BTreeMap<Key, Setting>, NotUnderstood> {
+        let ExecStart { environment, references, .. } = &self.command.exec_start;
+        let mut settings = BTreeMap::new();
+        for (name, variable) in &environment.variables {
+            let key = Key::from_variable(name);
+            let is_of_etcd = name.starts_with("ETCD_");
+            if let Some(what) = variable.value.unknown() {
+                if is_of_etcd {
+                    return Err(NotUnderstood::new(&variable.file, format!("`{name}` has {what}")));
+                }
+                continue;
+            }
+            let is_setting = match variable.origin {
+                _ if references.contains(name) => key.kind().is_some(),
+                Origin::Manager => is_of_etcd || name.starts_with("GO"),
+                _ => true,
+            };
+            if is_setting {
+                settings.insert(key, self.variable(name, variable));
+            }
+        }
+        // Such a setting can only be a flag.
+        let hidden = environment.unset.iter().map(|name| Key::from_variable(name));
+        for key in hidden.filter(|key| key.kind().is_some()) {
+            let (file, place) = (self.file().to_owned(), self.in_command(Syntax::ExecStart));
+            settings.entry(key).or_insert(Setting { value: String::new(), file, place });
+        }
+        Ok(settings)
+    }
+
+    fn variable(&self, name: &str, variable: &Variable) -> Setting {
+        let place = match variable.origin {
+            Origin::Command { .. } => self.in_command(Syntax::Assignment),
+            _ => self.environment.place_of(name, self.unit),
+        };
+        Setting { value: variable.value.text(), file: variable.file.clone(), place }
+    }
+
+    fn flag(&self, flag: &Flag) -> Setting {
+        let follows = |name: &str| self.may_change(name, Some(&flag.key));
+        let variable_of = |text: &Traced| text.variable_at(0..text.len(), &follows);
+        let of_name = self.command.arguments.get(flag.index).and_then(variable_of);
+        let of_value = self.command.value_of(flag).as_ref().and_then(variable_of);
+        let place = match (&of_name, &of_value) {
+            (Some(name), _) => {
+                self.in_variable(name, |name, syntax| Syntax::FlagInVariable { name, syntax })
+            }
+            (None, Some(name)) => {
+                self.in_variable(name, |name, syntax| Syntax::Variable { name, syntax })
+            }
+            (None, None) => self.in_command(Syntax::ExecStart),
+        };
+        let variable = of_name.or(of_value).and_then(|name| self.environment.variables.get(&name));
+        let file = variable.map_or(self.file(), |variable| &variable.file).to_owned();
+        Setting { value: flag.value.clone(), file, place }
+    }
+
+    /// Whether a variable is used once, so that another value changes nothing but the flag of `key`.
+    fn may_change(&self, name: &str, key: Option<&Key>) -> bool {
+        let ExecStart { environment, references, .. } = &self.command.exec_start;
+        // A flag's own variable would be a conflict, unless it is one already.
+        let is_own =
+            key.is_some_and(|key| key.as_str() == name) && environment.variables.contains_key(name);
+        let is_other_setting = Key::from_variable(name).kind().is_some()
+            && !is_own
+            && !environment.unset.contains(name);
+        let origin = environment.variables.get(name).map(|variable| &variable.origin);
+        references.iter().filter(|other| *other == name).count() == 1
+            && !is_other_setting
+            && !matches!(origin, Some(Origin::Command { .. }))
+            && !self.environment.unset.contains(name)
+    }
+
+    /// The places for a further flag. The one that has most settings comes first.
+    fn for_flags(&self, settings: &BTreeMap<Key, Setting>) -> Vec<Place> {
+        let for_variables = self.environment.place_for_new(self.unit);
+        let has_file = for_variables.syntax == Syntax::EnvironmentFile;
+        let mut places = Vec::from_iter(has_file.then_some(for_variables));
+        places.extend([self.in_command(Syntax::ExecStart), Environment::place_in_unit(self.unit)]);
+        let follows = |name: &str| self.may_change(name, None);
+        let is_flag_or_room = |word: &&Traced| word.vanishes() || word.text().starts_with('-');
+        for word in self.command.exec_start.words.iter().filter(is_flag_or_room) {
+            let Some(name) = word.variable_with_words(&follows) else { continue };
+            let place =
+                self.in_variable(&name, |name, syntax| Syntax::FlagInVariable { name, syntax });
+            if !places.contains(&place) {
+                places.push(place);
+            }
+        }
+
+        let count = |place: &Place| {
+            let flags =
+                settings.iter().filter(|(key, it)| key.flag().is_some() && !it.value.is_empty());
+            let is_there = |(_, setting): &(&Key, &Setting)| match &setting.place.syntax {
+                Syntax::Variable { syntax, .. } => **syntax == place.syntax,
+                // With an environment file, `Environment=` has the defaults.
+                Syntax::Environment if has_file => place.syntax == Syntax::EnvironmentFile,
+                syntax => *syntax == place.syntax,
+            };
+            flags.filter(is_there).count()
+        };
+        places.sort_by_key(|place| std::cmp::Reverse(count(place)));
+        // The unit cannot start until that file is there.
+        if places.first().is_some_and(|first| self.missing_files().any(|path| path == first.file)) {
+            places.truncate(1);
+        }
+        places
+    }
+
+    fn faults(&self, stored: &Stored, has_config_file: bool) -> Vec<NotUnderstood> {
+        let CommandLine { flags, exec_start, .. } = self.command;
+        let in_command = |why: &String| NotUnderstood::new(self.file(), why);
+        let mut faults: Vec<_> = flags.faults.iter().map(in_command).collect();
+        let variable = |key: &Key| exec_start.environment.variables.get(key.as_str());
+        for (key, why) in flags.conflicts(|key| !has_config_file && variable(key).is_some()) {
+            faults.extend(variable(&key).map(|it| NotUnderstood::new(&it.file, why)));
+        }
+        // The first setting that is written creates the file of a new host.
+        let created =
+            stored.for_flags.first().filter(|_| !has_config_file).map(|it| it.file.as_str());
+        for path in self.missing_files().filter(|&path| Some(path) != created) {
+            faults.push(NotUnderstood::new(path, "this environment file is missing"));
+        }
+        faults
+    }
+
+    fn missing_files(&self) -> impl Iterator<Item = &str> {
+        let required = self.environment.files.iter().filter(|named| named.is_required);
+        required.filter(|named| named.found.is_none()).map(|named| named.path.as_str())
+    }
+
+    fn in_command(&self, syntax: Syntax) -> Place {
+        if self.unit.may_edit(self.file()) {
+            return Place::new(self.file(), syntax);
+        }
+        Place::new(&self.unit.last_drop_in(), syntax)
+    }
+
+    fn in_variable(&self, name: &str, form: fn(String, Box<Syntax>) -> Syntax) -> Place {
+        let Place { file, syntax } = self.environment.place_of(name, self.unit);
+        Place { file, syntax: form(name.to_owned(), Box::new(syntax)) }
+    }
+
+    /// The file that has `ExecStart=`.
+    fn file(&self) -> &str {
+        &self.command.exec_start.directive.file
+    }
+}
+
+/// It is `~` for the home of a user other than root.
+pub(super) fn working_directory(unit: &Unit) -> String {
+    let directory = unit.value("WorkingDirectory").unwrap_or_else(|| "/".to_owned());
+    match directory.trim_start_matches('-') {
+        "~" if unit.value("User").is_none_or(|user| user == "root") => "/root".to_owned(),
+        directory => directory.to_owned(),
+    }
+}
+
+/// Refuses a unit whose etcd has other files or variables than those that were read.
+fn refuse_what_is_unknown(unit: &Unit, environment: &Environment) -> Result<(), NotUnderstood> {
+    for file in &unit.files {
+        file.readable()?;
+    }
+    for name in ["RootDirectory", "RootImage", "BindPaths", "BindReadOnlyPaths"] {
+        let moves_paths = |value: String| name.starts_with("Root") || value.contains(":/");
+        if let Some(directive) = unit.list(name).iter().find(|it| moves_paths(it.value.text())) {
+            let why = format!("`{name}=` gives etcd other paths than the host has");
+            return Err(NotUnderstood::new(&directive.file, why));
+        }
+    }
+    if unit.words("PassEnvironment").iter().any(|name| name.starts_with("ETCD_")) {
+        return Err(NotUnderstood::new(unit.path(), "`PassEnvironment=` names a setting of etcd"));
+    }
+    environment.errors.first().cloned().map_or(Ok(()), Err)
+}

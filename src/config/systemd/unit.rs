@@ -1,0 +1,172 @@
+//! Finds a unit's file and its drop-ins, in the order of `systemd.unit(5)`.
+
+use std::collections::BTreeMap;
+
+use crate::config::disk::{Disk, file_name, may_edit};
+use crate::config::systemd::specifiers::{Specifiers, UnitName};
+use crate::config::systemd::unit_file::{Directive, UnitFile};
+use crate::config::systemd::words::{self, Escapes};
+use crate::config::text::traced::Traced;
+use crate::config::{File, Files, Manager};
+
+/// The first folder that has a name wins.
+const SEARCH_PATH: [&str; 13] = [
+    "/etc/systemd/system.control",
+    "/run/systemd/system.control",
+    "/run/systemd/transient",
+    "/run/systemd/generator.early",
+    "/etc/systemd/system",
+    "/etc/systemd/system.attached",
+    "/run/systemd/system",
+    "/run/systemd/system.attached",
+    "/run/systemd/generator",
+    "/usr/local/lib/systemd/system",
+    "/lib/systemd/system",
+    "/usr/lib/systemd/system",
+    "/run/systemd/generator.late",
+];
+
+/// The same folders in fewer patterns.
+const SEARCH_PATTERNS: [&str; 5] = [
+    "/etc/systemd/system*",
+    "/run/systemd/*",
+    "/usr/local/lib/systemd/system",
+    "/lib/systemd/system",
+    "/usr/lib/systemd/system",
+];
+
+pub(crate) struct Unit<'a> {
+    pub specifiers: Specifiers<'a>,
+    /// Its file and its drop-ins, in the order in which they apply.
+    pub files: Vec<File>,
+    parsed: Vec<UnitFile>,
+    names: &'a [String],
+}
+
+impl<'a> Unit<'a> {
+    /// `None`: it has no file, or is masked.
+    pub(crate) fn find(names: &'a [String], manager: &'a Manager, disk: &Disk) -> Option<Self> {
+        let specifiers = Specifiers { unit: names.first()?, manager };
+        let parsed: Vec<_> = names.iter().map(|name| UnitName::parse(name)).collect();
+        let templates = parsed.iter().filter_map(|name| name.template());
+        let candidates = parsed.iter().copied().chain(templates);
+        let mains: Vec<File> =
+            candidates.flat_map(|name| search(&[name.full()], "", disk)).collect();
+        let drop_ins = drop_ins(&parsed, disk);
+
+        let main = mains.into_iter().next().filter(|main| main.text.as_deref() != Some(""))?;
+        let drop_ins = drop_ins.into_iter().filter(|file| file.real_path != "/dev/null");
+        let files: Vec<File> = [main].into_iter().chain(drop_ins).collect();
+        let read = |file: &File| UnitFile::read(&file.path, file.text.as_deref().unwrap_or(""));
+        Some(Self { specifiers, parsed: files.iter().map(read).collect(), files, names })
+    }
+
+    /// The unit's file, as opposed to its drop-ins.
+    pub(crate) fn path(&self) -> &str {
+        self.files.first().map_or("", |file| &file.path)
+    }
+
+    pub(crate) fn file(&self, path: &str) -> Option<&UnitFile> {
+        self.parsed.iter().find(|file| file.path == path)
+    }
+
+    pub(crate) fn directives(&self) -> impl Iterator<Item = &Directive> {
+        self.parsed.iter().flat_map(|file| &file.directives)
+    }
+
+    /// The directives with this name after the last empty one, which resets them.
+    pub(crate) fn list(&self, name: &str) -> Vec<&Directive> {
+        let all: Vec<_> = self.directives().filter(|directive| directive.name == name).collect();
+        all.rsplit(|directive| directive.value.text().is_empty()).next().unwrap_or(&[]).to_vec()
+    }
+
+    /// The value of a directive that has only one.
+    pub(crate) fn value(&self, name: &str) -> Option<String> {
+        self.list(name).last().map(|directive| self.specifiers.expand(&directive.value).text())
+    }
+
+    /// The words of all directives with this name.
+    pub(crate) fn words(&self, name: &str) -> Vec<String> {
+        let words = self.list(name).into_iter().flat_map(|directive| self.words_of(directive));
+        words.map(|word| word.text()).collect()
+    }
+
+    /// systemd ignores the rest of a line after an invalid word.
+    pub(crate) fn words_of(&self, directive: &Directive) -> Vec<Traced> {
+        let words = words::split(&directive.value, Escapes::Strict).words;
+        words.iter().map(|word| self.specifiers.expand(word)).collect()
+    }
+
+    /// Whether an edit of this file would last, and change no other unit, as that of a template would.
+    pub(crate) fn may_edit(&self, path: &str) -> bool {
+        let is_own = |name: &String| {
+            file_name(path) == name || path.rsplit('/').nth(1) == Some(&format!("{name}.d"))
+        };
+        let is_editable = |file: &File| {
+            file.path == path
+                && may_edit(&file.real_path)
+                && UnitName::parse(file_name(&file.real_path)).instance != Some("")
+        };
+        self.names.iter().any(is_own) && self.files.iter().any(is_editable)
+    }
+
+    /// The drop-in that overrides the command and the variables of all others. It may not exist yet.
+    pub(crate) fn last_drop_in(&self) -> String {
+        const USUAL: &str = "zz-etcdplan.conf";
+        let matters = |it: &Directive| matches!(it.name.as_str(), "Environment" | "ExecStart");
+        let last = self.parsed.iter().skip(1).rfind(|file| file.directives.iter().any(matters));
+        let last = last.map_or("", |file| &file.path);
+        if last.ends_with("etcdplan.conf") && self.may_edit(last) {
+            return last.to_owned();
+        }
+        let name = match file_name(last).strip_suffix(".conf") {
+            // `_` sorts after the `.` of `.conf`.
+            Some(stem) if file_name(last) >= USUAL => format!("{stem}_etcdplan.conf"),
+            _ => USUAL.to_owned(),
+        };
+        format!("/etc/systemd/system/{}.d/{name}", self.specifiers.unit)
+    }
+}
+
+/// Drop-ins apply in the order of their file names. Of those with one name, only the first found counts.
+fn drop_ins(names: &[UnitName], disk: &Disk) -> Vec<File> {
+    let of_names = names.iter().map(|&name| drop_in_folders(name));
+    let mut by_name = BTreeMap::new();
+    for folders in of_names.chain([vec!["service.d".to_owned()]]) {
+        for file in search(&folders, "/*.conf", disk) {
+            by_name.entry(file_name(&file.path).to_owned()).or_insert(file);
+        }
+    }
+    by_name.into_values().collect()
+}
+
+/// For `a-b@c.service`: its own folder, then those of `a-b@.service`, `a-.service`, `a-@c.service` and so on.
+fn drop_in_folders(name: UnitName) -> Vec<String> {
+    let mut folders = vec![format!("{}.d", name.full())];
+    folders.extend(name.template().map(drop_in_folders).unwrap_or_default());
+    let stem = name.prefix.strip_suffix('-').unwrap_or(name.prefix);
+    if let Some(dash) = stem.rfind('-').filter(|&dash| dash > 0)
+        && let Some(prefix) = stem.get(..=dash)
+    {
+        let instance = name.instance.filter(|instance| !instance.is_empty());
+        let shorter = drop_in_folders(UnitName { prefix, instance });
+        let new: Vec<_> = shorter.into_iter().filter(|it| !folders.contains(it)).collect();
+        folders.extend(new);
+    }
+    folders
+}
+
+/// The files `FOLDER/NAME` + `pattern`, by the search path first, and by `names` second.
+fn search(names: &[String], pattern: &str, disk: &Disk) -> Vec<File> {
+    let mut ranked = Vec::new();
+    for name in names {
+        for folders in SEARCH_PATTERNS {
+            for file in disk.matching(&format!("{folders}/{}{pattern}", Files::literal(name))) {
+                let is_in = |folder: &&str| file.path.starts_with(&format!("{folder}/"));
+                ranked.extend(SEARCH_PATH.iter().position(is_in).map(|rank| (rank, file)));
+            }
+        }
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, file)| file).collect()
+}

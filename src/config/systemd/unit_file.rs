@@ -1,0 +1,108 @@
+//! The `[Service]` section of a unit's file or drop-in, by the rules of systemd's `conf-parser.c`.
+
+use std::ops::Range;
+
+use crate::config::FileEdit;
+use crate::config::text::lines::{self, is_space};
+use crate::config::text::quoting::Quoting;
+use crate::config::text::traced::{Char, Traced};
+
+pub(crate) struct UnitFile {
+    pub path: String,
+    text: Traced,
+    pub directives: Vec<Directive>,
+}
+
+/// `Name=value`, on one line or several.
+#[derive(Clone)]
+pub(crate) struct Directive {
+    pub file: String,
+    pub name: String,
+    pub value: Traced,
+    /// Its lines, with the last line break.
+    lines: Range<usize>,
+}
+
+impl UnitFile {
+    pub(crate) fn read(path: &str, text: &str) -> Self {
+        let text = Traced::file(path, text);
+        let mut directives = Vec::new();
+        let mut is_in_service = false;
+        for (lines, line) in joined_lines(&text) {
+            let line = trimmed(&line);
+            if line.get(0) == Some('[') {
+                is_in_service = line.text() == "[Service]";
+            } else if is_in_service && let Some((name, value)) = line.assignment() {
+                let (file, name) = (path.to_owned(), name.trim_end().to_owned());
+                directives.push(Directive { file, name, value: trimmed(&value), lines });
+            }
+        }
+        Self { path: path.to_owned(), text, directives }
+    }
+
+    /// The file with further lines: after the last directive called `name`, or at the end of the section.
+    pub(crate) fn with(&self, name: &str, new: &str) -> FileEdit {
+        let text = self.text.text();
+        let newline = lines::newline(&text);
+        let new = new.replace("\r\n", "\n").replace('\n', newline);
+        let alike = self.directives.iter().rfind(|directive| directive.name == name);
+        let Some(last) = alike.or(self.directives.last()) else {
+            let text = lines::ended(&text, newline);
+            return self.edit(format!("{text}[Service]{newline}{new}{newline}"));
+        };
+        let before = lines::ended(&self.text.part(0..last.lines.end), newline);
+        let after = self.text.part(last.lines.end..self.text.len());
+        let last = self.written(last);
+        self.edit(format!("{before}{}{new}{newline}{after}", lines::indentation(&last)))
+    }
+
+    pub(crate) fn without(&self, directive: &Directive) -> FileEdit {
+        self.edit(self.text.with(directive.lines.clone(), ""))
+    }
+
+    /// A directive as it stands in the file.
+    pub(crate) fn written(&self, directive: &Directive) -> String {
+        self.text.part(directive.lines.clone())
+    }
+
+    fn edit(&self, text: String) -> FileEdit {
+        FileEdit { path: self.path.clone(), text }
+    }
+}
+
+/// The lines without comments. A backslash at the end of a line becomes a blank, and joins it to the next one
+/// that is not a comment.
+fn joined_lines(text: &Traced) -> Vec<(Range<usize>, Traced)> {
+    let mut joined = Vec::new();
+    let mut chars: Vec<Char> = Vec::new();
+    let mut start = usize::from(text.get(0) == Some('\u{feff}'));
+    let mut lines = start..start;
+    while start < text.len() {
+        let end = text.find(start, |c| matches!(c, '\n' | '\r'));
+        let is_pair = matches!(text.part(end..end + 2).as_str(), "\r\n" | "\n\r");
+        let line = start..end;
+        start = text.len().min(end + 1 + usize::from(is_pair));
+        if text.part(line.clone()).trim_start_matches(is_space).starts_with(['#', ';']) {
+            continue;
+        }
+        lines = if chars.is_empty() { line.start } else { lines.start }..start;
+        chars.extend(line.filter_map(|at| text.copy(at)));
+        let backslashes = chars.iter().rev().take_while(|c| c.value == '\\').count();
+        if let Some(last) = chars.last_mut().filter(|_| backslashes % 2 == 1) {
+            last.value = ' ';
+        } else {
+            let line = text.derive(Quoting::Verbatim, lines.clone(), std::mem::take(&mut chars));
+            joined.push((lines.clone(), line));
+        }
+    }
+    if !chars.is_empty() {
+        joined.push((lines.clone(), text.derive(Quoting::Verbatim, lines, chars)));
+    }
+    joined
+}
+
+fn trimmed(text: &Traced) -> Traced {
+    let start = text.find(0, |c| !is_space(c));
+    let last = text.chars().iter().rposition(|c| !is_space(c.value));
+    text.slice(start..last.map_or(start, |last| last + 1))
+}

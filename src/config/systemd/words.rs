@@ -1,0 +1,113 @@
+//! Splits text into words as systemd's `src/basic/extract-word.c` does.
+//!
+//! Unlike in a shell, a backslash also works between single quotes.
+
+use crate::config::text::lines::is_space;
+use crate::config::text::quoting::{Quote, Quoting};
+use crate::config::text::traced::{Char, NOTHING, Traced};
+
+/// What a backslash means.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Escapes {
+    /// The escapes of C, and any other is an error: `Environment=`.
+    Strict,
+    /// The escapes of C, and any other stays as it is: `ExecStart=`.
+    Lenient,
+    /// It protects the next character, and a quote need not be closed: the value of `$NAME`.
+    Simple,
+}
+
+pub(crate) struct Words {
+    /// The words before the first error.
+    pub words: Vec<Traced>,
+    pub is_valid: bool,
+}
+
+pub(crate) fn split(text: &Traced, escapes: Escapes) -> Words {
+    let mut words = Vec::new();
+    let mut at = text.find(0, |c| !is_space(c));
+    while at < text.len() {
+        let Some((word, end)) = read_word(text, at, escapes) else {
+            return Words { words, is_valid: false };
+        };
+        words.push(word);
+        at = text.find(end, |c| !is_space(c));
+    }
+    Words { words, is_valid: true }
+}
+
+fn read_word(text: &Traced, start: usize, escapes: Escapes) -> Option<(Traced, usize)> {
+    let mut chars = Vec::new();
+    let mut quote = Quote::None;
+    let mut at = start;
+    while let Some(c) = text.get(at).filter(|&c| quote != Quote::None || !is_space(c)) {
+        match Quote::opened_by(c) {
+            Some(opened) if quote == Quote::None => {
+                quote = opened;
+                if text.get(at + 1) == Some(c) {
+                    chars.push(Char::new(NOTHING, at + 1..at + 1).quoted(quote));
+                }
+            }
+            Some(closed) if closed == quote => quote = Quote::None,
+            _ if c == '\\' => {
+                let meant = read_escape(text, at, escapes)?;
+                at = meant.last()?.at.end;
+                chars.extend(meant.into_iter().map(|c| c.quoted(quote)));
+                continue;
+            }
+            _ => chars.push(text.copy(at)?.quoted(quote)),
+        }
+        at += 1;
+    }
+    if escapes != Escapes::Simple {
+        return (quote == Quote::None)
+            .then(|| (text.derive(Quoting::UnitWord, start..at, chars), at));
+    }
+    if chars.is_empty() {
+        chars.push(Char::new(NOTHING, at..at).quoted(quote));
+    }
+    Some((text.derive(Quoting::SplitWord, start..at, chars), at))
+}
+
+/// What the backslash at `at` and the characters after it stand for.
+fn read_escape(text: &Traced, at: usize, escapes: Escapes) -> Option<Vec<Char>> {
+    match (escapes, text.copy(at + 1)) {
+        (Escapes::Simple, Some(next)) => Some(vec![Char { at: at..at + 2, ..next }]),
+        (Escapes::Simple, None) => Some(vec![Char::new(NOTHING, at..at + 1)]),
+        (Escapes::Strict, _) => Some(vec![read_c_escape(text, at)?]),
+        (Escapes::Lenient, next) => Some(match read_c_escape(text, at) {
+            Some(c) => vec![c],
+            None => text.copy(at).into_iter().chain(next).collect(),
+        }),
+    }
+}
+
+fn read_c_escape(text: &Traced, at: usize) -> Option<Char> {
+    let simple = |c| Some(Char::new(c, at..at + 2));
+    let letter = text.get(at + 1)?;
+    let (digits, radix) = match letter {
+        'a' => return simple('\x07'),
+        'b' => return simple('\x08'),
+        'f' => return simple('\x0c'),
+        'n' => return simple('\n'),
+        'r' => return simple('\r'),
+        's' => return simple(' '),
+        't' => return simple('\t'),
+        'v' => return simple('\x0b'),
+        '\\' | '"' | '\'' => return simple(letter),
+        'x' => (at + 2..at + 4, 16),
+        'u' => (at + 2..at + 6, 16),
+        'U' => (at + 2..at + 10, 16),
+        '0'..='3' => (at + 1..at + 4, 8),
+        _ => return None,
+    };
+    let whole = at..digits.end;
+    let mut code = 0;
+    for at in digits {
+        code = code * radix + text.get(at)?.to_digit(radix)?;
+    }
+    if code >= 0x80 && !matches!(letter, 'u' | 'U') {
+        return Some(Char::unknown("an escaped byte that is not ASCII", whole));
+    }
+    char::from_u32(code).filter(|&c| c != NOTHING).map(|c| Char::new(c, whole))
+}

@@ -1,0 +1,111 @@
+//! How text is written so that each kind of reader gives it back unchanged.
+
+/// The quotes around a character.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Quote {
+    None,
+    Single,
+    Double,
+}
+
+/// What a reader treats specially.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Quoting {
+    Verbatim,
+    /// `%H` in a unit.
+    Specifiers,
+    /// `${NAME}` in `ExecStart=`, and `$(NAME)` in a manifest.
+    Variables,
+    /// A word of a unit, with the escapes of C.
+    UnitWord,
+    /// A word of a variable that systemd splits.
+    SplitWord,
+    /// A word of `sh -c`.
+    ShellWord,
+    /// A value in an environment file.
+    FileValue,
+}
+
+impl Quote {
+    pub(crate) fn opened_by(c: char) -> Option<Self> {
+        match c {
+            '\'' => Some(Self::Single),
+            '"' => Some(Self::Double),
+            _ => None,
+        }
+    }
+
+    fn mark(self) -> &'static str {
+        match self {
+            Self::None => "",
+            Self::Single => "'",
+            Self::Double => "\"",
+        }
+    }
+}
+
+impl Quoting {
+    /// A whole word or value. It has the quotes `like`, or others if it needs them.
+    pub(crate) fn word(self, like: Quote, text: &str) -> String {
+        let quote = match (self, like) {
+            (Self::Verbatim | Self::Specifiers | Self::Variables, _) => Quote::None,
+            (_, Quote::None) if self.is_plain(text) => Quote::None,
+            (Self::FileValue, Quote::None) if text.is_empty() => Quote::None,
+            (Self::FileValue, Quote::Single) if text.contains('\'') => Quote::Double,
+            // These usually stand in the double quotes of the layer below.
+            (Self::ShellWord | Self::SplitWord, Quote::None) => Quote::Single,
+            (_, Quote::None) => Quote::Double,
+            (_, like) => like,
+        };
+        format!("{0}{1}{0}", quote.mark(), self.escaped(quote, text))
+    }
+
+    /// A part of the word `whole`, at a place with this quote. `None`: the word must be quoted anew.
+    pub(crate) fn within(self, quote: Quote, text: &str, whole: &str) -> Option<String> {
+        match (self, quote) {
+            _ if text.is_empty() => Some(String::new()),
+            // In an environment file, a quote is special only at the start of a value.
+            (Self::FileValue, Quote::None) => {
+                let has_blanks = whole.contains(' ') && !text.ends_with(' ');
+                let rest = text.strip_prefix(" -").filter(|_| has_blanks);
+                let is_plain = rest.is_some_and(|rest| rest.split(' ').all(|it| self.is_plain(it)));
+                (is_plain || self.is_plain(text)).then(|| text.to_owned())
+            }
+            (Self::FileValue, Quote::Single) if text.contains('\'') => None,
+            (_, Quote::None) => Some(self.word(quote, text)),
+            _ => Some(self.escaped(quote, text)),
+        }
+    }
+
+    fn is_plain(self, text: &str) -> bool {
+        // People also load environment files into a shell, so those get the shell's quotes.
+        let signs = match self {
+            Self::UnitWord | Self::SplitWord => "_-./:=,@+%$*?[]{}()",
+            _ => "_-./:=,@+%",
+        };
+        !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || signs.contains(c))
+    }
+
+    fn escaped(self, quote: Quote, text: &str) -> String {
+        let mut escaped = String::new();
+        for c in text.chars() {
+            let is_mark = Quote::opened_by(c) == Some(quote);
+            match (self, c) {
+                (Self::Specifiers, '%') | (Self::Variables, '$') => escaped.extend([c, c]),
+                (Self::UnitWord, '\n') => escaped.push_str("\\n"),
+                (Self::UnitWord, '\r') => escaped.push_str("\\r"),
+                (Self::UnitWord | Self::SplitWord, _) if is_mark || c == '\\' => {
+                    escaped.extend(['\\', c]);
+                }
+                (Self::ShellWord, '\'') if is_mark => escaped.push_str("'\\''"),
+                (Self::ShellWord | Self::FileValue, '"' | '\\' | '$' | '`')
+                    if quote == Quote::Double =>
+                {
+                    escaped.extend(['\\', c]);
+                }
+                _ => escaped.push(c),
+            }
+        }
+        escaped
+    }
+}

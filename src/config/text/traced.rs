@@ -1,0 +1,310 @@
+//! Text that remembers where each of its characters was written.
+//!
+//! A value may pass through many layers before etcd gets it: continued lines, systemd's quotes, specifiers,
+//! variables, a shell's quotes. Each reader makes a [`Traced`] of the one before. A replacement goes the other
+//! way, and each layer quotes it for the next, until it ends in a file or in a variable.
+
+use std::ops::Range;
+use std::rc::Rc;
+
+use crate::config::text::quoting::{Quote, Quoting};
+
+/// Stands where an empty value was written, so that it can be replaced. No argument or variable can hold it.
+pub(crate) const NOTHING: char = '\0';
+
+#[derive(Clone)]
+pub(crate) struct Traced(Rc<Layer>);
+
+struct Layer {
+    chars: Vec<Char>,
+    parent: Parent,
+    /// Its place in the parent, with its quotes.
+    raw: Range<usize>,
+    quoting: Quoting,
+}
+
+enum Parent {
+    File(String),
+    Text(Traced),
+}
+
+#[derive(Clone)]
+pub(crate) struct Char {
+    pub value: char,
+    /// The parent's characters that gave this one, such as `\n`, `%H` or `${NAME}`.
+    pub at: Range<usize>,
+    pub quote: Quote,
+    pub reference: Option<Reference>,
+    /// What stands here, if only the host can tell its value: "a command substitution".
+    pub unknown: Option<&'static str>,
+}
+
+/// A character of a variable's value.
+#[derive(Clone)]
+pub(crate) struct Reference {
+    pub variable: Rc<str>,
+    pub index: usize,
+}
+
+/// Where a replacement ends.
+pub(crate) enum Change {
+    File(Splice),
+    Variable { name: String, range: Range<usize>, new: String },
+}
+
+/// A file with one part replaced.
+pub(crate) struct Splice {
+    pub path: String,
+    pub before: String,
+    pub new: String,
+    pub after: String,
+}
+
+/// Tells the variables that a replacement may change. A reference to any other is overwritten.
+pub(crate) type Follows<'a> = &'a dyn Fn(&str) -> bool;
+
+impl Char {
+    pub(crate) fn new(value: char, at: Range<usize>) -> Self {
+        Self { value, at, quote: Quote::None, reference: None, unknown: None }
+    }
+
+    pub(crate) fn unknown(what: &'static str, at: Range<usize>) -> Self {
+        Self { unknown: Some(what), ..Self::new(char::REPLACEMENT_CHARACTER, at) }
+    }
+
+    pub(crate) fn quoted(self, quote: Quote) -> Self {
+        Self { quote, ..self }
+    }
+}
+
+impl Change {
+    fn into_variable(self) -> Option<String> {
+        match self {
+            Self::File(_) => None,
+            Self::Variable { name, .. } => Some(name),
+        }
+    }
+}
+
+impl Traced {
+    pub(crate) fn file(path: &str, text: &str) -> Self {
+        let chars = text.chars().enumerate().map(|(at, c)| Char::new(c, at..at + 1)).collect();
+        let parent = Parent::File(path.to_owned());
+        Self(Rc::new(Layer { chars, parent, raw: 0..0, quoting: Quoting::Verbatim }))
+    }
+
+    /// The text that a reader has made of `raw`.
+    pub(crate) fn derive(&self, quoting: Quoting, raw: Range<usize>, mut chars: Vec<Char>) -> Self {
+        if quoting != Quoting::Verbatim {
+            chars = without_needless_marks(chars);
+        }
+        if chars.is_empty() {
+            chars.push(Char::new(NOTHING, raw.clone()));
+        }
+        Self(Rc::new(Layer { chars, parent: Parent::Text(self.clone()), raw, quoting }))
+    }
+
+    pub(crate) fn slice(&self, range: Range<usize>) -> Self {
+        let chars = range.clone().filter_map(|at| self.copy(at)).collect();
+        self.derive(Quoting::Verbatim, range, chars)
+    }
+
+    /// A character for the next layer.
+    pub(crate) fn copy(&self, at: usize) -> Option<Char> {
+        let c = self.chars().get(at)?;
+        Some(Char { unknown: c.unknown, ..Char::new(c.value, at..at + 1) })
+    }
+
+    pub(crate) fn chars(&self) -> &[Char] {
+        &self.0.chars
+    }
+
+    pub(crate) fn get(&self, at: usize) -> Option<char> {
+        self.chars().get(at).map(|c| c.value)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.chars().len()
+    }
+
+    /// The first position from `start` on with such a character, or the end.
+    pub(crate) fn find(&self, start: usize, is_wanted: impl Fn(char) -> bool) -> usize {
+        (start..self.len()).find(|&at| self.get(at).is_some_and(&is_wanted)).unwrap_or(self.len())
+    }
+
+    pub(crate) fn text(&self) -> String {
+        self.part(0..self.len())
+    }
+
+    pub(crate) fn part(&self, range: Range<usize>) -> String {
+        range.filter_map(|at| self.get(at)).filter(|&c| c != NOTHING).collect()
+    }
+
+    /// The text with `new` in place of `range`.
+    pub(crate) fn with(&self, range: Range<usize>, new: &str) -> String {
+        format!("{}{new}{}", self.part(0..range.start), self.part(range.end..self.len()))
+    }
+
+    /// What stands before and after the first `=`.
+    pub(crate) fn assignment(&self) -> Option<(String, Self)> {
+        let equals = self.find(0, |c| c == '=');
+        (equals < self.len()).then(|| (self.part(0..equals), self.slice(equals + 1..self.len())))
+    }
+
+    pub(crate) fn unknown(&self) -> Option<&'static str> {
+        self.chars().iter().find_map(|c| c.unknown)
+    }
+
+    /// Whether this is an empty variable without quotes, which gives no argument at all.
+    pub(crate) fn vanishes(&self) -> bool {
+        matches!(self.0.quoting, Quoting::SplitWord | Quoting::ShellWord)
+            && self.chars().iter().all(|c| c.value == NOTHING && c.quote == Quote::None)
+    }
+
+    /// Whether it was written without quotes or escapes.
+    pub(crate) fn is_verbatim(&self) -> bool {
+        self.0.raw.len() == self.len()
+    }
+
+    /// The first kind of quote that it was written with.
+    pub(crate) fn quote(&self) -> Quote {
+        self.chars().iter().map(|c| c.quote).find(|&it| it != Quote::None).unwrap_or(Quote::None)
+    }
+
+    /// The variable in which a replacement of `range` would end.
+    pub(crate) fn variable_at(&self, range: Range<usize>, follows: Follows) -> Option<String> {
+        self.replace(range, "", follows).into_variable()
+    }
+
+    /// The variable in which words after this one would end.
+    pub(crate) fn variable_with_words(&self, follows: Follows) -> Option<String> {
+        self.add_words(&["word".to_owned()], follows).into_variable()
+    }
+
+    pub(crate) fn replace(&self, range: Range<usize>, new: &str, follows: Follows) -> Change {
+        let parent = match &self.0.parent {
+            Parent::Text(parent) => parent,
+            Parent::File(path) => {
+                let before = self.part(0..range.start);
+                let after = self.part(range.end..self.len());
+                return Change::File(Splice { path: path.clone(), before, new: new.into(), after });
+            }
+        };
+        if let Some((name, range)) = self.followed(&range, follows) {
+            return Change::Variable { name, range, new: new.to_owned() };
+        }
+
+        let wide = self.widened(&range);
+        let new = [&self.part(wide.start..range.start), new, &self.part(range.end..wide.end)];
+        let new = new.concat();
+        let (at, quote) = self.in_parent(&wide);
+        if !self.is_quoted_at(&at, follows) {
+            return parent.replace(at, &new, follows);
+        }
+        if let Some(quoted) = quote.and_then(|it| self.0.quoting.within(it, &new, &self.text())) {
+            return parent.replace(at, &quoted, follows);
+        }
+        let whole = self.0.quoting.word(self.quote(), &self.with(wide, &new));
+        parent.replace(self.0.raw.clone(), &whole, follows)
+    }
+
+    /// Removes this word with its quotes. The blanks around it stay.
+    pub(crate) fn remove_word(&self, follows: Follows) -> Change {
+        match &self.0.parent {
+            Parent::Text(parent) if self.is_word(follows) => {
+                parent.replace(self.0.raw.clone(), "", follows)
+            }
+            Parent::Text(parent) => parent.remove_word(follows),
+            Parent::File(_) => self.replace(0..self.len(), "", follows),
+        }
+    }
+
+    /// Adds words after this one.
+    pub(crate) fn add_words(&self, words: &[String], follows: Follows) -> Change {
+        let Parent::Text(parent) = &self.0.parent else {
+            return self.replace(self.len()..self.len(), &words.join(" "), follows);
+        };
+        let mut words = words.to_vec();
+        if self.is_quoted_at(&self.0.raw, follows) {
+            words = words.iter().map(|word| self.0.quoting.word(Quote::None, word)).collect();
+        }
+        if !self.is_word(follows) {
+            return parent.add_words(&words, follows);
+        }
+        if self.vanishes() && parent.followed(&self.0.raw, follows).is_some() {
+            return parent.replace(self.0.raw.clone(), &words.join(" "), follows);
+        }
+        parent.replace(self.0.raw.end..self.0.raw.end, &format!(" {}", words.join(" ")), follows)
+    }
+
+    /// The variable that has all of `range`, and the same range in its value.
+    fn followed(&self, range: &Range<usize>, follows: Follows) -> Option<(String, Range<usize>)> {
+        // An insertion belongs to the character before it.
+        let last = self.chars().get(range.end.checked_sub(1)?)?;
+        let first = self.chars().get(range.start.min(range.end - 1))?;
+        let reference = last.reference.as_ref().filter(|it| follows(&it.variable))?;
+        let end = reference.index + 1;
+        let start = end.checked_sub(range.len())?;
+        (first.at == last.at).then(|| (reference.variable.to_string(), start..end))
+    }
+
+    /// A specifier or a reference can only be replaced as a whole.
+    fn widened(&self, range: &Range<usize>) -> Range<usize> {
+        let is_inside = |at: usize| {
+            let before = at.checked_sub(1).and_then(|at| self.chars().get(at));
+            before.zip(self.chars().get(at)).is_some_and(|(one, other)| one.at == other.at)
+        };
+        let start = (0..=range.start).rfind(|&at| !is_inside(at)).unwrap_or(0);
+        let end = (range.end..=self.len()).find(|&at| !is_inside(at)).unwrap_or(self.len());
+        start..end
+    }
+
+    /// The same range in the parent, and its quote, if it begins and ends in the same kind.
+    fn in_parent(&self, range: &Range<usize>) -> (Range<usize>, Option<Quote>) {
+        let first = self.chars().get(range.start);
+        let last = range.end.checked_sub(1).and_then(|at| self.chars().get(at));
+        match (first, last) {
+            (Some(first), Some(last)) if !range.is_empty() => {
+                (first.at.start..last.at.end, (first.quote == last.quote).then_some(first.quote))
+            }
+            (_, Some(last)) => (last.at.end..last.at.end, Some(last.quote)),
+            (Some(first), None) => (first.at.start..first.at.start, Some(first.quote)),
+            (None, None) => (self.0.raw.clone(), None),
+        }
+    }
+
+    /// Whether this layer's quotes count at a range of the parent. A shell reads none in a variable's value,
+    /// and systemd splits only a variable's value.
+    fn is_quoted_at(&self, at: &Range<usize>, follows: Follows) -> bool {
+        let Parent::Text(parent) = &self.0.parent else { return false };
+        let is_in_variable = parent.followed(at, follows).is_some();
+        match self.0.quoting {
+            Quoting::ShellWord => !is_in_variable,
+            Quoting::SplitWord => is_in_variable,
+            _ => true,
+        }
+    }
+
+    /// Whether this is the layer at which blanks part words.
+    fn is_word(&self, follows: Follows) -> bool {
+        match self.0.quoting {
+            Quoting::UnitWord | Quoting::ShellWord => true,
+            Quoting::SplitWord => self.is_quoted_at(&self.0.raw, follows),
+            _ => false,
+        }
+    }
+}
+
+/// Keeps [`NOTHING`] only where it may be a whole value. Elsewhere it would part `\` or `$` from what follows.
+fn without_needless_marks(chars: Vec<Char>) -> Vec<Char> {
+    let values: Vec<char> = chars.iter().map(|c| c.value).collect();
+    let is_needed = |at: usize| {
+        let (before, after) = values.split_at(at);
+        let before = before.iter().rfind(|&&c| c != NOTHING);
+        let after = after.iter().find(|&&c| c != NOTHING);
+        before.is_none_or(|&c| " \t=\"'".contains(c))
+            && after.is_none_or(|&c| " \t;\"'".contains(c))
+    };
+    let kept = chars.into_iter().enumerate().filter(|(at, c)| c.value != NOTHING || is_needed(*at));
+    kept.map(|(_, c)| c).collect()
+}

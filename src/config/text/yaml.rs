@@ -1,0 +1,273 @@
+//! YAML and JSON with the byte range of each value, as the Go programs read them: by the rules of YAML 1.1.
+
+mod edit;
+
+use std::ops::Range;
+
+use granit_parser::{Event, Parser, ScalarStyle, StrInput, StructureStyle};
+
+pub(crate) use edit::{double_quoted, inline, string};
+
+/// The nesting limit. A manifest has about ten levels.
+const DEEPEST: usize = 64;
+
+pub(crate) struct Document<'t> {
+    text: &'t str,
+    pub root: Node,
+}
+
+#[derive(Default)]
+pub(crate) struct Node {
+    range: Range<usize>,
+    pub content: Content,
+}
+
+#[derive(Default)]
+pub(crate) enum Content {
+    #[default]
+    Null,
+    Scalar {
+        text: String,
+        style: Style,
+    },
+    List {
+        items: Vec<Node>,
+        is_flow: bool,
+    },
+    Mapping {
+        fields: Vec<Field>,
+        is_flow: bool,
+    },
+}
+
+pub(crate) struct Field {
+    key: Node,
+    pub value: Node,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Style {
+    Plain,
+    SingleQuoted,
+    DoubleQuoted,
+    Block,
+}
+
+pub(crate) enum Error {
+    /// The text is not YAML from this line on.
+    Invalid { line: usize },
+    /// It has this, which is valid.
+    Unsupported(&'static str),
+}
+
+impl<'t> Document<'t> {
+    /// Reads the first document. Go ignores the others.
+    pub(crate) fn read(text: &'t str) -> Result<Self, Error> {
+        let mut reader = Reader { text, parser: Parser::new_from_str(text) };
+        loop {
+            match reader.next()? {
+                (Event::StreamEnd { .. }, _) => return Ok(Self { text, root: Node::default() }),
+                (event, at) if event.is_node() => {
+                    return Ok(Self { text, root: reader.node(event, at, 0)? });
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+impl Node {
+    /// The value of a field. Of two with one name, the last wins.
+    pub(crate) fn get(&self, name: &str) -> Option<&Self> {
+        self.fields().iter().rfind(|field| field.name() == name).map(|field| &field.value)
+    }
+
+    pub(crate) fn at(&self, path: &[&str]) -> Option<&Self> {
+        path.iter().try_fold(self, |node, name| node.get(name))
+    }
+
+    pub(crate) fn fields(&self) -> &[Field] {
+        match &self.content {
+            Content::Mapping { fields, .. } => fields,
+            _ => &[],
+        }
+    }
+
+    pub(crate) fn items(&self) -> &[Self] {
+        match &self.content {
+            Content::List { items, .. } => items,
+            _ => &[],
+        }
+    }
+
+    /// The items of a field that may be absent.
+    pub(crate) fn list(&self, name: &str) -> &[Self] {
+        self.get(name).map_or(&[], Self::items)
+    }
+
+    pub(crate) fn text(&self) -> Option<&str> {
+        match &self.content {
+            Content::Scalar { text, .. } => Some(text),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn text_of(&self, name: &str) -> Option<&str> {
+        self.get(name)?.text()
+    }
+
+    pub(crate) fn boolean(&self) -> Option<bool> {
+        self.plain().and_then(boolean)
+    }
+
+    pub(crate) fn integer(&self) -> Option<i128> {
+        self.plain().and_then(integer)
+    }
+
+    /// The text of a scalar that is neither a number nor a boolean.
+    pub(crate) fn string(&self) -> Option<&str> {
+        self.text().filter(|_| self.plain().is_none_or(is_string))
+    }
+
+    fn plain(&self) -> Option<&str> {
+        self.text().filter(|_| self.style() == Some(Style::Plain))
+    }
+
+    fn style(&self) -> Option<Style> {
+        match self.content {
+            Content::Scalar { style, .. } => Some(style),
+            _ => None,
+        }
+    }
+
+    fn is_flow(&self) -> bool {
+        matches!(
+            self.content,
+            Content::List { is_flow: true, .. } | Content::Mapping { is_flow: true, .. }
+        )
+    }
+}
+
+impl Field {
+    pub(crate) fn name(&self) -> &str {
+        self.key.text().unwrap_or_default()
+    }
+}
+
+impl Error {
+    pub(crate) fn why(&self) -> String {
+        match self {
+            Self::Invalid { line } => format!("line {line} is invalid YAML"),
+            Self::Unsupported(what) => format!("it has {what}"),
+        }
+    }
+}
+
+struct Reader<'t> {
+    text: &'t str,
+    parser: Parser<'t, StrInput<'t>>,
+}
+
+impl<'t> Reader<'t> {
+    fn next(&mut self) -> Result<(Event<'t>, Range<usize>), Error> {
+        let end = self.text.len();
+        match self.parser.next_event() {
+            Some(Ok((event, span))) => Ok((event, span.byte_range().unwrap_or(end..end))),
+            Some(Err(error)) => Err(Error::Invalid { line: error.marker().line() }),
+            None => Ok((Event::stream_end(), end..end)),
+        }
+    }
+
+    fn node(&mut self, event: Event, mut range: Range<usize>, depth: usize) -> Result<Node, Error> {
+        if depth > DEEPEST {
+            return Err(Error::Unsupported("too many levels"));
+        }
+        if event.tag().is_some() {
+            return Err(Error::Unsupported("a YAML tag"));
+        }
+        let content = match event {
+            Event::Scalar { value, style, .. } => {
+                let written = self.text.get(range.clone()).unwrap_or_default();
+                range.end = range.start + written.trim_end_matches([' ', '\t', '\r', '\n']).len();
+                scalar(&value, style)
+            }
+            Event::SequenceStart { style, .. } => {
+                let is_flow = style == StructureStyle::Flow;
+                Content::List { items: self.children(&mut range, is_flow, depth)?, is_flow }
+            }
+            Event::MappingStart { style, .. } => {
+                let is_flow = style == StructureStyle::Flow;
+                let mut nodes = self.children(&mut range, is_flow, depth)?.into_iter();
+                let next = || Some(Field { key: nodes.next()?, value: nodes.next()? });
+                let fields: Vec<Field> = std::iter::from_fn(next).collect();
+                if fields.iter().any(|field| field.name() == "<<") {
+                    return Err(Error::Unsupported("a YAML merge key"));
+                }
+                Content::Mapping { fields, is_flow }
+            }
+            _ => return Err(Error::Unsupported("a YAML alias")),
+        };
+        Ok(Node { range, content })
+    }
+
+    /// Also extends the collection's range to its bracket, or to its last value without the comments after it.
+    fn children(
+        &mut self,
+        whole: &mut Range<usize>,
+        is_flow: bool,
+        depth: usize,
+    ) -> Result<Vec<Node>, Error> {
+        let mut children = Vec::new();
+        loop {
+            let (event, at) = self.next()?;
+            if !event.is_node() {
+                whole.end = if is_flow { at.start + 1 } else { whole.end };
+                return Ok(children);
+            }
+            let child = self.node(event, at, depth + 1)?;
+            whole.end = if child.range.is_empty() { whole.end } else { child.range.end };
+            children.push(child);
+        }
+    }
+}
+
+fn scalar(text: &str, style: ScalarStyle) -> Content {
+    let style = match style {
+        ScalarStyle::Plain { .. } if is_null(text) => return Content::Null,
+        ScalarStyle::Plain { .. } => Style::Plain,
+        ScalarStyle::SingleQuoted { .. } => Style::SingleQuoted,
+        ScalarStyle::DoubleQuoted { .. } => Style::DoubleQuoted,
+        _ => Style::Block,
+    };
+    Content::Scalar { text: text.to_owned(), style }
+}
+
+fn is_null(plain: &str) -> bool {
+    matches!(plain, "" | "~" | "null" | "Null" | "NULL")
+}
+
+fn boolean(plain: &str) -> Option<bool> {
+    match plain {
+        "y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON" | "true" | "True" | "TRUE" => {
+            Some(true)
+        }
+        "n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF" | "false" | "False" | "FALSE" => {
+            Some(false)
+        }
+        _ => None,
+    }
+}
+
+/// `8e9` counts too: it becomes an integer on its way through JSON.
+fn integer(plain: &str) -> Option<i128> {
+    crate::config::kind::number(plain).or_else(|| float(plain)?.to_string().parse().ok())
+}
+
+fn float(plain: &str) -> Option<f64> {
+    plain.replace('_', "").parse().ok().filter(|_| plain.contains(|c: char| c.is_ascii_digit()))
+}
+
+fn is_string(plain: &str) -> bool {
+    let is_number = !plain.starts_with('_') && (integer(plain).is_some() || float(plain).is_some());
+    !is_null(plain) && boolean(plain).is_none() && !is_number
+}

@@ -1,0 +1,14 @@
+//! What was seen besides the member list: data, certificates, hosts, and the record of an unfinished apply.
+//!
+//! [`recording::Recording`] joins an observation with all of its evidence. Nothing here does I/O.
+
+pub(crate) mod certificates;
+pub(crate) mod comparison;
+pub(crate) mod databases;
+pub(crate) mod disks;
+pub(crate) mod features;
+pub(crate) mod hosts;
+pub(crate) mod intent;
+pub(crate) mod recording;
+pub(crate) mod secret;
+pub(crate) mod v2;

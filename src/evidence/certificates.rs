@@ -1,0 +1,261 @@
+//! When a cluster's certificates expire: evidence beside an observation, whose time it is judged by.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::amount::{date, seconds};
+use crate::base::finding::Finding;
+use crate::base::json::is_default;
+use crate::base::text::Text;
+use crate::base::url::Url;
+use crate::cluster::member::{MemberId, Name};
+use crate::cluster::observation::Observation;
+use crate::evidence::hosts::Certificate;
+
+const DAY: i64 = 24 * 60 * 60;
+
+/// From how many days before its end a certificate is warned of.
+pub(crate) const WARNING_DAYS: i64 = 30;
+
+/// Running members keep the CA file of their start, so they would reject one that is restarted alone.
+pub(crate) const AFTER_THE_CA: &str =
+    "put a new CA and its certificates on all hosts, then restart all members at once, by hand";
+
+/// What handshakes and local files have shown. Whatever is absent is unknown.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Certificates {
+    /// The certificates in use, and the CAs that have signed them.
+    pub in_use: Vec<InUse>,
+    /// The members whose peer URL answers a handshake with an error instead of a certificate.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unusable: BTreeMap<MemberId, Url>,
+    /// The peer URLs of running members with which there was no handshake.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unreached: BTreeSet<Url>,
+    /// The peer certificate that the topology file names for a member, if the file is on this machine.
+    #[serde(skip_serializing_if = "is_default")]
+    pub at_next_start: BTreeMap<Name, NextStart>,
+}
+
+/// What a member will find in the files that it starts with.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum NextStart {
+    /// This certificate, and its key.
+    Certificate(Validity),
+    /// Nothing that it can load, for this reason.
+    Unusable(Text),
+}
+
+/// A certificate, and who uses it for what.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct InUse {
+    pub kind: Kind,
+    /// The member that has shown it; absent for a CA, and for etcdplan's own.
+    #[serde(rename = "memberID", default, skip_serializing_if = "Option::is_none")]
+    pub member_id: Option<MemberId>,
+    /// Whether it is a CA of a peer certificate.
+    #[serde(rename = "signsPeers", default, skip_serializing_if = "is_default")]
+    pub signs_peers: bool,
+    #[serde(flatten)]
+    pub validity: Validity,
+}
+
+/// What a certificate is used for.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+    strum::Display,
+)]
+#[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
+#[schemars(rename = "CertificateKind")]
+pub(crate) enum Kind {
+    /// A member shows it to clients.
+    Server,
+    /// A member shows it to other members.
+    Peer,
+    /// etcdplan shows it to members.
+    Client,
+    /// It has signed one of the others.
+    Ca,
+}
+
+/// The dates of a certificate.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Validity {
+    /// The URL or the file that has it.
+    pub source: Text,
+    pub subject: Text,
+    /// The first moment at which it is valid, in seconds since 1970.
+    pub begins: i64,
+    /// The last such moment.
+    pub expires: i64,
+}
+
+impl Certificates {
+    /// Adds the first certificate of a chain, and its CAs: from the chain, or from `named` with their file. Other
+    /// CAs in a bundle do not matter, and of a CA that was renewed only the newest certificate does.
+    pub(crate) fn add(
+        &mut self,
+        kind: Kind,
+        member_id: Option<MemberId>,
+        source: &str,
+        chain: &[Certificate],
+        named: &[(Certificate, &str)],
+    ) {
+        let Some((mut last, sent)) = chain.split_first() else { return };
+        if kind == Kind::Peer && last.is_automatic() {
+            return;
+        }
+        let validity = Validity::new(last, source);
+        self.in_use.push(InUse { kind, member_id, signs_peers: false, validity });
+        let mut pool: Vec<_> = sent.iter().map(|it| (it, source)).collect();
+        pool.extend(named.iter().map(|(it, file)| (it, *file)));
+        // A certificate may have the name of its CA, so only the key shows that it has not signed itself.
+        pool.retain(|(it, _)| it.subject != last.subject);
+        loop {
+            let issuers = pool.extract_if(.., |(it, _)| last.issuer.may_be(&it.subject));
+            let Some((issuer, source)) = issuers.max_by_key(|(it, _)| it.expires) else { return };
+            self.add_ca(Validity::new(issuer, source), kind == Kind::Peer);
+            if issuer.issuer.may_be(&issuer.subject) {
+                return;
+            }
+            last = issuer;
+        }
+    }
+
+    fn add_ca(&mut self, validity: Validity, signs_peers: bool) {
+        let is_it = |it: &&mut InUse| {
+            let Validity { subject, expires, .. } = &it.validity;
+            it.kind == Kind::Ca && *subject == validity.subject && *expires == validity.expires
+        };
+        match self.in_use.iter_mut().find(is_it) {
+            Some(known) => known.signs_peers |= signs_peers,
+            None => {
+                self.in_use.push(InUse { kind: Kind::Ca, member_id: None, signs_peers, validity });
+            }
+        }
+    }
+
+    /// A CA of the peer certificates that has expired.
+    pub(crate) fn expired_peer_ca(&self, now: i64) -> Option<&Validity> {
+        self.in_use
+            .iter()
+            .find(|it| it.signs_peers && it.validity.expires < now)
+            .map(|it| &it.validity)
+    }
+
+    /// The certificates that a member shows to its peers.
+    pub(crate) fn of_peer(&self, id: MemberId) -> impl Iterator<Item = &Validity> {
+        let own = self.in_use.iter().filter(move |it| it.member_id == Some(id));
+        own.filter(|it| it.kind == Kind::Peer).map(|it| &it.validity)
+    }
+
+    /// One warning for each kind and day, the earliest first.
+    pub(crate) fn warnings(&self, live: &Observation) -> Vec<Finding> {
+        let Some(now) = seconds(&live.observed_at) else { return Vec::new() };
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for it in self.in_use.iter().filter(|it| it.validity.days_left(now) < WARNING_DAYS) {
+            let expires = it.validity.expires;
+            groups.entry((expires.div_euclid(DAY), expires >= now, it.kind)).or_default().push(it);
+        }
+        let unusable = self.unusable.iter().filter_map(|(id, url)| {
+            let message = format!("{} shows no certificate to its peers", live.member(*id)?);
+            let finding = Finding::warning("W0362", message)
+                .detail(format!("`{url}` answers a handshake with an internal error"))
+                .help("check that its certificate and key are readable, and belong together");
+            Some(finding)
+        });
+        unusable.chain(groups.values().filter_map(|group| warning(group, live, now))).collect()
+    }
+}
+
+impl Validity {
+    pub(crate) fn new(certificate: &Certificate, source: &str) -> Self {
+        let Certificate { begins, expires, ref subject, .. } = *certificate;
+        Self { source: source.into(), subject: subject.name.as_str().into(), begins, expires }
+    }
+
+    /// Whole days until it expires. Negative once it has.
+    pub(crate) const fn days_left(&self, now: i64) -> i64 {
+        self.expires.saturating_sub(now).div_euclid(DAY)
+    }
+
+    /// Why it is not valid now.
+    pub(crate) fn fault(&self, now: i64) -> Option<String> {
+        if self.expires < now {
+            return Some(format!("expired at {}", date(self.expires)));
+        }
+        (now < self.begins).then(|| format!("is not valid before {}", date(self.begins)))
+    }
+}
+
+fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
+    let first = group.iter().min_by_key(|it| it.validity.expires)?;
+    let members = group.iter().filter_map(|it| Some(live.member(it.member_id?)?.to_string()));
+    let mut members: Vec<_> = members.collect();
+    members.sort_by_key(|name| (name.len(), name.clone()));
+    members.dedup();
+    let (what, help) = match first.kind {
+        Kind::Server | Kind::Peer => {
+            let help = "renew it at the same path: etcd reads it at each handshake";
+            (format!("the {} certificate of {}", first.kind, members.join(", ")), help)
+        }
+        Kind::Client => {
+            let help = "renew it";
+            ("the client certificate".to_owned(), help)
+        }
+        Kind::Ca if first.validity.expires < now => ("a CA certificate".to_owned(), AFTER_THE_CA),
+        Kind::Ca => {
+            let help = "add a new CA to the trusted files, restart all members, then renew their certificates";
+            ("a CA certificate".to_owned(), help)
+        }
+    };
+    let day: String = date(first.validity.expires).chars().take_while(|it| *it != 'T').collect();
+    let finding = match first.validity.days_left(now) {
+        ..0 => Finding::warning("W0361", format!("{what} expired on {day}")),
+        0 => Finding::warning("W0360", format!("{what} expires on {day}, within a day")),
+        1 => Finding::warning("W0360", format!("{what} expires on {day}, in 1 day")),
+        days => Finding::warning("W0360", format!("{what} expires on {day}, in {days} days")),
+    };
+    let mut evidence: Vec<_> = group.iter().map(|it| &it.validity).collect();
+    evidence.sort_by_key(|it| it.source.as_str());
+    let evidence = evidence.into_iter().map(|Validity { source, subject, expires, .. }| {
+        format!("`{}`: {}, until {}", source.as_str(), subject.as_str(), date(*expires))
+    });
+    Some(finding.details(evidence).help(help))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_may_have_the_name_of_its_ca() {
+        let named = |key: &str, expires| {
+            let mut certificate = Certificate { expires, ..Certificate::default() };
+            (certificate.subject.name, certificate.issuer.name) =
+                ("CN=etcd".into(), "CN=etcd".into());
+            certificate.subject.key_id = Some(key.into());
+            certificate
+        };
+        let (own, ca) = (named("own", 10), named("ca", 5));
+        for (trusted, end) in [(ca, Some(5)), (own.clone(), None)] {
+            let mut seen = Certificates::default();
+            seen.add(Kind::Peer, None, "url", std::slice::from_ref(&own), &[(trusted, "ca.crt")]);
+            assert_eq!(seen.expired_peer_ca(20).map(|ca| ca.expires), end);
+        }
+    }
+}

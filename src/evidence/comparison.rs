@@ -1,0 +1,217 @@
+//! Whether the members hold the same data. etcd does not check that unless it is configured to.
+
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::base::text::Text;
+use crate::cluster::member::{MemberId, Role};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+
+/// The result of comparing the members' data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Comparison {
+    /// Members grouped by their data; empty unless a difference was proven.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<DataGroup>,
+    /// What could not be compared, and why.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unchecked: Vec<Text>,
+    /// Whether the voters gave no hashes that can be compared.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub by_revision_only: bool,
+}
+
+/// Members between which no difference was found.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub struct DataGroup {
+    pub(crate) members: BTreeSet<MemberId>,
+    /// What one of them reported.
+    pub(crate) evidence: Text,
+}
+
+/// Members hold different data. None joins until all have left whose data is not the trusted one.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Divergence {
+    pub(crate) groups: Vec<DataGroup>,
+    /// The member that `--trust` names; default: the majority is trusted.
+    pub(crate) trust: Option<MemberId>,
+}
+
+/// A comparison in which every voter was asked for its hash, whatever that costs.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Verification {
+    pub comparison: Comparison,
+    /// Absent unless all voters that answer, and at least two, gave the same hash of the same revisions.
+    pub agreement: Option<Agreement>,
+    /// Whether etcd refused a hash to this user.
+    pub is_denied: bool,
+}
+
+/// Members that have the same keys and the same history up to a revision.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Agreement {
+    pub revision: u64,
+    pub members: BTreeSet<MemberId>,
+}
+
+impl Verification {
+    /// `verified: 3 of 3 members agree at revision 183204`, or why not.
+    pub(crate) fn verdict(&self, live: &Observation) -> String {
+        let Some(Agreement { revision, members }) = &self.agreement else {
+            return format!("not verified: {}", self.obstacle(live));
+        };
+        let others = live.members.iter().filter(|member| !members.contains(&member.id));
+        let others = others.map(|member| match (member.role, member.health) {
+            (Role::Learner, _) => format!("; {member} is a learner, which gives no hash"),
+            (Role::Voter, health) => format!("; {member} is {health}"),
+        });
+        let (agree, all, others) = (members.len(), live.members.len(), others.collect::<String>());
+        format!("verified: {agree} of {all} members agree at revision {revision}{others}")
+    }
+
+    fn obstacle(&self, live: &Observation) -> String {
+        let Comparison { groups, unchecked, .. } = &self.comparison;
+        if groups.len() > 1 {
+            "the members hold different data".to_owned()
+        } else if self.is_denied {
+            "etcd gives hashes only to a user with the role `root`".to_owned()
+        } else if !unchecked.is_empty() {
+            unchecked.iter().map(Text::as_str).collect::<Vec<_>>().join("; ")
+        } else if live.standing().healthy < 2 {
+            "a comparison needs two healthy voters".to_owned()
+        } else {
+            "in each attempt, the members were compacted to different revisions".to_owned()
+        }
+    }
+}
+
+impl Comparison {
+    /// The difference that was found, with the member that `--trust` names by its name or id.
+    pub(crate) fn divergence(
+        &self,
+        live: &Observation,
+        trust: Option<&str>,
+    ) -> Result<Option<Divergence>, Finding> {
+        let (Some(found), Some(name)) = (self.by_majority(), trust) else {
+            return Ok(self.by_majority());
+        };
+        let compared = || live.voters().filter(|voter| found.group_of(voter.id).is_some());
+        let is_named =
+            |it: &&LiveMember| it.name.as_deref() == Some(name) || name.parse() == Ok(it.id);
+        let [member] = compared().filter(is_named).collect::<Vec<_>>()[..] else {
+            let message =
+                format!("`--trust {name}` does not name one voter whose data was compared");
+            let voters = compared().map(|voter| format!("{voter} ({})", voter.id));
+            let voters = voters.collect::<Vec<_>>().join(", ");
+            return Err(
+                Finding::refusal("E0210", message).help(format!("name one of these: {voters}"))
+            );
+        };
+        Ok(Some(Divergence { trust: Some(member.id), ..found }))
+    }
+
+    /// The difference that was found, if the majority is to be trusted.
+    pub(crate) fn by_majority(&self) -> Option<Divergence> {
+        (self.groups.len() > 1).then(|| Divergence { groups: self.groups.clone(), trust: None })
+    }
+
+    /// Says that a difference at the same revision would not have shown. That is usual, so it is no warning.
+    pub(crate) fn limit(&self) -> Option<Text> {
+        (self.by_revision_only && self.groups.is_empty())
+            .then(|| "The members' data was compared by revision, not by content.".into())
+    }
+
+    /// Says what was not compared.
+    pub(crate) fn warning(&self) -> Option<Finding> {
+        let finding = Finding::warning("W0339", "the members' data could not be compared in full");
+        (!self.unchecked.is_empty())
+            .then(|| finding.details(self.unchecked.iter().map(Text::as_str)))
+    }
+}
+
+impl Divergence {
+    /// The members whose data counts, if there are any. A voter that was not compared supports nobody.
+    pub(crate) fn trusted<'l>(&self, live: &'l Observation) -> Vec<&'l LiveMember> {
+        let is_majority = |group: &&DataGroup| {
+            let healthy = group.listed(live).filter(|it| it.role == Role::Voter).count();
+            Standing { healthy, ..live.standing() }.has_quorum()
+        };
+        let group = match self.trust {
+            Some(member) => self.group_of(member),
+            None => self.groups.iter().find(is_majority),
+        };
+        group.into_iter().flat_map(|group| group.listed(live)).collect()
+    }
+
+    /// All other members that were compared.
+    pub(crate) fn differing<'l>(&self, live: &'l Observation) -> Vec<&'l LiveMember> {
+        let trusted = self.trusted(live);
+        let compared = self.groups.iter().flat_map(|group| group.listed(live));
+        compared.filter(|member| !trusted.contains(member)).collect()
+    }
+
+    /// The cluster as a backup sees it: only members with trusted data answer, if there are any.
+    pub(crate) fn backup_sources(&self, live: &Observation) -> Observation {
+        let (trusted, mut sources) = (self.trusted(live), live.clone());
+        if !trusted.is_empty() {
+            sources.members.retain(|member| trusted.contains(&member));
+        }
+        sources
+    }
+
+    /// Says who differs, and how to mend it.
+    pub(crate) fn finding(&self, live: &Observation) -> Finding {
+        let (trusted, differing) = (self.trusted(live), self.differing(live));
+        if trusted.is_empty() {
+            return Finding::refusal("E0338", "members hold different data, and no majority agrees")
+                .details(self.evidence(live))
+                .help("name the member with the right data, and replace the others: `--trust NAME --replace OTHERS`");
+        }
+        let (others, flag) = (names(differing.clone(), ", "), names(differing, ","));
+        let message = format!("the data of {others} differs from that of {}", names(trusted, ", "));
+        let finding = Finding::refusal("E0338", message).details(self.evidence(live)).help(
+            format!("replace what differs while it runs, which keeps its data: `--replace {flag}`"),
+        );
+        if self.trust.is_some() {
+            return finding;
+        }
+        finding.help("if the majority has the wrong data: `--trust NAME --replace OTHERS`")
+    }
+
+    /// A line for each group.
+    pub(crate) fn evidence(&self, live: &Observation) -> Vec<String> {
+        let describe =
+            |it: &DataGroup| format!("{}: {}", names(it.listed(live), ", "), it.evidence.as_str());
+        let mut lines: Vec<_> = self.groups.iter().map(describe).collect();
+        lines.sort();
+        lines
+    }
+
+    fn group_of(&self, member: MemberId) -> Option<&DataGroup> {
+        self.groups.iter().find(|group| group.members.contains(&member))
+    }
+}
+
+impl DataGroup {
+    fn listed<'l>(&self, live: &'l Observation) -> impl Iterator<Item = &'l LiveMember> {
+        self.members.iter().filter_map(|id| live.member(*id))
+    }
+}
+
+/// The members' names, sorted and joined.
+pub(crate) fn names<'l>(
+    members: impl IntoIterator<Item = &'l LiveMember>,
+    separator: &str,
+) -> String {
+    let mut names: Vec<_> = members.into_iter().map(ToString::to_string).collect();
+    names.sort();
+    names.join(separator)
+}

@@ -1,0 +1,114 @@
+//! How full the members' databases are, and how much compacting and defragmenting would free.
+//!
+//! ```text
+//! quota  ├────────────────────────────────────────┤  NOSPACE when the file reaches it
+//! size   ├──────────────────────────────────┤        the file; only a defragmentation shrinks it
+//! in use ├─────────────────────┤                     keys and their history; a compaction drops the history
+//! ```
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::amount::Size;
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+
+/// From this share of the quota on, in percent, a database is nearly full.
+const NEARLY_FULL: u64 = 80;
+
+/// etcd's default `--max-request-bytes`.
+const LARGEST_WRITE: u64 = 1536 << 10;
+
+/// What each member that answered said about its database.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Databases(pub(crate) BTreeMap<MemberId, Database>);
+
+/// A member's database. Its size and its quota are in the member's entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Database {
+    /// The newest revision.
+    pub revision: u64,
+    /// The revision of the last compaction.
+    pub compacted: Option<u64>,
+    /// How many keys exist.
+    pub keys: Option<u64>,
+    /// The part of the file that is not free.
+    pub in_use: Size,
+    /// Whether the member sends, receives or applies a snapshot.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub transfers_snapshot: bool,
+}
+
+impl Databases {
+    pub(crate) fn get(&self, member: &LiveMember) -> Option<Database> {
+        self.0.get(&member.id).copied()
+    }
+
+    /// Whether a defragmentation would free next to nothing. Writes leave a few free pages at all times.
+    pub(crate) fn has_nothing_to_free(&self, member: &LiveMember) -> bool {
+        self.get(member).zip(member.db_size).is_some_and(|(database, Size(size))| {
+            size.saturating_sub(database.in_use.0) <= (size / 20).max(256 << 10)
+        })
+    }
+}
+
+impl Database {
+    /// Whether there is no history left to drop.
+    pub(crate) fn is_compacted(self) -> bool {
+        self.compacted >= Some(self.revision)
+    }
+
+    /// An estimate of what is in use after a compaction, if each revision wrote one value of average size.
+    pub(crate) fn in_use_after_compaction(self) -> Size {
+        let Some((keys, compacted)) = self.keys.zip(self.compacted) else { return self.in_use };
+        let values = self.revision.saturating_sub(compacted).max(keys).max(1);
+        let kept = u128::from(self.in_use.0) * u128::from(keys.max(1)) / u128::from(values);
+        kept.try_into().map_or(self.in_use, Size)
+    }
+}
+
+impl LiveMember {
+    /// The size of its database, in percent of its quota.
+    pub(crate) fn percent_of_quota(&self) -> Option<u64> {
+        self.db_size?.0.saturating_mul(100).checked_div(self.quota?.0)
+    }
+
+    pub(crate) fn is_nearly_full(&self) -> bool {
+        self.percent_of_quota() >= Some(NEARLY_FULL)
+    }
+
+    /// Whether a database of this size leaves room for writes. etcd raises the alarm for the write that would
+    /// not fit, so a full database may be a little smaller than its quota.
+    pub(crate) fn has_room_at(&self, Size(size): Size) -> bool {
+        self.quota.is_none_or(|Size(quota)| size < quota - LARGEST_WRITE.min(quota / 10))
+    }
+
+    /// `m1 has 1.9 GiB, and a quota of 2.0 GiB`
+    pub(crate) fn fullness(&self) -> Option<String> {
+        Some(format!("{self} has {}, and a quota of {}", self.db_size?, self.quota?))
+    }
+}
+
+/// Warns of databases that will soon block all writes.
+pub(crate) fn nearly_full(live: &Observation) -> Option<Finding> {
+    let full = || live.members.iter().filter(|member| member.is_nearly_full());
+    let percent = full().filter_map(LiveMember::percent_of_quota).max()?;
+    let finding = Finding::warning("W0383", format!("the database is at {percent} % of its quota"))
+        .details(full().filter_map(LiveMember::fullness))
+        .help("free space: `etcdplan apply -f FILE --free-space`");
+    // The alarm says it already.
+    (!live.disturbances.contains_key(&Disturbance::NoSpace)).then_some(finding)
+}
+
+/// Adds the ways out for a database whose keys alone fill its quota.
+pub(crate) fn with_more_room(finding: Finding, Size(size): Size) -> Finding {
+    let quota = size.saturating_add(size / 2).checked_next_power_of_two().unwrap_or(u64::MAX);
+    finding
+        .help(format!("write `ETCD_QUOTA_BACKEND_BYTES: \"{quota}\"` into `host.env`, apply that with `--restart all`, then run `--free-space` again"))
+        .help("or delete keys, which etcd still allows, then run `--free-space` again")
+}

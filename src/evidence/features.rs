@@ -1,0 +1,57 @@
+//! What a cluster uses of etcd's features, as far as an upgrade depends on it.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::base::version::Version;
+use crate::evidence::v2::{V2Keys, WITHOUT_V2};
+
+/// The first version that panics on a v2 request in its log. 3.5 writes one at each start.
+const WITHOUT_V2_REQUESTS: Version = Version::new(3, 7, 0);
+
+/// The first version with the call `AuthStatus`, and with hashed passwords in its log.
+pub(crate) const NEW_AUTHENTICATION: Version = Version::new(3, 5, 0);
+
+/// It is asked only before an upgrade. Whatever is absent is unknown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Features {
+    /// Whether authentication is enabled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub authentication: Option<bool>,
+    /// What the members before 3.6 say about keys of the v2 API.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub v2_keys: V2Keys,
+}
+
+impl Features {
+    /// Whether a member's log may hold requests that the new version cannot replay. A start replays the log
+    /// since the last raft snapshot, and 3.6 also reads that snapshot for keys that were deleted after it.
+    pub(crate) fn need_raft_snapshots(self, from: Version, to: Version) -> bool {
+        let serves_v2 = self.v2_keys == V2Keys::Absent;
+        crosses(from, to, WITHOUT_V2_REQUESTS) || (crosses(from, to, WITHOUT_V2) && serves_v2)
+    }
+
+    /// The refusal for an upgrade that the keys of the v2 API would stop.
+    pub(crate) fn v2_refusal(self, from: Version, to: Version) -> Option<Finding> {
+        (self.v2_keys == V2Keys::Present && crosses(from, to, WITHOUT_V2))
+            .then(|| has_v2_keys("a member lists them at `/v2/keys/`"))
+    }
+}
+
+/// Whether going from one version to the other passes the first release with some change.
+pub(crate) fn crosses(from: Version, to: Version, first: Version) -> bool {
+    from < first && first <= to
+}
+
+pub(crate) fn has_v2_keys(evidence: &str) -> Finding {
+    Finding::refusal(
+        "E0370",
+        "the cluster has keys of the v2 API, with which etcd 3.6 does not start",
+    )
+    .detail(evidence)
+    .help("move their clients to v3, and delete them: `ETCDCTL_API=2 etcdctl rm --recursive KEY`")
+    .help("that needs `ETCD_ENABLE_V2`: leave it on until the upgrade restarts the members")
+}

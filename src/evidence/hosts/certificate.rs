@@ -1,0 +1,128 @@
+//! Reads the TLS certificates of members.
+
+use std::net::IpAddr;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use x509_parser::extensions::{GeneralName, ParsedExtension};
+use x509_parser::parse_x509_certificate;
+use x509_parser::pem::Pem;
+
+use crate::base::json::is_default;
+use crate::base::url::canonical_host;
+
+/// The fields of a certificate that the checks need.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Certificate {
+    /// The first moment at which it is valid, in seconds since 1970.
+    pub begins: i64,
+    /// The last such moment.
+    pub expires: i64,
+    /// The addresses and names that it is valid for.
+    pub names: Vec<String>,
+    /// Whether it is valid for client authentication.
+    pub is_for_clients: bool,
+    /// Whose it is.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub subject: Party,
+    /// Who has signed it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub issuer: Party,
+    /// The certificates that follow it in its file.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub following: Vec<Self>,
+}
+
+/// The subject or the issuer of a certificate.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Party {
+    /// Its distinguished name: `CN=etcd-ca`.
+    pub name: String,
+    /// The id of its key, in hex. A new CA often has the name of the old one.
+    #[serde(rename = "keyID", default, skip_serializing_if = "Option::is_none")]
+    pub key_id: Option<String>,
+}
+
+impl Party {
+    /// Whether nothing tells the two apart.
+    pub(crate) fn may_be(&self, other: &Self) -> bool {
+        let ids = self.key_id.as_ref().zip(other.key_id.as_ref());
+        self.name == other.name && ids.is_none_or(|(own, other)| own == other)
+    }
+}
+
+impl Certificate {
+    /// Parses the Base64 body of a PEM file. `None`: it is not a certificate.
+    pub(crate) fn parse(base64: &str) -> Option<Self> {
+        Self::from_pem(&format!(
+            "-----BEGIN CERTIFICATE-----\n{base64}\n-----END CERTIFICATE-----\n"
+        ))
+    }
+
+    /// Parses all certificates of a PEM file.
+    pub(crate) fn from_pem(text: &str) -> Option<Self> {
+        let blocks = Pem::iter_from_buffer(text.as_bytes()).map_while(Result::ok);
+        let mut all = blocks.filter_map(|block| Self::from_der(&block.contents));
+        let first = all.next()?;
+        Some(Self { following: all.collect(), ..first })
+    }
+
+    pub(crate) fn from_der(der: &[u8]) -> Option<Self> {
+        let (_, certificate) = parse_x509_certificate(der).ok()?;
+        let mut subject = Party { name: certificate.subject().to_string(), key_id: None };
+        let mut issuer = Party { name: certificate.issuer().to_string(), key_id: None };
+        for extension in certificate.extensions() {
+            match extension.parsed_extension() {
+                ParsedExtension::SubjectKeyIdentifier(id) => {
+                    subject.key_id = Some(format!("{id:x}"));
+                }
+                ParsedExtension::AuthorityKeyIdentifier(authority) => {
+                    issuer.key_id = authority.key_identifier.as_ref().map(|id| format!("{id:x}"));
+                }
+                _ => {}
+            }
+        }
+        let names = certificate.subject_alternative_name().ok()?;
+        let names = names.iter().flat_map(|names| &names.value.general_names);
+        let usage = certificate.extended_key_usage().ok()?;
+        Some(Self {
+            begins: certificate.validity().not_before.timestamp(),
+            expires: certificate.validity().not_after.timestamp(),
+            names: names.filter_map(name).collect(),
+            is_for_clients: usage.is_none_or(|usage| usage.value.client_auth || usage.value.any),
+            subject,
+            issuer,
+            following: Vec::new(),
+        })
+    }
+
+    /// All certificates of its file.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Self> {
+        [self].into_iter().chain(&self.following)
+    }
+
+    /// Whether it looks like one of `--peer-auto-tls`, which no member verifies (`SelfCert` in etcd's
+    /// `transport/listener.go`).
+    pub(crate) fn is_automatic(&self) -> bool {
+        self.subject.name == "O=etcd" && self.issuer.name == self.subject.name
+    }
+
+    /// Whether it is valid for this address or name.
+    pub(crate) fn is_for(&self, host: &str) -> bool {
+        let host = canonical_host(host);
+        let any = host.split_once('.').map(|(_, domain)| format!("*.{domain}"));
+        let mut names = self.names.iter().map(|name| canonical_host(name));
+        names.any(|name| name == host || Some(name) == any)
+    }
+}
+
+fn name(name: &GeneralName<'_>) -> Option<String> {
+    if let GeneralName::DNSName(name) = name {
+        return Some((*name).to_owned());
+    }
+    let GeneralName::IPAddress(bytes) = name else { return None };
+    let v4 = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
+    let address = v4.or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from));
+    address.ok().map(|address| address.to_string())
+}

@@ -1,0 +1,63 @@
+//! The settings that a plan writes, and their diff.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::member::Name;
+use crate::config::{Key, Place};
+
+/// What is written for one member.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct MemberChanges {
+    /// The member, as the plan calls it.
+    pub member: Name,
+    /// Its host.
+    pub host: String,
+    /// For a new static pod: its data directory on the host. Its settings have the container's path.
+    #[serde(rename = "dataDir", default, skip_serializing_if = "Option::is_none")]
+    pub data_dir: Option<String>,
+    pub changes: Vec<SettingChange>,
+}
+
+/// A setting that gets another value. A secret is `(withheld)` if the topology file has it, else `(secret)`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct SettingChange {
+    /// The setting.
+    #[serde(rename = "name")]
+    pub key: Key,
+    /// Its stored value; absent if it has none.
+    pub from: Option<String>,
+    /// Its new value; absent if it is removed.
+    pub to: Option<String>,
+    #[serde(flatten)]
+    pub place: Place,
+}
+
+impl SettingChange {
+    /// The changes of each file.
+    pub(crate) fn by_file(changes: &[Self]) -> BTreeMap<&str, Vec<&Self>> {
+        let mut files = BTreeMap::<_, Vec<_>>::new();
+        for change in changes {
+            files.entry(change.place.file.as_str()).or_default().push(change);
+        }
+        files
+    }
+
+    /// The line that goes, in the syntax of its file.
+    pub(crate) fn old_line(&self) -> Option<String> {
+        self.from.as_ref().map(|value| self.place.syntax.line(&self.key, value))
+    }
+
+    /// The line that comes.
+    pub(crate) fn new_line(&self) -> Option<String> {
+        self.to.as_ref().map(|value| self.place.syntax.line(&self.key, value))
+    }
+
+    /// Both lines, as `diff` marks them.
+    pub(crate) fn diff(&self) -> impl Iterator<Item = String> {
+        let old = self.old_line().map(|line| format!("- {line}"));
+        old.into_iter().chain(self.new_line().map(|line| format!("+ {line}")))
+    }
+}

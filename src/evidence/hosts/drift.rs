@@ -1,0 +1,96 @@
+//! How a member's settings differ from what the topology file asks for.
+
+use crate::base::url::{Url, Urls};
+use crate::config::{Key, Stored, Values};
+use crate::evidence::hosts::HostFacts;
+use crate::evidence::secret;
+use crate::topology::MemberSpec;
+
+/// The differences of one member, each as a line for people.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Drift {
+    /// Between the file and the host. A restart with the file's settings ends them.
+    pub from_file: Vec<String>,
+    /// Between the stored settings and the process, where the file has no opinion.
+    pub pending: Vec<String>,
+}
+
+impl Drift {
+    pub(crate) fn between(entry: &MemberSpec, facts: &HostFacts) -> Self {
+        let (mut wanted, mut drift) = (variables(entry), Self::default());
+        secret::withhold(&mut wanted);
+        let stored = facts.stored.as_ref().map(Stored::values);
+        let is_stale = stored.is_some() && facts.process.is_some() && facts.running().is_none();
+        for (key, value) in &wanted {
+            let other = |values: Option<&Values>| {
+                let has = values?.get(key).map(String::as_str);
+                (!key.is_same(has, Some(value))).then(|| shown(has))
+            };
+            let how = match (other(facts.running()), other(stored.as_ref())) {
+                (Some(running), _) => format!("it runs with {running}"),
+                (None, Some(stored)) => format!("its next start has {stored}"),
+                (None, None) if is_stale => "it is older than its configuration file".to_owned(),
+                (None, None) => continue,
+            };
+            drift.from_file.push(format!("{key}: {how}, and the file says {}", shown(Some(value))));
+        }
+        for (key, listeners) in entry.own_listeners() {
+            let key = Key::from_variable(key);
+            let has = facts.running().or(stored.as_ref()).map(|values| values.get(&key));
+            let Some(has) = has.map(|has| has.map_or("", String::as_str)) else { continue };
+            let present = Urls::observed(&has.split(',').collect::<Vec<_>>());
+            if !listeners.iter().all(|url| present.iter().any(|it| covers(it, url)))
+                || present.iter().any(|url| has_other_scheme(url, listeners))
+            {
+                let has = shown(Some(has));
+                drift
+                    .from_file
+                    .push(format!("{key}: it has {has}, and the file says `{listeners}`"));
+            }
+        }
+        if let (Some(stored), Some(running)) = (&stored, facts.running()) {
+            drift.pending = pending(stored, running, &wanted);
+        }
+        drift
+    }
+}
+
+/// `host.env` of an entry, with its name and address filled in.
+pub(crate) fn variables(entry: &MemberSpec) -> Values {
+    let variables = entry.host.env.iter().map(|(name, value)| {
+        let value = value.replace("${name}", &entry.name).replace("${address}", entry.address());
+        // A line break would start another setting.
+        (Key::from_variable(name), value.lines().collect::<Vec<_>>().join(" "))
+    });
+    variables.collect()
+}
+
+/// Whether a process that listens on `present` serves `wanted`.
+pub(crate) fn covers(present: &Url, wanted: &Url) -> bool {
+    present == wanted
+        || (present.is_wildcard()
+            && (present.scheme(), present.port()) == (wanted.scheme(), wanted.port()))
+}
+
+/// Whether the file names the address of a listener, but not with its scheme. One client port can serve both.
+pub(crate) fn has_other_scheme(present: &Url, wanted: &Urls) -> bool {
+    !wanted.contains(present) && wanted.iter().any(|url| url.is_at(present))
+}
+
+fn pending(stored: &Values, running: &Values, wanted: &Values) -> Vec<String> {
+    let only_running = running.keys().filter(|key| !stored.contains_key(*key));
+    let keys = stored.keys().chain(only_running);
+    let lines = keys.filter(|key| key.flag().is_some() && !wanted.contains_key(*key));
+    let lines = lines.filter_map(|key| {
+        let [next, now] = [stored, running].map(|values| values.get(key).map(String::as_str));
+        let line = || format!("{key}: it runs with {}, and will have {}", shown(now), shown(next));
+        (!key.is_same(now, next)).then(line)
+    });
+    lines.collect()
+}
+
+fn shown(value: Option<&str>) -> String {
+    value
+        .filter(|it| !it.is_empty())
+        .map_or_else(|| "the default".to_owned(), |it| format!("`{it}`"))
+}

@@ -1,0 +1,224 @@
+//! How a member is installed on its host, and how a step changes that.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::json::is_default;
+use crate::cluster::action::HostTask;
+use crate::cluster::member::{ClusterId, MemberId};
+use crate::config::{NotUnderstood, Stored, Values};
+use crate::evidence::hosts::{Readiness, Starter, Supervisor};
+
+/// What a probe found for one member on one host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct HostFacts {
+    pub machine: HostIdentity,
+    pub supervisor: Supervisor,
+    /// Whether the supervisor runs etcd on other data.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_taken: bool,
+    /// Whether the stored settings lead to another directory, which has data.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_other_data: bool,
+    /// The settings of the next start, if they can be read.
+    #[serde(skip_serializing_if = "is_default")]
+    pub stored: Option<Stored>,
+    /// Why they cannot be read.
+    #[serde(skip_serializing_if = "is_default")]
+    pub not_understood: Option<NotUnderstood>,
+    /// Why etcd would not start with them.
+    #[serde(skip_serializing_if = "is_default")]
+    pub faults: Vec<NotUnderstood>,
+    /// The file that sets `force-new-cluster`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub forced_in: Option<String>,
+    /// The process that has the data open.
+    #[serde(skip_serializing_if = "is_default")]
+    pub process: Option<RunningEtcd>,
+    pub data: DataDirectory,
+    /// What starts etcd on the same data, besides the supervisor.
+    #[serde(skip_serializing_if = "is_default")]
+    pub other_starters: Vec<Starter>,
+    /// Why something unknown may start etcd on this data.
+    #[serde(skip_serializing_if = "is_default")]
+    pub doubt: Option<String>,
+    /// The settings of a member that has no peer to take after.
+    #[serde(skip_serializing_if = "is_default")]
+    pub defaults: Values,
+    pub readiness: Readiness,
+}
+
+/// The host itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(crate) struct HostIdentity {
+    /// Its own name for itself.
+    pub name: String,
+    /// Its addresses by interface. Empty: unknown.
+    pub addresses: BTreeMap<String, Vec<String>>,
+}
+
+/// A running etcd.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct RunningEtcd {
+    pub pid: u32,
+    /// What it was started with. Absent: its configuration file has changed since.
+    pub settings: Option<Values>,
+    /// Whether the supervisor started it.
+    pub is_supervised: bool,
+}
+
+/// Where a member's data is, or will be. Paths are the host's.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct DataDirectory {
+    pub path: String,
+    /// The path without links.
+    pub real_path: String,
+    #[serde(skip_serializing_if = "is_default")]
+    pub wal_dir: Option<String>,
+    /// Whether nothing on the host names this path.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_guess: bool,
+    pub state: DataState,
+    /// Whose log is there.
+    #[serde(skip_serializing_if = "is_default")]
+    pub owner: Option<Owner>,
+    /// The index and checksum of the log's first request, which tell two clusters with one id apart.
+    #[serde(skip_serializing_if = "is_default")]
+    pub beginning: Option<(u64, u32)>,
+    /// The folders in it whose data was put aside.
+    #[serde(skip_serializing_if = "is_default")]
+    pub aside: Vec<String>,
+}
+
+/// What a data directory holds.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+    strum::Display,
+    strum::EnumString,
+)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum DataState {
+    /// Nothing.
+    #[default]
+    #[strum(to_string = "no data")]
+    Empty,
+    /// A log with entries, and its database.
+    #[strum(serialize = "its data", to_string = "data")]
+    Whole,
+    /// A log that has no entry yet.
+    #[strum(to_string = "an empty log")]
+    EmptyLog,
+    /// A first start has failed, or the log is elsewhere.
+    #[strum(to_string = "data without a log")]
+    WithoutLog,
+    /// The database is lost.
+    #[strum(to_string = "a log without a database")]
+    WithoutDatabase,
+    /// Something that is not etcd's log.
+    #[strum(serialize = "the data of another member", to_string = "a log that cannot be read")]
+    Unreadable,
+}
+
+/// The ids at the beginning of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Owner {
+    pub member: MemberId,
+    pub cluster: ClusterId,
+}
+
+impl HostFacts {
+    /// This site after a task at `target`, which may be this site or any other.
+    pub(crate) fn after(&self, task: &HostTask, target: &Self) -> Self {
+        let mut after = self.clone();
+        if self.machine != target.machine {
+            return after;
+        }
+        let is_same_data = self.data.real_path == target.data.real_path;
+        match task {
+            HostTask::PutAside { cluster, .. }
+                if self.data.owner.is_some_and(|it| it.cluster != *cluster) => {}
+            HostTask::Stop { .. } => after.stop(target, is_same_data),
+            HostTask::Wipe { .. } | HostTask::PutAside { .. } if is_same_data => {
+                if matches!(task, HostTask::Wipe { .. }) {
+                    after.readiness.free_kib =
+                        after.readiness.free_kib.map(|free| free + after.readiness.used_kib);
+                }
+                (after.data.state, after.data.owner) = (DataState::Empty, None);
+                (after.readiness.used_kib, after.readiness.foreign_file) = (0, None);
+            }
+            HostTask::Restore { cluster, new_member, .. } if is_same_data => {
+                after.data.state = DataState::Whole;
+                after.data.owner = Some(Owner { member: *new_member, cluster: *cluster });
+            }
+            HostTask::Wipe { .. }
+            | HostTask::PutAside { .. }
+            | HostTask::Restore { .. }
+            | HostTask::Start { .. }
+            | HostTask::Restart { .. }
+            | HostTask::MoveData { .. } => {}
+        }
+        after
+    }
+
+    fn stop(&mut self, target: &Self, is_same_data: bool) {
+        if let Some(process) = &target.process {
+            self.readiness.listeners.retain(|listener| listener.pid != Some(process.pid));
+        }
+        if is_same_data {
+            self.process = None;
+        }
+        if self.supervisor.name() == target.supervisor.name() && !target.is_taken {
+            self.is_taken = false;
+            if let Supervisor::Kubelet(kubelet) = &mut self.supervisor {
+                kubelet.copies.clear();
+            }
+        }
+    }
+
+    /// The unit that is disabled when this member stops.
+    pub(crate) fn unit_to_stop(&self) -> Option<&str> {
+        let Supervisor::Unit(unit) = &self.supervisor else { return None };
+        unit.owns_data.then_some(&unit.name)
+    }
+
+    /// Whether a manifest on the host runs etcd on this data, or did until it was parked.
+    pub(crate) fn has_own_pod(&self) -> bool {
+        matches!(&self.supervisor, Supervisor::Kubelet(pod) if pod.owns_data)
+    }
+
+    /// The stored settings, or else those of the process.
+    pub(crate) fn settings(&self) -> Option<Values> {
+        self.stored.as_ref().map(Stored::values).or_else(|| self.running().cloned())
+    }
+
+    /// The settings of the process, if they are known.
+    pub(crate) fn running(&self) -> Option<&Values> {
+        self.process.as_ref()?.settings.as_ref()
+    }
+}
+
+impl HostIdentity {
+    /// Whether a process here can listen on an address. Names and unknown addresses pass.
+    pub(crate) fn has_address(&self, host: &str) -> bool {
+        let Ok(address) = host.parse::<std::net::IpAddr>() else { return true };
+        address.is_loopback()
+            || address.is_unspecified()
+            || self.addresses.is_empty()
+            || self.addresses.values().flatten().any(|own| own.parse() == Ok(address))
+    }
+}

@@ -1,0 +1,106 @@
+//! What etcd needs of its host in order to start: a program, room, files, ports and a network.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::json::is_default;
+use crate::base::version::Version;
+use crate::evidence::hosts::Certificate;
+
+/// What was found for the settings that etcd is to start with. Whatever is absent is unknown.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Readiness {
+    /// The host's clock, in seconds since 1970.
+    pub time: i64,
+    /// The version of the program that starts next.
+    pub version: Option<Version>,
+    /// What that program says against its flags.
+    #[serde(skip_serializing_if = "is_default")]
+    pub rejection: Option<String>,
+    /// The images of etcd that the container runtime has.
+    #[serde(skip_serializing_if = "is_default")]
+    pub images: Option<Vec<String>>,
+    /// Whether the unit's user or one of its groups does not exist.
+    #[serde(skip_serializing_if = "is_default")]
+    pub lacks_account: bool,
+    /// The size of the data.
+    #[serde(rename = "usedKiB")]
+    pub used_kib: u64,
+    /// The room on its disk.
+    #[serde(rename = "freeKiB")]
+    pub free_kib: Option<u64>,
+    /// A file of the data that does not belong to the unit's user.
+    #[serde(skip_serializing_if = "is_default")]
+    pub foreign_file: Option<String>,
+    /// A folder above the data or the log that is closed to the unit's user.
+    #[serde(skip_serializing_if = "is_default")]
+    pub closed_folder: Option<String>,
+    /// The folder above the data or the log, if it is not there.
+    #[serde(skip_serializing_if = "is_default")]
+    pub missing_folder: Option<String>,
+    /// The files that etcd reads, by their paths on the host.
+    pub files: BTreeMap<String, FileState>,
+    /// The sockets on the ports that etcd listens on.
+    pub listeners: Vec<Listener>,
+    /// The result of connecting to the `host:port` of each other member.
+    pub reach: BTreeMap<String, Reach>,
+}
+
+/// A file, as the unit's user finds it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum FileState {
+    /// It does not exist.
+    Missing,
+    /// It has no content.
+    Empty,
+    /// That user cannot read it.
+    Unreadable,
+    /// It can be read, and has no certificate.
+    Readable,
+    /// It can be read, and begins with this certificate.
+    Certificate(Certificate),
+}
+
+/// A socket that listens.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Listener {
+    pub address: String,
+    pub port: u16,
+    pub program: String,
+    pub pid: Option<u32>,
+}
+
+/// The result of opening a connection.
+#[derive(
+    Clone,
+    Debug,
+    PartialEq,
+    Eq,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+    strum::Display,
+    strum::EnumString,
+)]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "lowercase")]
+pub(crate) enum Reach {
+    /// Something listens there.
+    Connected,
+    /// Nothing listens there, or a firewall rejects.
+    Refused,
+    /// No answer, or the system's words for another error.
+    #[strum(default)]
+    Failed(String),
+}
+
+/// The version in an image's tag: `3.5.21-0`, or `v3.5.21`.
+pub(crate) fn image_version(image: &str) -> Option<Version> {
+    let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
+    tag.trim_start_matches('v').parse().ok()
+}

@@ -1,0 +1,110 @@
+//! What starts a member's etcd: a systemd unit, or the kubelet.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::json::is_default;
+use crate::base::url::Urls;
+use crate::config::Mount;
+
+/// What starts etcd.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Supervisor {
+    /// Nothing that was found.
+    #[default]
+    Unknown,
+    /// A systemd unit.
+    Unit(Unit),
+    /// The kubelet, from the manifest of a static pod.
+    Kubelet(Kubelet),
+}
+
+/// A systemd unit.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Unit {
+    pub name: String,
+    pub is_masked: bool,
+    /// Who runs etcd.
+    pub user: String,
+    pub working_directory: String,
+    /// The binary that it starts, if that is known.
+    pub program: Option<String>,
+    /// Whether that is not there.
+    #[serde(skip_serializing_if = "is_default")]
+    pub lacks_program: bool,
+    /// Whether it runs etcd on this data as it is now. Only then is it stopped for this member.
+    pub owns_data: bool,
+}
+
+/// A static pod.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Kubelet {
+    /// Whether the kubelet runs.
+    pub runs: bool,
+    /// Where the kubelet reads the manifest.
+    pub manifest: String,
+    pub state: ManifestState,
+    /// Further manifests for the same data, such as a backup beside it.
+    pub copies: Vec<String>,
+    pub mounts: Vec<Mount>,
+    /// The URLs that the kubelet asks whether etcd is well.
+    #[serde(default)]
+    pub probes: Urls,
+    /// Whether the manifest is on the host, and leads to this data.
+    pub owns_data: bool,
+}
+
+/// Whether the kubelet sees a manifest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum ManifestState {
+    /// It does.
+    Active,
+    /// The member was stopped: its manifest has a name that the kubelet ignores.
+    Parked,
+    /// The host gets a peer's manifest.
+    Absent,
+}
+
+/// Something that is certain to start etcd.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Starter {
+    /// A unit that runs or is enabled.
+    Unit(String),
+    /// A manifest that a kubelet reads.
+    Manifest(String),
+}
+
+impl Supervisor {
+    /// Where a path in etcd's settings is on the host. `None`: it exists only inside a container.
+    pub(crate) fn host_path(&self, path: &str) -> Option<String> {
+        match self {
+            Self::Kubelet(kubelet) => Mount::on_host(&kubelet.mounts, path),
+            Self::Unit(unit) if !path.starts_with('/') => {
+                Some(format!("{}/{path}", unit.working_directory.trim_end_matches('/')))
+            }
+            Self::Unit(_) | Self::Unknown => Some(path.to_owned()),
+        }
+    }
+
+    /// Its unit or its manifest.
+    pub(crate) fn name(&self) -> Option<&str> {
+        match self {
+            Self::Unit(unit) => Some(&unit.name),
+            Self::Kubelet(kubelet) => Some(&kubelet.manifest),
+            Self::Unknown => None,
+        }
+    }
+
+    /// Who runs etcd.
+    pub(crate) fn user(&self) -> &str {
+        match self {
+            Self::Unit(unit) => &unit.user,
+            Self::Kubelet(_) | Self::Unknown => "root",
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! What an apply set out to do. It is written to the cluster before the first action.
+//!
+//! Half-way, the members alone mislead: one that was stopped for a move looks dead, a removed one is gone
+//! although its host is not cleaned up, and a new one has the name that `--replace` gave.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::action::{Action, Kind, MemberCall};
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::Observation;
+use crate::evidence::comparison::Divergence;
+
+/// How far the restarts of a plan have come.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub struct Restarted {
+    /// The members that were restarted, each with the start time of the new process if it reports one.
+    pub(crate) done: BTreeMap<MemberId, Option<u64>>,
+    /// The members whose restart was asked for and not seen yet, each with the start time of the old process.
+    pub(crate) asked: BTreeMap<MemberId, u64>,
+}
+
+/// What an unfinished apply was planned from. Its steps are planned again from the operator's own file, and
+/// only compared with these: whoever can write to the cluster cannot add one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Intent {
+    /// The cluster when the plan was made.
+    pub(crate) base: Observation,
+    /// Whose data differed then.
+    pub(crate) divergence: Option<Divergence>,
+    /// A digest of the topology, which may hold secrets.
+    pub(crate) topology_digest: String,
+    /// The plan's steps.
+    pub(crate) steps: Vec<Action>,
+    /// Its restarts.
+    pub(crate) restarted: Restarted,
+}
+
+/// Whether there are steps, and these change no member.
+pub(crate) fn is_upkeep<'a>(steps: impl IntoIterator<Item = &'a Action>) -> bool {
+    let mut steps = steps.into_iter().peekable();
+    steps.peek().is_some()
+        && steps.all(|it| {
+            matches!(it.kind, Kind::Upkeep(_) | Kind::Member(MemberCall::MoveLeader { .. }))
+        })
+}
+
+impl Intent {
+    pub(crate) fn is_upkeep(&self) -> bool {
+        is_upkeep(&self.steps)
+    }
+
+    /// Whether both take the same members through the same steps, to the same settings.
+    pub(crate) fn is_same_change(&self, other: &Self) -> bool {
+        self.base.members == other.base.members
+            && self.steps == other.steps
+            && self.topology_digest == other.topology_digest
+    }
+}

@@ -1,0 +1,89 @@
+//! All that a plan knows of a live cluster: what `observe` writes, and `plan --live` reads.
+
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::{Observation, invalid_recording};
+use crate::evidence::certificates::Certificates;
+use crate::evidence::comparison::Comparison;
+use crate::evidence::databases::Databases;
+use crate::evidence::features::Features;
+use crate::evidence::hosts::Hosts;
+use crate::evidence::intent::Intent;
+
+/// One look at a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "Observation")]
+pub struct Recording {
+    /// The members and their health.
+    #[serde(flatten)]
+    pub live: Observation,
+    /// What was asked after the look.
+    #[serde(flatten)]
+    pub evidence: Evidence,
+}
+
+/// The sections of a recording beside the observation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Evidence {
+    /// How the members' data compares. If it differs, the recording has `formatVersion` 3.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub data: Comparison,
+    /// The revision and the space in use, by member id.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub databases: Databases,
+    /// Former members whose CORRUPT alarm is still active.
+    #[serde(rename = "removedCorrupt", skip_serializing_if = "BTreeSet::is_empty")]
+    pub removed_corrupt: BTreeSet<MemberId>,
+    /// When the certificates expire. They are judged by `observedAt`.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) certificates: Certificates,
+    /// What the last apply set out to do, unless it has finished.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub intent: Option<Intent>,
+    /// What `--check-hosts` has seen on the hosts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hosts: Option<Hosts>,
+    /// What an upgrade to the file's version depends on.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) features: Features,
+}
+
+impl Recording {
+    /// Writes it. A release that would overlook differing data cannot read it.
+    pub fn to_json(&self) -> String {
+        let mut written = self.clone();
+        if self.evidence.data.by_majority().is_some() {
+            json::EXTENDED_FORMAT_VERSION.clone_into(&mut written.live.format_version);
+        }
+        json::write(&written)
+    }
+
+    /// Reads a recording of any format.
+    pub fn from_json(text: &str) -> Result<Self, Finding> {
+        let mut fields: Value = json::read(text).map_err(|error| invalid_recording(&error))?;
+        let live = match fields.get_mut("formatVersion") {
+            Some(format) if format == json::EXTENDED_FORMAT_VERSION => {
+                *format = json::FORMAT_VERSION.into();
+                Observation::from_json(&fields.to_string())?
+            }
+            _ => Observation::from_json(text)?,
+        };
+        let evidence = json::read(text).map_err(|error| invalid_recording(&error))?;
+        Ok(Self { live, evidence })
+    }
+}
+
+impl From<Observation> for Recording {
+    fn from(live: Observation) -> Self {
+        Self { live, evidence: Evidence::default() }
+    }
+}

@@ -1,0 +1,181 @@
+//! Which values look secret, and how they stay out of plans, recordings and journals.
+//!
+//! A topology loses them when its file is read. Only a job on its way to a host gets them back.
+//!
+//! The password for etcd is in no file of ours: `etcd::Password` prints as `<secret>`, a URL drops its user when it
+//! is read (`text::without_userinfo`), and a follow-up command line omits it (`cli/args/follow_up.rs`).
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::base::text::{Text, without_userinfo};
+use crate::cluster::member::Name;
+use crate::cluster::observation::BOOTSTRAP_TOKEN;
+use crate::config::{Key, Values};
+use crate::topology::{MemberSpec, Topology};
+
+/// What stands for the value that the topology file has.
+pub(crate) const WITHHELD: &str = "(withheld)";
+
+/// What stands for any other value on a host.
+pub(crate) const OTHER: &str = "(secret)";
+
+/// Whether a variable's name or value looks secret. `ETCD_AUTH_TOKEN` only names a kind of token.
+pub(crate) fn is_secret(name: &str, value: &str) -> bool {
+    let name = name.to_uppercase();
+    let words = || value.split([',', ' ']);
+    let has_flag = words()
+        .filter_map(|word| word.strip_prefix('-')?.split('=').next())
+        .any(|flag| is_secret_name(Key::from_flag(flag.trim_start_matches('-')).as_str()));
+    let has_password =
+        words().any(|word| without_userinfo(word) != word && !word.contains("@sha256:"));
+    // etcdctl takes `name:password`.
+    let is_login = name.ends_with("USER") && value.contains(':');
+    if name == "ETCD_INITIAL_CLUSTER_TOKEN" && value.starts_with(BOOTSTRAP_TOKEN) {
+        return false;
+    }
+    !value.is_empty() && (is_secret_name(&name) || has_flag || has_password || is_login)
+}
+
+fn is_secret_name(name: &str) -> bool {
+    let has_word = ["PASS", "SECRET", "TOKEN", "CREDENTIAL"].iter().any(|word| name.contains(word));
+    let is_reference = name.starts_with("ETCD_AUTH_TOKEN") || name.ends_with("_FILE");
+    (has_word || name.ends_with("KEY")) && !is_reference
+}
+
+/// Replaces each secret of the topology file by [`WITHHELD`].
+pub(crate) fn withhold(values: &mut Values) {
+    for (_, value) in values.iter_mut().filter(|(key, value)| is_secret(key.as_str(), value)) {
+        WITHHELD.clone_into(value);
+    }
+}
+
+/// What a host's value becomes in facts. They tell whether a secret is the one of the file, and no more.
+pub(crate) fn redacted(key: &Key, value: &str, of_the_file: &Values) -> String {
+    match of_the_file.get(key) {
+        _ if !is_secret(key.as_str(), value) => value,
+        Some(wanted) if wanted == value => WITHHELD,
+        _ => OTHER,
+    }
+    .to_owned()
+}
+
+/// The values that were taken out of a topology, by member.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) struct Secrets {
+    members: BTreeMap<Name, Variables>,
+    defaults: Variables,
+}
+
+#[derive(Clone, Default, PartialEq, Eq)]
+struct Variables {
+    env: BTreeMap<String, String>,
+    vars: BTreeMap<String, String>,
+}
+
+impl Secrets {
+    /// Replaces what looks secret in `host.env` and `host.vars` by [`WITHHELD`].
+    pub(crate) fn withhold(topology: &mut Topology) -> Self {
+        let members = topology.members.iter_mut().map(|entry| {
+            (entry.name.clone(), Variables::take(&mut entry.host.env, &mut entry.host.vars))
+        });
+        let members = members.collect();
+        Self { members, defaults: Variables::take(&mut topology.host.env, &mut topology.host.vars) }
+    }
+
+    /// The entry with its values.
+    pub(crate) fn reveal(&self, entry: &MemberSpec) -> MemberSpec {
+        let mut entry = entry.clone();
+        if let Some(own) = self.members.get(&entry.name) {
+            put_back(&mut entry.host.env, &own.env);
+            put_back(&mut entry.host.vars, &own.vars);
+        }
+        entry
+    }
+
+    /// A line from a host or a program, which may quote its settings, without these values.
+    pub(crate) fn hide(&self, line: &Text) -> Text {
+        let all = self.members.values().chain([&self.defaults]);
+        let values =
+            all.flat_map(|variables| variables.env.values().chain(variables.vars.values()));
+        // A very short value is in every line.
+        let values = values.filter(|value| value.len() >= 4);
+        values.fold(line.as_str().to_owned(), |line, value| line.replace(value, WITHHELD)).into()
+    }
+
+    /// The topology with its values.
+    pub(crate) fn reveal_all(&self, topology: &Topology) -> Topology {
+        let members = topology.members.iter().map(|entry| self.reveal(entry)).collect();
+        let mut topology = Topology { members, ..topology.clone() };
+        put_back(&mut topology.host.env, &self.defaults.env);
+        put_back(&mut topology.host.vars, &self.defaults.vars);
+        topology
+    }
+}
+
+/// The name of a variable whose value this topology lacks.
+pub(crate) fn first_withheld(topology: &Topology) -> Option<&str> {
+    let members = topology.members.iter().flat_map(|entry| [&entry.host.env, &entry.host.vars]);
+    let mut variables = members.chain([&topology.host.env, &topology.host.vars]).flatten();
+    variables.find(|(_, value)| *value == WITHHELD).map(|(name, _)| name.as_str())
+}
+
+impl Variables {
+    fn take(env: &mut BTreeMap<String, String>, vars: &mut BTreeMap<String, String>) -> Self {
+        Self { env: take(env), vars: take(vars) }
+    }
+}
+
+fn take(variables: &mut BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let mut taken = BTreeMap::new();
+    for (name, value) in variables.iter_mut().filter(|(name, value)| is_secret(name, value)) {
+        taken.insert(name.clone(), std::mem::replace(value, WITHHELD.to_owned()));
+    }
+    taken
+}
+
+fn put_back(variables: &mut BTreeMap<String, String>, secrets: &BTreeMap<String, String>) {
+    for (name, value) in variables.iter_mut().filter(|(_, value)| *value == WITHHELD) {
+        if let Some(secret) = secrets.get(name) {
+            value.clone_from(secret);
+        }
+    }
+}
+
+impl fmt::Debug for Secrets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(WITHHELD)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_goes_to_its_member_and_nowhere_else() {
+        let mut topology: Topology = "m1".parse().unwrap();
+        topology.members[0].host.env.insert("S3_PASSWORD".into(), "hunter2".into());
+        let whole = topology.clone();
+        let secrets = Secrets::withhold(&mut topology);
+        assert_eq!(first_withheld(&topology), Some("S3_PASSWORD"));
+        assert_eq!(secrets.reveal_all(&topology), whole);
+        assert_eq!(secrets.hide(&"bad value hunter2".into()).as_str(), "bad value (withheld)");
+    }
+
+    #[test]
+    fn names_and_urls_give_a_secret_away() {
+        for name in ["ETCD_DISCOVERY_PASSWORD", "root_pass", "S3_SECRET_KEY", "A_TOKEN", "API_KEY"]
+        {
+            assert!(is_secret(name, "value"), "{name}");
+        }
+        assert!(is_secret("HTTPS_PROXY", "http://ops:hunter2@proxy:3128"));
+        for name in ["ETCD_KEY_FILE", "ETCD_AUTH_TOKEN", "ETCD_AUTH_TOKEN_TTL", "PASSWORD_FILE"] {
+            assert!(!is_secret(name, "value"), "{name}");
+        }
+        assert!(is_secret("ETCDCTL_USER", "root:hunter2") && !is_secret("ETCDCTL_USER", "root"));
+        assert!(is_secret("ETCD_OPTS", "--debug --discovery-password hunter2"));
+        assert!(!is_secret("ETCD_OPTS", "--key-file=/pki/key"));
+        assert!(!is_secret("image", "registry.k8s.io/etcd:3.5.21-0@sha256:d58c"));
+    }
+}

@@ -1,0 +1,86 @@
+//! Whether clients keep keys in etcd's v2 API. Those keys are in the log and the raft snapshots, but not in
+//! the database, so no backup has them and no restore keeps them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::base::version::Version;
+use crate::cluster::member::Name;
+use crate::cluster::survey::Disk;
+use crate::topology::Topology;
+
+/// The first version that does not start on data with such keys.
+pub(crate) const WITHOUT_V2: Version = Version::new(3, 6, 0);
+
+/// What a disk or a member shows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum V2Keys {
+    Present,
+    Absent,
+    /// The member has the v2 API switched off.
+    NotServed,
+    #[default]
+    Unknown,
+}
+
+/// All that `etcdplan inspect` prints about a data directory.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Inspection {
+    #[serde(flatten)]
+    pub disk: Disk,
+    pub v2_keys: V2Keys,
+}
+
+impl Inspection {
+    /// Like [`Disk::from_json`]. Earlier releases print nothing about v2 keys.
+    pub(crate) fn from_json(member: &Name, text: &str) -> Result<Option<Self>, Finding> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Field {
+            v2_keys: V2Keys,
+        }
+        let v2_keys = json::read::<Field>(text).map_or(V2Keys::Unknown, |field| field.v2_keys);
+        Ok(Disk::from_json(member, text)?.map(|disk| Self { disk, v2_keys }))
+    }
+}
+
+/// A disk or a member, and what it shows.
+#[derive(Debug)]
+pub(crate) struct Witness {
+    pub name: String,
+    pub keys: V2Keys,
+}
+
+/// Warns that `product` lacks the v2 keys, unless the cluster was seen to have none.
+pub(crate) fn warning(
+    product: &str,
+    witnesses: &[Witness],
+    topology: Option<&Topology>,
+) -> Option<Finding> {
+    let saying = |keys| witnesses.iter().filter(move |it| it.keys == keys).map(|it| &*it.name);
+    let is_said = |keys| saying(keys).next().is_some();
+    let evidence = if is_said(V2Keys::Present) {
+        format!("they are on {}", saying(V2Keys::Present).collect::<Vec<_>>().join(", "))
+    } else if is_said(V2Keys::Absent) {
+        return None;
+    } else if topology.is_some_and(enables_v2) {
+        "there may be some: the file sets `ETCD_ENABLE_V2`".to_owned()
+    } else if is_said(V2Keys::NotServed) && !is_said(V2Keys::Unknown)
+        || topology.is_some_and(|it| it.cluster.version >= Some(WITHOUT_V2))
+    {
+        return None;
+    } else {
+        "could not check whether there are any".to_owned()
+    };
+    let message = format!("{product} will not have the keys of the v2 API");
+    Some(Finding::warning("W0489", message).detail(evidence))
+}
+
+fn enables_v2(topology: &Topology) -> bool {
+    let mut values = topology.members.iter().filter_map(|it| it.host.env.get("ETCD_ENABLE_V2"));
+    values.any(|value| matches!(&*value.to_lowercase(), "1" | "t" | "true"))
+}

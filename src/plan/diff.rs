@@ -1,0 +1,229 @@
+//! What happens to each member.
+//!
+//! ```text
+//! live voters=(m1* m2 m3), wanted m1 m2 m4   ->   keep m1, keep m2, replace m3 by m4
+//! ```
+
+mod move_or_replace;
+pub mod pair;
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::finding::Finding;
+use crate::base::spelling::nearest;
+use crate::base::url::Url;
+use crate::cluster::member::{ClusterId, MemberId, Name, Role};
+use crate::cluster::observation::{Disturbance, LiveMember, Machine, Observation};
+use crate::safety::{goes_back, unreachable_version};
+use crate::topology::{DataPolicy, MemberSpec, Topology};
+
+use move_or_replace::{difference, refuse};
+use pair::{Pairing, pair};
+
+/// What happens to one member, or to two where one takes the other's place.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Change {
+    /// What happens.
+    pub kind: ChangeKind,
+    /// The plan's name for the live member, or for the new member if there is no live one.
+    pub member: Name,
+    /// The live member.
+    #[serde(rename = "memberID")]
+    pub member_id: Option<MemberId>,
+    /// The entry of the file that it becomes, or that takes its place.
+    pub entry: Option<Name>,
+    /// The reason for the change.
+    pub reason: Cow<'static, str>,
+}
+
+/// What happens to a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::Display)]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "camelCase")]
+pub enum ChangeKind {
+    /// Nothing.
+    Keep,
+    /// It joins.
+    Add,
+    /// It leaves.
+    Remove,
+    /// A new member takes its place.
+    Replace,
+    /// It becomes a learner, which requires replacing it with a new member.
+    Demote,
+    /// It was added, and does not run or vote yet.
+    Finish,
+    /// It goes to another host, with its data.
+    Move,
+    /// Its peer URLs change.
+    Readdress,
+    /// Its name or its client URLs change.
+    Rename,
+    /// Its etcd version changes.
+    Upgrade,
+    /// It is restarted as it is.
+    Restart,
+}
+
+/// Restarts and replacements requested on the command line.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Requests {
+    /// `--restart NAME`.
+    pub restart: BTreeSet<Name>,
+    /// `--replace NAME`.
+    pub replace: BTreeSet<Name>,
+}
+
+/// Compares what is wanted with what is live: a change for every member, in the order of names.
+///
+/// # Errors
+///
+/// Every change that is refused, and every entry that cannot be matched unambiguously.
+pub fn between(
+    topology: &Topology,
+    live: &Observation,
+    asked: &Requests,
+) -> Result<Vec<Change>, Vec<Finding>> {
+    is_this_cluster(topology, live)?;
+    let change =
+        |kind: ChangeKind, reason, wanted: Option<&MemberSpec>, old: Option<&LiveMember>| {
+            let leaving = old.filter(|_| kind.removes()).map(|old| own_name(old, topology, live));
+            let (entry, reason) = (wanted.map(|it| it.name.clone()), Cow::Borrowed(reason));
+            let member = leaving.or_else(|| entry.clone()).unwrap_or_default();
+            Change { kind, member, member_id: old.map(|old| old.id), entry, reason }
+        };
+    let Pairing { kept, missing, mut surplus } = pair(topology, live)?;
+    let mut refusals: Vec<_> = asked.unknown(topology).collect();
+    let mut changes = Vec::new();
+    for (wanted, old) in kept {
+        let machine = match wanted.data {
+            DataPolicy::InPlace => Machine::Same,
+            _ => live.machine_at(old, &wanted.peer_urls, &wanted.client_urls),
+        };
+        let (kind, reason) = difference(wanted, old, topology, machine, asked);
+        let refusal = refuse(wanted, old, kind, machine);
+        refusals.extend(refusal.or_else(|| refuse_version(wanted, old, topology, live)));
+        changes.push(change(kind, reason, Some(wanted), Some(old)));
+        // If the new member has already joined, the old one with the same name only needs removing.
+        let replaced = surplus.extract_if(.., |other| other.name.as_ref() == Some(&wanted.name));
+        let reason = "a new member has taken its place";
+        changes.extend(replaced.map(|old| change(ChangeKind::Remove, reason, None, Some(old))));
+    }
+    for (wanted, old) in turnover(missing, surplus, live) {
+        let (kind, reason) = match (wanted, old) {
+            (_, None) => (ChangeKind::Add, "not in the cluster"),
+            (None, _) => (ChangeKind::Remove, "not in the file"),
+            _ => (ChangeKind::Replace, "the file has another member instead"),
+        };
+        changes.push(change(kind, reason, wanted, old));
+    }
+    refusals.extend(changes.iter().filter_map(|change| place_is_taken(change, topology, live)));
+    changes.sort_by_key(|change| (change.entry.clone(), change.member.clone()));
+    if refusals.is_empty() { Ok(changes) } else { Err(refusals) }
+}
+
+pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result<(), Finding> {
+    if let Some(second) = live.disturbance(Disturbance::SecondCluster) {
+        return Err(second);
+    }
+    for MemberSpec { name, client_urls, peer_urls, .. } in &topology.members {
+        // At a member's own address, a process with an unknown cluster id is taken to be that member.
+        let is_there = live.members.iter().any(|it| it.peer_urls.shares_any(peer_urls));
+        let is_ours =
+            |id: ClusterId| id == live.cluster_id || (is_there && id == ClusterId::UNKNOWN);
+        let is_taken = |url: &&Url| live.strangers.get(url).is_some_and(|id| !is_ours(*id));
+        if let Some(url) = client_urls.iter().find(is_taken) {
+            return Err(Finding::refusal("E0403", format!("the address of {name} is taken"))
+                .detail(format!("`{url}` leads to {}", live.stranger(url)))
+                .help(format!("give {name} another address or other ports"))
+                .help("if nobody needs that cluster any more, end its process first"));
+        }
+    }
+    topology.cluster.check_id(live)
+}
+
+fn refuse_version(
+    wanted: &MemberSpec,
+    old: &LiveMember,
+    topology: &Topology,
+    live: &Observation,
+) -> Option<Finding> {
+    let (from, to) = (old.version?, topology.cluster.version?);
+    let is_back = live.version.is_some_and(|cluster| goes_back(cluster, from, to));
+    unreachable_version(&wanted.name, from, to).filter(|_| !is_back)
+}
+
+/// Refuses a new member whose peer URL is another member's address under a different host name.
+fn place_is_taken(change: &Change, topology: &Topology, live: &Observation) -> Option<Finding> {
+    let wanted = topology.member(change.entry.as_ref()?).filter(|_| change.arrives())?;
+    let others = topology.members.iter().filter(|other| other.name != wanted.name);
+    let urls = live.members.iter().map(|it| &it.peer_urls).chain(others.map(|it| &it.peer_urls));
+    let (new, taken) = urls.flatten().find_map(|taken| {
+        let is_alias = |new: &&Url| {
+            let is_one_host = live.compare_hosts([*new], [taken]) == Machine::Same;
+            is_one_host && new.port() == taken.port() && !new.is_at(taken)
+        };
+        Some((wanted.peer_urls.iter().find(is_alias)?, taken))
+    })?;
+    let message =
+        format!("{} cannot join at `{new}`: that is the same place as `{taken}`", wanted.name);
+    Finding::refusal("E0205", message)
+        .help(format!("if it is the member that runs there: write `{taken}`"))
+        .help("if it is another machine: correct its address, in DNS or in the file")
+        .into()
+}
+
+/// Pairs each joining member with a leaving one: dead members first, the leader last.
+fn turnover<'a>(
+    mut missing: Vec<&'a MemberSpec>,
+    mut surplus: Vec<&'a LiveMember>,
+    live: &Observation,
+) -> impl Iterator<Item = (Option<&'a MemberSpec>, Option<&'a LiveMember>)> {
+    missing.sort_by_key(|wanted| (wanted.role == Role::Learner, &wanted.name));
+    surplus.sort_by_key(|old| (live.leads(old), old.health.may_run(), &old.name, &old.id));
+    let places = 0..missing.len().max(surplus.len());
+    places.map(move |place| (missing.get(place).copied(), surplus.get(place).copied()))
+}
+
+/// What the plan calls a member that leaves: its id, if it has no name or shares it.
+pub(crate) fn own_name(old: &LiveMember, topology: &Topology, live: &Observation) -> Name {
+    let wanted = topology.members.iter().map(|wanted| &wanted.name);
+    let others = live.members.iter().filter(|other| other.id != old.id);
+    let mut taken = wanted.chain(others.filter_map(|other| other.name.as_ref()));
+    let unique = old.name.as_ref().filter(|name| !taken.any(|taken| taken == *name));
+    unique.cloned().unwrap_or_else(|| old.id.to_string().into())
+}
+
+impl Change {
+    /// Whether the wanted member comes to a host where it was not before.
+    pub fn arrives(&self) -> bool {
+        self.member_id.is_none() || self.kind.removes() || self.kind == ChangeKind::Move
+    }
+}
+
+impl ChangeKind {
+    /// Whether the live member leaves the cluster.
+    pub fn removes(self) -> bool {
+        matches!(self, Self::Remove | Self::Replace | Self::Demote)
+    }
+}
+
+impl Requests {
+    /// Refuses requested names that are not in the file.
+    fn unknown(&self, topology: &Topology) -> impl Iterator<Item = Finding> {
+        let names = topology.members.iter().map(|member| &*member.name);
+        let asked = self.restart.iter().chain(&self.replace);
+        asked.filter(|name| topology.member(name).is_none()).map(move |name| {
+            let help = match nearest(name, names.clone()) {
+                Some(near) => format!("did you mean `{near}`?"),
+                None => format!("its members are {}", names.clone().collect::<Vec<_>>().join(", ")),
+            };
+            Finding::refusal("E0210", format!("the file has no member `{name}`")).help(help)
+        })
+    }
+}

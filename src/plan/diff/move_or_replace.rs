@@ -1,0 +1,81 @@
+//! Whether a member that differs from its entry is restarted, moved or replaced.
+
+use crate::base::finding::Finding;
+use crate::cluster::member::{Health, Role};
+use crate::cluster::observation::{LiveMember, Machine};
+use crate::plan::diff::{ChangeKind, Requests};
+use crate::topology::{DataPolicy, MemberSpec, Topology};
+
+/// How a live member differs from its entry. The change that fixes the most takes precedence.
+pub(super) fn difference(
+    wanted: &MemberSpec,
+    live: &LiveMember,
+    topology: &Topology,
+    machine: Machine,
+    asked: &Requests,
+) -> (ChangeKind, &'static str) {
+    use ChangeKind::{Demote, Finish, Keep, Move, Readdress, Rename, Replace, Restart, Upgrade};
+    let votes = live.role == Role::Voter;
+    let demoted = votes && wanted.role == Role::Learner;
+    let started = live.health != Health::Unstarted;
+    let readdressed = wanted.peer_urls != live.peer_urls;
+    let versions = live.version.zip(topology.cluster.version);
+    let upgraded = versions.is_some_and(|(old, new)| old != new);
+    let is_copied = machine == Machine::Other && wanted.data == DataPolicy::Copy;
+    // With three voters or more, the peer URLs change after the copy: only the start is left then.
+    let is_down = matches!(live.health, Health::Dead | Health::Unknown);
+    let has_moved = is_down && !readdressed && topology.voters().count() > 2;
+    let has_data_to_move = live.health != Health::Corrupt && !has_moved;
+    // A learner and an unstarted member have nothing to lose: a new one takes their place.
+    let stays = votes && started;
+    let differences = [
+        (started && asked.replace.contains(&wanted.name), Replace, "asked for by --replace"),
+        (live.health == Health::Wiped, Replace, "its data is lost"),
+        (demoted, Demote, "a voter becomes a learner only as a new member"),
+        (stays && is_copied && has_data_to_move, Move, "its data goes to another host"),
+        (stays && readdressed && machine != Machine::Other, Readdress, "its peer URLs differ"),
+        (readdressed && is_copied, Replace, "it has no data worth copying: the leader sends it"),
+        (readdressed, Replace, "its address differs, and the leader resends the data"),
+        (!started, Finish, "added and never started"),
+        (live.name.as_ref() != Some(&wanted.name), Rename, "its name differs"),
+        (live.client_urls != wanted.client_urls, Rename, "its client URLs differ"),
+        (upgraded, Upgrade, "its etcd version differs"),
+        (asked.restart.contains(&wanted.name), Restart, "asked for by --restart"),
+        (!votes && wanted.role == Role::Voter, Finish, "still a learner"),
+    ];
+    let found = differences.into_iter().find(|(differs, ..)| *differs);
+    found.map_or((Keep, "it matches the file"), |(_, kind, reason)| (kind, reason))
+}
+
+/// Why the requested change to a live member is refused, if it is.
+pub(super) fn refuse(
+    wanted: &MemberSpec,
+    live: &LiveMember,
+    kind: ChangeKind,
+    machine: Machine,
+) -> Option<Finding> {
+    let name = &wanted.name;
+    if kind == ChangeKind::Readdress && machine == Machine::Unknown {
+        let (new, old) = (&wanted.peer_urls, &live.peer_urls);
+        let message = format!("cannot tell whether `{new}` and `{old}` are the same machine");
+        return Finding::refusal("E0205", message)
+            .help(format!("if {name} stays on its machine: add `data: inPlace`, or write `{old}`"))
+            .help(format!("if it goes to another one: `--replace {name}`"))
+            .into();
+    }
+    // An interrupted move looks the same, and must not become a removal.
+    if kind == ChangeKind::Move && matches!(live.health, Health::Dead | Health::Unknown) {
+        let message = format!("cannot move the data of {name}: it is {}", live.health);
+        return Finding::refusal("E0212", message)
+        .detail("its data was not seen on its host, and this command continues no recorded move")
+        .help("if a move was interrupted: run that command again, with its file or its saved plan")
+        .help(format!("start {name} where its data is"))
+        .help(format!("to give up its data, and let the leader send it: `--replace {name}`"))
+        .into();
+    }
+    (wanted.protect && kind.removes()).then(|| {
+        let message = format!("{name} is protected, and a new member would take its place");
+        let help = format!("keep {name} as it is, or delete `protect: true` from it");
+        Finding::refusal("E0207", message).help(help)
+    })
+}

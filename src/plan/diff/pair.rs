@@ -1,0 +1,113 @@
+//! Matches the entries of the file to live members. No other module decides this.
+//!
+//! etcd knows a member by its id and finds it by its peer URLs. Names need not be unique. So the
+//! strongest criterion is tried first, and an ambiguous match is refused.
+
+use crate::base::finding::Finding;
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::topology::{MemberSpec, Topology};
+
+/// Entries and live members, paired.
+#[derive(Clone, Debug, Default)]
+pub struct Pairing<'a> {
+    /// Entries that are live.
+    pub kept: Vec<(&'a MemberSpec, &'a LiveMember)>,
+    /// Entries without a live member.
+    pub missing: Vec<&'a MemberSpec>,
+    /// Live members without an entry.
+    pub surplus: Vec<&'a LiveMember>,
+}
+
+/// A test of whether an entry matches a live member.
+type Criterion = fn(&MemberSpec, &LiveMember) -> bool;
+
+/// The strongest first.
+const CRITERIA: [(&str, Criterion); 5] = [
+    ("id", |wanted, live| wanted.id.as_ref() == Some(&live.id)),
+    ("peer URLs", |wanted, live| wanted.peer_urls == live.peer_urls),
+    ("peer URL", |wanted, live| wanted.peer_urls.shares_any(&live.peer_urls)),
+    ("name", |wanted, live| live.name.as_ref() == Some(&wanted.name)),
+    ("client URLs", |wanted, live| wanted.client_urls == live.client_urls),
+];
+
+/// Whether the entry matches this live member by any criterion.
+pub fn fits(wanted: &MemberSpec, live: &LiveMember) -> bool {
+    CRITERIA.iter().any(|(_, fits)| fits(wanted, live))
+}
+
+/// Pairs entries with live members regardless of their order, or reports every ambiguity.
+pub fn pair<'a>(
+    topology: &'a Topology,
+    live: &'a Observation,
+) -> Result<Pairing<'a>, Vec<Finding>> {
+    let (missing, surplus) = (topology.members.iter().collect(), live.members.iter().collect());
+    let mut pairing = Pairing { kept: Vec::new(), missing, surplus };
+    let pinned = topology.members.iter().filter_map(|wanted| Some((wanted, wanted.id?)));
+    let mut findings: Vec<_> =
+        pinned.filter_map(|(wanted, id)| wrong_id(wanted, id, topology, live)).collect();
+    for (sign, fits) in CRITERIA {
+        let (mut found, unclear) = pairing.compare(sign, fits);
+        findings.extend(unclear);
+        pairing.missing.retain(|wanted| !found.iter().any(|(one, _)| one.name == wanted.name));
+        pairing.surplus.retain(|live| !found.iter().any(|(_, one)| one.id == live.id));
+        pairing.kept.append(&mut found);
+    }
+    if findings.is_empty() { Ok(pairing) } else { Err(findings) }
+}
+
+impl<'a> Pairing<'a> {
+    /// The one-to-one matches by a criterion, and a finding for each ambiguous entry.
+    fn compare(
+        &self,
+        sign: &str,
+        fits: Criterion,
+    ) -> (Vec<(&'a MemberSpec, &'a LiveMember)>, Vec<Finding>) {
+        let (mut found, mut unclear) = (Vec::new(), Vec::new());
+        for wanted in &self.missing {
+            let members: Vec<_> = self.surplus.iter().filter(|live| fits(wanted, live)).collect();
+            let Some(live) = members.first() else { continue };
+            let entries: Vec<_> = self.missing.iter().filter(|other| fits(other, live)).collect();
+            if members.len() == 1 && entries.len() == 1 {
+                found.push((*wanted, **live));
+            } else {
+                let ids: Vec<_> = members.iter().map(|live| live.id.to_string()).collect();
+                let names: Vec<&str> = entries.iter().map(|wanted| &*wanted.name).collect();
+                let message = format!("the {sign} of {} fits several members", wanted.name);
+                let finding = Finding::refusal("E0204", message)
+                    .detail(format!("in the file: {}", names.join(", ")))
+                    .detail(format!("live: {}", ids.join(", ")))
+                    .help(format!("write `id:` into {}, to say which member it is", wanted.name));
+                unclear.push(finding);
+            }
+        }
+        (found, unclear)
+    }
+}
+
+/// Refuses an id that no live member has, or an entry whose peer URLs belong to a different member. The
+/// latter is allowed if another entry claims that member by id.
+fn wrong_id(
+    wanted: &MemberSpec,
+    id: MemberId,
+    topology: &Topology,
+    live: &Observation,
+) -> Option<Finding> {
+    let name = &wanted.name;
+    if live.member(id).is_none() {
+        let message = format!("no live member has the id {id} of {name}");
+        return Some(Finding::refusal("E0202", message).help(format!("delete `id:` from {name}")));
+    }
+    let other = live.members.iter().find(|other| {
+        other.id != id
+            && other.peer_urls.shares_any(&wanted.peer_urls)
+            && topology.members.iter().all(|wanted| wanted.id != Some(other.id))
+    })?;
+    let message = format!("the id of {name} is one member's, and its peer URLs are another's");
+    Finding::refusal("E0203", message)
+        .detail(format!("by id: {id}"))
+        .detail(format!("by peer URLs: {} ({other})", other.id))
+        .help(format!("correct `id:` or `peerURLs:` of {name}"))
+        .help(format!("write `id: {}` into the entry that {other} becomes", other.id))
+        .into()
+}

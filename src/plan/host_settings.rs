@@ -1,0 +1,209 @@
+//! The settings that a member is to start with, and how they differ from those that its host has.
+//!
+//! The topology file decides first, then the host's own settings, and for a new member then a peer's.
+
+mod inheritance;
+mod listeners;
+mod renaming;
+pub(crate) mod sync;
+
+use std::collections::BTreeSet;
+
+use crate::base::version::Version;
+use crate::cluster::action::HostTask;
+use crate::config::{Key, Mount, Syntax, Values};
+use crate::evidence::hosts::{HostFacts, SettingChange, Supervisor, image_version, variables};
+use crate::evidence::secret;
+use crate::plan::job::Job;
+
+pub(crate) use inheritance::ModelPeer;
+pub(crate) use listeners::{LISTENERS, urls};
+use renaming::Renaming;
+
+/// etcd reads these only at a member's first start, unlike `ETCD_INITIAL_ELECTION_TICK_ADVANCE`.
+pub(crate) const FIRST_START: [&str; 3] =
+    ["ETCD_INITIAL_ADVERTISE_PEER_URLS", "ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER_STATE"];
+
+pub(crate) const CLUSTER_STATE: Key = Key::named("ETCD_INITIAL_CLUSTER_STATE");
+
+/// A learner is never ready, so kubeadm's startup probe would kill it after 24 failures. At one probe in 10
+/// seconds, this is a day.
+const STARTUP_FAILURES: u32 = 8640;
+
+/// What a start asks of the settings. An empty value removes a setting.
+#[derive(Clone, Debug)]
+pub(crate) struct Wanted {
+    pub values: Values,
+    /// Those that `host.env` has.
+    pub asked: BTreeSet<Key>,
+    /// The syntax of the peer that a new member takes after.
+    like: Option<Syntax>,
+}
+
+impl Wanted {
+    pub(crate) fn new(job: &Job, facts: &HostFacts, model: Option<&ModelPeer<'_>>) -> Self {
+        let settings = job.settings().into_iter();
+        let mut values: Values =
+            settings.map(|(name, value)| (Key::from_variable(&name), value)).collect();
+        if job.begins_a_cluster() || (job.is_restored() && !has_had_peers(&values, facts)) {
+            // If it loses its data, it must not begin an empty cluster.
+            values.insert(CLUSTER_STATE, "existing".to_owned());
+        } else if !job.is_new() {
+            values.retain(|key, _| !FIRST_START.contains(&key.as_str()));
+        }
+        secret::withhold(&mut values);
+        place_directories(&mut values, facts);
+        let model = model.filter(|_| job.is_new() || job.is_restored());
+        let inherited =
+            model.map_or_else(|| facts.defaults.clone(), |model| model.inherited(facts));
+        values.extend(listeners::merged(job, facts, &inherited));
+        for (key, value) in inherited {
+            values.entry(key).or_insert(value);
+        }
+        let asked = job.entry.iter().flat_map(variables).map(|(key, _)| key).collect();
+        let mut wanted = Self { values, asked, like: model.and_then(ModelPeer::syntax) };
+        if matches!(facts.supervisor, Supervisor::Kubelet(_)) {
+            wanted.add_pod_settings(job, facts);
+        }
+        wanted
+    }
+
+    /// The settings of a start that writes these changes.
+    pub(crate) fn planned(changes: &[SettingChange]) -> Self {
+        let values = changes.iter().map(|it| (it.key.clone(), it.to.clone().unwrap_or_default()));
+        Self { values: values.collect(), asked: BTreeSet::new(), like: None }
+    }
+
+    /// All that etcd then starts with.
+    pub(crate) fn effective(&self, facts: &HostFacts) -> Values {
+        let mut values = facts.settings().unwrap_or_default();
+        values.extend(self.values.clone());
+        values.retain(|_, value| !value.is_empty());
+        values
+    }
+
+    /// What has to be written. Nothing, if the stored settings cannot be read.
+    pub(crate) fn changes(&self, facts: &HostFacts) -> Vec<SettingChange> {
+        let Some(stored) = &facts.stored else { return Vec::new() };
+        let differing =
+            self.values.iter().filter(|(key, value)| !key.is_same(stored.get(key), Some(value)));
+        let changes = differing.map(|(key, value)| SettingChange {
+            key: key.clone(),
+            from: stored.get(key).map(str::to_owned),
+            to: Some(value.clone()).filter(|value| !value.is_empty()),
+            place: stored.place_of(key, self.like.as_ref()).clone(),
+        });
+        changes.collect()
+    }
+
+    fn add_pod_settings(&mut self, job: &Job, facts: &HostFacts) {
+        let now = self.effective(facts);
+        let failures = now.get(&Key::STARTUP_FAILURES).and_then(|it| it.parse::<u32>().ok());
+        if job.is_new() && failures.is_some_and(|failures| failures < STARTUP_FAILURES) {
+            self.values.insert(Key::STARTUP_FAILURES, STARTUP_FAILURES.to_string());
+        }
+        let (HostTask::Restart { version: Some(version), .. }, Some(image)) =
+            (&job.task, now.get(&Key::IMAGE))
+        else {
+            return;
+        };
+        let is_upgrade = job.live.as_ref().is_some_and(|live| live.version != Some(*version));
+        if is_upgrade && image_version(image) != Some(*version) {
+            let present = facts.readiness.images.as_deref().unwrap_or_default();
+            self.values.insert(Key::IMAGE, image_for(image, *version, present));
+        }
+    }
+}
+
+/// Whether a host is set up for a member at these peer URLs, which could not begin a cluster by itself.
+fn has_had_peers(values: &Values, facts: &HostFacts) -> bool {
+    let own = facts.settings().unwrap_or_default();
+    let is_same = |name| {
+        let key = Key::named(name);
+        key.is_same(own.get(&key).map(String::as_str), values.get(&key).map(String::as_str))
+    };
+    let joins = own.get(&CLUSTER_STATE).is_some_and(|state| state == "existing");
+    is_same("ETCD_INITIAL_ADVERTISE_PEER_URLS") && (joins || !is_same("ETCD_INITIAL_CLUSTER"))
+}
+
+/// The data directory on the host that these settings lead to. `None`: it is in no volume of its pod.
+pub(crate) fn data_dir(values: &Values, supervisor: &Supervisor) -> Option<String> {
+    let default = || format!("{}.etcd", values.get(&Key::NAME).map_or("default", String::as_str));
+    supervisor.host_path(&values.get(&Key::DATA_DIR).cloned().unwrap_or_else(default))
+}
+
+/// The same for a WAL directory of its own.
+pub(crate) fn wal_dir(values: &Values, supervisor: &Supervisor) -> Option<String> {
+    supervisor.host_path(values.get(&Key::WAL_DIR)?)
+}
+
+/// The topology file has the host's paths. They may be spelt otherwise there, or be a container's.
+fn place_directories(values: &mut Values, facts: &HostFacts) {
+    let stored = facts.settings().unwrap_or_default();
+    if data_dir(&stored, &facts.supervisor).as_ref() == Some(&facts.data.path)
+        && let Some((path, own)) = values.get_mut(&Key::DATA_DIR).zip(stored.get(&Key::DATA_DIR))
+    {
+        path.clone_from(own);
+    }
+    let Supervisor::Kubelet(kubelet) = &facts.supervisor else { return };
+    for key in [Key::DATA_DIR, Key::WAL_DIR] {
+        let Some(path) = values.get_mut(&key).filter(|it| Some(&**it) != stored.get(&key)) else {
+            continue;
+        };
+        if let Some(inside) = Mount::in_container(&kubelet.mounts, path) {
+            *path = inside;
+        }
+    }
+}
+
+/// The image of another version: one that the host has, else the one with a tag of the same form.
+fn image_for(image: &str, version: Version, present: &[String]) -> String {
+    let name = image.split('@').next().unwrap_or(image);
+    let (repository, tag) =
+        name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((name, ""));
+    let tags = present.iter().filter(|other| image_version(other) == Some(version));
+    let tags = tags.filter_map(|other| other.rsplit_once(':'));
+    let found =
+        tags.filter(|(other, _)| is_same_image(other, repository)).map(|(_, tag)| tag).max();
+    let alike = || match image_version(image) {
+        Some(old) => tag.replace(&old.to_string(), &version.to_string()),
+        None => version.to_string(),
+    };
+    format!("{repository}:{}", found.map_or_else(alike, str::to_owned))
+}
+
+/// Whether a runtime's name for an image is a manifest's, which may lack the registry or have a digest.
+pub(crate) fn is_same_image(listed: &str, named: &str) -> bool {
+    if let Some((_, digest)) = named.split_once('@') {
+        return listed.ends_with(digest);
+    }
+    listed
+        .strip_suffix(named)
+        .is_some_and(|registry| ["", "docker.io/", "docker.io/library/"].contains(&registry))
+}
+
+/// The files that etcd reads at its start, by their paths on the host. One that is part of an image has none.
+pub(crate) fn files<'a>(
+    values: &'a Values,
+    supervisor: &'a Supervisor,
+) -> impl Iterator<Item = (&'a Key, String)> {
+    let files = values.iter().filter(|(key, _)| names_a_file(key));
+    files.filter_map(|(key, path)| Some((key, supervisor.host_path(path)?)))
+}
+
+pub(crate) fn names_a_file(key: &Key) -> bool {
+    let endings = ["CERT_FILE", "KEY_FILE", "CA_FILE", "CRL_FILE"];
+    key.flag().is_some() && endings.iter().any(|ending| key.as_str().ends_with(ending))
+}
+
+/// Whether etcd gets a setting as a flag. It exits on one that it does not know, and ignores such a variable.
+pub(crate) const fn is_flag(syntax: &Syntax) -> bool {
+    use Syntax::{Assignment, ConfigFile, Environment, EnvironmentFile, ManifestVariable};
+    match syntax {
+        Syntax::ExecStart
+        | Syntax::Variable { .. }
+        | Syntax::FlagInVariable { .. }
+        | Syntax::Manifest => true,
+        EnvironmentFile | Environment | Assignment | ConfigFile | ManifestVariable => false,
+    }
+}

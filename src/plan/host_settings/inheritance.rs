@@ -1,0 +1,166 @@
+//! The peer that a new member takes after.
+
+use crate::base::url::{Url, Urls};
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::config::{Key, Syntax, Values};
+use crate::evidence::hosts::{HostFacts, HostIdentity, Hosts, Owner, Site};
+use crate::evidence::secret;
+use crate::plan::diff::pair::fits;
+use crate::plan::host_settings::{LISTENERS, Renaming, urls};
+use crate::topology::{MemberSpec, Topology, identity};
+
+/// A member whose settings an entry inherits.
+#[derive(Clone, Debug)]
+pub(crate) struct ModelPeer<'a> {
+    pub member: LiveMember,
+    pub host: &'a str,
+    pub facts: &'a HostFacts,
+    entry: &'a MemberSpec,
+    /// The settings of the other members.
+    others: Vec<Values>,
+}
+
+impl<'a> ModelPeer<'a> {
+    /// The member that the entry replaces, else one that leaves, else the leader, else any. The choice does
+    /// not depend on the plan, so that a probe can look for the files that the entry will need.
+    pub(crate) fn choose(
+        entry: &'a MemberSpec,
+        topology: &Topology,
+        live: &Observation,
+        hosts: &'a Hosts,
+    ) -> Option<Self> {
+        let peer = |member: LiveMember, site: Option<&'a Site>| {
+            let facts = site?.facts().ok().filter(|facts| is_prepared(facts))?;
+            Some(Self { member, host: &site?.host, facts, entry, others: Vec::new() })
+        };
+        let named = live.members.iter().filter(|member| member.name.is_some());
+        let mut peers: Vec<_> =
+            named.filter_map(|it| peer(it.clone(), hosts.of_member(it.id))).collect();
+        // A new cluster has no members, but some of its hosts may be set up.
+        let is_new =
+            !live.standing().has_quorum() || live.members.iter().all(|it| it.name.is_none());
+        if peers.is_empty() && is_new {
+            let entries = topology.members.iter().zip(1..);
+            peers.extend(entries.filter_map(|(it, id)| {
+                peer(as_member(it, MemberId(id)), hosts.of_entry(&it.name))
+            }));
+        }
+        let chosen = peers.iter().max_by_key(|peer| {
+            let leaves = !topology.members.iter().any(|entry| fits(entry, &peer.member));
+            let runs = peer.member.health.may_run();
+            (fits(entry, &peer.member), runs, leaves, live.leads(&peer.member), peer.member.id)
+        })?;
+        let others = peers.iter().filter(|peer| peer.member.id != chosen.member.id);
+        let others = others.filter_map(|peer| peer.facts.settings()).collect();
+        Some(Self { others, ..chosen.clone() })
+    }
+
+    /// The settings that a host takes from this peer, rewritten for it.
+    pub(super) fn inherited(&self, facts: &HostFacts) -> Values {
+        let is_here = |owner: Owner| owner.member == self.member.id;
+        if facts.machine == self.facts.machine && facts.data.owner.is_some_and(is_here) {
+            return Values::new();
+        }
+        let mut values = self.rewritten(facts);
+        values.retain(|key, _| !keeps_own(key, facts));
+        values
+    }
+
+    /// This peer's settings, except those that make it this member, as the entry's host would have them.
+    pub(crate) fn rewritten(&self, facts: &HostFacts) -> Values {
+        let renaming = self.renaming(&facts.machine);
+        let mut values = self.facts.settings().unwrap_or_default();
+        values.retain(|key, value| {
+            is_shared(key) && ![secret::WITHHELD, secret::OTHER].contains(&&**value)
+        });
+        let has_same_supervisor = std::mem::discriminant(&facts.supervisor)
+            == std::mem::discriminant(&self.facts.supervisor);
+        values.retain(|key, _| has_same_supervisor || key.flag().is_some());
+        for (key, value) in &mut values {
+            // What another peer has too holds no name, even if a member is called `etcd` or `data`.
+            if self.others.iter().all(|other| other.get(key) != Some(value)) && *key != Key::IMAGE {
+                *value = renaming.apply(value);
+            }
+        }
+        for key in LISTENERS.iter().filter(|key| values.contains_key(*key)).collect::<Vec<_>>() {
+            let listeners = urls(&values, key);
+            let own = listeners.iter().filter(|url| facts.machine.has_address(url.host()));
+            values.insert(
+                key.clone(),
+                own.map(|url| self.with_own_port(url)).collect::<Urls>().to_string(),
+            );
+        }
+        values
+    }
+
+    /// Turns this peer's names and addresses into those of the entry and its host.
+    pub(crate) fn renaming(&self, to: &HostIdentity) -> Renaming {
+        let from = &self.facts.machine;
+        let short = |name: &'_ str| name.split('.').next().unwrap_or(name).to_owned();
+        let mut renaming = Renaming::default();
+        // A file is more likely named for its host, if that and the member have one name.
+        renaming.add(&from.name, &to.name);
+        renaming.add(&short(&from.name), &short(&to.name));
+        renaming.add(&self.member.to_string(), &self.entry.name);
+        renaming.add(self.member.peer_urls.first_host(), self.entry.peer_urls.first_host());
+        renaming.add(self.member.client_urls.first_host(), self.entry.client_urls.first_host());
+        renaming.add(self.host, self.entry.address());
+        for (interface, addresses) in &from.addresses {
+            for (old, new) in
+                addresses.iter().zip(to.addresses.get(interface).into_iter().flatten())
+            {
+                renaming.add(old, new);
+            }
+        }
+        renaming
+    }
+
+    /// The syntax in which this peer has its settings.
+    pub(super) fn syntax(&self) -> Option<Syntax> {
+        let setting = self.facts.stored.as_ref()?.settings.get(&Key::ADVERTISE_CLIENT_URLS)?;
+        Some(setting.place.syntax.clone())
+    }
+
+    /// A listener on the peer's own port gets the entry's.
+    fn with_own_port(&self, url: &Url) -> Url {
+        let sides = [
+            (&self.member.client_urls, &self.entry.client_urls),
+            (&self.member.peer_urls, &self.entry.peer_urls),
+        ];
+        let ports = sides.map(|(old, new)| Some((old.first()?.port()?, new.first()?.port()?)));
+        let moved = ports.into_iter().flatten().find(|(old, _)| Some(*old) == url.port());
+        let text = moved.and_then(|(old, new)| {
+            Some(format!("{}:{new}", url.as_str().strip_suffix(&format!(":{old}"))?))
+        });
+        text.map_or_else(|| url.clone(), |text| Url::observed(&text))
+    }
+}
+
+fn as_member(entry: &MemberSpec, id: MemberId) -> LiveMember {
+    let MemberSpec { name, peer_urls, client_urls, .. } = entry.clone();
+    LiveMember { id, name: Some(name), peer_urls, client_urls, ..LiveMember::default() }
+}
+
+/// Whether the settings were made for a member of a cluster. A package's defaults only name localhost.
+fn is_prepared(facts: &HostFacts) -> bool {
+    let values = facts.settings().unwrap_or_default();
+    let mut keys = LISTENERS.into_iter().chain([Key::ADVERTISE_CLIENT_URLS]);
+    keys.any(|key| urls(&values, &key).iter().any(|url| !url.is_localhost()))
+}
+
+/// What somebody has set on the host stays. What a package has set gives way.
+fn keeps_own(key: &Key, facts: &HostFacts) -> bool {
+    let Some(own) = facts.stored.as_ref().and_then(|stored| stored.settings.get(key)) else {
+        return false;
+    };
+    let has_default = [Key::DATA_DIR, Key::WAL_DIR].contains(key) || LISTENERS.contains(key);
+    own.file == own.place.file && (!has_default || is_prepared(facts))
+}
+
+fn is_shared(key: &Key) -> bool {
+    let is_place = [Key::DATA_DIR, Key::WAL_DIR].contains(key) || LISTENERS.contains(key);
+    let is_for_etcd =
+        key.as_str().starts_with("ETCD_") || [Key::IMAGE, Key::STARTUP_FAILURES].contains(key);
+    is_for_etcd && (is_place || identity(key.as_str()).is_none())
+}

@@ -1,0 +1,99 @@
+//! The URLs that a member listens on: those of the topology file, and the further ones that it or its peer has.
+
+use crate::base::url::{Url, Urls};
+use crate::cluster::member::Health;
+use crate::config::{Key, Values};
+use crate::evidence::hosts::{HostFacts, HostIdentity, covers, has_other_scheme};
+use crate::plan::job::Job;
+
+const PEERS: Key = Key::named("ETCD_LISTEN_PEER_URLS");
+const CLIENTS: Key = Key::named("ETCD_LISTEN_CLIENT_URLS");
+
+/// Every setting that makes etcd listen.
+pub(crate) const LISTENERS: [Key; 4] = [
+    PEERS,
+    CLIENTS,
+    Key::named("ETCD_LISTEN_CLIENT_HTTP_URLS"),
+    Key::named("ETCD_LISTEN_METRICS_URLS"),
+];
+
+/// The URLs in a setting.
+pub(crate) fn urls(values: &Values, key: &Key) -> Urls {
+    let list = values.get(key).map_or("", String::as_str).split(',').map(str::trim);
+    list.filter(|url| !url.is_empty()).map(Url::observed).collect()
+}
+
+/// The peer and client listeners of a job's member.
+pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values {
+    let Some(entry) = &job.entry else { return Values::new() };
+    let (own, live) =
+        (facts.settings().unwrap_or_default(), job.live.as_ref().filter(|_| !job.is_new()));
+    let sides = [
+        Side {
+            key: PEERS,
+            wanted: &entry.host.listen_peer_urls,
+            advertised: &entry.peer_urls,
+            before: live.map(|live| &live.peer_urls),
+        },
+        Side {
+            key: CLIENTS,
+            wanted: &entry.host.listen_client_urls,
+            advertised: &entry.client_urls,
+            before: live.map(|live| &live.client_urls),
+        },
+    ];
+    let mut merged = Values::new();
+    for side in sides {
+        let is_default = entry.own_listeners().all(|(key, _)| key != side.key.as_str());
+        let values = if inherited.contains_key(&side.key) { inherited } else { &own };
+        let present = urls(values, &side.key);
+        // Whatever a member listens on has served its URLs so far, also behind NAT.
+        let works = is_default
+            && side.before == Some(side.advertised)
+            && live.is_some_and(|live| live.health == Health::Healthy);
+        let value = if works { present } else { side.merge(&present, is_default, &facts.machine) };
+        merged.insert(side.key, value.to_string());
+    }
+    merged
+}
+
+/// The listeners for peers, or those for clients.
+struct Side<'a> {
+    key: Key,
+    wanted: &'a Urls,
+    advertised: &'a Urls,
+    /// What the member advertises now.
+    before: Option<&'a Urls>,
+}
+
+impl Side<'_> {
+    fn merge(&self, present: &Urls, is_default: bool, machine: &HostIdentity) -> Urls {
+        let is_given_up = |url: &Url| {
+            self.before.is_some_and(|before| before.contains(url)) && !self.wanted.contains(url)
+        };
+        let usable = present.iter().filter(|url| machine.has_address(url.host()));
+        let mut kept: Vec<Url> = usable.filter(|url| !is_given_up(url)).cloned().collect();
+        kept.retain(|url| is_default || !has_other_scheme(url, self.wanted));
+        let mut added = Vec::new();
+        for wanted in self.wanted {
+            // For a name or an address behind NAT, the default is only a guess.
+            let is_guess =
+                is_default && (wanted.is_wildcard() || !machine.has_address(wanted.host()));
+            let serves = |url: &Url| {
+                covers(url, wanted)
+                    || (is_guess
+                        && !url.is_localhost()
+                        && (url.scheme(), url.port()) == (wanted.scheme(), wanted.port()))
+            };
+            if !kept.iter().any(serves) {
+                kept.retain(|url| !collides(url, wanted) || self.wanted.contains(url));
+                added.push(wanted.clone());
+            }
+        }
+        added.into_iter().chain(kept).collect()
+    }
+}
+
+fn collides(one: &Url, other: &Url) -> bool {
+    one.port() == other.port() && (one.is_at(other) || one.is_wildcard() || other.is_wildcard())
+}

@@ -1,0 +1,65 @@
+//! Replaces one host's names and addresses by another's, as whole words.
+
+/// Words that are in every path of etcd, so that they say nothing about a member of that name.
+const COMMON: [&str; 4] = ["etcd", "default", "localhost", "127.0.0.1"];
+
+/// Pairs of an old and a new word, the longest old word first.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Renaming(Vec<(String, String)>);
+
+impl Renaming {
+    /// Adds a pair, unless the old word has one.
+    pub(super) fn add(&mut self, old: &str, new: &str) {
+        let is_known = self.0.iter().any(|(known, _)| known == old);
+        if !is_known && old.len() > 1 && !new.is_empty() && !COMMON.contains(&old) {
+            self.0.push((old.to_owned(), new.to_owned()));
+            self.0.sort_by_key(|(old, _)| std::cmp::Reverse(old.len()));
+        }
+    }
+
+    pub(crate) fn apply(&self, text: &str) -> String {
+        let (mut renamed, mut rest, mut is_in_word) = (String::new(), text, false);
+        while let Some(next) = rest.chars().next() {
+            let found = self.0.iter().filter(|_| !is_in_word).find_map(|(old, new)| {
+                let after = rest.strip_prefix(old.as_str())?;
+                (!after.starts_with(char::is_alphanumeric)).then_some((new, after))
+            });
+            if let Some((new, after)) = found {
+                renamed.push_str(new);
+                (rest, is_in_word) = (after, true);
+            } else {
+                renamed.push(next);
+                rest = rest.strip_prefix(next).unwrap_or_default();
+                is_in_word = next.is_alphanumeric();
+            }
+        }
+        renamed
+    }
+
+    /// A manifest for the other host. Only paths, URLs and the hosts of probes can name one.
+    pub(crate) fn apply_to_manifest(&self, text: &str) -> String {
+        let names_host =
+            |line: &str| ["path", "Path", "host", "://"].iter().any(|it| line.contains(it));
+        let lines = text.split_inclusive('\n');
+        lines
+            .map(|line| if names_host(line) { self.apply(line) } else { line.to_owned() })
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_whole_words_change_and_each_only_once() {
+        let mut renaming = Renaming::default();
+        for (old, new) in [("m1", "m2"), ("m2", "m3"), ("10.0.0.1", "10.0.0.4"), ("etcd", "m4")] {
+            renaming.add(old, new);
+        }
+        assert_eq!(
+            renaming.apply("/etc/etcd/member-m1.pem,/vm1/m10,https://10.0.0.1:1,10.0.0.11"),
+            "/etc/etcd/member-m2.pem,/vm1/m10,https://10.0.0.4:1,10.0.0.11"
+        );
+    }
+}

@@ -1,0 +1,278 @@
+//! The work on a host for one step, with all the inputs that it needs.
+
+use std::collections::BTreeMap;
+
+use prost::encoding::encode_varint;
+
+use crate::base::url::Urls;
+use crate::cluster::action::{Action, DataLocation, HostTask, Kind};
+use crate::cluster::member::{ClusterId, Health, Name};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::hosts::variables;
+use crate::plan::{Plan, Step};
+use crate::topology::MemberSpec;
+
+/// The work on a host for one step.
+#[derive(Clone, Debug)]
+pub struct Job {
+    /// The plan's id.
+    pub plan: String,
+    /// The step's number.
+    pub step: usize,
+    /// The member, as the plan calls it.
+    pub member: Name,
+    /// What is done to it.
+    pub task: HostTask,
+    /// The member as the cluster lists it, or did before it was removed. None: it is not listed yet.
+    pub live: Option<LiveMember>,
+    /// Its entry in the topology file. `None`: the member is being removed.
+    pub entry: Option<MemberSpec>,
+    /// Every member that the cluster lists, including this one, each with a unique name.
+    pub members: Vec<(Name, Urls)>,
+    /// The cluster's id. `None`: these members bootstrap a new cluster.
+    pub cluster: Option<ClusterId>,
+    /// In a recovery that restores data: the ids of the lost cluster and of the new one.
+    pub recovery: Option<(ClusterId, ClusterId)>,
+}
+
+impl Job {
+    /// The job for a step, given the last look at the cluster. `None`: the step uses etcd's API.
+    pub fn new(plan: &Plan, step: &Step, live: &Observation) -> Option<Self> {
+        let Kind::Host(task) = &step.action.kind else { return None };
+        let member = &step.action.member;
+        let entry = plan.topology.member(member);
+        // The replaced member may have the same peer URLs, so skip members that predate the plan.
+        let joined = |live: &&LiveMember| {
+            let is_there = entry.is_some_and(|it| it.peer_urls == live.peer_urls);
+            is_there && plan.base.member(live.id).is_none()
+        };
+        let listed = match step.member_id {
+            Some(id) => live.member(id).or_else(|| plan.base.member(id)),
+            None => live.members.iter().find(joined),
+        };
+        let members = plan.observed(live).members.into_iter();
+        let job = Self {
+            plan: plan.plan_id.clone(),
+            step: step.id,
+            member: member.clone(),
+            task: task.clone(),
+            live: listed.cloned(),
+            entry: entry.cloned().map(|entry| with_token(entry, plan, step)),
+            members: members.map(|(name, member)| (name, member.peer_urls)).collect(),
+            cluster: Some(live.cluster_id),
+            recovery: match plan.survivor() {
+                Some(_) => Some((plan.base.cluster_id, plan.base.cluster_id)),
+                None => {
+                    Some((plan.base.cluster_id, plan.goal().id)).filter(|(old, new)| old != new)
+                }
+            },
+        };
+        let restores = plan.steps.iter().take(step.id).filter(|it| it.action.member == *member);
+        Some(restores.fold(job, |job, step| job.restored(&step.action.kind)))
+    }
+
+    /// The job for an action: a step of the plan, or the rollback of a member's join or move.
+    pub(crate) fn for_action(plan: &Plan, action: &Action, live: &Observation) -> Option<Self> {
+        let is_move = |it: &&Step| it.action.member == action.member && it.action.kind.moves_data();
+        if let Some(step) = plan.steps.iter().find(|step| step.action == *action) {
+            return Self::new(plan, step, live);
+        }
+        if let Kind::Host(HostTask::Stop { .. }) = action.kind {
+            let is_join = |it: &&Step| it.action.member == action.member && plan.is_join(it);
+            let join = plan.steps.iter().find(is_join)?;
+            return Self::new(plan, &Step { action: action.clone(), ..join.clone() }, live);
+        }
+        let (step, Kind::Host(task)) = (plan.steps.iter().find(is_move)?, &action.kind) else {
+            return None;
+        };
+        let job = Self { task: task.clone(), ..Self::new(plan, step, live)? };
+        let before = plan.base.member(step.member_id?)?;
+        let entry = job.entry.as_ref();
+        let entry = entry.map(|it| it.before_move(before, job.place(), &plan.topology));
+        Some(Self { entry, ..job })
+    }
+
+    /// All jobs of a plan, each with the member list expected at its step.
+    pub(crate) fn all(plan: &Plan) -> Vec<Self> {
+        let steps = plan.steps.iter().zip(&plan.stages);
+        let jobs = steps.filter_map(|(step, before)| {
+            let members = before.members.iter();
+            let members = members.map(|(name, member)| (name.clone(), member.peer_urls.clone()));
+            Some(Self { members: members.collect(), ..Self::new(plan, step, &plan.base)? })
+        });
+        jobs.collect()
+    }
+
+    /// A start job for a member of the topology file, regardless of the live cluster.
+    pub fn at_home(entry: &MemberSpec) -> Self {
+        Self { entry: Some(entry.clone()), ..Self::start(entry.name.clone(), entry.place()) }
+    }
+
+    /// A start job with only a name and a location.
+    pub(crate) fn start(member: Name, at: DataLocation) -> Self {
+        Self {
+            plan: String::new(),
+            step: 0,
+            member,
+            task: HostTask::Start { at },
+            live: None,
+            entry: None,
+            members: Vec::new(),
+            cluster: None,
+            recovery: None,
+        }
+    }
+
+    /// Takes the new ids from a restore step: they cannot be queried before the member starts.
+    fn restored(self, kind: &Kind) -> Self {
+        if let Kind::Host(HostTask::Restore { cluster, new_member, peer_urls, .. }) = kind
+            && self.cluster != Some(*cluster)
+        {
+            let (id, name, peer_urls) = (*new_member, self.member.clone(), peer_urls.clone());
+            let live = LiveMember { id, name: Some(name), peer_urls, ..LiveMember::default() };
+            return Self { cluster: Some(*cluster), live: Some(live), members: Vec::new(), ..self };
+        }
+        self
+    }
+
+    /// Where the job runs. For a move, this is the destination.
+    pub fn place(&self) -> &DataLocation {
+        match &self.task {
+            HostTask::Start { at }
+            | HostTask::Stop { at }
+            | HostTask::Restart { at, .. }
+            | HostTask::Wipe { at }
+            | HostTask::PutAside { at, .. }
+            | HostTask::Restore { at, .. }
+            | HostTask::MoveData { to: at, .. } => at,
+        }
+    }
+
+    /// Where the member is before the job.
+    pub(crate) fn origin(&self) -> &DataLocation {
+        if let HostTask::MoveData { from, .. } = &self.task { from } else { self.place() }
+    }
+
+    /// Whether the member has never run. Only a new member may start without data: an existing one would have
+    /// forgotten its votes.
+    pub fn is_new(&self) -> bool {
+        self.live.as_ref().is_none_or(|live| live.name.is_none())
+    }
+
+    /// Whether its member is the first one of a bootstrap: it has never run, and there is nobody to join.
+    pub(crate) fn begins_a_cluster(&self) -> bool {
+        self.is_new() && matches!(self.members.as_slice(), [(only, _)] if *only == self.member)
+    }
+
+    /// Whether its member is the first one of a restored cluster. Its host may never have had a member.
+    pub(crate) fn is_restored(&self) -> bool {
+        !self.is_new() && self.recovery.is_some_and(|(lost, new)| lost != new)
+    }
+
+    /// Whether its member is listed, and known to be down.
+    pub(crate) fn is_for_the_dead(&self) -> bool {
+        self.live.as_ref().is_some_and(|live| live.health == Health::Dead)
+    }
+
+    /// Whether the job starts or restarts etcd.
+    pub(crate) const fn starts(&self) -> bool {
+        use HostTask::{MoveData, PutAside, Restart, Restore, Start, Stop, Wipe};
+        match self.task {
+            Start { .. } | Restart { .. } => true,
+            Stop { .. } | Wipe { .. } | PutAside { .. } | MoveData { .. } | Restore { .. } => false,
+        }
+    }
+
+    /// If this job takes data away: the job that stops the member there.
+    pub(crate) fn stop_before(&self) -> Option<Self> {
+        use HostTask::{MoveData, PutAside, Restart, Restore, Start, Stop, Wipe};
+        match &self.task {
+            Wipe { at } | PutAside { at, .. } | MoveData { from: at, .. } => {
+                Some(Self { task: Stop { at: at.clone() }, ..self.clone() })
+            }
+            Start { .. } | Restart { .. } | Stop { .. } | Restore { .. } => None,
+        }
+    }
+
+    /// Whether the member must stay down after this job.
+    pub(crate) fn keeps_down(&self) -> bool {
+        matches!(self.task, HostTask::Stop { .. }) || self.stop_before().is_some()
+    }
+
+    /// If the job puts aside a removed member's data, which differs from the others': what the new name ends
+    /// in. It is no cluster id, so a recovery never restores from that data.
+    pub(crate) fn differing_suffix(&self) -> Option<String> {
+        let HostTask::PutAside { cluster, .. } = self.task else { return None };
+        let differs = self.recovery.is_none() && self.cluster == Some(cluster);
+        self.live.as_ref().filter(|_| differs).map(|live| format!("differs-{}", live.id))
+    }
+
+    /// The member and cluster ids as encoded in the WAL: fields 1 and 2 of `Metadata` in etcd's
+    /// `etcdserver.proto`. Empty if they are not known yet.
+    pub(crate) fn ids(&self) -> Vec<u8> {
+        let mut member = self.live.as_ref().map(|live| live.id.0);
+        let mut cluster = self.cluster.filter(|_| member.is_some());
+        if let HostTask::PutAside { cluster: lost, .. } = &self.task
+            && self.differing_suffix().is_none()
+            // After a restore in place, the new members have that cluster id too.
+            && self.recovery != Some((*lost, *lost))
+        {
+            // Match the data of any member of the lost cluster.
+            (member, cluster) = (None, Some(*lost));
+        }
+        let mut bytes = Vec::new();
+        for (field, id) in [(1, member), (2, cluster.map(|cluster| cluster.0))] {
+            if let Some(id) = id {
+                bytes.push(field << 3);
+                encode_varint(id, &mut bytes);
+            }
+        }
+        bytes
+    }
+
+    /// The `--name` that the member is started with.
+    pub(crate) fn name(&self) -> &Name {
+        let listed = || self.live.as_ref().and_then(|live| live.name.as_ref());
+        let own = self.entry.as_ref().map(|entry| &entry.name).or_else(listed);
+        own.unwrap_or(&self.member)
+    }
+
+    /// The settings of etcd that follow from the topology file and the member list.
+    pub fn settings(&self) -> BTreeMap<String, String> {
+        let place = self.place();
+        let mut settings = BTreeMap::from([("ETCD_NAME".to_owned(), self.name().to_string())]);
+        let mut set = |name: &str, value: String| settings.insert(name.to_owned(), value);
+        if let Some(entry) = &self.entry {
+            for (name, value) in variables(entry) {
+                set(name.as_str(), value);
+            }
+            set("ETCD_LISTEN_PEER_URLS", entry.host.listen_peer_urls.to_string());
+            set("ETCD_LISTEN_CLIENT_URLS", entry.host.listen_client_urls.to_string());
+            set("ETCD_ADVERTISE_CLIENT_URLS", entry.client_urls.to_string());
+            set("ETCD_INITIAL_ADVERTISE_PEER_URLS", entry.peer_urls.to_string());
+            let others = self.members.iter().filter(|(name, _)| *name != self.member);
+            let others = others.map(|(name, urls)| (name, urls));
+            let members = others.chain([(&entry.name, &entry.peer_urls)]);
+            let urls = members.flat_map(|(name, urls)| urls.iter().map(move |url| (name, url)));
+            let cluster: Vec<_> = urls.map(|(name, url)| format!("{name}={url}")).collect();
+            set("ETCD_INITIAL_CLUSTER", cluster.join(","));
+            // With `new`, etcd itself refuses to start a member that has lost its data.
+            let joins = self.cluster.is_some() && self.is_new() && !self.begins_a_cluster();
+            set("ETCD_INITIAL_CLUSTER_STATE", if joins { "existing" } else { "new" }.to_owned());
+        }
+        for (name, value) in [("ETCD_DATA_DIR", &place.data_dir), ("ETCD_WAL_DIR", &place.wal_dir)]
+        {
+            if let Some(value) = value {
+                set(name, value.clone());
+            }
+        }
+        settings
+    }
+}
+
+/// The first member of a bootstrap gets the token that its ids are derived from.
+fn with_token(mut entry: MemberSpec, plan: &Plan, step: &Step) -> MemberSpec {
+    let token = plan.bootstrap_token().filter(|_| step.member_id.is_some());
+    entry.host.env.extend(token.map(|token| ("ETCD_INITIAL_CLUSTER_TOKEN".to_owned(), token)));
+    entry
+}

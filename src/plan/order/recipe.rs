@@ -1,0 +1,135 @@
+//! The steps of each change, and why each is there.
+//!
+//! | a member | steps |
+//! |---|---|
+//! | joins | `addLearner`, `start`, `promote` |
+//! | leaves | `remove`, `stop`, and `wipe` if the new member needs its directory |
+//! | stays | what it needs of `updatePeerURLs`, `stop`, `moveData`, `start`, `restart`, `promote` |
+
+use std::borrow::Cow;
+
+use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::observation::LiveMember;
+use crate::plan::diff::{Change, ChangeKind};
+use crate::plan::{Plan, Step};
+use crate::topology::{MemberSpec, Topology};
+
+/// The steps of one member. Nothing comes between them, so no member is left half-way.
+#[derive(Clone, Debug)]
+pub struct Sequence<'a> {
+    /// The change that these steps belong to.
+    pub change: &'a Change,
+    /// The member's entry in the file; `None` if it leaves.
+    pub wanted: Option<&'a MemberSpec>,
+    /// The live member; `None` if it is new.
+    pub live: Option<&'a LiveMember>,
+    /// What is done, in order.
+    pub steps: Vec<Step>,
+}
+
+/// One sequence for each member that the change is about.
+pub fn sequences<'a>(change: &'a Change, plan: &'a Plan) -> Vec<Sequence<'a>> {
+    let sequence = |wanted, live, steps| Sequence { change, wanted, live, steps };
+    let (wanted, live) = (plan.wanted(change), plan.live(change));
+    if let (Some(new), Some(old)) = (wanted, live)
+        && !change.kind.removes()
+    {
+        return vec![sequence(wanted, live, stay(change, new, old, &plan.topology))];
+    }
+    let joining = wanted.map(|new| sequence(wanted, None, join(new)));
+    let leaving = live.map(|old| sequence(None, live, leave(change, old, plan)));
+    joining.into_iter().chain(leaving).collect()
+}
+
+impl Sequence<'_> {
+    /// Whether the member leaves, its host may be gone too, and no other member needs its place.
+    pub fn may_be_gone(&self, topology: &Topology) -> bool {
+        let Some(old) = self.live.filter(|_| self.wanted.is_none()) else { return false };
+        matches!(old.health, Health::Dead | Health::Unknown)
+            && !topology.members.iter().any(|new| new.needs_place_of(old, topology))
+    }
+}
+
+fn join(new: &MemberSpec) -> Vec<Step> {
+    let add = Kind::Member(MemberCall::AddLearner { peer_urls: new.peer_urls.clone() });
+    let start = Kind::Host(HostTask::Start { at: new.place() });
+    let promote = Kind::Member(MemberCall::Promote);
+    steps(
+        &new.name,
+        [
+            (true, add, "a learner changes no quorum while it starts and catches up".into()),
+            (true, start, "it joins the cluster".into()),
+            (new.role == Role::Voter, promote, "it votes once it is in sync".into()),
+        ],
+    )
+}
+
+fn leave(change: &Change, old: &LiveMember, plan: &Plan) -> Vec<Step> {
+    let at = plan.topology.place_of(old);
+    let needs_directory = |other: &&Change| {
+        plan.wanted(other).is_some_and(|new| new.needs_directory_of(old, &plan.topology))
+    };
+    let (coming, staying): (Vec<_>, Vec<_>) =
+        plan.changes.iter().filter(needs_directory).partition(|other| other.arrives());
+    // A new member never starts on old data. A directory that a remaining member may use is not wiped.
+    let is_cleared = !coming.is_empty() || plan.topology.policy.wipe_removed;
+    let wipes = is_cleared && staying.is_empty();
+    let why_it_stops = if is_cleared && !wipes {
+        "it must not keep running; its directory stays, since another member may use it"
+    } else {
+        "a removed etcd exits, and systemd would restart it"
+    };
+    let stop = Kind::Host(HostTask::Stop { at: at.clone() });
+    let remove = Kind::Member(MemberCall::Remove);
+    steps(
+        &change.member,
+        [
+            (true, remove, change.reason.clone()),
+            (wipes || old.health.may_run(), stop, why_it_stops.into()),
+            (wipes, Kind::Host(HostTask::Wipe { at }), "its data must not be reused".into()),
+        ],
+    )
+}
+
+fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, topology: &Topology) -> Vec<Step> {
+    use ChangeKind::{Keep, Move, Readdress, Rename, Restart, Upgrade};
+
+    let readdressed = new.peer_urls != old.peer_urls;
+    let moves = change.kind == Move;
+    // With one or two voters, stopping one loses the quorum that the update needs.
+    let update_first = !moves || topology.voters().count() <= 2;
+    // A member that looks dead may be hung, so a requested restart is never reduced to a start.
+    let starts = moves || (!matches!(change.kind, Keep | Restart) && !old.health.may_run());
+    let restarts = !starts && matches!(change.kind, Readdress | Rename | Upgrade | Restart);
+    let promotes = old.role == Role::Learner && new.role == Role::Voter;
+
+    let update = Kind::Member(MemberCall::UpdatePeerUrls { peer_urls: new.peer_urls.clone() });
+    let (from, to) = (topology.place_of(old), new.place());
+    let version = topology.cluster.version.or(old.version);
+    let stop = Kind::Host(HostTask::Stop { at: from.clone() });
+    let move_data = Kind::Host(HostTask::MoveData { from, to: to.clone() });
+    let start = Kind::Host(HostTask::Start { at: to.clone() });
+    let restart = Kind::Host(HostTask::Restart { at: to, version });
+    let known = "the others know the new address before it listens there";
+    let reason = || change.reason.clone();
+    steps(
+        &change.member,
+        [
+            (readdressed && update_first, update.clone(), known.into()),
+            (moves, stop, "its data is copied while nothing writes to it".into()),
+            (moves, move_data, reason()),
+            (readdressed && !update_first, update, "a copy that fails has changed nothing".into()),
+            (starts, start, reason()),
+            (restarts, restart, reason()),
+            (promotes, Kind::Member(MemberCall::Promote), "it votes once it is in sync".into()),
+        ],
+    )
+}
+
+/// Builds the steps whose condition is true.
+fn steps<const N: usize>(member: &Name, steps: [(bool, Kind, Cow<'static, str>); N]) -> Vec<Step> {
+    let needed = steps.into_iter().filter(|(is_needed, ..)| *is_needed);
+    let step = |(_, kind, reason)| Step::new(Action { member: member.clone(), kind }, reason);
+    needed.map(step).collect()
+}

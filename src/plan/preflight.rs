@@ -1,0 +1,323 @@
+//! Judges a plan by the facts of its hosts, and works out the settings that it writes. This is pure: a
+//! recording gives the same result as the hosts.
+//!
+//! A learner that is added but cannot start blocks the next change. So all problems are found before the first
+//! step, and reported together.
+
+pub(crate) mod checks;
+pub(crate) mod emptiness;
+mod moves;
+mod peers;
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::{Finding, Severity, code};
+use crate::cluster::action::{DataLocation, HostTask};
+use crate::cluster::member::Health;
+use crate::cluster::observation::LiveMember;
+use crate::cluster::survey::same_beginning;
+use crate::evidence::hosts::{
+    DataState, Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site, Supervisor, unchecked,
+};
+use crate::plan::host_settings::{ModelPeer, Wanted};
+use crate::plan::job::Job;
+use crate::plan::preflight::checks::Start;
+use crate::plan::progress::stale::disks::another_recovery;
+use crate::plan::progress::stale::settings::still_to_write;
+use crate::plan::{Plan, Purpose};
+use crate::topology::SettingsPolicy;
+
+/// What the hosts mean for a plan.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Review {
+    pub findings: Vec<Finding>,
+    /// What is written for each member that starts.
+    pub settings: Vec<MemberChanges>,
+}
+
+/// Reviews the steps that are left of a plan. With `approved`, exactly those settings must do.
+pub(crate) fn review(plan: &Plan, hosts: &Hosts, approved: Option<&[MemberChanges]>) -> Review {
+    let reviewer = Reviewer { plan, hosts, jobs: moves::jobs(plan) };
+    let obstacles = reviewer.of_new_cluster();
+    if !obstacles.is_empty() {
+        return Review { findings: obstacles, settings: Vec::new() };
+    }
+    let mut review = Review { findings: reviewer.of_members(), settings: Vec::new() };
+    review.findings.extend(reviewer.of_stops());
+    review.findings.extend(reviewer.of_moves());
+    review.findings.extend(reviewer.of_logs().err());
+    let seen = reviewer.jobs.iter().filter_map(|job| Some((job, reviewer.facts(job).ok()?)));
+    review.findings.extend(seen.filter_map(|(job, facts)| checks::can_be_put_aside(job, facts)));
+    for job in reviewer.jobs.iter().filter(|job| job.starts()) {
+        let changes = match reviewer.facts_before(job) {
+            Ok(facts) => reviewer.of_start(job, &facts, approved, &mut review.findings),
+            Err(finding) if job.is_new() && moves::moved(plan, &job.member).is_none() => {
+                let help = format!("to begin without it: take {} out of the file", job.member);
+                review.findings.push(finding.help(help));
+                continue;
+            }
+            Err(finding) => {
+                review.findings.push(finding);
+                continue;
+            }
+        };
+        if !changes.is_empty() && plan.topology.host.settings == SettingsPolicy::Write {
+            let pod = reviewer
+                .facts(job)
+                .ok()
+                .filter(|it| matches!(it.supervisor, Supervisor::Kubelet(_)));
+            let data_dir = pod.filter(|_| job.is_new()).map(|facts| facts.data.path.clone());
+            let (member, host) = (job.member.clone(), job.place().host.clone());
+            review.settings.push(MemberChanges { member, host, data_dir, changes });
+        }
+    }
+    // A host that cannot be reached is reported once, as the worst that it means.
+    review.findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+    let mut told = BTreeSet::new();
+    review.findings.retain(|it| told.insert((it.message.clone(), it.details.clone())));
+    review
+}
+
+impl Review {
+    /// The findings, and the diff of each file as a warning.
+    pub(crate) fn with_diffs(&self) -> Vec<Finding> {
+        let diffs = self.settings.iter().flat_map(|MemberChanges { host, changes, .. }| {
+            let files = SettingChange::by_file(changes).into_iter();
+            files.map(|(file, changes)| checks::changes_warning(host, file, &changes))
+        });
+        self.findings.iter().cloned().chain(diffs).collect()
+    }
+}
+
+impl Hosts {
+    /// The site at which a job works. A member starts where its entry is, and stops where it is.
+    pub(crate) fn of_job(&self, job: &Job) -> Option<&Site> {
+        let of_member = job.live.as_ref().and_then(|live| self.of_member(live.id));
+        let of_entry = job.entry.as_ref().and_then(|entry| self.of_entry(&entry.name));
+        let sites = if job.keeps_down() { [of_member, of_entry] } else { [of_entry, of_member] };
+        sites.into_iter().flatten().min_by_key(|site| site.host != job.origin().host)
+    }
+}
+
+struct Reviewer<'a> {
+    plan: &'a Plan,
+    hosts: &'a Hosts,
+    jobs: Vec<Job>,
+}
+
+impl Reviewer<'_> {
+    /// Data that a new cluster must not replace. Any other advice about these hosts would mislead.
+    fn of_new_cluster(&self) -> Vec<Finding> {
+        let Self { plan, hosts, .. } = self;
+        let Some(new) = plan.new_cluster() else { return Vec::new() };
+        if plan.purpose() == Purpose::Bootstrap {
+            return emptiness::of_hosts(plan, hosts);
+        }
+        let third = hosts.0.iter().filter(|site| site.entry.is_some()).find_map(|site| {
+            let cluster = site.facts().ok()?.data.owner?.cluster;
+            let evidence = format!("`{}` has data of cluster {cluster}", site.host);
+            (![plan.base.cluster_id, new].contains(&cluster)).then_some(evidence)
+        });
+        third.map(another_recovery).into_iter().collect()
+    }
+
+    /// What the hosts of the live members show, apart from the steps. A host that is off and only has a dead
+    /// member to clean up never blocks the repair of the cluster.
+    fn of_members(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for live in &self.plan.base.members {
+            let Some(site) = self.hosts.of_member(live.id) else { continue };
+            let jobs = || self.jobs.iter().filter(|job| self.hosts.of_job(job) == Some(site));
+            match site.facts() {
+                Err(why) if live.health.may_run() && jobs().next().is_some() => {
+                    findings.push(why.clone());
+                }
+                Err(why) => findings.push(unchecked(why)),
+                Ok(facts) => {
+                    let is_started = jobs().any(Job::starts);
+                    let forced = checks::forced(&site.host, &live.to_string(), facts)
+                        .filter(|_| !is_started);
+                    findings.extend(forced.map(|it| as_warning("W0513", it)));
+                    if jobs().next().is_none() && site.entry.is_some() && live.health.may_run() {
+                        findings.extend(self.of_bystander(live, site, facts));
+                    }
+                    findings.extend(self.of_drift(site, facts, is_started));
+                }
+            }
+        }
+        findings
+    }
+
+    /// A member that stays as it is. etcd reads its certificate at each handshake, so this may also show why one
+    /// cannot be reached.
+    fn of_bystander(&self, live: &LiveMember, site: &Site, facts: &HostFacts) -> Vec<Finding> {
+        let at = DataLocation { host: site.host.clone(), ..DataLocation::default() };
+        let cluster = Some(self.plan.base.cluster_id);
+        let job =
+            &Job { live: Some(live.clone()), cluster, ..Job::start(live.to_string().into(), at) };
+        let values = &facts.settings().unwrap_or_default();
+        let start = Start {
+            topology: &self.plan.topology,
+            members: &[],
+            job,
+            facts,
+            values,
+            changes: &[],
+            peers: &[],
+        };
+        start.check_return().into_iter().map(|finding| as_warning("W0520", finding)).collect()
+    }
+
+    fn of_drift(&self, site: &Site, facts: &HostFacts, is_started: bool) -> Vec<Finding> {
+        let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
+        let Some(entry) = entry else { return Vec::new() };
+        let (Drift { from_file, pending }, name) = (Drift::between(entry, facts), &entry.name);
+        let help = "write them, and restart one member after the other: `--sync-settings`";
+        let help = if facts.process.is_some() {
+            help.to_owned()
+        } else {
+            format!("start it with them: `--restart {name}`")
+        };
+        let differs = (!from_file.is_empty() && !is_started && self.plan.applyable).then(|| {
+            Finding::warning(
+                code::OTHER_SETTINGS,
+                format!("the settings of {name} differ from the file"),
+            )
+            .details(from_file)
+            .help(help)
+        });
+        let pending = (!pending.is_empty()).then(|| {
+            let message = format!("the settings of {name} were changed after it started");
+            Finding::warning("W0516", message).details(pending)
+        });
+        let is_unknown = facts.settings().is_none() && !entry.host.env.is_empty() && !is_started;
+        let unknown = is_unknown.then(|| {
+            Finding::warning("W0514", format!("the settings of {name} were not compared"))
+                .detail("neither stored settings nor a process of it were found")
+        });
+        [differs, pending, unknown].into_iter().flatten().collect()
+    }
+
+    /// A dead member's disk may be the last copy of the original cluster, if a second one has replaced it.
+    fn of_logs(&self) -> Result<(), Finding> {
+        let sites = self.hosts.0.iter().filter(|_| self.jobs.iter().any(Job::is_for_the_dead));
+        same_beginning(sites.filter_map(|site| {
+            let data = &site.facts().ok()?.data;
+            Some((
+                data.owner?.cluster,
+                data.beginning?,
+                format!("`{}` on `{}`", data.path, site.host),
+            ))
+        }))
+    }
+
+    /// A member's last job decides, because its data is taken after it is stopped.
+    fn of_stops(&self) -> Vec<Finding> {
+        let mut members = BTreeSet::new();
+        let last =
+            self.jobs.iter().rev().filter(|job| job.keeps_down() && members.insert(&job.member));
+        let findings = last.filter_map(|job| match self.facts(job) {
+            Ok(facts) => checks::stays_down(job, facts),
+            Err(why) => Some(unchecked(&why)),
+        });
+        findings.collect()
+    }
+
+    fn of_start(
+        &self,
+        job: &Job,
+        facts: &HostFacts,
+        approved: Option<&[MemberChanges]>,
+        findings: &mut Vec<Finding>,
+    ) -> Vec<SettingChange> {
+        let Self { plan, hosts, .. } = self;
+        let entry = job.entry.as_ref().filter(|_| job.is_new() || job.is_restored());
+        let model =
+            entry.and_then(|entry| ModelPeer::choose(entry, &plan.topology, &plan.base, hosts));
+        let wanted = Wanted::new(job, facts, model.as_ref());
+        let (mut values, mut changes) = (wanted.effective(facts), wanted.changes(facts));
+        if let Some(approved) =
+            approved.filter(|_| plan.topology.host.settings == SettingsPolicy::Write)
+        {
+            let own = approved.iter().find(|it| it.member == job.member);
+            let own = own.map(|it| it.changes.as_slice()).unwrap_or_default();
+            match still_to_write(job, facts, own) {
+                Ok(left) => (values, changes) = (Wanted::planned(own).effective(facts), left),
+                Err(stale) => findings.push(stale),
+            }
+        }
+        // A member that is down or cut off may be the very reason for this start.
+        let is_well = |site: &&Site| match plan.purpose() {
+            Purpose::Change => site
+                .member_id
+                .and_then(|id| plan.base.member(id))
+                .is_some_and(|live| matches!(live.health, Health::Healthy | Health::Behind)),
+            Purpose::Recovery | Purpose::RollBack | Purpose::Bootstrap => site.entry.is_some(),
+        };
+        let sites = hosts.0.iter().filter(is_well);
+        let peers: Vec<_> = sites.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect();
+        let (topology, members) = (&plan.topology, &plan.base.members);
+        let start = Start {
+            topology,
+            members,
+            job,
+            facts,
+            values: &values,
+            changes: &changes,
+            peers: &peers,
+        };
+        findings.extend(start.check());
+        findings.extend(checks::peers_accept(&start, &self.peers_at(job)));
+        findings.extend(model.and_then(|model| checks::unlike_its_peer(&start, &model)));
+        changes
+    }
+
+    /// The job's site, as the earlier steps leave it.
+    fn facts_before(&self, job: &Job) -> Result<HostFacts, Finding> {
+        let mut facts = self.facts(job)?.clone();
+        for earlier in self.jobs.iter().filter(|earlier| earlier.step < job.step) {
+            let Ok(target) = self.facts(earlier) else { continue };
+            // No script stops or wipes another member than its own.
+            let ids = target.data.owner.zip(earlier.live.as_ref());
+            let is_guarded = matches!(earlier.task, HostTask::Stop { .. } | HostTask::Wipe { .. });
+            let is_foreign = target.data.state == DataState::Unreadable
+                || ids.is_some_and(|(owner, live)| owner.member != live.id);
+            if !(is_guarded && is_foreign) {
+                facts = facts.after(&earlier.task, target);
+            }
+            if let (HostTask::MoveData { .. }, Some(member)) = (&earlier.task, &earlier.live) {
+                facts = moves::without_data_of(member, facts);
+            }
+        }
+        if let Some(member) = moves::moved(self.plan, &job.member) {
+            facts = moves::without_data_of(member, facts);
+        }
+        Ok(facts)
+    }
+
+    fn facts(&self, job: &Job) -> Result<&HostFacts, Finding> {
+        let Some(site) = self.hosts.of_job(job) else {
+            let message = format!("nothing is known of {} on `{}`", job.member, job.place().host);
+            return Err(Finding::refusal("E0517", message)
+                .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`"));
+        };
+        site.facts().map_err(Clone::clone)
+    }
+}
+
+fn as_warning(code: &'static str, finding: Finding) -> Finding {
+    Finding { severity: Severity::Warning, code: code.into(), ..finding }
+}
+
+#[cfg(test)]
+mod fixture;
+#[cfg(test)]
+mod move_tests;
+#[cfg(test)]
+mod settings_tests;
+#[cfg(test)]
+mod tests;
+#[cfg(test)]
+mod trust_tests;
+#[cfg(test)]
+mod upgrade_tests;

@@ -1,0 +1,171 @@
+//! Whether etcd can read its certificates, and whether peers and clients will accept them.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::{Finding, Severity};
+use crate::base::url::{Scheme, Url, Urls};
+use crate::config::Key;
+use crate::evidence::hosts::{Certificate, FileState};
+use crate::plan::host_settings::{files, names_a_file, urls};
+use crate::plan::preflight::checks::Start;
+
+const PEER: &str = "ETCD_PEER_CERT_FILE";
+const SERVER: &str = "ETCD_CERT_FILE";
+/// What a member shows to its peers as their client. Without it, that is its peer certificate.
+const PEER_CLIENT: &str = "ETCD_PEER_CLIENT_CERT_FILE";
+
+/// etcd exits if it is to listen on https without a certificate.
+pub(super) fn are_configured(start: &Start<'_>) -> Vec<Finding> {
+    let sides = [
+        ("ETCD_LISTEN_PEER_URLS", PEER, "ETCD_PEER_AUTO_TLS"),
+        ("ETCD_LISTEN_CLIENT_URLS", SERVER, "ETCD_AUTO_TLS"),
+    ];
+    let lacking = sides.into_iter().filter(|(listen, certificate, automatic)| {
+        start.facts.stored.is_some()
+            && urls(start.values, &Key::named(listen)).iter().any(is_https)
+            && start.get(certificate).is_none()
+            && !start.get(automatic).is_some_and(Key::is_true)
+    });
+    let findings = lacking.map(|(_, certificate, _)| {
+        start
+            .refusal(format!(
+                "{} is to listen on https, and has no `{certificate}`",
+                start.job.member
+            ))
+            .help("write the paths of its certificate, its key and the CA into `host.env`")
+    });
+    findings.collect()
+}
+
+/// An image of etcd has no certificates of its own, so a new path must lead into a volume.
+pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
+    let files = start
+        .changes
+        .iter()
+        .filter(|change| names_a_file(&change.key))
+        .filter_map(|it| it.to.as_ref());
+    let outside: BTreeSet<_> =
+        files.filter(|path| start.facts.supervisor.host_path(path).is_none()).collect();
+    let findings = outside.into_iter().map(|path| {
+        start
+            .refusal(format!(
+                "`{path}` is in no `hostPath` volume of the pod of {}",
+                start.job.member
+            ))
+            .help("put the file beside the other certificates, and write its path in the container")
+    });
+    findings.collect()
+}
+
+pub(super) fn are_readable(start: &Start<'_>) -> Vec<Finding> {
+    let (user, mut told, mut findings) =
+        (start.facts.supervisor.user(), BTreeSet::new(), Vec::new());
+    for (key, path) in files(start.values, &start.facts.supervisor) {
+        let problem = match start.facts.readiness.files.get(&path) {
+            Some(FileState::Missing) => "is not there".to_owned(),
+            Some(FileState::Empty) => "is empty".to_owned(),
+            Some(FileState::Unreadable) => format!("cannot be read by {user}"),
+            Some(FileState::Readable) if is_certificate(key) => "has no certificate".to_owned(),
+            Some(FileState::Readable | FileState::Certificate(_)) | None => continue,
+        };
+        if told.insert(path.clone()) {
+            let finding = start
+                .refusal(format!("`{path}` {problem}"))
+                .detail(format!("it is the `{key}` of {}", start.job.member));
+            findings.push(
+                finding
+                    .help(format!("put it there, readable for {user}"))
+                    .help(format!("if it has another path: `{key}` in the member's `host.env`")),
+            );
+        }
+    }
+    findings
+}
+
+pub(super) fn are_valid(start: &Start<'_>) -> Vec<Finding> {
+    let Some(entry) = &start.job.entry else { return Vec::new() };
+    let mut findings = Vec::new();
+    for (key, _) in files(start.values, &start.facts.supervisor) {
+        // A bundle may well begin with a CA that has expired.
+        let is_own = [PEER, SERVER, PEER_CLIENT].contains(&key.as_str());
+        findings.extend(is_own.then(|| is_in_time(start, key.as_str())).flatten());
+    }
+    findings.extend(is_for(start, PEER, &entry.peer_urls));
+    // Clients may reach a member by another name than it advertises.
+    let has_served =
+        start.job.live.as_ref().is_some_and(|live| live.client_urls == entry.client_urls);
+    let own = entry.client_urls.without(&start.topology.services());
+    findings.extend(is_for(start, SERVER, &own).map(|finding| {
+        if has_served {
+            Finding { severity: Severity::Warning, code: "W0519".into(), ..finding }
+        } else {
+            finding
+        }
+    }));
+    findings.extend(is_for_clients(start));
+    let mut told = BTreeSet::new();
+    findings.retain(|finding| told.insert(finding.message.clone()));
+    findings
+}
+
+pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
+    let paths = files(start.values, &start.facts.supervisor).map(|(_, path)| path);
+    let unseen: BTreeSet<_> =
+        paths.filter(|it| !start.facts.readiness.files.contains_key(it)).collect();
+    unseen.into_iter().map(|path| format!("the file `{path}`: it was not read")).collect()
+}
+
+fn is_in_time(start: &Start<'_>, setting: &str) -> Option<Finding> {
+    let ((path, certificate), now) = (certificate(start, setting)?, start.facts.readiness.time);
+    let problem = if certificate.expires < now { "has expired" } else { "is not valid yet" };
+    (!(certificate.begins..=certificate.expires).contains(&now)).then(|| {
+        start
+            .refusal(format!("the certificate `{path}` {problem}"))
+            .help("renew it; if it is new, check the clock of the host")
+    })
+}
+
+fn is_for(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Finding> {
+    let (path, certificate) = certificate(start, setting)?;
+    let host = urls.iter().find(|url| is_https(url))?.host();
+    (!certificate.is_for(host)).then(|| {
+        let help = format!("make one with `{host}` among its subject alternative names");
+        start
+            .refusal(format!("the certificate `{path}` is not for `{host}`"))
+            .detail(format!("it is for {}", certificate.names.join(", ")))
+            .help(help)
+    })
+}
+
+fn is_for_clients(start: &Start<'_>) -> Option<Finding> {
+    let setting = if start.get(PEER_CLIENT).is_some() { PEER_CLIENT } else { PEER };
+    let (path, certificate) = certificate(start, setting)?;
+    // Peers that ask for no certificate accept any: a member that has run shows that.
+    let is_asked_for = start.job.is_new()
+        || start.get("ETCD_PEER_TRUSTED_CA_FILE").is_some()
+        || start.get("ETCD_PEER_CLIENT_CERT_AUTH").is_some_and(Key::is_true);
+    let has_tls = start.job.entry.iter().any(|entry| entry.peer_urls.iter().any(is_https));
+    (!certificate.is_for_clients && is_asked_for && has_tls).then(|| {
+        start
+            .refusal(format!("its peers would reject the certificate `{path}`"))
+            .detail("it has an extended key usage without clientAuth: \"incompatible key usage\"")
+            .help("make one for serverAuth and clientAuth")
+    })
+}
+
+/// The certificate in the file that a setting names, and that file's path on the host.
+fn certificate<'a>(start: &Start<'a>, setting: &str) -> Option<(String, &'a Certificate)> {
+    let path = start.facts.supervisor.host_path(start.get(setting)?)?;
+    let FileState::Certificate(certificate) = start.facts.readiness.files.get(&path)? else {
+        return None;
+    };
+    Some((path, certificate))
+}
+
+fn is_certificate(key: &Key) -> bool {
+    key.as_str().ends_with("CERT_FILE") || key.as_str().ends_with("CA_FILE")
+}
+
+fn is_https(url: &Url) -> bool {
+    url.scheme() == Some(Scheme::Https)
+}

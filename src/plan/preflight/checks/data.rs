@@ -1,0 +1,157 @@
+//! Whether a member finds its data, or an empty place for it.
+
+use crate::base::finding::Finding;
+use crate::cluster::action::HostTask;
+use crate::cluster::aside::aside;
+use crate::cluster::member::Health;
+use crate::config::Key;
+use crate::evidence::hosts::{DataState, HostFacts, Owner};
+use crate::plan::host_settings::data_dir;
+use crate::plan::job::Job;
+use crate::plan::preflight::checks::Start;
+use crate::plan::progress::stale::disks::another_recovery;
+
+/// The other checks, and the script's guards, are about the directory that was probed.
+pub(super) fn is_where_etcd_looks(start: &Start<'_>) -> Vec<Finding> {
+    let (data, member) = (&start.facts.data, &start.job.member);
+    if start.facts.stored.is_none() {
+        return Vec::new();
+    }
+    let is_it = |next: &str, path: &str| Key::DATA_DIR.is_same(Some(next), Some(path));
+    let is_arriving = start.job.is_new() || start.job.recovery.is_some();
+    let is_at_root =
+        |next: &str| !start.values.contains_key(&Key::DATA_DIR) && next.rfind('/') == Some(0);
+    match data_dir(start.values, &start.facts.supervisor) {
+        Some(next) if is_arriving && is_at_root(&next) => start
+            .refusal(format!(
+                "nothing names a data directory for {member}, so etcd would use `{next}`"
+            ))
+            .help("write one into the file: `host.dataDir`")
+            .into(),
+        Some(next) if is_it(&next, &data.path) || is_it(&next, &data.real_path) => Vec::new(),
+        Some(next) => start
+            .refusal(format!("{member} would start on `{next}`, and not on `{}`", data.path))
+            .help(format!("write the right one into the file: `dataDir: {}`", data.path))
+            .into(),
+        None => start
+            .refusal(format!(
+                "the data directory of {member} is in no `hostPath` volume of its pod"
+            ))
+            .help("write a directory that the manifest mounts: `host.dataDir`")
+            .into(),
+    }
+}
+
+/// A new member may start without data. Any other would have forgotten its votes.
+pub(super) fn is_the_members(start: &Start<'_>) -> Vec<Finding> {
+    let (job, data) = (start.job, &start.facts.data);
+    let (member, path) = (&job.member, &data.path);
+    let own = job
+        .live
+        .as_ref()
+        .zip(job.cluster)
+        .map(|(live, cluster)| Owner { member: live.id, cluster });
+    // A recovery that goes on finds the members that have joined, whose ids its plan cannot know.
+    let has_joined = |owner: &Owner| {
+        job.is_new()
+            && job.recovery.is_some_and(|(_, restored)| owner.cluster == restored)
+            && start.members.iter().all(|lost| lost.id != owner.member)
+    };
+    if let Some(owner) = data.owner.filter(|owner| Some(*owner) != own && !has_joined(owner)) {
+        if job.recovery.is_some_and(|(lost, new)| ![lost, new].contains(&owner.cluster)) {
+            return another_recovery(format!(
+                "`{}` has data of cluster {}",
+                start.host(),
+                owner.cluster
+            ))
+            .into();
+        }
+        let rename =
+            shell_words::join(["mv", &format!("{path}/member"), &format!("{path}/member.old")]);
+        return start
+            .refusal(format!("`{path}` has the data of another member, and not that of {member}"))
+            .detail(format!("it is member {} of cluster {}", owner.member, owner.cluster))
+            .help("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`")
+            .help(format!("if nobody needs that data, stop its etcd and put it aside: `{rename}`"))
+            .into();
+    }
+    match data.state {
+        DataState::Whole => Vec::new(),
+        DataState::Empty | DataState::EmptyLog | DataState::WithoutLog if job.is_new() => {
+            Vec::new()
+        }
+        DataState::Empty
+            if job.live.as_ref().is_some_and(|live| live.health == Health::Healthy) =>
+        {
+            start
+                .refusal(format!("{member} runs, and `{path}` does not have its data"))
+                .help("write where its data is: `host.dataDir`")
+                .into()
+        }
+        state if job.is_new() => start
+            .refusal(format!("`{path}` has {state}"))
+            .help("empty it, or write another directory: `host.dataDir`")
+            .into(),
+        state => start
+            .refusal(format!("{member} has lost its data, and with it its votes"))
+            .detail(format!("`{path}` has {state}"))
+            .help("mount its disk, or write where its data is: `host.dataDir`, `host.walDir`")
+            .help(format!("if its data is lost, replace it: `--replace {member}`"))
+            .into(),
+    }
+}
+
+pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
+    let (readiness, user) = (&start.facts.readiness, start.facts.supervisor.user());
+    // If etcd once ran as root, it left files of root, and would exit when it needs them.
+    let foreign = readiness.foreign_file.iter().map(|file| {
+        let chown =
+            shell_words::join(["chown", "-R", user, &format!("{}/member", start.facts.data.path)]);
+        start
+            .refusal(format!("`{file}` does not belong to {user}"))
+            .help(format!("on that host: `{chown}`"))
+    });
+    let closed = readiness.closed_folder.iter().map(|folder| {
+        let problem = format!("{user} cannot use `{folder}`, which leads to the data or the log");
+        start.refusal(problem).help("give it the owner and mode that it has on the other members")
+    });
+    let missing = readiness.missing_folder.iter().filter(|_| start.job.is_new()).map(|folder| {
+        Finding::warning(
+            "W0521",
+            format!("`{}`: `{folder}` is not there, and will be made", start.host()),
+        )
+        .detail("if it is to be a disk of its own, that is not mounted")
+    });
+    foreign.chain(closed).chain(missing).collect()
+}
+
+/// The leader sends its whole database, which takes extra space until the member has applied it.
+pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
+    let readiness = &start.facts.readiness;
+    let largest = start.peers.iter().map(|peer| peer.used_kib).max().unwrap_or_default();
+    // A member that has run has its next segment of the log already, but nothing starts on a full disk.
+    let needed =
+        if start.job.is_new() { (2 * largest).saturating_sub(readiness.used_kib) } else { 1024 };
+    let Some(free) = readiness.free_kib.filter(|free| *free < needed) else { return Vec::new() };
+    start
+        .refusal(format!("{} MiB are free, {} are needed", free / 1024, needed / 1024))
+        .help("make room for etcd's data, or mount a larger disk")
+        .into()
+}
+
+/// A cluster that was recovered in place has kept its id, which is the name of what is put aside.
+pub(crate) fn can_be_put_aside(job: &Job, facts: &HostFacts) -> Option<Finding> {
+    let HostTask::PutAside { cluster, .. } = job.task else { return None };
+    let own = job.live.as_ref().map(|live| Owner { member: live.id, cluster });
+    let name = aside("member", cluster);
+    let is_in_the_way = job.recovery.is_some() && own.is_some() && facts.data.owner == own;
+    let path = format!("{}/{name}", facts.data.path);
+    (is_in_the_way && facts.data.aside.contains(&name)).then(|| {
+        let rename = shell_words::join(["mv", &path, &format!("{path}.old")]);
+        Finding::refusal(
+            "E0512",
+            format!("`{}`: `{path}` is there from an earlier recovery", job.place().host),
+        )
+        .help(format!("give it another name there: `{rename}`"))
+    })
+}

@@ -1,0 +1,122 @@
+//! Whether a member's settings can be read and written, and let it start.
+
+use crate::base::finding::Finding;
+use crate::config::Key;
+use crate::evidence::hosts::{HostFacts, SettingChange};
+use crate::plan::host_settings::{LISTENERS, ModelPeer};
+use crate::plan::preflight::checks::Start;
+use crate::topology::SettingsPolicy;
+
+/// Beside `initial-cluster`, each of these is fatal: "multiple discovery or bootstrap flags are set".
+const DISCOVERY: [&str; 4] =
+    ["ETCD_DISCOVERY", "ETCD_DISCOVERY_SRV", "ETCD_DISCOVERY_TOKEN", "ETCD_DISCOVERY_ENDPOINTS"];
+
+/// What etcdplan does not understand, it does not write. With `settings: check`, only the process can tell.
+pub(super) fn are_understood(start: &Start<'_>) -> Vec<Finding> {
+    let Some(why) = &start.facts.not_understood else { return Vec::new() };
+    let (host, member) = (start.host(), &start.job.member);
+    if start.topology.host.settings == SettingsPolicy::Write {
+        return Finding::refusal(
+            "E0516",
+            format!("`{host}`: cannot read the settings of {member}"),
+        )
+        .detail(format!("`{}`: {}", why.file, why.why))
+        .help("make its settings yourself, and write `host: { settings: check }`")
+        .help("start etcd with your own programs: `driver: { kind: exec }`")
+        .into();
+    }
+    let running = start.facts.running();
+    let lacking = start.values.iter().filter(|(key, value)| {
+        !key.is_same(running.and_then(|it| it.get(*key)).map(String::as_str), Some(value))
+    });
+    Finding::warning("W0514", format!("the settings of {member} on `{host}` were not checked"))
+        .detail(format!("`{}`: {}", why.file, why.why))
+        .details(lacking.map(|(key, value)| format!("it needs `{key}={value}`")))
+        .into()
+}
+
+pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {
+    let faults = start.facts.faults.iter().map(|fault| {
+        start
+            .refusal(format!("etcd does not start with `{}` as it is", fault.file))
+            .detail(&fault.why)
+            .help(format!("correct `{}`", fault.file))
+    });
+    let mut findings: Vec<_> =
+        faults.chain(forced(start.host(), &start.job.member, start.facts)).collect();
+    let discovery = DISCOVERY.into_iter().filter(|name| start.get(name).is_some());
+    let discovery = discovery.filter(|_| start.get("ETCD_INITIAL_CLUSTER").is_some());
+    let proxy = start.get("ETCD_PROXY").filter(|mode| *mode != "off").map(|_| "ETCD_PROXY");
+    for name in discovery.chain(proxy) {
+        let stored = start.facts.stored.as_ref().and_then(|stored| stored.settings.get(name));
+        let file = stored.map_or("its settings", |setting| &setting.file);
+        let problem = format!("{} cannot start as a member with `{name}`", start.job.member);
+        findings.push(start.refusal(problem).help(format!("delete it from `{file}`")));
+    }
+    findings
+}
+
+/// `etcd --version` tries each value alone. These two are often tuned, and must fit each other.
+pub(super) fn timers_fit(start: &Start<'_>) -> Vec<Finding> {
+    let get =
+        |name, default| start.get(name).map_or(Some(default), |value| value.parse::<u64>().ok());
+    let timers = get("ETCD_HEARTBEAT_INTERVAL", 100).zip(get("ETCD_ELECTION_TIMEOUT", 1000));
+    let unfit = timers
+        .filter(|(heartbeat, election)| !(heartbeat.saturating_mul(5)..=50_000).contains(election));
+    let Some((heartbeat, election)) = unfit else { return Vec::new() };
+    start
+        .refusal(format!(
+            "etcd rejects an election timeout of {election} ms with a heartbeat of {heartbeat} ms"
+        ))
+        .help("make `ETCD_ELECTION_TIMEOUT` at least 5 times the heartbeat, and at most 50000")
+        .into()
+}
+
+/// With `force-new-cluster`, etcd drops all other members and goes on alone.
+pub(crate) fn forced(host: &str, member: &str, facts: &HostFacts) -> Option<Finding> {
+    let message = format!("`{host}`: force-new-cluster is set in `{}`", facts.forced_in.as_ref()?);
+    let help = format!("remove it there: with it, {member} would start as a cluster of its own");
+    Some(Finding::refusal("E0515", message).help(help))
+}
+
+pub(super) fn may_be_written(start: &Start<'_>) -> Vec<Finding> {
+    if start.topology.host.settings == SettingsPolicy::Write {
+        return Vec::new();
+    }
+    // A pod starts without a longer startup probe, too.
+    let needed = start.changes.iter().filter(|change| change.key != Key::STARTUP_FAILURES);
+    let needed: Vec<_> = needed.cloned().collect();
+    let files = SettingChange::by_file(&needed).into_iter().map(|(file, changes)| {
+        start
+            .refusal(format!("`{file}` lacks settings of {}", start.job.member))
+            .details(changes.into_iter().flat_map(SettingChange::diff))
+            .help("make these changes with the tool that owns the file")
+    });
+    files.collect()
+}
+
+/// The diff of one file, for a plan that does not show it.
+pub(crate) fn changes_warning(host: &str, file: &str, changes: &[&SettingChange]) -> Finding {
+    Finding::warning("W0511", format!("the settings of etcd on `{host}` change in `{file}`"))
+        .details(changes.iter().flat_map(|change| change.diff()))
+}
+
+/// A new member keeps what its host has set. Paths and listeners may well differ between hosts.
+pub(crate) fn unlike_its_peer(start: &Start<'_>, model: &ModelPeer<'_>) -> Option<Finding> {
+    let asked = start.job.entry.as_ref().map(|entry| &entry.host.env)?;
+    let peers = model.rewritten(start.facts);
+    let compared = peers.iter().filter(|(key, value)| {
+        !value.starts_with('/')
+            && !LISTENERS.contains(key)
+            && **key != Key::STARTUP_FAILURES
+            && !asked.contains_key(key.as_str())
+    });
+    let lines = compared.filter_map(|(key, peers)| {
+        let own = start.values.get(key).filter(|own| !key.is_same(Some(own), Some(peers)))?;
+        Some(format!("{key}: it has `{own}`, and {} has `{peers}`", model.member))
+    });
+    let lines: Vec<_> = lines.collect();
+    let message = format!("{} keeps settings that differ from its peer's", start.job.member);
+    let help = "to give all members one value, write it into `host.env`";
+    (!lines.is_empty()).then(|| Finding::warning("W0517", message).details(lines).help(help))
+}

@@ -1,0 +1,120 @@
+//! Whether the supervisor can start a member, and whether a stopped member stays down.
+
+use crate::base::finding::{Finding, Severity};
+use crate::cluster::action::HostTask;
+use crate::evidence::hosts::{DataState, HostFacts, Kubelet, Starter, Supervisor, Unit};
+use crate::plan::job::Job;
+use crate::plan::preflight::checks::Start;
+
+pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
+    let member = &start.job.member;
+    let mut findings = match &start.facts.supervisor {
+        Supervisor::Unit(unit) => Vec::from_iter(unit_problem(start, unit)),
+        Supervisor::Kubelet(kubelet) => kubelet_problems(start, kubelet),
+        Supervisor::Unknown => {
+            let refusal = start.refusal("no systemd unit and no static pod runs etcd");
+            return refusal
+                .help("install etcd as on the other members, or name its unit: `host.unit`")
+                .into();
+        }
+    };
+    let supervisor = start.facts.supervisor.name().unwrap_or_default();
+    if start.facts.is_taken {
+        findings.push(
+            start
+                .refusal(format!("`{supervisor}` runs another etcd than {member}"))
+                .help("if nobody needs that etcd, stop and disable it")
+                .help("give this member a unit of its own: `host.unit`"),
+        );
+    }
+    for other in &start.facts.other_starters {
+        let problem = format!("{} also starts etcd on `{}`", other.name(), start.facts.data.path);
+        findings.push(start.refusal(problem).help(other.how_to_disable()));
+    }
+    let is_own_data =
+        start.facts.data.owner.map(|it| it.member) == start.job.live.as_ref().map(|it| it.id);
+    if let Some(process) =
+        start.facts.process.as_ref().filter(|it| !it.is_supervised && is_own_data)
+    {
+        let pid = process.pid;
+        let problem = format!("{member} runs outside of `{supervisor}`, as process {pid}");
+        findings.push(start.refusal(problem).help(format!("stop it there: `kill {pid}`")));
+    }
+    findings
+}
+
+fn unit_problem(start: &Start<'_>, unit: &Unit) -> Option<Finding> {
+    let name = &unit.name;
+    if unit.is_masked {
+        let help = format!("on that host: `systemctl unmask {name}`");
+        return Some(start.refusal(format!("`{name}` is masked")).help(help));
+    }
+    if let Some(program) = unit.program.as_ref().filter(|_| unit.lacks_program) {
+        let problem = format!("`{name}` starts `{program}`, which is not there");
+        return Some(start.refusal(problem).help("install etcd at that path"));
+    }
+    start.facts.readiness.lacks_account.then(|| {
+        let problem = format!("the user `{}` or a group of `{name}` does not exist", unit.user);
+        start.refusal(problem).help("create it as on the other members")
+    })
+}
+
+fn kubelet_problems(start: &Start<'_>, kubelet: &Kubelet) -> Vec<Finding> {
+    let down = (!kubelet.runs).then(|| {
+        start
+            .refusal("the kubelet does not run, and only it starts a static pod")
+            .help("start it there: `systemctl start kubelet`")
+    });
+    let copies = kubelet.copies.iter().map(|copy| {
+        start
+            .refusal(format!("the kubelet reads `{copy}` too, and may prefer it"))
+            .detail(format!("etcd's manifest is `{}`", kubelet.manifest))
+            .help(Starter::Manifest(copy.clone()).how_to_disable())
+    });
+    down.into_iter().chain(copies).collect()
+}
+
+/// An etcd that is started without its data can begin an empty cluster at the same address. So whatever may
+/// start a stopped member again is a refusal if the job takes its data away, and else a warning.
+pub(crate) fn stays_down(job: &Job, facts: &HostFacts) -> Option<Finding> {
+    let (host, member, data) = (&job.origin().host, &job.member, &facts.data);
+    if data.owner.zip(job.live.as_ref()).is_some_and(|(owner, live)| owner.member != live.id) {
+        return None;
+    }
+    // An earlier run has moved the data, and the confirmation with it.
+    if data.owner.is_none() && matches!(job.task, HostTask::MoveData { .. }) {
+        return None;
+    }
+    let finding = if let Some(other) = facts.other_starters.first() {
+        let message = format!("`{host}`: {} starts {member} again", other.name());
+        Finding::refusal("E0514", message).help(other.how_to_disable())
+    } else {
+        let message = format!("`{host}`: {member} may be started again: {}", facts.doubt.as_ref()?);
+        let mark =
+            shell_words::quote(&format!("{}/member/supervisor-disabled", data.path)).into_owned();
+        Finding::refusal("E0514", message).help(format!(
+            "disable whatever starts its etcd, then confirm it there: `sudo touch {mark}`"
+        ))
+    };
+    Some(if data.state != DataState::Empty && job.stop_before().is_some() {
+        finding.detail("without its data, it could begin an empty cluster at the same address")
+    } else {
+        Finding { code: "W0512".into(), severity: Severity::Warning, ..finding }
+    })
+}
+
+impl Starter {
+    pub(crate) fn name(&self) -> String {
+        match self {
+            Self::Unit(unit) => format!("`{unit}`"),
+            Self::Manifest(file) => format!("the static pod `{file}`"),
+        }
+    }
+
+    pub(crate) fn how_to_disable(&self) -> String {
+        match self {
+            Self::Unit(unit) => format!("on that host: `systemctl disable --now {unit}`"),
+            Self::Manifest(file) => format!("move `{file}` out of its folder"),
+        }
+    }
+}

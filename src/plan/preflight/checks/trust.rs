@@ -1,0 +1,119 @@
+//! Whether a member that starts and the members that run accept each other's peer certificates.
+//!
+//! Issuers are compared by name and key id. That finds a step of a CA's rotation that comes too early; it does not
+//! verify a signature.
+
+use crate::base::finding::Finding;
+use crate::base::url::Scheme;
+use crate::cluster::member::Name;
+use crate::config::{Key, Values};
+use crate::evidence::certificates::AFTER_THE_CA;
+use crate::evidence::hosts::{Certificate, FileState, HostFacts};
+use crate::plan::host_settings::urls;
+use crate::plan::preflight::checks::Start;
+
+const CA: &str = "ETCD_PEER_TRUSTED_CA_FILE";
+const CERTIFICATE: &str = "ETCD_PEER_CERT_FILE";
+const CLIENT: &str = "ETCD_PEER_CLIENT_CERT_FILE";
+
+/// A member, with the settings that it runs with at some step.
+#[derive(Debug)]
+pub(crate) struct Peer<'a> {
+    pub name: Name,
+    pub facts: &'a HostFacts,
+    pub values: Values,
+}
+
+/// Why a connection fails.
+struct Fault {
+    line: String,
+    /// A trusted CA has expired, which no rolling restart mends.
+    is_of_ca: bool,
+}
+
+impl From<String> for Fault {
+    fn from(line: String) -> Self {
+        Self { line, is_of_ca: false }
+    }
+}
+
+/// Every member connects to every other, so both directions must work.
+pub(crate) fn peers_accept(start: &Start<'_>, others: &[Peer<'_>]) -> Option<Finding> {
+    let name = start.job.member.clone();
+    let own = Peer { name, facts: start.facts, values: start.values.clone() };
+    let faults: Vec<_> = others
+        .iter()
+        .flat_map(|other| [connect(&own, other), connect(other, &own)])
+        .flatten()
+        .collect();
+    let message = format!("{} and its peers would not accept each other's certificates", own.name);
+    let mut lines = Vec::new();
+    for Fault { line, .. } in &faults {
+        if !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    let refusal = Finding::refusal("E0522", message).details(lines);
+    if faults.iter().any(|fault| fault.is_of_ca) {
+        return Some(refusal.help(AFTER_THE_CA));
+    }
+    (!faults.is_empty()).then(|| {
+        refusal.help("first give every member a valid certificate and a CA file with all CAs, in a plan of its own")
+    })
+}
+
+/// Why a connection from `client` to `server` fails.
+fn connect(client: &Peer<'_>, server: &Peer<'_>) -> Option<Fault> {
+    let listeners = urls(&server.values, &Key::named("ETCD_LISTEN_PEER_URLS"));
+    if !listeners.iter().all(|url| url.scheme() == Some(Scheme::Https)) || listeners.is_empty() {
+        return None;
+    }
+    let shown = if client.has(CLIENT) { CLIENT } else { CERTIFICATE };
+    // With a CA file, etcd asks for a certificate even without `--peer-client-cert-auth`.
+    let asks = server.has(CA);
+    if asks && !client.has(shown) {
+        return Some(format!("{} runs without `{CERTIFICATE}`", client.name).into());
+    }
+    let of_client = asks.then(|| rejects(server, client, shown)).flatten();
+    rejects(client, server, CERTIFICATE).or(of_client)
+}
+
+/// Why `judge` rejects the certificate in a `setting` of `owner`.
+fn rejects(judge: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<Fault> {
+    let ((path, shown), (ca_path, trusted)) = (owner.file(setting)?, judge.file(CA)?);
+    let now = judge.facts.readiness.time;
+    if shown.expires < now {
+        return Some(format!("`{path}` of {} has expired", owner.name).into());
+    }
+    let is_anchor = |ca: &&Certificate| {
+        shown.all().any(|it| it.issuer.may_be(&ca.subject)) || shown.subject == ca.subject
+    };
+    let (judge, owner, issuer) = (&judge.name, &owner.name, &shown.issuer.name);
+    let Some(end) = trusted.all().filter(is_anchor).map(|ca| ca.expires).max() else {
+        return Some(
+            format!("`{ca_path}` of {judge} lacks `{issuer}`, which signed that of {owner}").into(),
+        );
+    };
+    if end < now {
+        let line = format!("`{issuer}` in `{ca_path}` of {judge} has expired");
+        return Some(Fault { line, is_of_ca: true });
+    }
+    let issuers =
+        shown.following.iter().chain(trusted.all()).filter(|it| shown.issuer.may_be(&it.subject));
+    let end = issuers.map(|it| it.expires).max()?;
+    (end < now).then(|| format!("`{issuer}` in `{path}` of {owner} has expired").into())
+}
+
+impl Peer<'_> {
+    fn has(&self, setting: &str) -> bool {
+        self.values.get(setting).is_some_and(|value| !value.is_empty())
+    }
+
+    fn file(&self, setting: &str) -> Option<(String, &Certificate)> {
+        let path = self.facts.supervisor.host_path(self.values.get(setting)?)?;
+        let FileState::Certificate(found) = self.facts.readiness.files.get(&path)? else {
+            return None;
+        };
+        Some((path, found))
+    }
+}

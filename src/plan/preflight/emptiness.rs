@@ -1,0 +1,107 @@
+//! A bootstrap needs every host to be seen empty. Silence is not emptiness.
+
+use crate::base::finding::Finding;
+use crate::cluster::member::ClusterId;
+use crate::cluster::observation::BOOTSTRAP_TOKEN;
+use crate::cluster::survey::DiskState;
+use crate::evidence::disks::DiskInspections;
+use crate::evidence::hosts::{DataState, HostFacts, Hosts};
+use crate::plan::Plan;
+use crate::plan::host_settings::CLUSTER_STATE;
+use crate::topology::MemberSpec;
+
+/// What stands against a bootstrap, from the facts of the hosts.
+pub(crate) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
+    let problem = |entry: &MemberSpec| {
+        let facts = match hosts.of_entry(&entry.name).map(|site| site.facts()) {
+            Some(Ok(facts)) => facts,
+            Some(Err(why)) => return Some(why.clone().detail(NOT_SEEN)),
+            None => return Some(unseen(entry)),
+        };
+        let (data, path) = (&facts.data, &facts.data.path);
+        // A first start that fails leaves an empty database, which the next one renames.
+        let is_retry =
+            is_unborn(facts) || data.owner.is_some_and(|it| it.cluster == plan.base.cluster_id);
+        if facts.has_other_data {
+            return Some(has_data(
+                entry,
+                "its settings lead to another directory, which has data".to_owned(),
+            ));
+        }
+        if let Some(aside) =
+            data.aside.iter().find(|it| !(is_retry && it.starts_with("member.old-")))
+        {
+            return Some(has_data(entry, format!("`{path}/{aside}` was put aside there")));
+        }
+        match (data.state, data.owner) {
+            (DataState::Empty, _) if data.is_guess => {
+                Some(unseen(entry).help("write where its data is: `host.dataDir`"))
+            }
+            (DataState::Empty, _) => None,
+            (DataState::WithoutLog, _) if is_unborn(facts) => None,
+            (_, Some(owner)) => of_cluster(plan, entry, owner.cluster),
+            (state, None) => Some(has_data(entry, format!("`{path}` has {state}"))),
+        }
+    };
+    plan.topology.members.iter().filter_map(problem).collect()
+}
+
+/// The same from the data directories alone.
+pub(crate) fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
+    // Without its data, the first member would begin the same cluster a second time.
+    let first = plan.steps.first().and_then(|step| remains.inspections.get(&step.action.member));
+    let is_begun = first.is_some_and(Option::is_some);
+    let problem = |entry: &MemberSpec| match remains.inspections.get(&entry.name) {
+        None => Some(
+            unseen(entry)
+                .help("use a driver that looks at the hosts: `ssh`, or `exec` with `check`"),
+        ),
+        Some(None) => None,
+        Some(Some(found)) if found.disk.state == DiskState::PutAside => Some(has_data(
+            entry,
+            format!("data of cluster {} was put aside there", found.disk.cluster),
+        )),
+        Some(Some(found)) if is_begun => of_cluster(plan, entry, found.disk.cluster),
+        Some(Some(found)) => {
+            Some(has_data(entry, format!("it has data of cluster {}", found.disk.cluster)))
+        }
+    };
+    remains
+        .failures
+        .iter()
+        .cloned()
+        .chain(plan.topology.members.iter().filter_map(problem))
+        .collect()
+}
+
+const NOT_SEEN: &str = "a new cluster is made only if every host was seen to be empty";
+
+/// Whether a bootstrap has set this host up for its first start, and that has not succeeded.
+fn is_unborn(facts: &HostFacts) -> bool {
+    let settings = facts.settings().unwrap_or_default();
+    settings.get(&CLUSTER_STATE).is_some_and(|state| state == "new")
+        && settings
+            .get("ETCD_INITIAL_CLUSTER_TOKEN")
+            .is_some_and(|it| it.starts_with(BOOTSTRAP_TOKEN))
+}
+
+/// An earlier run of this plan may have started members.
+fn of_cluster(plan: &Plan, entry: &MemberSpec, cluster: ClusterId) -> Option<Finding> {
+    (cluster != plan.base.cluster_id)
+        .then(|| has_data(entry, format!("it has data of cluster {cluster}")))
+}
+
+fn unseen(entry: &MemberSpec) -> Finding {
+    Finding::refusal("E0541", format!("the data directory of {} was not seen", entry.name))
+        .detail(NOT_SEEN)
+}
+
+fn has_data(entry: &MemberSpec, evidence: String) -> Finding {
+    Finding::refusal(
+        "E0541",
+        format!("the host of {} is not empty: `{}`", entry.name, entry.address()),
+    )
+    .detail(evidence)
+    .help("to bring that cluster back: `etcdplan recover`")
+    .help("if nobody needs that data: stop its etcd, and move it out of the data directory")
+}

@@ -1,0 +1,205 @@
+//! A cluster of three with the facts of its hosts, and a bare fourth host, for tests.
+
+use std::collections::BTreeMap;
+
+use super::{Review, review};
+use crate::base::url::{Scheme, Urls};
+use crate::cluster::observation::Observation;
+use crate::config::{Key, Mount, Place, Setting, Stored, Syntax};
+use crate::evidence::hosts::{
+    Certificate, DataDirectory, DataState, FileState, HostFacts, HostIdentity, Hosts, Kubelet,
+    ManifestState, Owner, Readiness, RunningEtcd, Seen, Site, Supervisor, Unit,
+};
+use crate::plan::diff::Requests;
+use crate::plan::{self, Plan, PlanOptions};
+use crate::topology::{DriverKind, Topology};
+
+pub(super) const FILE: &str = "/etc/etcd.env";
+
+pub(super) struct Bed {
+    pub topology: Topology,
+    pub live: Observation,
+    pub hosts: Hosts,
+    pub requests: Requests,
+}
+
+impl Bed {
+    /// m4 takes the place of m3.
+    pub(super) fn replacement() -> Self {
+        Self::new("m1 m2 m4")
+    }
+
+    pub(super) fn restart() -> Self {
+        let mut bed = Self::new("m1 m2 m3");
+        bed.requests.restart.insert("m3".into());
+        bed
+    }
+
+    pub(super) fn new(wanted: &str) -> Self {
+        let mut topology: Topology = wanted.parse().unwrap();
+        let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+        topology.driver.kind = DriverKind::Ssh;
+        let secure =
+            |urls: &mut Urls| *urls = urls.iter().map(|it| it.with_scheme(Scheme::Https)).collect();
+        for entry in &mut topology.members {
+            secure(&mut entry.peer_urls);
+            secure(&mut entry.client_urls);
+            secure(&mut entry.host.listen_peer_urls);
+            secure(&mut entry.host.listen_client_urls);
+            entry.host.data_dir = None;
+        }
+        for member in &mut live.members {
+            secure(&mut member.peer_urls);
+            secure(&mut member.client_urls);
+            member.version = "3.5.30".parse().ok();
+        }
+        let sites = (1..=4).map(|number| {
+            let (name, member) = (format!("m{number}"), live.members.get(number - 1));
+            let owner = member.map(|member| Owner { member: member.id, cluster: live.cluster_id });
+            Site {
+                host: format!("10.0.0.{number}"),
+                entry: topology.member(&name).map(|entry| entry.name.clone()),
+                member_id: member.map(|member| member.id),
+                seen: Ok(host(number, owner)).into(),
+            }
+        });
+        Self { hosts: Hosts(sites.collect()), topology, live, requests: Requests::default() }
+    }
+
+    /// Turns all hosts into those of static pods.
+    pub(super) fn with_pods(mut self) -> Self {
+        for number in 1..=4 {
+            let facts = self.host(number);
+            let state = if number == 4 { ManifestState::Absent } else { ManifestState::Active };
+            let mounts =
+                ["/data", "/pki"].map(|it| Mount { host: it.into(), container: it.into() }).into();
+            let manifest = "/pods/etcd.yaml".to_owned();
+            facts.supervisor = Supervisor::Kubelet(Kubelet {
+                runs: true,
+                manifest,
+                state,
+                copies: Vec::new(),
+                probes: Urls::default(),
+                mounts,
+                owns_data: number < 4,
+            });
+            facts.readiness.images = Some(vec!["registry/etcd:3.5.30-0".to_owned()]);
+            if number < 4 {
+                self.store(number, "image", "registry/etcd:3.5.30-0");
+                self.store(number, "startupProbe.failureThreshold", "24");
+            }
+        }
+        self
+    }
+
+    pub(super) fn host(&mut self, number: usize) -> &mut HostFacts {
+        let Seen::Facts(facts) = &mut self.hosts.0[number - 1].seen else { panic!() };
+        facts
+    }
+
+    /// Gives a host a stored setting, as if its process had started with it.
+    pub(super) fn store(&mut self, number: usize, key: &str, value: &str) {
+        let (facts, key) = (self.host(number), Key::from_variable(key));
+        facts.stored.as_mut().unwrap().settings.insert(key.clone(), setting(value));
+        if let Some(running) = facts.process.as_mut().and_then(|it| it.settings.as_mut()) {
+            running.insert(key, value.to_owned());
+        }
+    }
+
+    pub(super) fn ask_for(&mut self, key: &str, value: &str) {
+        for entry in &mut self.topology.members {
+            entry.host.env.insert(key.to_owned(), value.to_owned());
+        }
+    }
+
+    pub(super) fn plan(&self) -> Plan {
+        let options = PlanOptions { requests: self.requests.clone(), ..PlanOptions::default() };
+        let plan = plan::build(&self.topology, &self.live, &options);
+        assert!(plan.applyable, "{:?}", plan.findings);
+        plan
+    }
+
+    pub(super) fn review(&self) -> Review {
+        review(&self.plan(), &self.hosts, None)
+    }
+
+    pub(super) fn findings(&self) -> String {
+        self.review().findings.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
+    }
+
+    /// The new lines of all files.
+    pub(super) fn written(&self) -> Vec<String> {
+        let changes = self.review().settings.into_iter().flat_map(|it| it.changes);
+        changes.map(|it| format!("{}={}", it.key, it.to.unwrap_or_default())).collect()
+    }
+}
+
+fn place() -> Place {
+    Place { file: FILE.to_owned(), syntax: Syntax::EnvironmentFile }
+}
+
+fn setting(value: &str) -> Setting {
+    Setting { value: value.to_owned(), file: FILE.to_owned(), place: place() }
+}
+
+fn host(number: usize, owner: Option<Owner>) -> HostFacts {
+    let address = format!("10.0.0.{number}");
+    let settings = [
+        ("ETCD_NAME", format!("m{number}")),
+        ("ETCD_DATA_DIR", format!("/data/m{number}")),
+        ("ETCD_ADVERTISE_CLIENT_URLS", format!("https://{address}:2379")),
+        ("ETCD_LISTEN_CLIENT_URLS", format!("https://{address}:2379,https://127.0.0.1:2379")),
+        ("ETCD_LISTEN_PEER_URLS", format!("https://{address}:2380")),
+        ("ETCD_CERT_FILE", format!("/pki/node{number}.pem")),
+        ("ETCD_PEER_CERT_FILE", format!("/pki/node{number}.pem")),
+    ];
+    let settings = settings.into_iter().filter(|_| owner.is_some());
+    let settings = settings.map(|(key, value)| (Key::named(key), setting(&value))).collect();
+    let stored = Stored { settings, for_flags: vec![place()], for_variables: place() };
+    let certificate = Certificate {
+        begins: 0,
+        expires: 200,
+        names: vec![address.clone()],
+        is_for_clients: true,
+        ..Certificate::default()
+    };
+    let path = format!("/data/m{number}");
+    HostFacts {
+        machine: HostIdentity {
+            name: format!("node{number}"),
+            addresses: BTreeMap::from([
+                ("eth0".to_owned(), vec![address]),
+                ("eth1".to_owned(), vec![format!("192.168.0.{number}")]),
+            ]),
+        },
+        supervisor: Supervisor::Unit(Unit {
+            name: "etcd.service".to_owned(),
+            user: "etcd".to_owned(),
+            program: Some("/usr/local/bin/etcd".to_owned()),
+            owns_data: true,
+            ..Unit::default()
+        }),
+        process: owner.map(|_| RunningEtcd {
+            pid: 7,
+            settings: Some(stored.values()),
+            is_supervised: true,
+        }),
+        stored: Some(stored),
+        data: DataDirectory {
+            real_path: path.clone(),
+            path,
+            state: if owner.is_some() { DataState::Whole } else { DataState::Empty },
+            owner,
+            ..DataDirectory::default()
+        },
+        readiness: Readiness {
+            time: 100,
+            version: "3.5.30".parse().ok(),
+            used_kib: if owner.is_some() { 100_000 } else { 0 },
+            free_kib: Some(500_000),
+            files: [(format!("/pki/node{number}.pem"), FileState::Certificate(certificate))].into(),
+            ..Readiness::default()
+        },
+        ..HostFacts::default()
+    }
+}

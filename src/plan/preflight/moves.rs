@@ -1,0 +1,75 @@
+//! A move with data. Its new host is judged as for a new member, who takes after the old host.
+
+use crate::base::finding::Finding;
+use crate::cluster::action::HostTask;
+use crate::cluster::member::Name;
+use crate::cluster::observation::LiveMember;
+use crate::evidence::hosts::{DataState, HostFacts};
+use crate::plan::Plan;
+use crate::plan::diff::ChangeKind;
+use crate::plan::job::Job;
+use crate::plan::preflight::Reviewer;
+
+/// The member that a plan moves under this name.
+pub(super) fn moved<'a>(plan: &'a Plan, name: &Name) -> Option<&'a LiveMember> {
+    let mut changes = plan.changes.iter();
+    plan.live(changes.find(|it| it.kind == ChangeKind::Move && it.member == *name)?)
+}
+
+/// The jobs of a plan, in which a member that has moved starts as a new one.
+pub(super) fn jobs(plan: &Plan) -> Vec<Job> {
+    let mut jobs = Job::all(plan);
+    for job in jobs.iter_mut().filter(|job| job.starts() && moved(plan, &job.member).is_some()) {
+        job.live = None;
+    }
+    jobs
+}
+
+/// A site without a member's data: the one that it has left, or the one to which an earlier run has brought it.
+pub(super) fn without_data_of(member: &LiveMember, mut facts: HostFacts) -> HostFacts {
+    if facts.data.owner.is_some_and(|owner| owner.member == member.id) {
+        (facts.data.state, facts.data.owner) = (DataState::Empty, None);
+        facts.readiness.foreign_file = None;
+    }
+    facts
+}
+
+impl Reviewer<'_> {
+    /// What stands against each move itself.
+    pub(super) fn of_moves(&self) -> Vec<Finding> {
+        let moves = self.jobs.iter().filter(|job| matches!(job.task, HostTask::MoveData { .. }));
+        moves.filter_map(|job| self.of_move(job).err()).collect()
+    }
+
+    fn of_move(&self, job: &Job) -> Result<(), Finding> {
+        let (Some(stop), Some(live)) = (job.stop_before(), &job.live) else { return Ok(()) };
+        let start = Job { task: HostTask::Start { at: job.place().clone() }, ..job.clone() };
+        let (source, target) = (self.facts(&stop)?, self.facts(&start)?);
+        let (member, from, to) = (&job.member, &stop.place().host, &job.place().host);
+        let refusal =
+            Finding::refusal("E0531", format!("cannot move {member} from `{from}` to `{to}`"));
+        if source.machine == target.machine {
+            return Err(refusal
+                .detail(format!("both are the machine `{}`", source.machine.name))
+                .help(format!("if {member} stays on its machine: `data: inPlace`")));
+        }
+        let has_data = |facts: &HostFacts| {
+            let owner = facts.data.owner.map(|owner| owner.member);
+            facts.data.state == DataState::Whole && owner == Some(live.id)
+        };
+        if !has_data(source) && !has_data(target) {
+            return Err(refusal
+                .detail(format!("`{}` on `{from}` does not have its data", source.data.path))
+                .help("mount its disk, or write where its data is: `host.dataDir`, `host.walDir`")
+                .help(format!("if its data is lost, replace it: `--replace {member}`")));
+        }
+        // An upgrade has rules of its own, which a move would get round.
+        let versions = live.version.or(source.readiness.version).zip(target.readiness.version);
+        if let Some((old, new)) = versions.filter(|(old, new)| old.is_minor_before(*new)) {
+            return Err(refusal
+                .detail(format!("it has etcd {old}, and would start with {new}"))
+                .help(format!("install etcd {old} there")));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,141 @@
+//! Which settings a plan writes.
+
+use super::fixture::Bed;
+use super::review;
+use crate::config::Key;
+use crate::evidence::recording::Recording;
+use crate::plan::host_settings::sync::SettingsSync;
+
+#[test]
+fn a_new_member_is_like_its_peers() {
+    let mut bed = Bed::replacement();
+    for number in 1..=3 {
+        bed.store(number, "ETCD_WAL_DIR", &format!("/fast/node{number}/wal"));
+        bed.store(number, "ETCD_LISTEN_METRICS_URLS", &format!("http://192.168.0.{number}:2381"));
+        bed.store(number, "ETCD_INITIAL_ELECTION_TICK_ADVANCE", "false");
+        bed.store(number, "ETCD_INITIAL_CLUSTER_TOKEN", "(secret)");
+        bed.store(number, "ETCD_S3_PASSWORD", "(secret)");
+        // All have this, so it names no member.
+        bed.store(number, "ETCD_LOG_OUTPUTS", "/var/log/m3.log");
+    }
+    insta::assert_snapshot!(bed.written().join("\n"), @"
+    ETCD_ADVERTISE_CLIENT_URLS=https://10.0.0.4:2379
+    ETCD_CERT_FILE=/pki/node4.pem
+    ETCD_DATA_DIR=/data/m4
+    ETCD_INITIAL_ADVERTISE_PEER_URLS=https://10.0.0.4:2380
+    ETCD_INITIAL_CLUSTER=m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380,m4=https://10.0.0.4:2380
+    ETCD_INITIAL_CLUSTER_STATE=existing
+    ETCD_INITIAL_ELECTION_TICK_ADVANCE=false
+    ETCD_LISTEN_CLIENT_URLS=https://10.0.0.4:2379,https://127.0.0.1:2379
+    ETCD_LISTEN_METRICS_URLS=http://192.168.0.4:2381
+    ETCD_LISTEN_PEER_URLS=https://10.0.0.4:2380
+    ETCD_LOG_OUTPUTS=/var/log/m3.log
+    ETCD_NAME=m4
+    ETCD_PEER_CERT_FILE=/pki/node4.pem
+    ETCD_WAL_DIR=/fast/node4/wal
+    ");
+}
+
+#[test]
+fn the_defaults_of_a_package_give_way_and_what_somebody_has_set_stays() {
+    let mut bed = Bed::replacement();
+    bed.store(3, "ETCD_SNAPSHOT_COUNT", "5");
+    bed.store(4, "ETCD_SNAPSHOT_COUNT", "9");
+    bed.store(4, "ETCD_DATA_DIR", "/var/lib/etcd/default.etcd");
+    bed.store(4, "ETCD_LISTEN_CLIENT_URLS", "http://localhost:2379");
+    let written = bed.written().join(" ");
+    assert!(written.contains("DATA_DIR=/data/m4") && !written.contains("localhost"), "{written}");
+    assert!(!written.contains("SNAPSHOT") && bed.findings().starts_with("W0517"), "{written}");
+    bed.ask_for("ETCD_SNAPSHOT_COUNT", "5");
+    assert!(bed.written().contains(&"ETCD_SNAPSHOT_COUNT=5".to_owned()));
+    assert!(!bed.findings().contains("W0517"));
+
+    bed.store(4, "ETCD_LISTEN_CLIENT_URLS", "https://0.0.0.0:2379");
+    let written = bed.written().join(" ");
+    assert!(!written.contains("DATA_DIR") && !written.contains("LISTEN_CLIENT"), "{written}");
+}
+
+#[test]
+fn a_restart_writes_only_what_the_file_asks_for() {
+    let mut bed = Bed::restart();
+    // Behind NAT, it listens elsewhere than it advertises.
+    bed.store(3, "ETCD_LISTEN_PEER_URLS", "https://192.168.0.3:2380");
+    bed.store(3, "ETCD_ENABLE_V2", "true");
+    assert_eq!(bed.written(), [""; 0]);
+    bed.ask_for("ETCD_ENABLE_V2", "");
+    bed.ask_for("ETCD_INITIAL_ELECTION_TICK_ADVANCE", "false");
+    bed.ask_for("S3_PASSWORD", "hunter2");
+    assert_eq!(
+        bed.written(),
+        ["ETCD_ENABLE_V2=", "ETCD_INITIAL_ELECTION_TICK_ADVANCE=false", "S3_PASSWORD=(withheld)"]
+    );
+}
+
+#[test]
+fn a_pod_gets_time_to_catch_up_and_its_new_version_by_tag() {
+    let written = Bed::replacement().with_pods().written().join(" ");
+    assert!(
+        written.ends_with("image=registry/etcd:3.5.30-0 startupProbe.failureThreshold=8640"),
+        "{written}"
+    );
+
+    let mut bed = Bed::new("m1 m2 m3").with_pods();
+    bed.topology.cluster.version = "3.5.31".parse().ok();
+    assert!(bed.findings().contains("crictl pull registry/etcd:3.5.31-0"), "{}", bed.findings());
+    for number in 1..=3 {
+        bed.host(number).readiness.images = Some(vec!["registry/etcd:3.5.31-1".to_owned()]);
+    }
+    assert_eq!(bed.findings(), "");
+    assert_eq!(bed.written(), ["image=registry/etcd:3.5.31-1"; 3]);
+    bed.host(1).readiness.images = None;
+    assert!(bed.findings().contains("install `crictl` there"));
+}
+
+#[test]
+fn sync_restarts_each_member_that_differs_now_or_at_its_next_start() {
+    let mut bed = Bed::new("m1 m2 m3");
+    let restarts = |bed: &Bed| {
+        let mut recording = Recording::from(bed.live.clone());
+        recording.evidence.hosts = Some(bed.hosts.clone());
+        SettingsSync::new(&bed.topology, &recording)
+            .restarts
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+    };
+    bed.ask_for("GOGC", "50");
+    assert_eq!(bed.findings().matches("W0515").count(), 3);
+    (1..=3).for_each(|number| bed.store(number, "GOGC", "50"));
+    assert!(restarts(&bed).is_empty() && bed.findings().is_empty());
+
+    // The run died between the write and the restart of m1, and somebody has edited the file of m2.
+    bed.host(1).process.as_mut().unwrap().settings.as_mut().unwrap().remove("GOGC");
+    bed.host(2).stored.as_mut().unwrap().settings.remove("GOGC");
+    assert_eq!(restarts(&bed), ["m1", "m2"]);
+    // The process of m3 is older than its configuration file.
+    bed.host(3).process.as_mut().unwrap().settings = None;
+    assert_eq!(restarts(&bed), ["m1", "m2", "m3"]);
+    bed.requests.restart = ["m1", "m2", "m3"].map(Into::into).into();
+    assert_eq!((bed.findings(), bed.written()), (String::new(), vec!["GOGC=50".to_owned()]));
+}
+
+#[test]
+fn only_approved_settings_are_written() {
+    let mut bed = Bed::restart();
+    (1..=2).for_each(|number| bed.store(number, "GOGC", "50"));
+    bed.store(3, "GOGC", "100");
+    bed.ask_for("GOGC", "50");
+    let approved = bed.review().settings;
+    let codes = |bed: &Bed| {
+        let findings = review(&bed.plan(), &bed.hosts, Some(&approved)).findings;
+        findings.into_iter().map(|finding| finding.code).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(codes(&bed), "");
+    bed.store(3, "GOGC", "75");
+    assert_eq!(codes(&bed), "E0422");
+    // An earlier run has written it.
+    bed.store(3, "GOGC", "50");
+    assert_eq!(codes(&bed), "");
+    bed.store(3, Key::NAME.as_str(), "other");
+    assert_eq!(codes(&bed), "E0422");
+}

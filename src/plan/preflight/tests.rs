@@ -1,0 +1,279 @@
+//! Each fault of a host is refused with its cause. Without the fault, as its help says, the plan passes.
+
+use std::fmt::Write as _;
+
+use super::fixture::{Bed, FILE};
+use crate::base::finding::{Finding, Severity};
+use crate::base::url::Urls;
+use crate::cluster::member::Health;
+use crate::config::NotUnderstood;
+use crate::evidence::hosts::{
+    Certificate, DataState, FileState, HostFacts, Listener, Reach, Starter, Supervisor, Unit,
+};
+use crate::topology::SettingsPolicy;
+
+/// A fault of the host with this number.
+type Fault = fn(&mut Bed, usize);
+
+const OF_ANY_START: [Fault; 24] = [
+    |bed, at| bed.host(at).supervisor = Supervisor::Unknown,
+    |bed, at| unit(bed.host(at)).is_masked = true,
+    |bed, at| unit(bed.host(at)).lacks_program = true,
+    |bed, at| bed.host(at).is_taken = true,
+    |bed, at| bed.host(at).readiness.lacks_account = true,
+    |bed, at| bed.host(at).other_starters.push(Starter::Unit("store.service".to_owned())),
+    |bed, at| bed.host(at).not_understood = Some(why("it is a wrapper script")),
+    |bed, at| bed.host(at).faults.push(why("`ETCD_NAME` is set beside `--name`")),
+    |bed, at| bed.host(at).forced_in = Some(FILE.to_owned()),
+    |bed, at| {
+        bed.store(at, "ETCD_DISCOVERY_SRV", "example.com");
+        bed.store(at, "ETCD_INITIAL_CLUSTER", "m1=https://10.0.0.1:2380");
+    },
+    |bed, at| {
+        bed.topology.host.settings = SettingsPolicy::Check;
+        bed.store(at, "ETCD_NAME", "other");
+    },
+    |bed, at| bed.host(at).data.owner = bed.host(1).data.owner,
+    |bed, at| bed.host(at).data.state = DataState::WithoutDatabase,
+    |bed, at| {
+        (bed.host(at).data.path, bed.host(at).data.real_path) = ("/srv".into(), "/srv".into());
+    },
+    |bed, at| bed.host(at).readiness.foreign_file = Some("/data/member/wal/0.tmp".to_owned()),
+    |bed, at| bed.host(at).readiness.closed_folder = Some("/data".to_owned()),
+    |bed, at| bed.host(at).readiness.free_kib = Some(0),
+    |bed, at| bed.host(at).readiness.version = "3.5.16".parse().ok(),
+    |bed, at| {
+        bed.host(at).readiness.rejection =
+            Some("invalid value \"8G\" for flag -quota-backend-bytes".into());
+    },
+    |bed, at| *file(bed.host(at)) = FileState::Missing,
+    |bed, at| certificate(bed.host(at)).expires = 99,
+    |bed, at| {
+        bed.host(at).readiness.listeners.push(Listener {
+            address: "*".into(),
+            port: 2379,
+            program: "nginx".into(),
+            pid: Some(9),
+        });
+    },
+    |bed, at| drop(bed.host(at).readiness.reach.insert("10.0.0.1:2380".into(), Reach::Refused)),
+    |bed, at| {
+        drop(
+            bed.host(1)
+                .readiness
+                .reach
+                .insert(format!("10.0.0.{at}:2380"), Reach::Failed("timed out".into())),
+        );
+    },
+];
+
+const OF_A_RESTART: [Fault; 8] = [
+    |bed, at| bed.host(at).process.as_mut().unwrap().is_supervised = false,
+    |bed, at| bed.host(at).readiness.version = "3.6.4".parse().ok(),
+    |bed, at| *file(bed.host(at)) = FileState::Unreadable,
+    |bed, at| *file(bed.host(at)) = FileState::Empty,
+    |bed, at| *file(bed.host(at)) = FileState::Readable,
+    |bed, at| certificate(bed.host(at)).names = vec!["10.0.0.9".to_owned()],
+    |bed, at| drop(bed.host(at).stored.as_mut().unwrap().settings.remove("ETCD_PEER_CERT_FILE")),
+    |bed, at| bed.store(at, "ETCD_LISTEN_METRICS_URLS", "http://10.0.0.9:2381"),
+];
+
+const OF_A_POD: [Fault; 4] = [
+    |bed, at| pod(bed.host(at)).runs = false,
+    |bed, at| pod(bed.host(at)).copies.push("/pods/etcd.yaml.old".to_owned()),
+    |bed, at| pod(bed.host(at)).mounts.retain(|mount| mount.host != "/data"),
+    |bed, at| bed.host(at).readiness.images = Some(Vec::new()),
+];
+
+#[test]
+fn every_fault_is_refused_with_its_cause() {
+    let mut told = String::new();
+    let mut tell = |make: fn() -> Bed, at, faults: &[Fault]| {
+        assert_eq!(make().findings(), "");
+        for fault in faults {
+            let mut bed = make();
+            fault(&mut bed, at);
+            let findings = bed.review().findings;
+            let refusals: Vec<_> =
+                findings.iter().filter(|it| it.severity == Severity::Refusal).collect();
+            assert_eq!(refusals.len(), 1, "after:\n{told}\n{findings:?}");
+            writeln!(told, "{}", refusals[0]).unwrap();
+        }
+    };
+    tell(Bed::replacement, 4, &OF_ANY_START);
+    tell(Bed::restart, 3, &OF_ANY_START);
+    tell(Bed::restart, 3, &OF_A_RESTART);
+    tell(|| Bed::restart().with_pods(), 3, &OF_A_POD);
+    insta::assert_snapshot!(told);
+}
+
+#[test]
+fn a_step_is_judged_on_the_host_that_the_earlier_steps_leave() {
+    let mut bed = Bed::new("m1 m2 m3");
+    bed.requests.replace.insert("m3".into());
+    let listener =
+        Listener { address: "10.0.0.3".into(), port: 2380, program: "etcd".into(), pid: Some(7) };
+    bed.host(3).readiness.listeners.push(listener.clone());
+    // It has room only once the old data is gone.
+    bed.host(3).readiness.free_kib = Some(150_000);
+    assert_eq!(bed.findings(), "");
+    // Neither `stop` nor `wipe` takes away what is not the old member's.
+    bed.host(3).readiness.listeners.push(Listener { pid: Some(8), ..listener });
+    bed.host(3).data.owner = bed.host(1).data.owner;
+    let told = bed.findings();
+    assert!(
+        told.contains("listens on port 2380") && told.contains("data of another member"),
+        "{told}"
+    );
+}
+
+#[test]
+fn data_stays_while_something_may_start_etcd() {
+    let mut bed = Bed::replacement();
+    bed.host(3).doubt = Some("/etc/cron.d/etcd may start etcd".to_owned());
+    assert!(bed.findings().starts_with("W0512"));
+    bed.topology.policy.wipe_removed = true;
+    assert!(bed.findings().starts_with("E0514"));
+    assert!(bed.findings().contains("`sudo touch /data/m3/member/supervisor-disabled`"));
+    bed.host(3).doubt = None;
+    assert_eq!(bed.findings(), "");
+    bed.host(3).other_starters.push(Starter::Manifest("/rke2/etcd.yaml".to_owned()));
+    assert!(bed.findings().starts_with("E0514"));
+}
+
+#[test]
+fn a_host_that_is_off_blocks_only_what_needs_it() {
+    let mut bed = Bed::replacement();
+    bed.topology.policy.wipe_removed = true;
+    bed.hosts.0[2].seen = Err(Finding::error("E0510", "it does not answer")).into();
+    assert_eq!(bed.findings(), "E0510: it does not answer");
+    bed.live.members[2].health = Health::Dead;
+    assert_eq!(bed.findings(), "W0510: it does not answer");
+    bed.hosts.0.pop();
+    assert!(bed.findings().starts_with("E0517"));
+}
+
+#[test]
+fn a_wrapper_is_started_where_its_owner_makes_the_settings() {
+    let mut bed = Bed::restart();
+    bed.topology.host.settings = SettingsPolicy::Check;
+    bed.topology.members[2].host.env.insert("GOGC".into(), "50".into());
+    (bed.host(3).stored, bed.host(3).not_understood) = (None, Some(why("it runs `docker run`")));
+    insta::assert_snapshot!(bed.findings(), @"
+    W0514: the settings of m3 on `10.0.0.3` were not checked
+      `/etc/etcd.env`: it runs `docker run`
+      it needs `GOGC=50`
+    ");
+}
+
+#[test]
+fn data_does_not_land_in_the_root_directory() {
+    let mut bed = Bed::replacement();
+    (1..=3).for_each(|number| bed.store(number, "ETCD_DATA_DIR", ""));
+    assert!(bed.findings().contains("etcd would use `/m4.etcd`"), "{}", bed.findings());
+    bed.topology.members[2].host.data_dir = Some("/data/m4".to_owned());
+    assert_eq!(bed.findings(), "");
+}
+
+#[test]
+fn a_member_that_is_cut_off_does_not_block_its_replacement() {
+    let mut bed = Bed::replacement();
+    bed.live.members[2].health = Health::Isolated;
+    bed.host(3).readiness.reach.insert("10.0.0.4:2380".into(), Reach::Failed("timed out".into()));
+    bed.host(4).readiness.reach.insert("10.0.0.3:2380".into(), Reach::Failed("timed out".into()));
+    assert_eq!(bed.findings(), "");
+}
+
+#[test]
+fn data_that_no_wipe_would_touch_is_refused_before_its_member_is_removed() {
+    let mut bed = Bed::new("m1 m2 m3");
+    bed.requests.replace.insert("m3".into());
+    (bed.host(3).data.state, bed.host(3).data.owner) = (DataState::Unreadable, None);
+    assert!(bed.findings().contains("has a log that cannot be read"), "{}", bed.findings());
+}
+
+#[test]
+fn a_member_that_no_step_starts_is_checked_too() {
+    let mut bed = Bed::restart();
+    *file(bed.host(1)) = FileState::Missing;
+    assert!(bed.findings().starts_with("W0520: `10.0.0.1`: `/pki/node1.pem` is not there"));
+    let mut bed = Bed::restart();
+    (bed.host(1).data.state, bed.host(1).data.owner) = (DataState::Empty, None);
+    assert!(
+        bed.findings().contains("m1 runs, and `/data/m1` does not have its data"),
+        "{}",
+        bed.findings()
+    );
+}
+
+#[test]
+fn the_last_disk_of_the_original_cluster_is_not_given_up() {
+    let mut bed = Bed::replacement();
+    bed.live.members[2].health = Health::Dead;
+    bed.topology.policy.wipe_removed = true;
+    (1..=3).for_each(|number| bed.host(number).data.beginning = Some((5, 1)));
+    assert_eq!(bed.findings(), "");
+    bed.host(3).data.beginning = Some((5, 2));
+    assert!(bed.findings().starts_with("E0487"), "{}", bed.findings());
+}
+
+#[test]
+fn a_pod_keeps_listening_where_its_probes_ask() {
+    let mut bed = Bed::restart().with_pods();
+    pod(bed.host(3)).probes = Urls::observed(&["http://127.0.0.1:2381"]);
+    for (urls, is_refused) in [
+        ("http://${address}:2381", true),
+        ("http://127.0.0.1:2382", true),
+        ("http://${address}:2381,http://127.0.0.1:2381", false),
+        ("http://0.0.0.0:2381", false),
+    ] {
+        bed.ask_for("ETCD_LISTEN_METRICS_URLS", urls);
+        assert_eq!(bed.findings().contains("the kubelet would kill m3"), is_refused, "{urls}");
+    }
+}
+
+#[test]
+fn a_pod_gets_no_certificate_from_outside_its_volumes() {
+    let mut bed = Bed::restart().with_pods();
+    bed.ask_for("ETCD_CERT_FILE", "/etc/ssl/node3.pem");
+    assert!(
+        bed.findings().starts_with("E0512: `10.0.0.3`: `/etc/ssl/node3.pem` is in no"),
+        "{}",
+        bed.findings()
+    );
+    bed.ask_for("ETCD_CERT_FILE", "/pki/node3.pem");
+    assert!(!bed.findings().contains("E0512"));
+}
+
+#[test]
+fn the_election_timeout_fits_the_heartbeat() {
+    let mut bed = Bed::restart();
+    for (timeout, is_refused) in [("499", true), ("500", false), ("50000", false), ("50001", true)]
+    {
+        bed.ask_for("ETCD_ELECTION_TIMEOUT", timeout);
+        assert_eq!(bed.findings().contains("E0512"), is_refused, "{timeout}");
+    }
+}
+
+fn why(why: &str) -> NotUnderstood {
+    NotUnderstood { file: FILE.to_owned(), why: why.to_owned() }
+}
+
+fn unit(facts: &mut HostFacts) -> &mut Unit {
+    let Supervisor::Unit(unit) = &mut facts.supervisor else { panic!() };
+    unit
+}
+
+fn pod(facts: &mut HostFacts) -> &mut crate::evidence::hosts::Kubelet {
+    let Supervisor::Kubelet(pod) = &mut facts.supervisor else { panic!() };
+    pod
+}
+
+fn file(facts: &mut HostFacts) -> &mut FileState {
+    facts.readiness.files.values_mut().next().unwrap()
+}
+
+fn certificate(facts: &mut HostFacts) -> &mut Certificate {
+    let FileState::Certificate(certificate) = file(facts) else { panic!() };
+    certificate
+}

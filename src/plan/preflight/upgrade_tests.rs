@@ -1,0 +1,78 @@
+//! What the hosts mean for an upgrade from 3.5.30.
+
+use super::fixture::Bed;
+use crate::config::{Key, Syntax};
+
+/// All hosts have this version, and the file names it.
+fn upgrade(mut bed: Bed, version: &str) -> Bed {
+    bed.topology.cluster.version = version.parse().ok();
+    for number in 1..=3 {
+        let readiness = &mut bed.host(number).readiness;
+        match &mut readiness.images {
+            Some(images) => images.push(format!("registry/etcd:{version}-0")),
+            None => readiness.version = version.parse().ok(),
+        }
+    }
+    bed
+}
+
+fn codes(bed: &Bed) -> Vec<String> {
+    let codes = bed.review().findings.into_iter().map(|finding| finding.code.to_string());
+    codes.filter(|code| code != "W0514").collect()
+}
+
+fn store_flag(bed: &mut Bed, name: &'static str, value: &str) {
+    bed.store(1, name, value);
+    let stored = &mut bed.host(1).stored.as_mut().unwrap().settings;
+    stored.get_mut(&Key::named(name)).unwrap().place.syntax = Syntax::ExecStart;
+}
+
+#[test]
+fn a_removed_flag_is_refused_and_a_removed_variable_is_told() {
+    for bed in [Bed::new("m1 m2 m3"), Bed::new("m1 m2 m3").with_pods()] {
+        let mut bed = upgrade(bed, "3.6.16");
+        store_flag(&mut bed, "ETCD_ENABLE_V2", "false");
+        store_flag(&mut bed, "ETCD_EXPERIMENTAL_MEMORY_MLOCK", "true");
+        bed.store(2, "ETCD_PROXY", "off");
+        bed.store(3, "ETCD_V2_DEPRECATION", "not-yet");
+        assert_eq!(codes(&bed), ["E0526", "E0526", "W0526"], "{}", bed.findings());
+        for name in ["ETCD_ENABLE_V2", "ETCD_PROXY", "ETCD_V2_DEPRECATION"] {
+            assert!(bed.findings().contains(&format!("`{name}: \"\"`")), "{}", bed.findings());
+            bed.ask_for(name, "");
+        }
+        assert_eq!(codes(&bed), [""; 0]);
+    }
+}
+
+#[test]
+fn an_experimental_flag_is_told_its_successor() {
+    let mut bed = upgrade(Bed::new("m1 m2 m3").with_pods(), "3.7.3");
+    bed.live.members.iter_mut().for_each(|member| member.version = "3.6.16".parse().ok());
+    store_flag(&mut bed, "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK", "true");
+    store_flag(&mut bed, "ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL", "5s");
+    for (old, new, value) in [
+        ("INITIAL_CORRUPT_CHECK", "ETCD_FEATURE_GATES", "InitialCorruptCheck=true"),
+        ("WATCH_PROGRESS_NOTIFY_INTERVAL", "ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL", "5s"),
+    ] {
+        assert!(bed.findings().contains(&format!("`{new}: \"{value}\"`")), "{}", bed.findings());
+        bed.ask_for(&format!("ETCD_EXPERIMENTAL_{old}"), "");
+        bed.ask_for(new, value);
+    }
+    // The program that runs is of the old image.
+    bed.host(1).readiness.rejection = Some("flag provided but not defined: -feature-gates".into());
+    assert_eq!(codes(&bed), [""; 0]);
+}
+
+#[test]
+fn no_start_skips_a_minor_version() {
+    let mut bed = upgrade(Bed::new("m1 m2 m3"), "3.6.16");
+    bed.host(2).readiness.version = "3.7.3".parse().ok();
+    let told = bed.findings();
+    assert!(told.contains("3.7.3 is installed") && !told.contains("to plan that"), "{told}");
+
+    let mut bed = Bed::replacement();
+    bed.host(4).readiness.version = "3.7.3".parse().ok();
+    assert!(bed.findings().contains("m4 is to run etcd 3.5.30"), "{}", bed.findings());
+    bed.host(4).readiness.version = "3.6.16".parse().ok();
+    assert_eq!(codes(&bed), ["W0527"], "{}", bed.findings());
+}

@@ -1,0 +1,120 @@
+//! Evidence that a process is the one that a planned restart began.
+//!
+//! A new start time proves nothing, since the member may have crashed. A restart is done when a run asked
+//! for it, and then saw another process. The intent hands that on to the next run. Without evidence, a
+//! restart is repeated.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use crate::cluster::action::Action;
+use crate::cluster::model::{ClusterModel, is_same_process};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::intent::{Intent, Restarted};
+use crate::plan::{Performer, Plan, Step};
+
+/// An older restart is repeated: the same command may have another purpose by now, such as new certificates.
+const VALID_FOR: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// What a run knows about its restarts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Restarts(Restarted);
+
+impl Restarts {
+    /// Takes over the restarts of an earlier run of the same change, where their processes still run.
+    /// Returns their actions.
+    pub fn resume(&mut self, earlier: &Intent, plan: &Plan, seen: &Observation) -> Vec<Action> {
+        let mut proven = Vec::new();
+        let Restarted { done, asked } = &earlier.restarted;
+        for (step, live) in restarts(plan, seen) {
+            let is_proven = match (done.get(&live.id), asked.get(&live.id)) {
+                (Some(new), _) => may_be(*new, live),
+                (None, Some(old)) => {
+                    !may_be(Some(*old), live) && !shows_old_settings(plan, step, live)
+                }
+                (None, None) => false,
+            };
+            if is_proven && live.health.may_run() && !has_expired(live, seen) {
+                self.0.done.insert(live.id, live.started_at);
+                proven.push(step.action.clone());
+            }
+        }
+        proven
+    }
+
+    /// What the next run needs to know.
+    pub fn done(&self) -> Restarted {
+        self.0.clone()
+    }
+
+    /// Notes the process that an action replaces, once a driver has performed it or a person has its script.
+    pub(crate) fn asked(&mut self, action: &Action, plan: &Plan, seen: &Observation) {
+        for (_, live) in restarts(plan, seen).filter(|(step, _)| step.action == *action) {
+            let planned = || plan.base.member(live.id)?.started_at;
+            self.0.asked.extend(live.started_at.or_else(planned).map(|old| (live.id, old)));
+        }
+    }
+
+    /// Whether a member may still run in the process that its restart was asked to replace.
+    pub(crate) fn may_be_pending(&self, live: &LiveMember, plan: &Plan, done: &[Action]) -> bool {
+        let Some(old) = self.0.asked.get(&live.id) else { return false };
+        reported(plan, done).filter(|step| step.member_id == Some(live.id)).any(|step| {
+            match step.by {
+                // A person may not have run the script yet.
+                Performer::Hand => may_be(Some(*old), live) || shows_old_settings(plan, step, live),
+                Performer::Driver | Performer::Api => live.started_at == Some(*old),
+            }
+        })
+    }
+
+    /// Notes the new process of each restart that is done.
+    pub(crate) fn note_done(
+        &mut self,
+        cluster: &ClusterModel,
+        plan: &Plan,
+        seen: &Observation,
+        done: &[Action],
+    ) {
+        let finished = reported(plan, done).filter(|step| cluster.satisfies(&step.action));
+        for live in finished.filter_map(|step| seen.member(step.member_id?)) {
+            self.0.asked.remove(&live.id);
+            self.0.done.entry(live.id).or_insert(live.started_at);
+        }
+    }
+}
+
+/// The restarts that a driver has performed, or whose script a person has.
+fn reported<'p>(plan: &'p Plan, done: &[Action]) -> impl Iterator<Item = &'p Step> {
+    plan.steps.iter().filter(|step| step.action.kind.restarts() && done.contains(&step.action))
+}
+
+/// The restarts of a plan, each with its live member.
+fn restarts<'p, 's>(
+    plan: &'p Plan,
+    seen: &'s Observation,
+) -> impl Iterator<Item = (&'p Step, &'s LiveMember)> {
+    let steps = plan.steps.iter().filter(|step| step.action.kind.restarts());
+    steps.filter_map(|step| Some((step, seen.member(step.member_id?)?)))
+}
+
+/// Whether the member's process may be the one that started at this time.
+fn may_be(started_at: Option<u64>, live: &LiveMember) -> bool {
+    is_same_process(&LiveMember { started_at, ..LiveMember::default() }, live)
+}
+
+/// Name, client URLs and quota are the only settings that etcd shows.
+fn shows_old_settings(plan: &Plan, step: &Step, live: &LiveMember) -> bool {
+    let Some(entry) = plan.topology.member(&step.action.member) else { return false };
+    let quota =
+        entry.host.env.get("ETCD_QUOTA_BACKEND_BYTES").and_then(|it| it.parse::<u64>().ok());
+    live.name.as_ref() != Some(&entry.name)
+        || live.client_urls != entry.client_urls
+        || quota.zip(live.quota).is_some_and(|(wanted, has)| wanted != 0 && wanted != has.0)
+}
+
+fn has_expired(live: &LiveMember, seen: &Observation) -> bool {
+    let now = humantime::parse_rfc3339(&seen.observed_at)
+        .ok()
+        .and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+    now.zip(live.started_at)
+        .is_some_and(|(now, then)| now.saturating_sub(Duration::from_millis(then)) > VALID_FOR)
+}

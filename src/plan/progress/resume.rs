@@ -1,0 +1,228 @@
+//! Planning from a file while an apply has not finished: the same command continues the same change.
+//!
+//! Planning is a pure function. So the file and the cluster of the recorded [`Intent`] give the interrupted
+//! plan again, and a run finds its place in that as in a saved plan.
+
+use crate::base::finding::Finding;
+use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::member::Health;
+use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::intent::{Intent, Restarted};
+use crate::evidence::recording::Recording;
+use crate::plan::diff::pair::fits;
+use crate::plan::document::Document;
+use crate::plan::progress::Known;
+use crate::plan::progress::restarts::Restarts;
+use crate::plan::{PlanOptions, Step};
+
+/// The interrupted plan if the operator asks for the same change, and otherwise a new one. `build` plans the
+/// operator's file for a cluster.
+pub fn continue_or_plan(
+    now: &Recording,
+    options: &PlanOptions,
+    build: impl Fn(&Recording, &PlanOptions) -> Document,
+) -> Document {
+    let fresh = build(now, options);
+    let implied = before_removal(now, &fresh, options)
+        .map(|then| build(&then.into(), options).intent(Restarted::default()));
+    let Some(intent) = implied.as_ref().or(now.evidence.intent.as_ref()) else { return fresh };
+    let earlier =
+        build(&recording_then(intent, &now.live), &options_then(intent, &now.live, options));
+    let Some(interrupted) = Interrupted::find(earlier, intent, now, options) else {
+        return with_work_left(fresh, intent, &now.live);
+    };
+    // A new plan shows the cluster as it is now. But it would take `--replace` to mean the new member.
+    if fresh.applyable
+        && !interrupted.is_moving()
+        && (options.requests.replace.is_empty() || interrupted.done == 0)
+    {
+        if work(&fresh.steps).eq(work(interrupted.rest())) {
+            return fresh;
+        }
+        if interrupted.has_other_health() {
+            return with_work_left(fresh, intent, &now.live);
+        }
+    }
+    let notice = interrupted.notice(&now.live);
+    interrupted.plan.warned(notice)
+}
+
+/// The cluster before a corrupt member was removed for `--replace`. Its alarm has kept that apply from recording
+/// an intent, and names the member itself.
+fn before_removal(now: &Recording, fresh: &Document, options: &PlanOptions) -> Option<Observation> {
+    let [id] = Vec::from_iter(&now.evidence.removed_corrupt)[..] else { return None };
+    let [name] = Vec::from_iter(&options.requests.replace)[..] else { return None };
+    let entry = fresh
+        .topology
+        .member(name)
+        .filter(|entry| !now.live.members.iter().any(|it| fits(entry, it)))?;
+    let mut then = now.live.clone();
+    then.members.push(LiveMember {
+        id: *id,
+        name: Some(name.clone()),
+        peer_urls: entry.peer_urls.clone(),
+        client_urls: entry.client_urls.clone(),
+        role: entry.role,
+        health: Health::Corrupt,
+        ..LiveMember::default()
+    });
+    then.members.sort_by_key(|member| member.id);
+    Some(then)
+}
+
+/// The cluster that the interrupted apply was planned for. With today's index, that apply does not make the
+/// plan stale, and any later one does.
+fn recording_then(intent: &Intent, now: &Observation) -> Recording {
+    let live = Observation { raft_index: now.raft_index, last_apply: None, ..intent.base.clone() };
+    let mut recording = Recording::from(live);
+    recording
+        .evidence
+        .data
+        .groups
+        .extend(intent.divergence.iter().flat_map(|it| it.groups.clone()));
+    recording
+}
+
+/// `--replace` may be left out once the old member is removed.
+fn options_then(intent: &Intent, now: &Observation, options: &PlanOptions) -> PlanOptions {
+    let is_add = |step: &&Action| matches!(step.kind, Kind::Member(MemberCall::AddLearner { .. }));
+    let joining = intent.steps.iter().filter(is_add).map(|step| &step.member);
+    let replaced =
+        joining.filter(|name| removed(intent, now).any(|old| old.name.as_ref() == Some(name)));
+    let mut options = options.clone();
+    options.requests.replace.extend(replaced.cloned());
+    options
+}
+
+fn removed<'a>(intent: &'a Intent, now: &Observation) -> impl Iterator<Item = &'a LiveMember> {
+    intent.base.members.iter().filter(|old| now.member(old.id).is_none())
+}
+
+/// The steps that change a member. Leadership moves whenever a step needs it.
+fn work(steps: &[Step]) -> impl Iterator<Item = &Action> {
+    let actions = steps.iter().map(|step| &step.action);
+    actions.filter(|it| {
+        !matches!(it.kind, Kind::Member(MemberCall::MoveLeader { .. }) | Kind::Upkeep(_))
+    })
+}
+
+/// Warns of what the unfinished apply has left, where neither the members nor this plan show it.
+fn with_work_left(plan: Document, intent: &Intent, now: &Observation) -> Document {
+    let mut left = Vec::new();
+    for step in intent.steps.iter().filter(|step| step.kind.interrupts()) {
+        let is_its = |old: &&LiveMember| {
+            old.name.as_ref() == Some(&step.member) || old.id.to_string() == *step.member
+        };
+        let Some(old) = intent.base.members.iter().find(is_its) else { continue };
+        let is_planned =
+            plan.steps.iter().any(|it| it.member_id == Some(old.id) && it.action.kind.takes_down());
+        // The file goes back from that upgrade.
+        let is_withdrawn = matches!(step.kind, Kind::Host(HostTask::Restart { version: Some(to), .. })
+            if Some(to) != old.version && plan.topology.cluster.version == old.version);
+        if now.member(old.id).is_none() {
+            left.push(format!("{old} was removed, and may still run at `{}`", old.peer_urls));
+        } else if step.kind.restarts()
+            && !is_planned
+            && !is_withdrawn
+            && !intent.restarted.done.contains_key(&old.id)
+        {
+            left.push(format!("{old} was to be restarted, and may have its old settings"));
+        }
+    }
+    if left.is_empty() {
+        return plan;
+    }
+    let finding =
+        Finding::warning("W0423", "the unfinished apply has left work that this plan does not do")
+            .details(left)
+            .help("finish that apply first, with its own file and flags");
+    plan.warned(finding)
+}
+
+/// The plan of an unfinished apply, and how far it has come.
+struct Interrupted {
+    plan: Document,
+    cluster: ClusterModel,
+    done: usize,
+}
+
+impl Interrupted {
+    /// `None`: the operator asks for something else, or the cluster no longer fits.
+    fn find(
+        plan: Document,
+        intent: &Intent,
+        now: &Recording,
+        options: &PlanOptions,
+    ) -> Option<Self> {
+        let again = plan.intent(Restarted::default());
+        // `--replace` means the new member if there was no old one, or the new one has failed.
+        let has_failed = |new: &&LiveMember| {
+            plan.base.member(new.id).is_none()
+                && matches!(new.health, Health::Dead | Health::Corrupt)
+        };
+        let replaces_all = options.requests.replace.iter().all(|name| {
+            let entry = plan.topology.member(name);
+            entry.is_some_and(|entry| {
+                plan.base.members.iter().any(|old| fits(entry, old))
+                    && !now.live.members.iter().filter(has_failed).any(|new| fits(entry, new))
+            })
+        });
+        if again.steps != intent.steps
+            || !replaces_all
+            || plan.unplanned_divergence(&now.evidence.data).is_some()
+        {
+            return None;
+        }
+        // No look shows a backup, which would hide the steps after it.
+        let backups = intent.steps.iter().filter(|step| step.kind.backs_up());
+        let mut known =
+            Known { plan: &plan, seen: plan.base.clone(), done: backups.cloned().collect() };
+        if again.is_same_change(intent) {
+            known.done.extend(Restarts::default().resume(intent, &plan, &now.live));
+        }
+        let cluster = known.take(Ok(now.live.clone())).ok()?;
+        let done = plan.position(&cluster)?;
+        Some(Self { plan, cluster, done })
+    }
+
+    fn rest(&self) -> &[Step] {
+        self.plan.steps.get(self.done..).unwrap_or_default()
+    }
+
+    /// Whether a member has its new peer URLs, and has yet to start at its new place. A new plan would no longer
+    /// know its old host.
+    fn is_moving(&self) -> bool {
+        let Some(next) = self.rest().first() else { return false };
+        let is_own = |step: &&Step| step.action.member == next.action.member;
+        let is_update =
+            |it: &Step| matches!(it.action.kind, Kind::Member(MemberCall::UpdatePeerUrls { .. }));
+        self.plan.steps.iter().filter(is_own).any(|step| step.action.kind.moves_data())
+            && self.plan.steps.iter().take(self.done).filter(is_own).any(is_update)
+    }
+
+    /// Whether a member has died or come back meanwhile, so that another order may be needed.
+    fn has_other_health(&self) -> bool {
+        let current = self.rest().first().map(|step| &step.action.member);
+        let planned = self.plan.stages.get(self.done).into_iter().flat_map(|stage| &stage.members);
+        planned.filter(|(name, _)| Some(*name) != current).any(|(name, planned)| {
+            self.cluster
+                .members
+                .get(name)
+                .is_some_and(|it| it.health.may_run() != planned.health.may_run())
+        })
+    }
+
+    fn notice(&self, now: &Observation) -> Finding {
+        let (done, all) = (self.done, self.plan.steps.len());
+        Finding::warning(
+            "W0421",
+            format!(
+                "this continues an apply that has not finished: {done} of {all} steps are done"
+            ),
+        )
+        .details(now.last_apply.iter().map(|last| format!("{} began it", last.by.as_str())))
+        .detail(format!("the tables begin with the cluster of {}", self.plan.created_at))
+        .detail(format!("now: {}", now.standing()))
+    }
+}

@@ -1,0 +1,80 @@
+//! Whether a recovery still fits the disks when it is applied.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use crate::base::finding::{Finding, code};
+use crate::cluster::action::{HostTask, Kind, Origin};
+use crate::cluster::member::{ClusterId, Health, Name};
+use crate::cluster::survey::{Disk, DiskState, Survey};
+use crate::plan::{Plan, Step};
+
+/// Refuses a plan if a disk has reappeared since it was made, or is ahead of the disk that it starts from.
+pub fn check_disks(plan: &Plan, mut disks: BTreeMap<Name, Option<Disk>>) -> Result<(), Finding> {
+    let (old, new) = (plan.base.cluster_id, plan.goal().id);
+    // What an earlier recovery has put aside says nothing about these clusters.
+    for disk in disks.values_mut() {
+        disk.take_if(|it| {
+            it.state == DiskState::PutAside && ![old, ClusterId::UNKNOWN].contains(&it.cluster)
+        });
+    }
+    let survey = Survey { disks, ..Survey::default() };
+    let disks = || survey.disks.iter().filter_map(|(name, disk)| Some((name, disk.as_ref()?)));
+    // An earlier run has restored the new cluster already.
+    let is_new = |disk: &Disk| {
+        disk.cluster == new
+            || (plan.survivor() == Some(disk.member)
+                && plan.is_restored_in_place(disk.list_after_log().iter().map(|it| it.id)))
+    };
+    if old != new && disks().any(|(_, disk)| is_new(disk)) {
+        return Ok(());
+    }
+    let is_third = |disk: &Disk| {
+        disk.state != DiskState::PutAside && ![old, ClusterId::UNKNOWN].contains(&disk.cluster)
+    };
+    if let Some((name, disk)) = disks().find(|(_, disk)| old != new && is_third(disk)) {
+        return Err(another_recovery(format!("`{name}` has data of cluster {}", disk.cluster)));
+    }
+    let is_stopped = |name: &Name| {
+        let mut own = plan.steps.iter().filter(|step| step.action.member == *name);
+        own.any(|step| matches!(step.action.kind, Kind::Host(HostTask::Stop { .. })))
+    };
+    let had_none = |name: &Name| {
+        let before = plan.stages.first().and_then(|base| base.members.get(name));
+        before.is_some_and(|it| !it.health.may_run() && it.health != Health::Stopped)
+            && !is_stopped(name)
+    };
+    // When restoring a backup, the plan has already warned of lost writes: there is no disk to compare with.
+    let reads_backup = |step: &Step| match &step.action.kind {
+        Kind::Host(HostTask::Restore { from, .. }) => *from != Origin::Log,
+        _ => false,
+    };
+    let first = plan.steps.iter().find(|step| step.action.kind.starts());
+    let first = first.filter(|_| !plan.steps.iter().any(reads_backup)).map(|it| &it.action.member);
+    let begin = disks().filter(|(name, it)| first == Some(name) || it.state == DiskState::Runs);
+    let lost_its_data = |name: &&Name| survey.disks.get(*name).is_some_and(Option::is_none);
+    if let Some(name) = first.filter(lost_its_data) {
+        let message = format!("`{name}` no longer has the data that this plan begins with");
+        return Err(
+            Finding::refusal(code::STALE_PLAN, message).help("look again: `etcdplan recover`")
+        );
+    }
+    let farthest = begin.map(|(_, disk)| disk.log.end()).max().filter(|_| first.is_some());
+    let has_part = |name: &Name| plan.steps.iter().any(|step| step.action.member == *name);
+    let is_stale = |(name, disk): &(&Name, &Disk)| {
+        let is_later = has_part(name) && farthest.is_some_and(|it| disk.log.end() > it);
+        let is_whole = disk.flaw.is_none() && survey.is_complete(&disk.log);
+        (disk.state != DiskState::PutAside && had_none(name)) || (is_later && is_whole)
+    };
+    let Some((name, _)) = disks().find(is_stale) else { return Ok(()) };
+    let message = format!("`{name}` has data that this plan does not know");
+    Err(Finding::refusal(code::STALE_PLAN, message).help("look again: `etcdplan recover`"))
+}
+
+/// For a cluster that is neither the lost one nor the one that this plan restores. Clients may write to it already.
+pub(crate) fn another_recovery(evidence: impl Display) -> Finding {
+    Finding::refusal(code::STALE_PLAN, "a cluster is there that this plan did not restore")
+        .detail(evidence)
+        .detail("another recovery may have made it, and may still be running")
+        .help("leave it alone, and see how it is: `etcdplan status -f FILE`")
+}

@@ -1,0 +1,51 @@
+//! What somebody else has changed since a plan was made, in words.
+
+use crate::base::finding::{Finding, code};
+use crate::cluster::member::{Name, Role};
+use crate::cluster::model::{ClusterModel, Member};
+
+/// The refusal for a cluster that is not as `planned`.
+pub(crate) fn refusal(planned: &ClusterModel, now: &ClusterModel) -> Finding {
+    Finding::refusal(code::STALE_PLAN, "the member list does not match this plan")
+        .details(differences(planned, now))
+        .help("plan again")
+}
+
+fn differences(planned: &ClusterModel, now: &ClusterModel) -> Vec<String> {
+    if planned.id != now.id {
+        return vec![format!(
+            "the cluster has the id {}, and the plan is for {}",
+            now.id, planned.id
+        )];
+    }
+    let mut lines = Vec::new();
+    for (name, before) in &planned.members {
+        match now.members.get(name) {
+            Some(member) => lines.extend(changes(name, before, member)),
+            None => lines.push(format!("{name} was removed")),
+        }
+    }
+    let added = now.members.iter().filter(|(name, _)| !planned.members.contains_key(*name));
+    lines.extend(added.map(|(_, new)| format!("a {} at `{}` was added", new.role, new.peer_urls)));
+    lines
+}
+
+fn changes(name: &Name, planned: &Member, now: &Member) -> Vec<String> {
+    let mut lines = Vec::new();
+    match (planned.role, now.role) {
+        (Role::Learner, Role::Voter) => lines.push(format!("{name} was promoted")),
+        (Role::Voter, Role::Learner) => lines.push(format!("{name} is a learner, and was a voter")),
+        (Role::Voter, Role::Voter) | (Role::Learner, Role::Learner) => {}
+    }
+    if planned.peer_urls != now.peer_urls {
+        lines.push(format!(
+            "{name} has the peer URLs `{}` instead of `{}`",
+            now.peer_urls, planned.peer_urls
+        ));
+    }
+    if planned.data_moved != now.data_moved {
+        let place = if now.data_moved { "new" } else { "old" };
+        lines.push(format!("{name} runs on its {place} host"));
+    }
+    lines
+}

@@ -1,0 +1,52 @@
+//! `apply` writes the settings that were approved, and no others.
+
+use crate::base::finding::{Finding, code};
+use crate::config::Setting;
+use crate::evidence::hosts::{HostFacts, SettingChange};
+use crate::plan::host_settings::{CLUSTER_STATE, Wanted};
+use crate::plan::job::Job;
+
+/// The approved changes that the host does not have yet. `Err`: the host is no longer what they were made for.
+pub(crate) fn still_to_write(
+    job: &Job,
+    facts: &HostFacts,
+    approved: &[SettingChange],
+) -> Result<Vec<SettingChange>, Finding> {
+    let Some(stored) = &facts.stored else { return Ok(Vec::new()) };
+    let (mut left, mut surprises, mut after) = (Vec::new(), Vec::new(), stored.clone());
+    for change in approved {
+        let (key, now) = (&change.key, stored.get(&change.key));
+        let place = stored.place_of(key, Some(&change.place.syntax));
+        if key.is_same(now, change.to.as_deref()) {
+            continue;
+        }
+        // The first start of a bootstrap has this value, until there is data.
+        let is_passing = job.begins_a_cluster() && *key == CLUSTER_STATE && now == Some("new");
+        if !is_passing && !key.is_same(now, change.from.as_deref()) {
+            let [now, then] = [now, change.from.as_deref()].map(Option::unwrap_or_default);
+            surprises.push(format!("{key} is `{now}`, and was `{then}`"));
+        } else if *place != change.place {
+            surprises.push(format!(
+                "{key} belongs in `{}`, and did in `{}`",
+                place.file, change.place.file
+            ));
+        }
+        let (value, file) = (change.to.clone().unwrap_or_default(), place.file.clone());
+        after.settings.insert(key.clone(), Setting { value, file, place: place.clone() });
+        left.push(change.clone());
+    }
+    let after = HostFacts { stored: Some(after), ..facts.clone() };
+    for SettingChange { key, from, .. } in Wanted::new(job, &after, None).changes(&after) {
+        surprises.push(format!(
+            "{key} is `{}`, and the plan does not change it",
+            from.unwrap_or_default()
+        ));
+    }
+    if surprises.is_empty() {
+        return Ok(left);
+    }
+    let (member, host) = (&job.member, &job.place().host);
+    let message =
+        format!("the settings of {member} on `{host}` have changed since the plan was made");
+    Err(Finding::refusal(code::STALE_PLAN, message).details(surprises).help("plan again"))
+}

@@ -1,0 +1,208 @@
+//! Checks that block a recovery, and how to get the missing evidence.
+//!
+//! Each doubt is one function, like a rule in the rule book. Its help must make progress: a test follows the
+//! help until the cluster is back, or nothing is left to recover.
+
+use crate::base::finding::{Finding, code, permit};
+use crate::base::text::Text;
+use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::observation::{Disturbance, LiveMember};
+use crate::cluster::quorum::Standing;
+use crate::cluster::survey::{Disk, DiskState};
+use crate::plan::recovery::election;
+use crate::plan::recovery::roster::{Old, Roster};
+
+type Doubt = fn(&Roster<'_>) -> Vec<Finding>;
+
+/// Checked before any recovery.
+pub(super) const ALWAYS: &[Doubt] = &[
+    a_lost_name_is_unknown,
+    a_lost_member_is_there,
+    a_member_is_not_in_the_file,
+    a_member_is_only_in_the_file,
+    a_former_member_runs,
+    data_is_of_another_cluster,
+];
+
+/// Checked before restoring a new cluster.
+pub(super) const RESTORE: &[Doubt] = &[a_disk_is_unseen, a_running_member_is_silent];
+
+pub(super) fn check(doubts: &[Doubt], roster: &Roster<'_>) -> Result<(), Vec<Finding>> {
+    permit(doubts.iter().flat_map(|doubt| doubt(roster)).collect()).map(drop)
+}
+
+/// A finding for each member that a doubt is about.
+fn each(
+    roster: &Roster<'_>,
+    is_doubtful: impl Fn(&&Old<'_>) -> bool,
+    finding: impl Fn(&Old<'_>) -> Finding,
+) -> Vec<Finding> {
+    roster.members.iter().filter(is_doubtful).map(finding).collect()
+}
+
+/// One linearizable read proves a quorum, even if other members are unreachable or declared lost.
+pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
+    let Some(live) = &roster.survey.live else { return Vec::new() };
+    if let Some(second) = live.disturbance(Disturbance::SecondCluster) {
+        return second.into();
+    }
+    let serves = |it: &&LiveMember| it.role == Role::Voter && it.health == Health::Healthy;
+    if let Some(member) = live.members.iter().find(serves) {
+        let message = format!("the cluster has a quorum: `{member}` serves linearizable reads");
+        let help = "replace members that are down by an ordinary plan: `etcdplan plan -f FILE`";
+        let finding = Finding::refusal(code::MAY_HAVE_QUORUM, message).help(help);
+        let mut entries = roster.topology.members.iter();
+        let is_in_file = entries.any(|entry| entry.peer_urls.shares_any(&member.peer_urls));
+        if roster.survey.backup.is_none() {
+            return vec![finding];
+        }
+        if is_in_file {
+            let help =
+                "to stop it, and give up all that was written after the backup: `--allow-outage`";
+            return Finding { help: Vec::new(), ..finding }.help(help).into();
+        }
+        return finding
+            .detail(format!("its peer URL is not in the file: `{}`", member.peer_urls))
+            .help("to restore its backup as a separate cluster: `--foreign-backup`")
+            .into();
+    }
+    let election = live.disturbances.get(&Disturbance::Election);
+    let finding = |evidence: &Text| {
+        Finding::not_yet(code::MAY_HAVE_QUORUM, "an election is going on, so there may be a quorum")
+            .detail(evidence.as_str())
+            .help("run this again in a few seconds")
+    };
+    election.map(finding).into_iter().collect()
+}
+
+fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
+    let names: Vec<&str> = roster.members.iter().map(|old| &*old.name).collect();
+    let unknown = roster.survey.lost.iter().filter(|name| !names.contains(&&***name));
+    let finding = |name: &Name| {
+        Finding::refusal("E0484", format!("`--lost {name}`: there is no such member"))
+            .help(format!("name one of these: {}", names.join(", ")))
+    };
+    unknown.map(finding).collect()
+}
+
+fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
+    // A member whose etcd does not start may be declared lost if the others have a quorum without it.
+    let is_needed = election::quorum(roster).is_none();
+    let has_data = |old: &Old<'_>| is_needed && old.data().is_some();
+    let is_there = |old: &&Old<'_>| old.is_lost && (old.health().may_run() || has_data(old));
+    each(roster, is_there, |old| {
+        let name = &old.name;
+        let finding = |what| {
+            Finding::refusal("E0483", format!("`{name}` is not lost: {what}"))
+                .help(format!("leave out `--lost {name}`"))
+        };
+        match old.health() {
+            Health::Unknown => finding("members that run are connected to it").help(
+                "if its host is gone for good: stop the members that still run, and run this again",
+            ),
+            health if health.may_run() => finding("it runs"),
+            _ => finding("its data is there")
+                .help("if etcd does not start on that data: move it to another place"),
+        }
+    })
+}
+
+/// The host of such a member is not inspected, and the member may be part of a quorum.
+fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
+    let is_missing = |old: &&Old<'_>| old.listed.is_some() && old.spec.is_none() && !old.is_lost;
+    each(roster, is_missing, |old| {
+        let name = &old.name;
+        let message = format!("`{name}` is a member that the file does not have: it may be alive");
+        Finding::refusal("E0486", message)
+            .help(format!("write `{name}` into the file until the cluster is back"))
+            .help(format!("if it is gone for good: `--lost {name}`"))
+    })
+}
+
+/// The disks may be older than the last change of members.
+fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
+    let is_new = |old: &&Old<'_>| old.spec.is_some() && old.listed.is_none();
+    let is_unheard_of = |old: &&Old<'_>| is_new(old) && !old.is_seen() && !old.is_lost;
+    each(roster, is_unheard_of, |old| {
+        let name = &old.name;
+        let message = format!("`{name}` is in the file, and no disk lists it: it may be alive");
+        look_there(Finding::refusal("E0486", message), name)
+            .help(format!("if it never ran, or is gone for good: `--lost {name}`"))
+    })
+}
+
+/// Such a member does not know that it was removed, and could win the votes of members with older disks.
+fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
+    let runs = |old: &&Old<'_>| match old.disk {
+        Some(disk) => disk.state == DiskState::Runs && old.data().is_none(),
+        None => old.listed.is_none() && old.answers(),
+    };
+    each(roster, runs, |old| {
+        Finding::refusal("E0486", format!("`{}` runs, but is no longer a member", old.name))
+            .help("stop its process for good: `systemctl disable --now etcd`")
+    })
+}
+
+fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
+    let place = |old: &Old<'_>| Some((old.disk?.cluster, format!("the data of `{}`", old.name)));
+    let live = roster.survey.live.as_ref().map(|live| (live.cluster_id, "live members".to_owned()));
+    let file = roster.topology.cluster.id.map(|id| (id, "`cluster.id` in the file".to_owned()));
+    let found: Vec<_> = roster.members.iter().filter_map(place).chain(live).chain(file).collect();
+    if found.iter().all(|(id, _)| found.first().is_some_and(|(first, _)| first == id)) {
+        return Vec::new();
+    }
+    let finding = Finding::refusal("E0487", "the data comes from more than one cluster")
+        .help("move data that does not belong here to another place, or correct the file");
+    vec![found.iter().fold(finding, |it, (id, what)| it.detail(format!("cluster {id}: {what}")))]
+}
+
+/// A member whose data was not found counts as lost only when the operator says so.
+pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
+    let is_unseen = |old: &&Old<'_>| old.listed.is_some() && old.data().is_none() && !old.is_lost;
+    each(roster, is_unseen, |old| {
+        let name = &old.name;
+        let finding = if let Some(address) = old.elsewhere() {
+            let message = format!("`{name}` may be alive at {address}, not where the file says");
+            Finding::refusal("E0486", message).help("correct its address in the file")
+        } else if old.is_seen() && old.answers() {
+            return Finding::refusal("E0482", format!("`{name}` runs, and its data is elsewhere"))
+                .help("write where it is: `host.dataDir`")
+                .help("if it was deleted: `etcdctl snapshot save FILE`, stop it, and use `--backup FILE`");
+        } else if old.is_seen() {
+            let finding = Finding::refusal("E0482", format!("`{name}` has no data"))
+                .help("check that its disk is mounted where the file says");
+            let other = |disk: &Disk| format!("the data there belongs to member {}", disk.member);
+            finding.details(old.disk.map(other))
+        } else {
+            let message = format!("`{name}` may be alive: its disk was not inspected");
+            look_there(Finding::refusal("E0482", message), name)
+        };
+        finding.help(format!("if it is gone for good: `--lost {name}`"))
+    })
+}
+
+/// Such a member is stopped, unless it may form a quorum with members that are unreachable from here.
+fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
+    let voters = || roster.members.iter().filter(|old| old.votes());
+    let may_vote = || voters().filter(|old| old.health().may_run());
+    let standing = Standing { voters: voters().count(), healthy: may_vote().count() };
+    let are_apart =
+        standing.voters > 1 && may_vote().all(|old| roster.hosts.cut_off.contains(&old.name));
+    if !standing.has_quorum() || are_apart {
+        return Vec::new();
+    }
+    let is_silent = |old: &&Old<'_>| old.votes() && old.runs() && !old.answers();
+    each(roster, is_silent, |old| {
+        let message = format!("`{}` runs, but did not answer the quorum check", old.name);
+        Finding::refusal("E0482", message)
+            .detail("enough voters may be running for a quorum")
+            .help("run this from where it can be reached, or name an address: `--endpoints`")
+            .help("if it hangs: stop it, and run this again")
+    })
+}
+
+fn look_there(finding: Finding, name: &Name) -> Finding {
+    finding.help(format!(
+        "look at it: run `etcdplan inspect DIR > {name}.json` on its host, and add `--disk {name}={name}.json`"
+    ))
+}

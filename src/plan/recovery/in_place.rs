@@ -1,0 +1,39 @@
+//! `recover --in-place`: the survivor drops the other members, and the cluster keeps its id.
+
+use crate::base::finding::Finding;
+use crate::cluster::action::{HostTask, Origin};
+use crate::plan::recovery::Beginning;
+use crate::plan::recovery::roster::Old;
+use crate::topology::MemberSpec;
+
+/// Makes `seed` the only member, unless etcd could not go on with its data.
+pub(super) fn beginning(seed: &Old<'_>, spec: &MemberSpec) -> Result<Beginning, Finding> {
+    let refusal = |reason: &str| {
+        Finding::refusal("E0490", format!("`{}` cannot go on in place: {reason}", seed.name))
+            .detail("it has the most complete log")
+            .help("restore a new cluster from it: leave out `--in-place`")
+    };
+    let disk = seed.data().ok_or_else(|| refusal("its data belongs to a former member"))?;
+    if disk.survivor().map_err(refusal)?.peer_urls != spec.peer_urls {
+        return Err(refusal("the file gives it other peer URLs"));
+    }
+    let dropped = disk.current_list().iter().find(|other| other.id != disk.member);
+    let dropped = dropped.ok_or_else(|| refusal("it is the only member already"))?;
+    let restore = HostTask::Restore {
+        at: spec.place(),
+        cluster: disk.cluster,
+        new_member: disk.member,
+        token: format!("{}{}", HostTask::IN_PLACE, dropped.id),
+        peer_urls: spec.peer_urls.clone(),
+        from: Origin::Log,
+        raise_revisions: 0,
+    };
+    Ok(Beginning { restore, new_member: disk.member, warning: warning(seed) })
+}
+
+fn warning(seed: &Old<'_>) -> Finding {
+    Finding::warning("W0490", "the cluster keeps its id: the lost members must never start again")
+        .detail("a majority of them would be a second cluster with the same id")
+        .detail(format!("the data of `{}` is changed without a copy", seed.name))
+        .detail("revisions are not raised: restart clients that watch or cache keys")
+}

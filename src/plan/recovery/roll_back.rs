@@ -1,0 +1,81 @@
+//! `recover --backup FILE --allow-outage`: a backup takes the place of a cluster that has a quorum.
+
+use crate::base::finding::{Finding, code};
+use crate::cluster::member::Health;
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+use crate::cluster::survey::DiskState;
+use crate::plan::recovery::roster::{Old, Roster};
+
+/// The revisions of the live cluster and of the backup.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Revisions {
+    pub live: u64,
+    pub backup: u64,
+}
+
+impl Revisions {
+    pub(super) const fn given_up(self) -> u64 {
+        self.live.saturating_sub(self.backup)
+    }
+}
+
+/// The live cluster, if it has a quorum and is the one of the file.
+pub(super) fn cluster_to_give_up<'a>(roster: &Roster<'a>) -> Option<&'a Observation> {
+    let live = roster.survey.live.as_ref().filter(|_| roster.survey.backup.is_some())?;
+    let serves = |member: &LiveMember| {
+        let mut entries = roster.topology.members.iter();
+        member.health == Health::Healthy
+            && entries.any(|entry| entry.peer_urls.shares_any(&member.peer_urls))
+    };
+    let is_one = live.disturbance(Disturbance::SecondCluster).is_none();
+    (is_one && live.voters().any(serves)).then_some(live)
+}
+
+/// A majority that is not stopped would go on beside the restored cluster.
+pub(super) fn a_majority_is_out_of_reach(roster: &Roster<'_>) -> Vec<Finding> {
+    let live = roster.survey.live.iter().flat_map(Observation::voters);
+    let can_stop = |voter: &&LiveMember| {
+        let is_its = |old: &Old<'_>| {
+            old.data().is_some_and(|it| it.member == voter.id && it.state == DiskState::Runs)
+        };
+        voter.health == Health::Healthy && roster.members.iter().any(is_its)
+    };
+    let (reached, others): (Vec<_>, Vec<_>) = live.partition(can_stop);
+    if (Standing { voters: reached.len() + others.len(), healthy: reached.len() }).has_quorum() {
+        return Vec::new();
+    }
+    let names: Vec<_> = others.iter().map(ToString::to_string).collect();
+    Finding::refusal(
+        code::MAY_HAVE_QUORUM,
+        "a roll-back must stop a majority, and cannot reach one",
+    )
+    .detail(format!("not seen running, both by etcd and on its host: {}", names.join(", ")))
+    .help("run this where their hosts and their client URLs can be reached")
+    .into()
+}
+
+/// The plan's cluster, with the health that its members really have.
+pub(super) fn as_it_serves(mut base: Observation, live: &Observation) -> Observation {
+    for member in base.members.iter_mut().filter(|member| member.health.may_run()) {
+        if let Some(now) = live.member(member.id).filter(|now| now.health == Health::Healthy) {
+            (member.health, member.role, member.version) = (now.health, now.role, now.version);
+        }
+    }
+    Observation { leader: live.leader, raft_index: live.raft_index, version: live.version, ..base }
+}
+
+pub(super) fn warning(revisions: Option<Revisions>) -> Finding {
+    let message = match revisions.map(Revisions::given_up) {
+        Some(1) => "this rolls the cluster back: 1 revision is given up".to_owned(),
+        Some(count) => format!("this rolls the cluster back: {count} revisions are given up"),
+        None => "this rolls the cluster back: all writes after the backup are given up".to_owned(),
+    };
+    let numbers = revisions.map(|Revisions { live, backup }| {
+        format!("the cluster is at revision {live}, and the backup at {backup}")
+    });
+    Finding::warning("W0480", message)
+        .details(numbers)
+        .detail("so is whatever is written until the members stop; their data is kept aside")
+        .detail("the cluster serves nobody from the first stop until the restored member starts")
+}

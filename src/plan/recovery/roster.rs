@@ -1,0 +1,274 @@
+//! The members of the lost cluster, and what is left of each.
+
+use std::collections::BTreeMap;
+
+use crate::base::finding::Finding;
+use crate::base::url::Urls;
+use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role, first_member};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::survey::{Disk, DiskState, HostStates, ListedMember, Survey};
+use crate::plan::diff::own_name;
+use crate::plan::diff::pair::{Pairing, fits, pair};
+use crate::topology::{MemberSpec, Topology};
+
+/// Every member that the file or any disk lists.
+#[derive(Debug)]
+pub(super) struct Roster<'a> {
+    pub topology: &'a Topology,
+    pub survey: &'a Survey,
+    pub hosts: &'a HostStates,
+    pub members: Vec<Old<'a>>,
+}
+
+/// A member of the lost cluster, or an entry of the file.
+#[derive(Debug)]
+pub(super) struct Old<'a> {
+    /// What the plan calls it.
+    pub name: Name,
+    /// Its entry in the file.
+    pub spec: Option<&'a MemberSpec>,
+    /// Its entry in the lost cluster's member list; `None` if it is not, or no longer, a member.
+    pub listed: Option<LiveMember>,
+    /// Its entry on an older disk, if it is a former member.
+    pub former: Option<LiveMember>,
+    /// The data at its location in the file, which may belong to another member.
+    pub disk: Option<&'a Disk>,
+    /// Whether that location was inspected.
+    pub is_looked_at: bool,
+    /// Its state according to the members that answer.
+    live: Option<&'a LiveMember>,
+    /// Whether the operator has declared it lost.
+    pub is_lost: bool,
+}
+
+/// Which member list has a member.
+enum Membership {
+    /// That of the lost cluster.
+    Listed(LiveMember),
+    /// Only one on an older disk.
+    Former(LiveMember),
+    /// It is only an entry of the file.
+    None,
+}
+
+impl<'a> Roster<'a> {
+    pub(super) fn new(
+        topology: &'a Topology,
+        survey: &'a Survey,
+        hosts: &'a HostStates,
+    ) -> Result<Self, Vec<Finding>> {
+        let list = list(survey);
+        let Pairing { kept, surplus, .. } = pair(topology, &list)?;
+        let in_file = topology.members.iter().map(|spec| {
+            let listed = kept.iter().find(|(kept, _)| kept.name == spec.name);
+            let listed = listed.map(|(_, listed)| (*listed).clone());
+            Old::new(
+                spec.name.clone(),
+                Some(spec),
+                listed.map_or(Membership::None, Membership::Listed),
+                survey,
+            )
+        });
+        let older = survey.disks().map(|disk| observed(disk.current_list()));
+        let former = outside(topology, older, &list);
+        // Running members may know of members that no disk lists yet.
+        let mut newer = outside(topology, survey.live.iter().cloned(), &list);
+        newer.retain(|id, _| !former.contains_key(id));
+        let others = surplus.into_iter().cloned().chain(newer.into_values()).map(|listed| {
+            Old::new(own_name(&listed, topology, &list), None, Membership::Listed(listed), survey)
+        });
+        let former = former.into_iter().map(|(id, former)| {
+            Old::new(id.to_string().into(), None, Membership::Former(former), survey)
+        });
+        Ok(Self { topology, survey, hosts, members: in_file.chain(others).chain(former).collect() })
+    }
+
+    /// The lost cluster before the first step. With `all`, it includes non-members that have data.
+    pub(super) fn observation(&self, all: bool) -> Observation {
+        let members = self.members.iter().filter(|old| old.listed.is_some() || all);
+        let mut members: Vec<_> = members.filter_map(Old::observed).collect();
+        members.sort_by_key(|member| member.id);
+        let seen = self.survey.live.as_ref().map(|live| live.cluster_id);
+        let cluster_id = self.survey.disks().next().map(|disk| disk.cluster).or(seen);
+        Observation {
+            format_version: crate::base::json::FORMAT_VERSION.to_owned(),
+            observed_at: self.survey.observed_at.clone(),
+            cluster_id: cluster_id.unwrap_or_default(),
+            members,
+            ..Observation::default()
+        }
+    }
+}
+
+/// A database without a log does not record its owner, so it is attributed to the member at its location.
+pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
+    let recorded = survey.disks().map(|disk| disk.cluster).filter(|id| *id != ClusterId::UNKNOWN);
+    let cluster = recorded.max().unwrap_or(ClusterId::UNRECORDED);
+    let listed = list(&survey).members;
+    for spec in &topology.members {
+        let disk = survey.disks.get_mut(&spec.name).and_then(Option::as_mut);
+        if let Some(disk) = disk.filter(|disk| disk.member == MemberId::default()) {
+            let (unlisted, _) = first_member(&spec.peer_urls, "");
+            disk.member = listed.iter().find(|it| fits(spec, it)).map_or(unlisted, |it| it.id);
+            disk.cluster = cluster;
+        }
+    }
+    survey
+}
+
+/// A host whose member has lost its data may still have what an earlier recovery put aside. Returns a warning
+/// if such data is overlooked: nothing on a disk says which of two clusters is the later one.
+pub(super) fn forget_other_clusters(topology: &Topology, survey: &mut Survey) -> Option<Finding> {
+    let is_of_the_file = |disk: &&Disk| {
+        let is_entry =
+            |it: &ListedMember| topology.members.iter().any(|spec| fits(spec, &it.into()));
+        disk.state != DiskState::PutAside && disk.current_list().iter().any(is_entry)
+    };
+    let in_place = survey.disks().find(is_of_the_file).map(|disk| disk.cluster);
+    let current = topology.cluster.id.or(in_place).filter(|id| *id != ClusterId::UNKNOWN)?;
+    if survey.disks().all(|disk| disk.cluster != current) && survey.backup.is_none() {
+        return None;
+    }
+    let is_other = |disk: &mut Disk| {
+        disk.state == DiskState::PutAside && ![current, ClusterId::UNKNOWN].contains(&disk.cluster)
+    };
+    let others = survey.disks.iter_mut().filter_map(|(name, disk)| {
+        Some(format!("`{name}` has data of cluster {}", disk.take_if(is_other)?.cluster))
+    });
+    let others: Vec<_> = others.collect();
+    let message =
+        format!("data that was put aside is overlooked, since it is not of cluster {current}");
+    (!others.is_empty()).then(|| Finding::warning("W0479", message).details(others))
+}
+
+/// The member list from the most up-to-date log, or else from the answering members, or from the backup.
+fn list(survey: &Survey) -> Observation {
+    let rank = |disk: &&Disk| (survey.is_complete(&disk.log), disk.log.end());
+    let farthest = survey.disks().max_by_key(rank);
+    let in_force = farthest.map(Disk::current_list).unwrap_or_default();
+    match (&survey.live, &survey.backup) {
+        (Some(live), _) if in_force.is_empty() => live.clone(),
+        (None, Some(backup)) if in_force.is_empty() => {
+            observed(&one_at_each_address(&backup.members))
+        }
+        _ => observed(in_force),
+    }
+}
+
+/// Members that appear only in the `others` lists, and share no peer URL with an entry in the file.
+fn outside(
+    topology: &Topology,
+    others: impl Iterator<Item = Observation>,
+    list: &Observation,
+) -> BTreeMap<MemberId, LiveMember> {
+    let has_place = |member: &LiveMember| {
+        topology.members.iter().any(|spec| spec.peer_urls.shares_any(&member.peer_urls))
+    };
+    let outside = others.flat_map(|other| other.members);
+    let outside = outside.filter(|it| list.member(it.id).is_none() && !has_place(it));
+    outside.map(|member| (member.id, member)).collect()
+}
+
+/// etcd 3.4 keeps the members of the lost cluster in a restored database, beside those that took their places.
+fn one_at_each_address(list: &[ListedMember]) -> Vec<ListedMember> {
+    let mut kept = Vec::<ListedMember>::new();
+    for member in list {
+        if !kept.iter().any(|other| other.peer_urls.shares_any(&member.peer_urls)) {
+            kept.push(member.clone());
+        }
+    }
+    kept
+}
+
+fn observed(list: &[ListedMember]) -> Observation {
+    Observation { members: list.iter().map(LiveMember::from).collect(), ..Observation::default() }
+}
+
+impl<'a> Old<'a> {
+    fn new(
+        name: Name,
+        spec: Option<&'a MemberSpec>,
+        membership: Membership,
+        survey: &'a Survey,
+    ) -> Self {
+        let (listed, former) = match membership {
+            Membership::Listed(listed) => (Some(listed), None),
+            Membership::Former(former) => (None, Some(former)),
+            Membership::None => (None, None),
+        };
+        let place = spec.and_then(|spec| survey.disks.get(&spec.name));
+        let disk = place.and_then(Option::as_ref);
+        let known = listed.as_ref().or(former.as_ref()).map(|known| known.id);
+        let id = known.or(disk.map(|disk| disk.member));
+        let live = survey.live.as_ref().and_then(|live| live.member(id?));
+        let (is_looked_at, is_lost) = (place.is_some(), survey.lost.contains(&name));
+        Self { name, spec, listed, former, disk, is_looked_at, live, is_lost }
+    }
+
+    fn observed(&self) -> Option<LiveMember> {
+        let former = || {
+            let (spec, disk) = (self.spec?, self.disk?);
+            let (id, peer_urls) = (disk.member, spec.peer_urls.clone());
+            Some(LiveMember { id, peer_urls, role: Role::Learner, ..LiveMember::default() })
+        };
+        let member = self.listed.clone().or_else(former)?;
+        Some(LiveMember { health: self.health(), ..member })
+    }
+
+    pub(super) fn health(&self) -> Health {
+        match self.disk.map(|disk| disk.state) {
+            Some(DiskState::Runs) => Health::Leaderless,
+            _ if self.answers() => Health::Leaderless,
+            Some(DiskState::Stopped) => Health::Stopped,
+            None if self.live.is_some_and(|live| live.connected) => Health::Unknown,
+            Some(DiskState::PutAside) => Health::Wiped,
+            None if self.is_seen() || self.is_lost => Health::Wiped,
+            None => self.live.map(|live| live.health).unwrap_or_default(),
+        }
+    }
+
+    /// Whether a process works on the data at its location.
+    pub(super) fn runs(&self) -> bool {
+        self.disk.is_some_and(|disk| disk.state == DiskState::Runs)
+    }
+
+    /// Whether the member itself reports that it is running.
+    pub(super) fn answers(&self) -> bool {
+        self.live.is_some_and(|live| live.health.may_run() && live.health != Health::Unknown)
+    }
+
+    /// Its own data. Its location may instead hold the data of a member that it replaced.
+    pub(super) fn data(&self) -> Option<&'a Disk> {
+        let listed = self.listed.as_ref()?;
+        self.disk.filter(|disk| disk.member == listed.id)
+    }
+
+    /// Its listed peer URLs, if the file names a different host and its data is not on that host.
+    pub(super) fn elsewhere(&self) -> Option<&Urls> {
+        let listed = &self.listed.as_ref()?.peer_urls;
+        let is_there = self.spec?.peer_urls.shares_host(listed) || self.data().is_some();
+        (!is_there).then_some(listed)
+    }
+
+    /// Whether its host was inspected.
+    pub(super) fn is_seen(&self) -> bool {
+        self.is_looked_at && self.elsewhere().is_none()
+    }
+
+    pub(super) fn votes(&self) -> bool {
+        self.listed.as_ref().is_some_and(|listed| listed.role == Role::Voter)
+    }
+
+    /// Whether it is treated as lost although its host was not inspected.
+    pub(super) fn is_given_up(&self) -> bool {
+        !self.is_seen() && (self.is_lost || self.former.is_some())
+    }
+
+    /// Its disk, if etcd can start on it at the peer URLs that the other members know.
+    pub(super) fn startable(&self) -> Option<&Disk> {
+        let (listed, spec) = (self.listed.as_ref()?, self.spec?);
+        let is_found = listed.peer_urls == spec.peer_urls;
+        self.data()
+            .filter(|disk| is_found && disk.flaw.is_none() && disk.state != DiskState::PutAside)
+    }
+}

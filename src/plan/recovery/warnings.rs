@@ -1,0 +1,99 @@
+//! Warnings to read before approving a recovery: what may be lost, and which members are left out.
+
+use crate::base::finding::Finding;
+use crate::cluster::quorum::Standing;
+use crate::cluster::survey::{Backup, DiskState};
+use crate::evidence::v2::{self, Witness};
+use crate::plan::recovery::roster::{Old, Roster};
+
+/// Every acknowledged write is in the logs of a quorum. With fewer logs, some writes may be missing.
+pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
+    if let Some(backup) = &roster.survey.backup {
+        return what_a_backup_lacks(roster, backup);
+    }
+    let is_read = |old: &&Old<'_>| old.data().is_some_and(|disk| disk.flaw.is_none());
+    let (read, unread): (Vec<_>, Vec<_>) =
+        roster.members.iter().filter(|old| old.votes()).partition(is_read);
+    let standing = Standing { voters: read.len() + unread.len(), healthy: read.len() };
+    let damaged = unread.iter().filter_map(|old| {
+        Some(format!("what is left of `{}` ends at index {}", old.name, old.data()?.log.last))
+    });
+    let mut names: Vec<&str> = unread.iter().map(|old| &*old.name).collect();
+    names.sort_unstable();
+    let message = format!("the last writes may be lost, if only {} had them", names.join(", "));
+    let finding = Finding::warning("W0481", message).details(damaged);
+    if standing.has_quorum() { Vec::new() } else { vec![finding] }
+}
+
+fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
+    let newer = roster.members.iter().filter_map(|old| {
+        let more = old.disk?.log.last.saturating_sub(backup.index);
+        (more > 0).then(|| format!("`{}` has {more} later entries", old.name))
+    });
+    let message = "whatever was written after the backup will be lost";
+    let lacks = Finding::warning("W0482", message).details(newer);
+    let mut listed = roster.members.iter().filter_map(|old| Some(old.listed.as_ref()?.id));
+    let is_foreign = !listed.any(|id| backup.members.iter().any(|member| member.id == id));
+    let names: Vec<_> = backup.members.iter().filter_map(|member| member.name.as_deref()).collect();
+    let foreign = is_foreign.then(|| {
+        Finding::warning("W0488", "the backup may be another cluster's: no member matches")
+            .details((!names.is_empty()).then(|| format!("its members: {}", names.join(", "))))
+    });
+    [lacks].into_iter().chain(foreign).collect()
+}
+
+/// A restore takes the database alone.
+pub(super) fn v2_keys_are_lost(
+    roster: &Roster<'_>,
+    seed: &Old<'_>,
+    witnesses: &[Witness],
+) -> Option<Finding> {
+    let finding = v2::warning("the new cluster", witnesses, Some(roster.topology))?;
+    let can_keep = roster.survey.backup.is_none() && seed.startable().is_some();
+    Some(if can_keep { finding.help("to keep them: `--in-place`") } else { finding })
+}
+
+/// Warns about members that have data but are not started, and says what to do about each.
+pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&Old<'_>]) -> Vec<Finding> {
+    let farthest = started.iter().filter_map(|old| Some(old.disk?.log.end())).max();
+    let finding = |old: &Old<'_>| {
+        let disk = old.data().filter(|disk| disk.state != DiskState::PutAside)?;
+        let name = &old.name;
+        let because = |why| Finding::warning("W0483", format!("`{name}` is not started: {why}"));
+        let then = |flag: &str| format!("when the cluster is back: `etcdplan plan -f FILE{flag}`");
+        let replace = then(&format!(" --replace {name}"));
+        let is_later = Some(disk.log.end()) > farthest;
+        Some(match disk.flaw {
+            Some(_) => because("its data is damaged").help(replace),
+            None if old.is_lost => because("you named it with `--lost`").help(replace),
+            None if old.startable().is_none() => {
+                because("the other members look for it at its old address").help(then(""))
+            }
+            None if is_later && roster.survey.is_complete(&disk.log) => {
+                because("its last entries would be dropped, and they may have been committed")
+                    .help(format!(
+                        "to keep them: `etcdplan salvage DIR -o FILE` on the host of `{name}`"
+                    ))
+                    .help("to bring the cluster back with them: `etcdplan recover --backup FILE`")
+            }
+            None if is_later => because("it could lead with entries that were never committed")
+                .help(then(&format!(" --restart {name}"))),
+            None => because("its outdated member list could make it leader").help(replace),
+        })
+    };
+    let others = roster.members.iter().filter(|old| started.iter().all(|it| it.name != old.name));
+    others.filter_map(finding).collect()
+}
+
+/// Warns about former members that an old disk still lists.
+pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
+    let finding = |old: &Old<'_>| {
+        let (id, former) = (&old.name, old.former.as_ref()?);
+        let message = format!("an old disk lists `{former}`, which is no longer a member");
+        Finding::warning("W0486", message)
+            .detail(format!("its id: {id}, its address: {}", former.peer_urls))
+            .help("make sure that it does not run, and will not")
+            .into()
+    };
+    roster.members.iter().filter_map(finding).collect()
+}

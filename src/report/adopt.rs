@@ -1,0 +1,191 @@
+//! `etcdplan adopt`: writes a topology file for an existing cluster.
+//!
+//! Planning that file gives `No changes.` if the format can express the live cluster. Anything it cannot
+//! express (two members with one name, a member that never started) gets a comment and a warning.
+
+mod hosts;
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::Finding;
+use crate::base::url::{Url, Urls};
+use crate::cluster::member::{Name, Role};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::topology::Connect;
+
+pub(crate) use hosts::Reached;
+
+/// Writes a live cluster as a topology file. `name` is the cluster's display name.
+pub fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (String, Vec<Finding>) {
+    adopt_with_hosts(live, name, connect, None)
+}
+
+/// [`adopt`], with the driver `ssh` if the hosts were reached.
+pub(crate) fn adopt_with_hosts(
+    live: &Observation,
+    name: Option<&str>,
+    connect: &Connect,
+    reached: Option<Reached<'_>>,
+) -> (String, Vec<Finding>) {
+    let services = Urls::services(live.members.iter().map(|member| &member.client_urls));
+    let mut file = File { services, ..File::default() };
+    file.line("# yaml-language-server: $schema=topology.v1.json");
+    file.line("# For editors: etcdplan schema topology > topology.v1.json");
+    file.line("apiVersion: etcdplan/v1");
+    file.cluster(live, name);
+    file.connect(connect);
+    if let Some(reached) = reached {
+        file.driver(reached);
+    } else {
+        file.line("# driver: { kind: ssh }           # default: apply prints a script for each step on a machine");
+        file.line("# host: { dataDir: /var/lib/etcd }");
+    }
+    file.line("members:");
+    let mut members: Vec<_> = live.members.iter().collect();
+    members.sort_by_key(|member| (member.name.is_none(), &member.name, member.id));
+    for member in members {
+        file.member(member);
+        if let Some(reached) = reached {
+            file.host(member, reached.hosts);
+        }
+    }
+    if live.standing().voters.is_multiple_of(2) {
+        file.line("policy:");
+        file.line(
+            "  allowEvenVoters: true           # an odd number can lose as many, and costs less",
+        );
+    }
+    (file.text, file.warnings)
+}
+
+/// The file being built.
+#[derive(Default)]
+struct File {
+    text: String,
+    warnings: Vec<Finding>,
+    names: BTreeSet<Name>,
+    urls: BTreeSet<Url>,
+    /// Client URLs that several members may have.
+    services: BTreeSet<Url>,
+}
+
+impl File {
+    fn line(&mut self, line: &str) {
+        self.text.push_str(line);
+        self.text.push('\n');
+    }
+
+    fn cluster(&mut self, live: &Observation, name: Option<&str>) {
+        self.line("cluster:");
+        match name {
+            Some(name) => self.line(&format!("  name: {}", scalar(name))),
+            None => self.line("  name: my-cluster                # choose a name"),
+        }
+        self.line(&format!("  id: \"{}\"          # refuses any other cluster", live.cluster_id));
+        if let Some(version) = live.members.iter().filter_map(|member| member.version).max() {
+            let hint = format!("  # version: \"{version}\"             # pins the etcd version");
+            self.line(&hint);
+        }
+    }
+
+    /// How the cluster was reached, so that the file alone is enough the next time.
+    fn connect(&mut self, connect: &Connect) {
+        let files = [
+            ("caFile", &connect.ca_file),
+            ("certFile", &connect.cert_file),
+            ("keyFile", &connect.key_file),
+            ("user", &connect.user),
+            ("passwordFile", &connect.password_file),
+        ];
+        if !connect.endpoints.is_empty() || files.iter().any(|(_, value)| value.is_some()) {
+            self.line("connect:");
+        }
+        if !connect.endpoints.is_empty() {
+            self.line(&format!("  endpoints: {}", list(&connect.endpoints)));
+        }
+        for (field, value) in files {
+            if let Some(value) = value {
+                self.line(&format!("  {field}: {}", scalar(value)));
+            }
+        }
+    }
+
+    fn member(&mut self, member: &LiveMember) {
+        let (peers, clients) = (self.own(&member.peer_urls), self.own(&member.client_urls));
+        let name = self.name(member);
+        let (mut comments, mut guesses) = (Vec::new(), Vec::new());
+        if Some(&name) != member.name.as_ref() {
+            guesses.push(match &member.name {
+                Some(name) => format!("its name `{name}` is invalid or already in use"),
+                None => "it has never started, so it has no name".to_owned(),
+            });
+        }
+        let clients = if clients.is_empty() {
+            guesses.push("it advertises no client URL that others can use".to_owned());
+            let host = member.peer_urls.first().map(Url::host).unwrap_or_default();
+            [Url::observed("http://127.0.0.1:2379").on_host(host)].into_iter().collect()
+        } else {
+            clients
+        };
+        if !guesses.is_empty() {
+            let message = format!("the entry of member {} contains guessed values", member.id);
+            let finding = Finding::warning("W0601", message);
+            let finding = finding.details(&guesses);
+            let help = "correct the entry, and review the plan before you apply it";
+            comments = guesses;
+            comments.push(help.to_owned());
+            self.warnings.push(finding.help(help));
+        }
+        for comment in comments {
+            self.line(&format!("  # {}", crate::base::text::Text::from(comment).as_str()));
+        }
+        self.line(&format!("  - name: {}", scalar(&name)));
+        self.line(&format!("    peerURLs: {}", list(&peers)));
+        self.line(&format!("    clientURLs: {}", list(&clients)));
+        if member.role == Role::Learner && member.name.is_some() {
+            self.line("    role: learner");
+        }
+        // Without a name or a peer URL, only the id identifies the member.
+        if member.name.is_none() || peers.is_empty() {
+            self.line(&format!("    id: \"{}\"", member.id));
+        }
+    }
+
+    /// The member's name if it is valid and unique, otherwise `member-ID`.
+    fn name(&mut self, member: &LiveMember) -> Name {
+        let own = member.name.clone().filter(|name| name.problem().is_none());
+        let own = own.filter(|name| !self.names.contains(name));
+        let name = own.unwrap_or_else(|| format!("member-{}", member.id).into());
+        self.names.insert(name.clone());
+        name
+    }
+
+    /// The URLs that the file can list: valid, not wildcards, and not used twice, except for services.
+    fn own(&mut self, urls: &Urls) -> Urls {
+        let is_usable = |url: &Url| Url::parse(url.as_str()).is_ok() && !url.is_wildcard();
+        urls.iter()
+            .filter(|url| is_usable(url))
+            .filter(|url| self.urls.insert((*url).clone()) || self.services.contains(url))
+            .cloned()
+            .collect()
+    }
+}
+
+/// Formats text as a YAML scalar, quoted if necessary.
+fn scalar(text: &str) -> String {
+    // Every JSON string is a valid double-quoted YAML scalar.
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
+    let is_word = text.starts_with(|c: char| c.is_ascii_alphabetic() || "./".contains(c));
+    let words = ["true", "false", "yes", "no", "on", "off", "null", "y", "n"];
+    if is_word && text.chars().all(plain) && !words.contains(&&*text.to_lowercase()) {
+        text.to_owned()
+    } else {
+        serde_json::Value::from(text).to_string()
+    }
+}
+
+fn list(urls: &Urls) -> String {
+    let is_ipv6 = |url: &Url| url.host().contains(':');
+    let quoted = |url: &Url| if is_ipv6(url) { scalar(url.as_str()) } else { url.to_string() };
+    format!("[{}]", urls.iter().map(quoted).collect::<Vec<_>>().join(", "))
+}

@@ -1,0 +1,102 @@
+//! What `adopt --hosts` adds to the file: the driver, and what cannot be found out on each host.
+
+use std::collections::BTreeSet;
+
+use crate::base::text::Text;
+use crate::cluster::observation::LiveMember;
+use crate::config::Key;
+use crate::evidence::hosts::{HostFacts, Hosts, Supervisor, unchecked};
+use crate::report::adopt::{File, scalar};
+use crate::topology::Ssh;
+
+/// How the hosts are reached, and what was seen there.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Reached<'a> {
+    pub ssh: &'a Ssh,
+    pub hosts: &'a Hosts,
+}
+
+impl File {
+    pub(super) fn driver(&mut self, Reached { ssh, hosts }: Reached<'_>) {
+        self.line("driver:");
+        self.line("  kind: ssh");
+        let fields = [("user", &ssh.user), ("configFile", &ssh.config_file)];
+        let fields = fields.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?)));
+        if let Some(fields) = flow(fields) {
+            self.line(&format!("  ssh: {fields}"));
+        }
+        let shared = shared_needs(hosts);
+        let all = hosts.0.iter().filter_map(|site| site.facts().ok());
+        let not_understood = all.into_iter().find_map(|facts| facts.not_understood.as_ref());
+        if !shared.is_empty() || not_understood.is_some() {
+            self.line("host:");
+        }
+        for (name, value) in shared {
+            self.line(&format!("  {name}: {}", scalar(value)));
+        }
+        if let Some(why) = not_understood {
+            self.comment("  ", format!("{}: {}", why.file, why.why));
+            self.line("  settings: check");
+        }
+    }
+
+    /// The end of a member's entry.
+    pub(super) fn host(&mut self, member: &LiveMember, hosts: &Hosts) {
+        match hosts.of_member(member.id).map(|site| site.facts()) {
+            Some(Ok(facts)) => {
+                let shared = shared_needs(hosts);
+                if let Some(fields) =
+                    flow(needs(facts).into_iter().filter(|it| !shared.contains(it)))
+                {
+                    self.line(&format!("    host: {fields}"));
+                }
+                self.comment("    ", description(facts));
+            }
+            Some(Err(why)) => self.warnings.push(unchecked(why)),
+            None => {}
+        }
+    }
+
+    fn comment(&mut self, indent: &str, words: String) {
+        self.line(&format!("{indent}# {}", Text::from(words).as_str()));
+    }
+}
+
+/// The fields of `host` that a member needs. Whatever its settings show stays out, so that it cannot go stale.
+fn needs(facts: &HostFacts) -> BTreeSet<(&'static str, &str)> {
+    let unit = facts.unit_to_stop().filter(|unit| *unit != "etcd.service");
+    let is_hidden = facts.stored.is_none() && !facts.data.is_guess;
+    let fields = [
+        ("unit", unit),
+        ("dataDir", is_hidden.then_some(&*facts.data.path)),
+        ("walDir", facts.data.wal_dir.as_deref().filter(|_| is_hidden)),
+    ];
+    fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+}
+
+fn shared_needs(hosts: &Hosts) -> BTreeSet<(&'static str, &str)> {
+    let all = hosts.0.iter().filter_map(|site| site.facts().ok()).map(needs);
+    all.reduce(|shared, own| &shared & &own).unwrap_or_default()
+}
+
+fn description(facts: &HostFacts) -> String {
+    let stored = facts.stored.as_ref();
+    let file = stored.map(|stored| &stored.place_of(&Key::ADVERTISE_CLIENT_URLS, None).file);
+    let supervisor = match (&facts.supervisor, file) {
+        (Supervisor::Unit(unit), Some(file)) => format!("{}, settings in {file}", unit.name),
+        (Supervisor::Unit(unit), None) => unit.name.clone(),
+        (Supervisor::Kubelet(kubelet), _) => format!("static pod {}", kubelet.manifest),
+        (Supervisor::Unknown, _) => "no unit or static pod found".to_owned(),
+    };
+    if facts.data.is_guess {
+        supervisor
+    } else {
+        format!("{supervisor}, data in {}", facts.data.path)
+    }
+}
+
+/// A mapping on one line. `None`: it is empty.
+fn flow<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> Option<String> {
+    let fields: Vec<_> = fields.map(|(name, value)| format!("{name}: {}", scalar(value))).collect();
+    (!fields.is_empty()).then(|| format!("{{ {} }}", fields.join(", ")))
+}

@@ -1,0 +1,242 @@
+//! Reads a data directory: its member and cluster ids, the extent of its log, and its member list.
+//!
+//! etcd's own files are the best evidence about a cluster that no longer answers. Reading changes nothing,
+//! and a damaged file is reported as a [`Flaw`].
+
+mod backup;
+mod contents;
+mod database;
+mod in_place;
+mod members;
+mod message;
+mod packing;
+mod salvage;
+mod unpacked;
+mod v2;
+mod wal;
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
+
+use crate::base::finding::Finding;
+use crate::cluster::member::ClusterId;
+use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log};
+use crate::evidence::hosts::{DataDirectory, Owner};
+use crate::evidence::v2::{Inspection, V2Keys};
+
+use database::Database;
+use members::{Members, Snapshot};
+use wal::Wal;
+
+pub(crate) use backup::ends_with_digest;
+pub use backup::read_backup;
+pub(crate) use contents::{Contents, contents};
+pub(crate) use salvage::Replay;
+pub use salvage::salvage;
+pub(crate) use unpacked::Unpacked;
+
+/// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery has put aside. `None`: it has no
+/// data. `wal_dir` is etcd's `--wal-dir`, if set.
+pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<Disk>, Finding> {
+    Ok(inspection(data_dir, wal_dir)?.map(|found| found.disk))
+}
+
+/// [`inspect`], and whether there are v2 keys.
+pub(crate) fn inspection(
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+) -> Result<Option<Inspection>, Finding> {
+    Ok(Directories::find(data_dir, wal_dir)?.map(|(_, found)| found))
+}
+
+/// A data directory with what the first bytes of its log show.
+pub(crate) fn with_log(directory: DataDirectory, head: &[u8]) -> DataDirectory {
+    let wal = Wal::read_head(head);
+    let owner = wal.owner.map(|(member, cluster)| Owner { member, cluster });
+    DataDirectory { owner, beginning: wal.log.beginning, ..directory }
+}
+
+/// Where the parts of a member's data are.
+#[derive(Clone, Debug)]
+struct Directories {
+    snapshots: PathBuf,
+    wal: PathBuf,
+    is_aside: bool,
+}
+
+impl Directories {
+    /// Prefers the data in place, then the data put aside last. Indexes are not comparable across clusters.
+    fn find(
+        data_dir: &Path,
+        wal_dir: Option<&Path>,
+    ) -> Result<Option<(Self, Inspection)>, Finding> {
+        let candidates = Self::candidates(data_dir, wal_dir).map_err(unreadable(data_dir))?;
+        let found = candidates.into_iter().map(|place| Ok(place.read()?.map(|disk| (place, disk))));
+        let found = found.collect::<Result<Vec<_>, Finding>>()?.into_iter().flatten();
+        let begun = |place: &Self| fs::metadata(&place.wal).and_then(|wal| wal.modified()).ok();
+        Ok(found.max_by_key(|(place, _)| (!place.is_aside, begun(place))))
+    }
+
+    fn candidates(data_dir: &Path, wal_dir: Option<&Path>) -> io::Result<Vec<Self>> {
+        let within = entries(data_dir)?.into_iter();
+        let within = within.filter_map(|path| Some((ending(&path, "member")?, path)));
+        // The programs of the `exec` driver rename the data directory itself.
+        let own = data_dir.file_name().and_then(OsStr::to_str).unwrap_or_default();
+        let beside = entries(&data_dir.with_file_name(".")).unwrap_or_default().into_iter();
+        let beside = beside.filter_map(|path| Some((ending(&path, own)?, path.join("member"))));
+        let beside = beside.filter(|(ending, _)| !ending.is_empty());
+        // Without a trailing slash, which would put the ending inside the folder.
+        let wal_dir = wal_dir.map(|wal| wal.components().as_path());
+        let directories = within.chain(beside).map(|(ending, member)| {
+            let wal = wal_dir.map(|wal| PathBuf::from(format!("{}{ending}", wal.display())));
+            let wal = wal.unwrap_or_else(|| member.join("wal"));
+            Self { snapshots: member.join("snap"), wal, is_aside: !ending.is_empty() }
+        });
+        Ok(directories.collect())
+    }
+
+    fn read(&self) -> Result<Option<Inspection>, Finding> {
+        let path = self.snapshots.join("db");
+        let mut wal = Wal::read(&self.wal).map_err(unreadable(&self.wal))?;
+        let database = Database::open(&path).ok();
+        // A member that has not joined yet has an empty database.
+        let is_new = database.as_ref().map_or(!path.exists(), |database| database.index() == 0);
+        // An empty folder means a lost log. A missing one may only mean that etcd uses `--wal-dir`.
+        let is_lost = || fs::read_dir(&self.wal).is_ok_and(|mut left| left.next().is_none());
+        match wal.owner {
+            None if is_new && !wal.is_damaged => return Ok(None),
+            None if !is_lost() => return Err(self.has_no_log()),
+            _ => {}
+        }
+        let state = match is_locked(&path).map_err(unreadable(&path))? {
+            true => DiskState::Runs,
+            false if self.is_aside => DiskState::PutAside,
+            false => DiskState::Stopped,
+        };
+        let (begin, Snapshot { members, v2_names }) = self.snapshot(&wal).unwrap_or_default();
+        let is_seen = |flaw: &Flaw| state != DiskState::Runs || *flaw == Flaw::LostData;
+        let whole = database.as_ref().filter(|it| state == DiskState::Runs || it.is_whole());
+        let flaw = self.flaw(begin, &wal, whole).filter(is_seen);
+        let v2_keys = v2_keys(begin, v2_names, &wal, flaw);
+        let (member, cluster) = wal.owner.unwrap_or_default();
+        let disk = Disk { member, cluster, state, flaw, ..Disk::default() };
+        let index = database.as_ref().map(Database::index).unwrap_or_default();
+        if let Some(database) = database.filter(|_| flaw == Some(Flaw::LostLog)) {
+            let terms = [(index, database.term().unwrap_or_default())].into();
+            let log = Log { terms, last: index, committed: index, beginning: None };
+            let members = database.members();
+            let disk = Disk { log, lists: [members.clone(), members], ..disk };
+            return Ok(Some(Inspection { disk, v2_keys }));
+        }
+        // The WAL's commit index can lag. Every entry applied to the database is committed too.
+        wal.log.committed = wal.log.committed.max(index).min(wal.log.last);
+        let disk = Disk { lists: lists(begin, members, &wal), log: wal.log, ..disk };
+        Ok(Some(Inspection { disk, v2_keys }))
+    }
+
+    /// The index and content of the newest readable snapshot that the log refers to. Older entries may be
+    /// gone from the log.
+    fn snapshot(&self, wal: &Wal) -> Option<(u64, Snapshot)> {
+        let is_committed = |index| index <= wal.log.committed;
+        let newest_first = wal.snapshots.iter().rev().filter(|it| is_committed(it.index));
+        newest_first.filter(|it| it.index > 0).find_map(|it| {
+            let name = format!("{:016x}-{:016x}.snap", it.term, it.index);
+            Some((it.index, members::in_snapshot(&self.snapshots.join(name))?))
+        })
+    }
+
+    /// Why etcd would not start, or would silently lose entries: since 3.5 it drops everything after a
+    /// damaged length field.
+    fn flaw(&self, begin: u64, wal: &Wal, database: Option<&Database>) -> Option<Flaw> {
+        let first = wal.log.terms.keys().next().copied().unwrap_or_default();
+        let has_snapshot = |term| wal.snapshots.iter().any(|it| it.index > 0 && it.term <= term);
+        let is_unsaved = !has_snapshot(u64::MAX);
+        // A snapshot received from the leader replaces the database when etcd starts.
+        let is_sent = || self.snapshots.join(format!("{begin:016x}.snap.db")).exists();
+        let fits = |it: &Database| first <= begin + 1 && (it.index() >= begin || is_sent());
+        match database {
+            Some(database) if database.index() > wal.log.last => Some(Flaw::LostLog),
+            // etcd was started on an empty directory: no leader has written to it, and its votes are lost.
+            _ if wal.log.end().term < 2 && is_unsaved => Some(Flaw::LostData),
+            Some(database) if fits(database) => wal.is_damaged.then_some(Flaw::BrokenLog),
+            // The log is complete. A restored cluster's is not: its term 1 snapshot is only in the database.
+            _ if first == 1 && !has_snapshot(1) => {
+                // etcd itself rebuilds a missing database if the log is intact and has no snapshot.
+                let has_database = self.snapshots.join("db").exists();
+                (has_database || !is_unsaved || wal.is_damaged).then_some(Flaw::LostDatabase)
+            }
+            Some(_) => Some(Flaw::LostLog),
+            None => Some(Flaw::LostData),
+        }
+    }
+
+    fn has_no_log(&self) -> Finding {
+        let place = self.wal.display();
+        Finding::refusal("E0486", format!("`{place}` has no log to identify the data's member"))
+            .help("if etcd runs with `--wal-dir`: write it into the file as `host.walDir`")
+            .help(format!("if the log is lost: make an empty folder `{place}`, and run this again"))
+    }
+}
+
+/// The committed member list, and the list after all entries are applied.
+fn lists(begin: u64, mut members: Members, wal: &Wal) -> [Vec<ListedMember>; 2] {
+    let mut changes = wal.changes.range(begin + 1..).peekable();
+    [wal.log.committed, wal.log.last].map(|end| {
+        while let Some((at, change)) = changes.next_if(|(index, _)| **index <= end) {
+            if !change.is_refused(*at, &wal.changes, &members) {
+                change.apply(&mut members);
+            }
+        }
+        members.values().cloned().collect()
+    })
+}
+
+/// Whether there are v2 keys after all entries are applied.
+fn v2_keys(begin: u64, mut names: v2::TopLevel, wal: &Wal, flaw: Option<Flaw>) -> V2Keys {
+    wal.v2_writes.range(begin + 1..).for_each(|(_, write)| write.apply(&mut names));
+    match flaw {
+        _ if !names.is_empty() => V2Keys::Present,
+        None | Some(Flaw::LostDatabase) => V2Keys::Absent,
+        Some(_) => V2Keys::Unknown,
+    }
+}
+
+/// What follows `name` in a file's name: nothing, or the id of the cluster whose data was put aside.
+fn ending(path: &Path, name: &str) -> Option<String> {
+    let ending = path.file_name()?.to_str()?.strip_prefix(name)?;
+    let is_aside = ending.strip_prefix('.').is_some_and(|id| id.parse::<ClusterId>().is_ok());
+    (ending.is_empty() || is_aside).then(|| ending.to_owned())
+}
+
+/// The paths in a folder. Empty if the folder does not exist.
+pub(crate) fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    match fs::read_dir(folder) {
+        Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
+}
+
+fn unreadable(path: &Path) -> impl Fn(io::Error) -> Finding {
+    let path = path.display().to_string();
+    move |error| Finding::error("E0130", format!("cannot read `{path}`: {error}"))
+}
+
+/// Whether etcd has this database open: bbolt locks the file while it is open (`bolt_unix.go`).
+fn is_locked(database: &Path) -> io::Result<bool> {
+    let file = match File::open(database) {
+        Ok(file) => file,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+        Err(error) => return Err(error),
+    };
+    match flock(&file, FlockOperation::NonBlockingLockShared) {
+        Ok(()) => Ok(false),
+        Err(Errno::WOULDBLOCK) => Ok(true),
+        Err(error) => Err(error.into()),
+    }
+}

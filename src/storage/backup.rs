@@ -1,0 +1,109 @@
+//! Reads and verifies a backup before it is restored.
+
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use sha2::{Digest as _, Sha256};
+
+use super::database::Database;
+use super::unpacked::Unpacked;
+use super::unreadable;
+use crate::base::finding::{Finding, Severity};
+use crate::cluster::survey::Backup;
+
+/// Reads a backup, and refuses one that is truncated or damaged. If it is packed with gzip or zip, the digest
+/// is that of the database inside.
+pub fn read_backup(path: &Path) -> Result<Backup, Finding> {
+    Unpacked::open(path)?.read()
+}
+
+impl Unpacked {
+    /// See [`read_backup`].
+    pub(crate) fn read(&self) -> Result<Backup, Finding> {
+        let path = self.source();
+        let file = File::open(self.path()).map_err(unreadable(path))?;
+        let size = file.metadata().map_err(unreadable(path))?.len();
+        let digests = Digests::read(&file).map_err(unreadable(path))?;
+        // `etcdctl snapshot save` adds the digest to the pages of a database. `salvage` does not.
+        if size % 512 != 0 && !digests.is_at_end {
+            return Err(broken(path, "its digest is wrong"));
+        }
+        let database = Database::open(self.path()).map_err(|error| broken(path, error))?;
+        if !database.is_whole() {
+            return Err(broken(path, "a page of it is damaged"));
+        }
+        Ok(Backup {
+            path: path.display().to_string(),
+            sha256: digests.of_all,
+            index: database.index(),
+            members: database.members(),
+        })
+    }
+
+    /// Like [`read`](Self::read), for a snapshot as etcd sends it: the digest must be there.
+    pub(crate) fn verify_snapshot(&self) -> Result<Backup, Finding> {
+        let path = self.source();
+        let bad = |code, what| Finding::error(code, format!("`{}` {what}", path.display()));
+        let about = self.path().metadata().map_err(unreadable(path))?;
+        if about.is_file() && about.len() == 0 {
+            return Err(bad("E0476", "is empty"));
+        }
+        if !about.is_file() || !Database::has_magic(self.path()).map_err(unreadable(path))? {
+            return Err(bad("E0479", "is not a backup of etcd"));
+        }
+        if about.len() % 512 != 32 {
+            return Err(bad(
+                "E0475",
+                "has no digest at its end: it is cut off, or a bare database",
+            ));
+        }
+        self.read().map_err(|it| match it.severity {
+            Severity::Refusal => Finding { severity: Severity::Error, code: "E0474".into(), ..it },
+            _ => it,
+        })
+    }
+}
+
+pub(super) fn broken(path: &Path, reason: impl Display) -> Finding {
+    Finding::refusal("E0475", format!("`{}` is not a valid backup: {reason}", path.display()))
+        .help("take another backup, or copy this one again")
+}
+
+/// Whether the last 32 bytes are the SHA-256 digest of the rest, as in a snapshot that etcd sends.
+pub(crate) fn ends_with_digest(file: &File) -> io::Result<bool> {
+    Ok(Digests::read(file)?.is_at_end)
+}
+
+/// What one pass over a file shows.
+struct Digests {
+    /// Whether the file ends with the digest of the rest.
+    is_at_end: bool,
+    of_all: String,
+}
+
+impl Digests {
+    fn read(mut file: &File) -> io::Result<Self> {
+        let mut sum = digest(file.take(file.metadata()?.len().saturating_sub(32)))?;
+        let mut told = Vec::new();
+        file.by_ref().take(32).read_to_end(&mut told)?;
+        let is_at_end = *sum.clone().finalize() == *told;
+        sum.update(told);
+        let of_all = sum.finalize().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>();
+        Ok(Self { is_at_end, of_all: of_all.concat() })
+    }
+}
+
+fn digest(mut content: impl Read) -> io::Result<Sha256> {
+    let (mut sum, mut buffer) = (Sha256::new(), vec![0; 1 << 20]);
+    loop {
+        match content.read(&mut buffer)? {
+            0 => return Ok(sum),
+            read => sum.update(buffer.get(..read).unwrap_or_default()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,103 @@
+//! What a backup holds beside keys, and what follows from that for the restored cluster.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::backup::broken;
+use super::database::Database;
+use super::message::{number, part};
+use super::unpacked::Unpacked;
+use crate::base::finding::Finding;
+
+/// The state that a restore brings back.
+#[derive(Debug)]
+pub(crate) struct Contents {
+    /// The revision that etcd has when it starts on this database.
+    pub revision: u64,
+    alarms: BTreeSet<u64>,
+    has_authentication: bool,
+    /// Users are looked up in it. It stays open, so it outlives an unpacked copy.
+    database: Database,
+}
+
+/// `AlarmType` in etcd's `rpc.proto`.
+const NOSPACE: u64 = 1;
+const CORRUPT: u64 = 2;
+
+/// Reads a few pages of a backup. A packed one is unpacked first, so pass [`Unpacked::path`] if there is one.
+pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
+    let file = Unpacked::open(path)?;
+    let database = Database::open(file.path()).map_err(|error| broken(path, error))?;
+    Ok(Contents {
+        revision: revision(&database),
+        // Each key is an `AlarmMember`.
+        alarms: database.keys(b"alarm").iter().map(|alarm| number(alarm, 2)).collect(),
+        has_authentication: database.get(b"auth", b"authEnabled").is_some_and(|it| it == [1]),
+        database,
+    })
+}
+
+/// A compaction removes the last revision if that was a deletion, so it counts too (`restore` in etcd's
+/// `kvstore.go`).
+fn revision(database: &Database) -> u64 {
+    let compactions = [&b"finishedCompactRev"[..], b"scheduledCompactRev"];
+    let compactions = compactions.map(|key| database.get(b"meta", key));
+    let revisions = compactions.into_iter().chain([database.last_key(b"key")]).flatten();
+    revisions.filter_map(|it| Some(u64::from_be_bytes(*it.first_chunk()?))).fold(1, u64::max)
+}
+
+impl Contents {
+    /// What to know before restoring it. `user` and `password` are the operator's login.
+    pub(crate) fn warnings(&self, user: Option<&str>, password: Option<&str>) -> Vec<Finding> {
+        let alarms = self.alarms.iter().filter_map(|kind| alarm(*kind));
+        alarms.chain(self.has_authentication.then(|| self.users(user, password))).collect()
+    }
+
+    fn users(&self, user: Option<&str>, password: Option<&str>) -> Finding {
+        let message = "authentication is enabled in the backup: \
+                       users, passwords and roles will be those of its time";
+        let finding = Finding::warning("W0493", message)
+            .detail(format!("it is at revision {}", self.revision));
+        let problem = match user {
+            Some(user) => self.why_refused(user, password),
+            None => Some("no user is named, so only a client certificate can log in".to_owned()),
+        };
+        let Some(problem) = problem else { return finding };
+        finding.detail(problem).help(
+            "once it is restored, apply the plan with a login of that time: \
+             `--user` and ETCDPLAN_PASSWORD",
+        )
+    }
+
+    /// Why the restored cluster would refuse this login.
+    fn why_refused(&self, user: &str, password: Option<&str>) -> Option<String> {
+        let Some(entry) = self.database.get(b"authUsers", user.as_bytes()) else {
+            return Some(format!("it has no user `{user}`"));
+        };
+        // The second field of `authpb.User`. It is empty for a user without a password.
+        let hash = String::from_utf8_lossy(part(&entry, 2));
+        let is_same = hash.is_empty().then_some(false).or(bcrypt::verify(password?, &hash).ok())?;
+        (!is_same).then(|| format!("user `{user}` has another password in it"))
+    }
+}
+
+/// A restore keeps alarms, although the members that raised them are not in the new cluster. Members can
+/// still join, so the recovery finishes.
+fn alarm(kind: u64) -> Option<Finding> {
+    let warning = |name| {
+        let message =
+            format!("the backup has a {name} alarm: the restored cluster will refuse writes");
+        Finding::warning("W0492", message)
+    };
+    match kind {
+        NOSPACE => Some(
+            warning("NOSPACE").help("after the recovery: `etcdplan apply -f FILE --free-space`"),
+        ),
+        CORRUPT => Some(
+            warning("CORRUPT")
+                .detail("members held different data, and the backup may have the wrong one")
+                .help("restore an earlier backup, or accept this data: `etcdctl alarm disarm`"),
+        ),
+        _ => None,
+    }
+}

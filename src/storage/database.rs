@@ -1,0 +1,248 @@
+//! Minimal access to etcd's bbolt database: only what a recovery needs.
+//!
+//! The file is a sequence of pages. The first two are meta pages, which point to the tree of buckets. They
+//! are written alternately, so one is always intact. Each bucket is a tree too, and a small one is stored
+//! inline in its entry (`page.go`, `bucket.go`, `db.go`).
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::mem;
+use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use super::members;
+use crate::cluster::survey::ListedMember;
+
+/// A database with a valid meta page.
+#[derive(Debug)]
+pub(super) struct Database {
+    file: File,
+    page_size: u64,
+    pages: u64,
+    /// The page where the tree of buckets begins.
+    root: u64,
+    /// The transaction id. The meta page with the higher id is the current one.
+    change: u64,
+}
+
+/// A page, and where it begins in the file.
+#[derive(Debug)]
+struct BoltPage {
+    offset: u64,
+    bytes: Vec<u8>,
+}
+
+/// Which leaf of a tree is wanted.
+#[derive(Clone, Copy, Debug)]
+enum Seek<'a> {
+    /// The one that would hold this key.
+    Key(&'a [u8]),
+    Last,
+}
+
+impl Seek<'_> {
+    /// The only leaf of a small bucket.
+    const FIRST: Self = Self::Key(b"");
+}
+
+/// The size of a page header, and of the bucket header before an inline page.
+const HEAD: usize = 16;
+
+/// The first field of a meta page.
+const MAGIC: u32 = 0xed0c_daed;
+
+impl Database {
+    /// Whether a file begins like a database.
+    pub(super) fn has_magic(path: &Path) -> io::Result<bool> {
+        let mut start = Vec::new();
+        File::open(path)?.take(64).read_to_end(&mut start)?;
+        Ok(Self::begins(&start))
+    }
+
+    /// Whether these are the first bytes of a database.
+    pub(super) fn begins(start: &[u8]) -> bool {
+        start.get(HEAD..).is_some_and(|meta| meta.starts_with(&MAGIC.to_le_bytes()))
+    }
+
+    /// Opens a database. Fails if it is truncated or both meta pages are damaged.
+    pub(super) fn open(path: &Path) -> io::Result<Self> {
+        // The offset of the second meta page is the page size, which depends on the machine.
+        let offsets = [0, 1 << 12, 1 << 13, 1 << 14, 1 << 15, 1 << 16];
+        let found = offsets.map(|offset| Self::begin(File::open(path)?, offset));
+        let whole = found.into_iter().collect::<io::Result<Vec<_>>>()?.into_iter().flatten();
+        let broken = || io::Error::new(io::ErrorKind::InvalidData, "it is truncated or damaged");
+        whole.max_by_key(|database| database.change).ok_or_else(broken)
+    }
+
+    /// Reads one of the first two pages (`meta` in bbolt).
+    fn begin(file: File, offset: u64) -> io::Result<Option<Self>> {
+        let length = file.metadata()?.len();
+        let mut bytes = vec![0; HEAD + 64];
+        if offset + 80 > length {
+            return Ok(None);
+        }
+        file.read_exact_at(&mut bytes, offset)?;
+        let page = BoltPage { offset, bytes };
+        let number = |at, length| page.number(HEAD + at, length).unwrap_or_default();
+        let (page_size, root, pages, change) =
+            (number(8, 4), number(16, 8), number(40, 8), number(48, 8));
+        // The checksum is FNV-1a over the preceding fields.
+        let sum = page.bytes.iter().skip(HEAD).take(56).fold(0xcbf2_9ce4_8422_2325, |sum, byte| {
+            (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
+        });
+        let is_whole = number(0, 4) == u64::from(MAGIC)
+            && number(56, 8) == sum
+            && pages.checked_mul(page_size).is_some_and(|end| end <= length);
+        Ok(is_whole.then_some(Self { file, page_size, pages, root, change }))
+    }
+
+    /// Whether every reachable page can be read, and has the expected page id. etcd panics on one that does not.
+    ///
+    /// The trees are read level by level, and each level in the order of the file, so a disk can read ahead.
+    pub(super) fn is_whole(&self) -> bool {
+        let mut level = vec![(self.root, true)];
+        // A damaged tree may have cycles.
+        let mut left = usize::try_from(self.pages).unwrap_or(usize::MAX);
+        while !level.is_empty() {
+            left = left.saturating_sub(level.len());
+            level.sort_unstable();
+            for (number, has_buckets) in mem::take(&mut level) {
+                let page = self.page(number).filter(|page| page.number(0, 8) == Some(number));
+                let Some(page) = page else { return false };
+                if has_buckets || !page.is_leaf() {
+                    let below = page.entries().filter_map(|(_, value)| page.number(value.start, 8));
+                    let below = below.filter(|below| *below > 0);
+                    level.extend(below.map(|below| (below, has_buckets && !page.is_leaf())));
+                }
+                if level.len() > left {
+                    return false;
+                }
+            }
+        }
+        true
+    }
+
+    /// The index of the last log entry applied to the database.
+    pub(super) fn index(&self) -> u64 {
+        self.number(b"consistent_index").unwrap_or_default()
+    }
+
+    /// The term of that entry, from etcd 3.5 on.
+    pub(super) fn term(&self) -> Option<u64> {
+        self.number(b"term")
+    }
+
+    pub(super) fn members(&self) -> Vec<ListedMember> {
+        let Some(page) = self.bucket(b"members", Seek::FIRST) else { return Vec::new() };
+        let values = page.entries().filter_map(|(_, value)| page.bytes.get(value));
+        values.filter_map(members::in_database).collect()
+    }
+
+    /// Clears all alarms: the members that raised them will not be in the restored cluster.
+    pub(super) fn clear_alarms(path: &Path) -> io::Result<()> {
+        let Some(page) = Self::open(path)?.bucket(b"alarm", Seek::FIRST) else { return Ok(()) };
+        let file = File::options().write(true).open(path)?;
+        // The number of entries becomes 0.
+        file.write_all_at(&[0, 0], page.offset + 10)?;
+        file.sync_all()
+    }
+
+    pub(super) fn get(&self, bucket: &[u8], key: &[u8]) -> Option<Vec<u8>> {
+        let page = self.bucket(bucket, Seek::Key(key))?;
+        page.bytes.get(page.value(key)?).map(<[u8]>::to_vec)
+    }
+
+    /// The keys of a small bucket.
+    pub(super) fn keys(&self, bucket: &[u8]) -> Vec<Vec<u8>> {
+        let page = self.bucket(bucket, Seek::FIRST);
+        page.iter().flat_map(BoltPage::entries).map(|(key, _)| key.to_vec()).collect()
+    }
+
+    pub(super) fn last_key(&self, bucket: &[u8]) -> Option<Vec<u8>> {
+        self.bucket(bucket, Seek::Last)?.entries().last().map(|(key, _)| key.to_vec())
+    }
+
+    fn number(&self, key: &[u8]) -> Option<u64> {
+        self.get(b"meta", key)?.try_into().map(u64::from_be_bytes).ok()
+    }
+
+    /// A leaf of a bucket.
+    fn bucket(&self, name: &[u8], seek: Seek<'_>) -> Option<BoltPage> {
+        let page = self.leaf(self.root, Seek::Key(name))?;
+        let value = page.value(name)?;
+        let inner = value.start + HEAD..value.end;
+        match page.number(value.start, 8)? {
+            0 => Some(BoltPage {
+                offset: page.offset + u64::try_from(inner.start).ok()?,
+                bytes: page.bytes.get(inner)?.to_vec(),
+            }),
+            root => self.leaf(root, seek),
+        }
+    }
+
+    fn leaf(&self, root: u64, seek: Seek<'_>) -> Option<BoltPage> {
+        let mut page = self.page(root)?;
+        // Limit the depth: no valid tree is deeper, and a damaged one may have cycles.
+        for _ in 0..32 {
+            if page.is_leaf() {
+                return Some(page);
+            }
+            let below = match seek {
+                Seek::Key(key) => page.entries().take_while(|(first, _)| *first <= key).last(),
+                Seek::Last => page.entries().last(),
+            };
+            let (_, child) = below.or_else(|| page.entries().next())?;
+            page = self.page(page.number(child.start, 8)?)?;
+        }
+        None
+    }
+
+    /// Reads a page and its overflow pages.
+    fn page(&self, number: u64) -> Option<BoltPage> {
+        let offset = number.checked_mul(self.page_size)?;
+        let read = |pages: u64| {
+            number.checked_add(pages).filter(|end| *end <= self.pages)?;
+            let mut bytes = vec![0; usize::try_from(pages * self.page_size).ok()?];
+            self.file.read_exact_at(&mut bytes, offset).ok()?;
+            Some(BoltPage { offset, bytes })
+        };
+        let first = read(1)?;
+        match first.number(12, 4)? {
+            0 => Some(first),
+            overflow => read(1 + overflow),
+        }
+    }
+}
+
+impl BoltPage {
+    fn is_leaf(&self) -> bool {
+        self.number(8, 2).is_some_and(|flags| flags & 2 != 0)
+    }
+
+    /// Each key and the byte range of its value. On a branch page, the value is the child's page number.
+    fn entries(&self) -> impl Iterator<Item = (&[u8], Range<usize>)> {
+        let count = self.number(10, 2).unwrap_or_default();
+        (0..count).zip((HEAD..).step_by(16)).map_while(|(_, at)| {
+            let size = |offset| usize::try_from(self.number(at + offset, 4)?).ok();
+            let (key, length) =
+                if self.is_leaf() { (at + size(4)?, size(8)?) } else { (at + size(0)?, size(4)?) };
+            let value = if self.is_leaf() {
+                key + length..key + length + size(12)?
+            } else {
+                at + 8..at + 16
+            };
+            Some((self.bytes.get(key..key + length)?, value))
+        })
+    }
+
+    fn value(&self, key: &[u8]) -> Option<Range<usize>> {
+        self.entries().find(|(found, _)| *found == key).map(|(_, value)| value)
+    }
+
+    /// Reads a little-endian number. bbolt uses the byte order of the machine that wrote the file.
+    fn number(&self, at: usize, length: usize) -> Option<u64> {
+        let bytes = self.bytes.get(at..at + length)?;
+        Some(bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte)))
+    }
+}

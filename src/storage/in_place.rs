@@ -1,0 +1,68 @@
+//! Makes a stopped member the only member of its cluster, on its own data directory.
+//!
+//! This is `salvage` without the copy. It needs no room, and keeps the ids and the v2 store. Every part
+//! only appends to the log, so it can be repeated after an interruption.
+
+use std::fs::{self, File, Metadata};
+use std::io;
+use std::os::unix::fs::{MetadataExt as _, lchown};
+use std::path::Path;
+
+use rustix::fs::{FlockOperation, flock};
+
+use super::members::ConfChange;
+use super::salvage::{Replay, stopped};
+use super::wal::Wal;
+use super::{Directories, entries, unreadable};
+use crate::base::finding::Finding;
+use crate::cluster::member::Role;
+use crate::cluster::survey::{Disk, ListedMember};
+use crate::evidence::v2::Inspection;
+
+impl Replay<'_> {
+    /// Drops all other members, and returns what the directory held before.
+    pub(crate) async fn in_place(&self) -> Result<Disk, Finding> {
+        let (directories, Inspection { disk, .. }) = stopped(self.data_dir, self.wal_dir)?;
+        let place = self.data_dir.display();
+        let own = disk.survivor().map_err(|reason| {
+            Finding::refusal("E0490", format!("`{place}` cannot be recovered in place: {reason}"))
+        })?;
+        let unwritten = |error| Finding::error("E0003", format!("cannot write `{place}`: {error}"));
+        let owner = fs::metadata(&directories.wal).map_err(unreadable(&directories.wal))?;
+        directories.commit_log(&disk).map_err(unwritten)?;
+        let applied = self.apply_log(own).await;
+        directories.give_to(&owner).map_err(unwritten)?;
+        applied?;
+        let (_, after) = stopped(self.data_dir, self.wal_dir)?;
+        if let Some(other) = after.disk.list_after_log().iter().find(|member| member.id != own.id) {
+            let message = format!("etcd did not remove member {} from `{place}`", other.id);
+            return Err(Finding::error("E0491", message));
+        }
+        Ok(disk)
+    }
+}
+
+impl Directories {
+    /// Commits the whole log. Learners are dealt with here: `--force-new-cluster` never promotes its own
+    /// member, and in some versions overlooks the learners of a snapshot.
+    fn commit_log(&self, disk: &Disk) -> io::Result<()> {
+        // An etcd that a supervisor starts meanwhile waits for this lock before it writes to the log.
+        let database = self.snapshots.join("db");
+        let database = File::options().create(true).append(true).open(database)?;
+        flock(&database, FlockOperation::NonBlockingLockExclusive)?;
+        let learners = disk.list_after_log().iter().filter(|member| member.role == Role::Learner);
+        let changes = learners.map(|ListedMember { id, .. }| {
+            if *id == disk.member { ConfChange::promotion(*id) } else { ConfChange::removal(*id) }
+        });
+        Wal::commit_in_place(&self.wal, changes)
+    }
+
+    /// etcd's own user must be able to open the files that were created as root.
+    fn give_to(&self, owner: &Metadata) -> io::Result<()> {
+        let give = |file: &Path| {
+            let is_theirs = file.symlink_metadata()?.uid() == owner.uid();
+            if is_theirs { Ok(()) } else { lchown(file, Some(owner.uid()), Some(owner.gid())) }
+        };
+        entries(&self.snapshots)?.iter().chain(&entries(&self.wal)?).try_for_each(|it| give(it))
+    }
+}

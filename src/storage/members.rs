@@ -1,0 +1,165 @@
+//! Rebuilds the member list from a raft snapshot and the entries after it.
+//!
+//! Raft's configuration gives the roles. etcd's own member list adds names and URLs, as JSON.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::message::{encode, number, numbers, part, parts};
+use super::v2;
+use crate::base::url::{Url, Urls};
+use crate::cluster::member::{MemberId, Role};
+use crate::cluster::survey::ListedMember;
+
+/// The members by their ids.
+pub(super) type Members = BTreeMap<MemberId, ListedMember>;
+
+/// How an entry changes the list.
+#[derive(Clone, Debug)]
+pub(super) enum ConfChange {
+    /// Adds the member, or changes its role.
+    List(MemberId, Role, Attributes),
+    /// Updates the member's name or URLs.
+    Describe(MemberId, Attributes),
+    Remove(MemberId),
+}
+
+/// etcd's JSON for a member. Some records contain only a few of the fields.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Attributes {
+    id: u64,
+    name: String,
+    #[serde(rename = "peerURLs")]
+    peer_urls: Option<Urls>,
+    #[serde(rename = "clientURLs")]
+    client_urls: Option<Urls>,
+    is_learner: bool,
+}
+
+/// What a raft snapshot holds.
+#[derive(Debug, Default)]
+pub(super) struct Snapshot {
+    pub members: Members,
+    pub v2_names: v2::TopLevel,
+}
+
+/// Reads a snapshot file (`snappb.Snapshot` around `raftpb.Snapshot`). None: it cannot be read,
+/// and etcd does not rely on it either.
+pub(super) fn in_snapshot(path: &Path) -> Option<Snapshot> {
+    let file = fs::read(path).ok()?;
+    let snapshot = part(&file, 2);
+    if u64::from(crc32c::crc32c(snapshot)) != number(&file, 1) {
+        return None;
+    }
+    let store: Value = serde_json::from_slice(part(snapshot, 1)).ok()?;
+    let attributes = |id: u64, part: &str| {
+        // etcd writes ids without leading zeros.
+        let path =
+            format!("/Root/Children/0/Children/members/Children/{id:x}/Children/{part}/Value");
+        let text = store.pointer(&path).and_then(Value::as_str).unwrap_or_default();
+        serde_json::from_str::<Attributes>(text).unwrap_or_default()
+    };
+    let list = part(part(snapshot, 2), 1);
+    let voters = numbers(list, 1).map(|id| (id, Role::Voter));
+    let learners = numbers(list, 2).map(|id| (id, Role::Learner));
+    let mut members = Members::new();
+    for (id, role) in voters.chain(learners) {
+        ConfChange::List(MemberId(id), role, attributes(id, "raftAttributes")).apply(&mut members);
+        ConfChange::Describe(MemberId(id), attributes(id, "attributes")).apply(&mut members);
+    }
+    Some(Snapshot { members, v2_names: v2::in_store(&store) })
+}
+
+/// Parses a member stored in the database, where its role may be wrong (etcd issue 19557).
+pub(super) fn in_database(json: &[u8]) -> Option<ListedMember> {
+    let attributes: Attributes = serde_json::from_slice(json).ok()?;
+    let role = if attributes.is_learner { Role::Learner } else { Role::Voter };
+    let mut members = Members::new();
+    ConfChange::List(MemberId(attributes.id), role, attributes).apply(&mut members);
+    members.into_values().next()
+}
+
+impl ConfChange {
+    /// The kind of entries that change the list (`raftpb.EntryConfChange`).
+    pub(super) const KIND: u64 = 1;
+
+    /// What an entry changes, if it is about members.
+    pub(super) fn read(kind: u64, data: &[u8]) -> Option<Self> {
+        if kind != Self::KIND {
+            return Self::publication(data);
+        }
+        let attributes = serde_json::from_slice(part(data, 4)).unwrap_or_default();
+        let member = MemberId(number(data, 3));
+        match number(data, 2) {
+            0 => Some(Self::List(member, Role::Voter, attributes)),
+            1 => Some(Self::Remove(member)),
+            2 => Some(Self::Describe(member, attributes)),
+            3 => Some(Self::List(member, Role::Learner, attributes)),
+            _ => None,
+        }
+    }
+
+    /// Whether etcd rejects this addition when applying it (`ValidateConfigurationChange` in `cluster.go`). A
+    /// repeated `member add` is logged too. A member that published its name was evidently accepted.
+    pub(super) fn is_refused(&self, at: u64, log: &BTreeMap<u64, Self>, members: &Members) -> bool {
+        let Self::List(id, role, Attributes { peer_urls, .. }) = self else { return false };
+        let is_in_the_way = |it: &ListedMember| {
+            let taken = it.peer_urls.to_strings();
+            let mut urls = peer_urls.iter().flat_map(Urls::to_strings);
+            [*role, it.role] == [Role::Learner; 2] || urls.any(|url| taken.contains(&url))
+        };
+        let joins = |it: &Self| matches!(it, Self::Describe(known, _) if known == id);
+        log.range(..at).any(|(_, it)| matches!(it, Self::Remove(removed) if removed == id))
+            || (members.values().any(is_in_the_way) && !log.values().any(joins))
+    }
+
+    /// The entry that makes a learner a voter.
+    pub(super) fn promotion(member: MemberId) -> Vec<u8> {
+        let context = format!(r#"{{"id":{},"peerURLs":null,"isPromote":true}}"#, member.0);
+        encode(&[0, 0, member.0], context.as_bytes())
+    }
+
+    /// The entry that removes a member.
+    pub(super) fn removal(member: MemberId) -> Vec<u8> {
+        encode(&[0, 1, member.0], &[])
+    }
+
+    /// Parses a member's published attributes: a write to a path up to 3.5 (`etcdserverpb.Request`), and
+    /// `ClusterMemberAttrSetRequest` later. They may be missing from the database (seen on 3.5.16).
+    fn publication(request: &[u8]) -> Option<Self> {
+        let text = |bytes| std::str::from_utf8(bytes).ok();
+        if let Some(request) = parts(request, 1301).next() {
+            let (member, published) = (MemberId(number(request, 1)), part(request, 2));
+            let client_urls = parts(published, 2).filter_map(text).map(Url::observed).collect();
+            let (name, client_urls) = (text(part(published, 1))?.to_owned(), Some(client_urls));
+            let published = Attributes { name, client_urls, ..Attributes::default() };
+            return Some(Self::Describe(member, published));
+        }
+        let path = text(part(request, 3))?.strip_prefix("/0/members/")?;
+        let member = path.strip_suffix("/attributes")?.parse().ok()?;
+        Some(Self::Describe(member, serde_json::from_slice(part(request, 4)).ok()?))
+    }
+
+    pub(super) fn apply(&self, members: &mut Members) {
+        let (id, attributes) = match self {
+            Self::Remove(id) => return drop(members.remove(id)),
+            Self::Describe(id, attributes) => (id, attributes),
+            Self::List(id, role, attributes) => {
+                members.entry(*id).or_default().role = *role;
+                (id, attributes)
+            }
+        };
+        let Some(member) = members.get_mut(id) else { return };
+        member.id = *id;
+        if !attributes.name.is_empty() {
+            member.name = Some(attributes.name.as_str().into());
+        }
+        attributes.peer_urls.iter().for_each(|urls| member.peer_urls.clone_from(urls));
+        attributes.client_urls.iter().for_each(|urls| member.client_urls.clone_from(urls));
+    }
+}

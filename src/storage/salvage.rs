@@ -1,0 +1,233 @@
+//! Rebuilds a member's database, including every entry in its log.
+//!
+//! The latest writes exist only in the log until etcd applies them, and a follower learns that a write is
+//! committed only from the leader's next message. So a standalone etcd replays a copy of the log in which
+//! every entry is marked as committed. The original directory is not modified.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use tempfile::{NamedTempFile, TempDir};
+use tokio::process::Command;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use super::database::Database;
+use super::wal::Wal;
+use super::{Directories, entries};
+use crate::base::finding::Finding;
+use crate::cluster::member::Role;
+use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, LogPosition};
+use crate::evidence::v2::Inspection;
+
+/// Runs etcd until standard input is closed, which also happens if this process dies.
+const UNTIL_CLOSED: &str = r#"exec 3<&0; "$@" & etcd=$!; { cat <&3; kill $etcd; } & wait $etcd"#;
+
+/// Flags for a single-member cluster on ephemeral ports, where no client or peer finds it.
+const ALONE: [&str; 3] = [
+    "--force-new-cluster",
+    "--listen-peer-urls=http://127.0.0.1:0",
+    "--listen-client-urls=http://127.0.0.1:0",
+];
+
+/// Alone, there is no leader to wait for. With the defaults, etcd waits for one for up to two seconds.
+const HURRY: [&str; 2] = ["--heartbeat-interval=10", "--election-timeout=50"];
+
+/// What etcd needs of our environment. The rest may hold settings that conflict with the flags.
+const PASSED_ON: [&str; 2] = ["PATH", "ETCD_UNSUPPORTED_ARCH"];
+
+/// A data directory, and the etcd that replays its log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Replay<'a> {
+    pub data_dir: &'a Path,
+    pub wal_dir: Option<&'a Path>,
+    pub etcd: &'a Path,
+    /// The size limit of the database, in bytes.
+    pub quota: Option<u64>,
+    /// Whether the new file is only read, so that it may be a link to a database that lacks nothing.
+    pub may_link: bool,
+}
+
+/// Writes a stopped member's database to a new file, and returns a description of its data directory. `etcd`
+/// must be the version that wrote the data.
+///
+/// If the log is lost, the file has only what the database holds. Alarms are cleared.
+pub async fn salvage(
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+    etcd: &Path,
+    file: &Path,
+) -> Result<Disk, Finding> {
+    let replay = Replay { data_dir, wal_dir, etcd, quota: None, may_link: false };
+    replay.to_file(file).await.map(|found| found.disk)
+}
+
+/// Reads a data directory that no etcd uses, and of which something can be saved.
+pub(super) fn stopped(
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+) -> Result<(Directories, Inspection), Finding> {
+    let place = data_dir.display();
+    let found = Directories::find(data_dir, wal_dir)?;
+    let (directories, found) =
+        found.ok_or_else(|| Finding::refusal("E0485", format!("`{place}` has no etcd data")))?;
+    if found.disk.state == DiskState::Runs {
+        return Err(Finding::refusal("E0341", format!("etcd runs on `{place}`")).help("stop it"));
+    }
+    if found.disk.flaw == Some(Flaw::LostData) {
+        let message = format!("`{place}` has neither an intact database nor a complete log");
+        return Err(Finding::refusal("E0485", message).help("take the data of another member"));
+    }
+    Ok((directories, found))
+}
+
+impl Replay<'_> {
+    /// See [`salvage`].
+    pub(crate) async fn to_file(self, file: &Path) -> Result<Inspection, Finding> {
+        let (directories, found) = stopped(self.data_dir, self.wal_dir)?;
+        let disk = &found.disk;
+        if file.exists() {
+            let message = format!("`{}` already exists", file.display());
+            return Err(Finding::refusal("E0004", message).help("name a new file"));
+        }
+        let unwritten = |error: io::Error| {
+            Finding::error("E0003", format!("cannot write `{}`: {error}", file.display()))
+        };
+        if let Some(database) = directories.finished_database(disk).filter(|_| self.may_link) {
+            symlink(database, file).map_err(unwritten)?;
+            return Ok(found);
+        }
+        let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
+        let work = TempDir::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritten)?;
+        let copy = directories.copy(work.path(), disk.flaw).map_err(unwritten)?;
+        // The disk writes the copy while the log is prepared and etcd starts.
+        let database = copy.snapshots.join("db");
+        let early = File::open(&database).map(|it| spawn_blocking(move || it.sync_all()));
+        // Skip the replay for a removed member: it could not elect itself leader.
+        let own = disk.lists.iter().flatten().rfind(|member| member.id == disk.member);
+        if let Some(own) = own.filter(|_| disk.flaw != Some(Flaw::LostLog)) {
+            let learner = (own.role == Role::Learner).then_some(own.id);
+            Wal::commit_all(&directories.wal, &copy.wal, learner).map_err(unwritten)?;
+            Replay { data_dir: work.path(), wal_dir: None, ..self }.apply_log(own).await?;
+        }
+        // A failed write may be reported only once.
+        if let Ok(early) = early {
+            early.await.map_err(io::Error::other).and_then(|synced| synced).map_err(unwritten)?;
+        }
+        Database::clear_alarms(&database).map_err(unwritten)?;
+        File::open(&database).and_then(|it| it.sync_all()).map_err(unwritten)?;
+        fs::rename(&database, file).map_err(unwritten)?;
+        Ok(found)
+    }
+
+    /// Has etcd apply the log of a data directory to its database.
+    ///
+    /// The last entries reach the file only when etcd shuts down in order. It says that it serves a moment
+    /// before it handles signals, so it may die instead. The next run then applies them again.
+    pub(super) async fn apply_log(&self, own: &ListedMember) -> Result<(), Finding> {
+        for pause in [0, 200, 2000].map(Duration::from_millis) {
+            if self.run_etcd(own, pause).await? {
+                return Ok(());
+            }
+        }
+        let message =
+            format!("`{}` applied the log, but did not shut down in order", self.etcd.display());
+        Err(Finding::error("E0491", message)
+            .help("name the etcd that wrote the data: `--etcd PROGRAM`"))
+    }
+
+    /// Runs etcd until it serves, stops it after a pause, and returns whether it has shut down in order.
+    async fn run_etcd(&self, own: &ListedMember, pause: Duration) -> Result<bool, Finding> {
+        let Self { etcd, data_dir, .. } = self;
+        let failed = |error: io::Error| {
+            Finding::error("E0491", format!("cannot run `{}`: {error}", etcd.display()))
+        };
+        let log = NamedTempFile::new_in(data_dir).map_err(failed)?;
+        let output = log.reopen().map_err(failed)?;
+        let mut shell = Command::new("sh")
+            .args(["-c", UNTIL_CLOSED, "sh"])
+            .arg(etcd)
+            .args(ALONE)
+            .args(HURRY)
+            .args(self.flags(own))
+            .args(self.wal_dir.into_iter().flat_map(|dir| [Path::new("--wal-dir"), dir]))
+            .arg("--data-dir")
+            .arg(data_dir)
+            .env_clear()
+            .envs(PASSED_ON.iter().filter_map(|name| Some((name, std::env::var_os(name)?))))
+            // From 3.6 on, a log with more learners is fatal. Earlier versions ignore the variable.
+            .env("ETCD_MAX_LEARNERS", "100")
+            .stdin(Stdio::piped())
+            .stdout(output.try_clone().map_err(failed)?)
+            .stderr(output)
+            .spawn()
+            .map_err(failed)?;
+        let input = shell.stdin.take();
+        loop {
+            let said = fs::read(&log).map_err(failed)?;
+            let said = String::from_utf8_lossy(&said);
+            if said.contains("ready to serve client requests") {
+                break;
+            }
+            if let Some(status) = shell.try_wait().map_err(failed)? {
+                let is_cause =
+                    |line: &&str| ["panic", "fatal", " C | "].iter().any(|it| line.contains(it));
+                let cause = said.lines().find(is_cause).or_else(|| said.lines().last());
+                let message = format!("`{}` could not apply the log: {status}", etcd.display());
+                return Err(Finding::error("E0491", message)
+                    .detail(cause.unwrap_or_default())
+                    .help("name the etcd that wrote the data: `--etcd PROGRAM`"));
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+        sleep(pause).await;
+        drop(input);
+        // etcd logs the signal before its last commit, and after that ends itself with the same signal.
+        let status = shell.wait().await.map_err(failed)?;
+        let said = fs::read(&log).map_err(failed)?;
+        Ok(matches!(status.code(), Some(0 | 143))
+            && String::from_utf8_lossy(&said).contains("shutting down"))
+    }
+
+    /// etcd writes its name and client URLs into the member list, so it gets the member's own.
+    fn flags(&self, own: &ListedMember) -> [String; 3] {
+        let urls = Some(own.client_urls.to_string()).filter(|urls| !urls.is_empty());
+        [
+            format!("--name={}", own.name.as_deref().unwrap_or("salvage")),
+            format!("--advertise-client-urls={}", urls.as_deref().unwrap_or("http://127.0.0.1:0")),
+            format!("--quota-backend-bytes={}", self.quota.map_or(-1, i128::from)),
+        ]
+    }
+}
+
+impl Directories {
+    /// The database, if it has applied the whole log and has no alarm to clear.
+    ///
+    /// That of etcd 3.4 names no term, and never counts: its restore would keep the old member list in it.
+    fn finished_database(&self, disk: &Disk) -> Option<PathBuf> {
+        let path = fs::canonicalize(self.snapshots.join("db")).ok()?;
+        let database = Database::open(&path).ok()?;
+        let applied = LogPosition { term: database.term()?, index: database.index() };
+        let lacks_nothing = disk.flaw.is_none() && applied == disk.log.end();
+        (lacks_nothing && database.keys(b"alarm").is_empty()).then_some(path)
+    }
+
+    /// Copies the database and the snapshot files into a new data directory with etcd's layout.
+    fn copy(&self, data_dir: &Path, flaw: Option<Flaw>) -> io::Result<Self> {
+        let member = data_dir.join("member");
+        let copy =
+            Self { snapshots: member.join("snap"), wal: member.join("wal"), is_aside: false };
+        fs::create_dir_all(&copy.snapshots)?;
+        fs::create_dir_all(&copy.wal)?;
+        // A damaged database is not copied: etcd rebuilds it from the log.
+        let files = entries(&self.snapshots)?;
+        for path in files.iter().filter(|_| flaw != Some(Flaw::LostDatabase)) {
+            fs::copy(path, copy.snapshots.join(path.file_name().unwrap_or_default()))?;
+        }
+        Ok(copy)
+    }
+}

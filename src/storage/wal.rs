@@ -1,0 +1,206 @@
+//! etcd's write-ahead log (`server/storage/wal` of etcd).
+//!
+//! The log is a series of segments, each a series of records. Checksums are chained from record to record
+//! across all segments, so nothing after a damaged record can be trusted.
+
+mod commit;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufReader, Read};
+use std::path::{Path, PathBuf};
+
+use super::entries;
+use super::members::ConfChange;
+use super::message::{number, part};
+use super::v2::V2Write;
+use crate::cluster::member::{ClusterId, MemberId};
+use crate::cluster::survey::{Log, LogPosition};
+
+/// A log, read up to its end or to the first damaged record.
+#[derive(Debug, Default)]
+pub(super) struct Wal {
+    /// The member and cluster that the log belongs to.
+    pub(super) owner: Option<(MemberId, ClusterId)>,
+    pub(super) log: Log,
+    /// The snapshots that it relies on, the newest last.
+    pub(super) snapshots: Vec<LogPosition>,
+    /// How its entries change the member list, by their index.
+    pub(super) changes: BTreeMap<u64, ConfChange>,
+    pub(super) v2_writes: BTreeMap<u64, V2Write>,
+    pub(super) is_damaged: bool,
+    /// The term of the vote, which may be later than that of the last entry.
+    term: u64,
+    vote: u64,
+    /// The length of the intact records in the last segment.
+    end: usize,
+    checksum: u32,
+}
+
+/// Takes the kind and data of a record.
+type PassOn<'a> = dyn FnMut(u64, &[u8]) -> io::Result<()> + 'a;
+
+/// A segment has 64 MB, so it is read and written in parts.
+const BUFFER: usize = 1 << 16;
+
+/// The kinds of records (`wal.go`).
+const METADATA: u64 = 1;
+const ENTRY: u64 = 2;
+const STATE: u64 = 3;
+const CHECKSUM: u64 = 4;
+const SNAPSHOT: u64 = 5;
+
+impl Wal {
+    /// Reads all segments of a log. Returns an empty log if there are none.
+    pub(super) fn read(dir: &Path) -> io::Result<Self> {
+        Self::read_records(dir, &mut |_, _| Ok(()))
+    }
+
+    /// Reads as much of a log as its first bytes have.
+    pub(super) fn read_head(head: &[u8]) -> Self {
+        let mut wal = Self::default();
+        // Memory can always be read.
+        drop(wal.read_segment(head, head.len(), &mut |_, _| Ok(())));
+        wal
+    }
+
+    /// Like `read`, but also passes each record on.
+    fn read_records(dir: &Path, pass_on: &mut PassOn<'_>) -> io::Result<Self> {
+        let mut wal = Self::default();
+        for segment in segments(dir)? {
+            let file = File::open(segment)?;
+            let size = file.metadata()?.len().try_into().map_err(io::Error::other)?;
+            wal.is_damaged =
+                !wal.read_segment(BufReader::with_capacity(BUFFER, file), size, pass_on)?;
+            if wal.is_damaged {
+                break;
+            }
+        }
+        Ok(wal)
+    }
+
+    /// Whether the segment is intact. A write torn by a power failure is harmless: it was never acknowledged.
+    fn read_segment(
+        &mut self,
+        mut segment: impl Read,
+        size: usize,
+        pass_on: &mut PassOn<'_>,
+    ) -> io::Result<bool> {
+        self.end = 0;
+        loop {
+            let mut head = [0; 8];
+            if !fill(&mut segment, &mut head)? {
+                return Ok(true);
+            }
+            let (length, padding) = lengths(head);
+            // Segments are preallocated, so a zero length marks the end.
+            if length == 0 {
+                return Ok(true);
+            }
+            // etcd from 3.5 on drops whatever follows, as if it had been cut off.
+            if length > size {
+                return Ok(false);
+            }
+            let (begin, mut frame) = (self.end + head.len(), vec![0; length + padding]);
+            if !fill(&mut segment, &mut frame)? {
+                return Ok(true);
+            }
+            let record = frame.get(..length).unwrap_or_default();
+            if !self.take(record) {
+                return Ok(is_torn(&frame, begin));
+            }
+            pass_on(number(record, 1), part(record, 3))?;
+            self.end = begin + frame.len();
+        }
+    }
+
+    /// Processes one record (kind, checksum, data). Returns false if the checksum does not match.
+    fn take(&mut self, record: &[u8]) -> bool {
+        let (kind, data) = (number(record, 1), part(record, 3));
+        let Ok(told) = u32::try_from(number(record, 2)) else { return false };
+        if kind == CHECKSUM {
+            // A segment begins with the checksum of the one before.
+            let is_next = self.checksum == 0 || self.checksum == told;
+            self.checksum = told;
+            return is_next;
+        }
+        if crc32c::crc32c_append(self.checksum, data) != told {
+            return false;
+        }
+        self.checksum = told;
+        match kind {
+            METADATA => self.owner = Some((MemberId(number(data, 1)), ClusterId(number(data, 2)))),
+            ENTRY => self.append(data),
+            STATE => {
+                [self.term, self.vote, self.log.committed] = [1, 2, 3].map(|it| number(data, it));
+            }
+            SNAPSHOT => {
+                let (index, term) = (number(data, 1), number(data, 2));
+                self.snapshots.push(LogPosition { term, index });
+                // This snapshot came from the leader, and the log restarts after it.
+                if index > self.log.committed {
+                    self.changes.clear();
+                    let (terms, beginning) = ([(index, term)].into(), None);
+                    self.log = Log { terms, last: index, committed: index, beginning };
+                }
+            }
+            _ => {}
+        }
+        true
+    }
+
+    /// Appends an entry. It replaces all entries from its index on, which were never committed.
+    fn append(&mut self, entry: &[u8]) {
+        let (term, index) = (number(entry, 2), number(entry, 3));
+        self.log.terms.split_off(&index);
+        self.changes.split_off(&index);
+        if self.log.at(index).is_none_or(|before| before.term != term) {
+            self.log.terms.insert(index, term);
+        }
+        self.log.last = index;
+        let (kind, data) = (number(entry, 1), part(entry, 4));
+        if self.log.beginning.is_none_or(|(first, _)| index <= first) {
+            let is_it =
+                kind != ConfChange::KIND && !data.is_empty() && self.log.terms.contains_key(&1);
+            self.log.beginning = is_it.then(|| (index, crc32c::crc32c(data)));
+        }
+        self.v2_writes.split_off(&index);
+        self.v2_writes.extend(V2Write::read(data).map(|write| (index, write)));
+        let change = ConfChange::read(kind, data);
+        self.changes.extend(change.map(|change| (index, change)));
+    }
+}
+
+/// Whether there were enough bytes left to fill the buffer.
+fn fill(segment: &mut impl Read, buffer: &mut [u8]) -> io::Result<bool> {
+    match segment.read_exact(buffer) {
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
+        read => read.map(|()| true),
+    }
+}
+
+/// The segments of a log, in order. Their names are fixed-width numbers, so they sort correctly.
+fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut segments = entries(dir)?;
+    segments.retain(|path| path.extension().is_some_and(|ending| ending == "wal"));
+    segments.sort();
+    Ok(segments)
+}
+
+/// The length of a record and of its padding. The padding length is in the top byte, if the highest bit is
+/// set (`decodeFrameSize`).
+fn lengths(head: [u8; 8]) -> (usize, usize) {
+    let head = u64::from_le_bytes(head);
+    let padding = if head >> 63 == 1 { head >> 56 & 7 } else { 0 };
+    let number = |number| usize::try_from(number).unwrap_or(usize::MAX);
+    (number(head & 0x00ff_ffff_ffff_ffff), number(padding))
+}
+
+/// Whether a power failure tore this record. Disks write whole sectors, so an all-zero sector was never
+/// written (`isTornEntry`).
+fn is_torn(frame: &[u8], begin: usize) -> bool {
+    const SECTOR: usize = 512;
+    let (first, rest) = frame.split_at((SECTOR - begin % SECTOR).min(frame.len()));
+    let mut sectors = rest.chunks(SECTOR).chain([first]);
+    sectors.any(|sector| sector.iter().all(|byte| *byte == 0))
+}

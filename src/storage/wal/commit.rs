@@ -1,0 +1,100 @@
+//! Writes logs in which every entry is committed, for etcd to replay.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Write as _};
+use std::path::Path;
+
+use super::{BUFFER, CHECKSUM, ENTRY, SNAPSHOT, STATE, Wal, segments};
+use crate::cluster::member::MemberId;
+use crate::storage::database::Database;
+use crate::storage::members::ConfChange;
+use crate::storage::message::{encode, number, part, parts};
+
+impl Wal {
+    /// Copies the readable records into a new log, and marks every entry as committed. `learner`, if given,
+    /// is promoted to a voter. If the copy has no database, etcd rebuilds one from the whole log.
+    ///
+    /// This is needed because `--force-new-cluster` drops entries that are not known to be committed
+    /// (`bootstrapRaftFromWAL` in etcd), and a follower learns of a commit only from the leader's next
+    /// message.
+    pub(in crate::storage) fn commit_all(
+        dir: &Path,
+        new: &Path,
+        learner: Option<MemberId>,
+    ) -> io::Result<()> {
+        let database = new.with_file_name("snap").join("db");
+        let has_database = database.exists();
+        let applied = Database::open(&database).map(|it| it.index()).unwrap_or_default();
+        let copy = File::create(new.join("0000000000000000-0000000000000000.wal"))?;
+        let (mut copy, mut checksum) = (BufWriter::with_capacity(BUFFER, copy), 0);
+        copy.write_all(&record(&mut checksum, CHECKSUM, &[]))?;
+        let wal = Self::read_records(dir, &mut |kind, data| {
+            let is_left_out = kind == SNAPSHOT && number(data, 1) > 0 && !has_database;
+            if kind == CHECKSUM || is_left_out {
+                return Ok(());
+            }
+            let short = if kind == ENTRY { shortened(data, applied) } else { None };
+            copy.write_all(&record(&mut checksum, kind, short.as_deref().unwrap_or(data)))
+        })?;
+        copy.write_all(&wal.commit_records(checksum, learner.map(ConfChange::promotion)))?;
+        copy.flush()
+    }
+
+    /// Appends changes of the member list to an intact log, and marks every entry as committed.
+    pub(in crate::storage) fn commit_in_place(
+        dir: &Path,
+        changes: impl IntoIterator<Item = Vec<u8>>,
+    ) -> io::Result<()> {
+        let wal = Self::read(dir)?;
+        let last = segments(dir)?.pop().filter(|_| !wal.is_damaged);
+        let mut file =
+            File::options().append(true).open(last.ok_or(io::ErrorKind::InvalidData)?)?;
+        // What follows is preallocated space, or a torn write.
+        file.set_len(wal.end.try_into().map_err(io::Error::other)?)?;
+        file.write_all(&wal.commit_records(wal.checksum, changes))?;
+        file.sync_all()
+    }
+
+    fn commit_records(
+        &self,
+        mut checksum: u32,
+        changes: impl IntoIterator<Item = Vec<u8>>,
+    ) -> Vec<u8> {
+        let (term, mut last) = (self.term.max(self.log.end().term), self.log.last);
+        let mut records = Vec::new();
+        for change in changes {
+            last += 1;
+            let entry = encode(&[ConfChange::KIND, term, last], &change);
+            records.extend(record(&mut checksum, ENTRY, &entry));
+        }
+        records.extend(record(&mut checksum, STATE, &encode(&[term, self.vote, last], &[])));
+        records
+    }
+}
+
+/// A stand-in for an entry that writes v3 keys, if the database already has that write.
+///
+/// etcd skips such an entry (`applyEntryNormal`), but first reads all of them into memory, and they can be as
+/// large as the database. The stand-in is a read: at each empty entry, a leader would renew all leases.
+fn shortened(entry: &[u8], applied: u64) -> Option<Vec<u8>> {
+    // The fields of `InternalRaftRequest`. A request of the v2 API has no header.
+    const PUT: u32 = 4;
+    const TXN: u32 = 6;
+    const HEADER: u32 = 100;
+    const EMPTY_RANGE_AND_HEADER: [u8; 5] = [0x1a, 0, 0xa2, 0x06, 0];
+    let [kind, term, index] = [1, 2, 3].map(|field| number(entry, field));
+    let has = |field| parts(part(entry, 4), field).next().is_some();
+    let is_in_database = kind == 0 && index <= applied && has(HEADER) && (has(PUT) || has(TXN));
+    is_in_database.then(|| encode(&[kind, term, index], &EMPTY_RANGE_AND_HEADER))
+}
+
+/// Encodes the next record, prefixed with its length and padded to a multiple of eight bytes.
+fn record(checksum: &mut u32, kind: u64, data: &[u8]) -> Vec<u8> {
+    *checksum = crc32c::crc32c_append(*checksum, data);
+    let mut record = encode(&[kind, (*checksum).into()], data);
+    let length = u64::try_from(record.len()).unwrap_or_default();
+    let padding = length.wrapping_neg() % 8;
+    let filled = if padding > 0 { (0x80 | padding) << 56 } else { 0 };
+    record.resize(record.len().next_multiple_of(8), 0);
+    [&(length | filled).to_le_bytes()[..], &record].concat()
+}
