@@ -6,5 +6,7 @@ pub mod member;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod model;
 pub mod observation;
+#[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
+pub(crate) mod op;
 pub mod quorum;
 pub mod survey;

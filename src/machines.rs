@@ -36,7 +36,7 @@ use tokio::process::Command;
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cluster::action::HostTask;
+use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState};
 use crate::evidence::hosts::MemberChanges;
 use crate::evidence::secret::Secrets;
@@ -212,7 +212,7 @@ impl Machines {
             is_disabled: self.stopped.members().contains(&job.member),
             ..Host::default()
         };
-        if let HostTask::MoveData { from, to } = &job.task {
+        if let Op::MoveData { from, to } = job.op() {
             host.origin = Some(MoveSource {
                 host: (from.host != to.host).then(|| from.host.clone()),
                 data_dir: from.data_dir.clone(),

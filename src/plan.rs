@@ -39,6 +39,7 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::evidence::comparison::Divergence;
 use crate::plan::diff::{Change, Requests};
@@ -172,6 +173,10 @@ impl Step {
         let [before, lowest, after] = Default::default();
         let reason = reason.into();
         Self { id, action, member_id, reason, depends_on, by, before, lowest, after }
+    }
+
+    pub(crate) fn op(&self) -> Op<'_> {
+        self.action.op()
     }
 }
 

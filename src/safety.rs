@@ -18,9 +18,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::Finding;
-use crate::cluster::action::{Action, Kind, MemberCall};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::{ClusterModel, Member};
+use crate::cluster::op::{Channel, Op};
 use crate::cluster::quorum::Standing;
 use crate::topology::{MinCanLose, Policy};
 
@@ -58,6 +59,7 @@ impl From<&Policy> for Limits {
 struct Case<'a> {
     cluster: &'a ClusterModel,
     action: &'a Action,
+    op: Op<'a>,
     member: &'a Name,
     limits: &'a Limits,
     before: Standing,
@@ -106,7 +108,7 @@ pub fn assess(cluster: &ClusterModel, action: &Action, limits: &Limits) -> Vec<F
     };
     let (before, lowest) = (cluster.standing(), cluster.lowest(action, &after));
     let (member, after) = (&action.member, after.standing());
-    let case = Case { cluster, action, member, limits, before, lowest, after };
+    let case = Case { cluster, action, op: action.op(), member, limits, before, lowest, after };
     let findings = RULES.iter().filter_map(|rule| rule(&case));
     findings.chain(versions::known_bugs(&case)).collect()
 }
@@ -131,22 +133,21 @@ impl<'a> Case<'a> {
     }
 
     fn adds(&self) -> bool {
-        matches!(self.action.kind, Kind::Member(MemberCall::AddLearner { .. }))
+        matches!(self.op, Op::AddLearner { .. })
     }
 
     fn promotes(&self) -> bool {
-        self.action.kind == Kind::Member(MemberCall::Promote)
+        self.op == Op::Promote
     }
 
     /// Whether the action changes the member list or one of its entries.
     fn changes_members(&self) -> bool {
-        let moves_leader = matches!(self.action.kind, Kind::Member(MemberCall::MoveLeader { .. }));
-        matches!(self.action.kind, Kind::Member(_)) && !moves_leader
+        self.op.channel() == Channel::Membership && !matches!(self.op, Op::MoveLeader { .. })
     }
 
     /// Whether the action makes a listed member temporarily unavailable.
     fn interrupts(&self) -> bool {
-        self.action.kind.interrupts() && self.target().is_some()
+        self.op.interrupts() && self.target().is_some()
     }
 }
 

@@ -6,9 +6,10 @@ mod refusals;
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
-use crate::cluster::action::{Action, Kind};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
+use crate::cluster::op::{Channel, Op};
 
 /// Simulated servers, and the machines that they run on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -41,7 +42,8 @@ impl Servers {
         // that has not arrived after 5 s never does (`etcd/connect.rs`).
         let is_before = |late: &mut Action| {
             late.member == action.member
-                && (matches!(late.kind, Kind::Host(_)) || late.kind.defragments())
+                && (late.op().channel() == Channel::Host
+                    || matches!(late.op(), Op::Defragment { .. }))
         };
         if let Some(late) = self.late.take_if(is_before) {
             let _ = self.perform(&late);
@@ -58,18 +60,18 @@ impl Servers {
 
     /// Performs an action. Servers allow more than the rule book: they promote even while members are dead.
     pub fn perform(&mut self, action: &Action) -> Result<(), Finding> {
-        if let Kind::Member(call) = &action.kind {
+        if let Some(call) = action.membership_call() {
             self.check(&action.member, call)?;
         }
         let after = self.cluster.after(action)?;
-        if action.kind.starts() && after != self.cluster {
+        if action.op().starts() && after != self.cluster {
             self.fresh.insert(action.member.clone());
         }
         let was_up = self.health(&action.member) == Some(Health::Healthy);
         self.cluster = after;
         // A member that was down has to catch up first.
         let is_up = self.health(&action.member) == Some(Health::Healthy);
-        if is_up && (!was_up || action.kind.interrupts()) {
+        if is_up && (!was_up || action.op().interrupts()) {
             self.set_health(&action.member, Health::Behind);
         }
         Ok(())

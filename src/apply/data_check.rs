@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Role};
 use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
 use crate::etcd::Cluster;
 use crate::evidence::comparison::Comparison;
 use crate::plan::progress::Known;
@@ -56,10 +57,7 @@ impl DataCheck {
         let planned =
             || known.plan.base.members.iter().find(|it| known.plan.name(it) == action.member);
         let member = known.member(action).or_else(planned);
-        let gives_up = matches!(
-            action.kind,
-            Kind::Member(MemberCall::Remove) | Kind::Host(HostTask::Wipe { .. })
-        );
+        let gives_up = matches!(action.op(), Op::Remove | Op::Wipe { .. });
         self.is_unverified && gives_up && member.is_some_and(|it| it.health == Health::Healthy)
     }
 

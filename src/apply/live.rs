@@ -22,10 +22,11 @@ use crate::apply::data_check::DataCheck;
 use crate::apply::journal::{Fact, Journal};
 use crate::apply::{Event, Look, RunOptions, World, apply_document};
 use crate::base::finding::Finding;
-use crate::cluster::action::{Action, AlarmKind, Kind};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::model::{ClusterModel, evidence};
-use crate::cluster::observation::{Disturbance, LiveMember};
+use crate::cluster::observation::Disturbance;
+use crate::cluster::op::{AlarmKind, Op};
 use crate::etcd::{Cluster, Lock, lock_holder};
 use crate::machines::{CopyProgress, Machines};
 use crate::plan::Plan;
@@ -188,27 +189,33 @@ impl<O: Operator + Send> World for Live<'_, O> {
         {
             lock.release().await;
         }
-        let (plan, seen) = (self.known.plan, &self.known.seen);
-        match &action.kind {
-            Kind::Member(call) => {
-                let name = |member: &LiveMember| plan.name(member);
-                // A removal disarms what it sees.
-                let mut seen = seen.clone();
-                if plan.disarms_corruption() {
-                    seen.disturbances.remove(&Disturbance::Corrupt);
-                }
-                return self.access.cluster.call(&seen, &action.member, call, name).await;
-            }
-            Kind::Upkeep(upkeep) => self.maintain(action, upkeep.clone().into()).await?,
-            Kind::Host(_) => self.work(action).await?,
+        let plan = self.known.plan;
+        match action.op() {
+            Op::AddLearner { .. }
+            | Op::Promote
+            | Op::MoveLeader { .. }
+            | Op::UpdatePeerUrls { .. }
+            | Op::Remove => return self.change_members(action).await,
+            Op::Start { .. }
+            | Op::Stop { .. }
+            | Op::Restart { .. }
+            | Op::MoveData { .. }
+            | Op::Wipe { .. }
+            | Op::PutAside { .. }
+            | Op::Restore { .. }
+            | Op::ForceNewCluster { .. } => self.work(action).await?,
+            Op::Backup { dir } => self.back_up(action, dir).await?,
+            Op::Compact { revision } => self.compact(action, revision).await?,
+            Op::Defragment { .. } => self.defragment(action).await?,
+            Op::Disarm { alarm } => self.disarm(action, alarm).await?,
         }
-        if let Some(entry) = plan.topology.member(&action.member).filter(|_| action.kind.starts()) {
+        if let Some(entry) = plan.topology.member(&action.member).filter(|_| action.op().starts()) {
             self.access.cluster.wait_for_start(&entry.client_urls).await;
         }
         self.restarts.asked(action, plan, &self.known.seen);
         self.known.done.push(action.clone());
         // The alarm was the last trace of the removed member, whose host is not cleaned up yet.
-        if action.kind.disarms(AlarmKind::Corrupt) {
+        if matches!(action.op(), Op::Disarm { alarm: AlarmKind::Corrupt }) {
             self.record_intent().await?;
         }
         Ok(())
@@ -257,6 +264,19 @@ impl<O: Operator + Send> World for Live<'_, O> {
 }
 
 impl<O: Operator + Send> Live<'_, O> {
+    /// Sends a call of etcd's membership API.
+    async fn change_members(&mut self, action: &Action) -> Result<(), Finding> {
+        let call = action
+            .membership_call()
+            .ok_or_else(|| Finding::error("E0426", format!("{action} is not a membership call")))?;
+        let (plan, mut seen) = (self.known.plan, self.known.seen.clone());
+        // A removal also disarms the CORRUPT alarm if it sees one, unless the plan has a step for that.
+        if plan.disarms_corruption() {
+            seen.disturbances.remove(&Disturbance::Corrupt);
+        }
+        self.access.cluster.call(&seen, &action.member, call, |member| plan.name(member)).await
+    }
+
     /// Looks at the cluster, while the lock is ours.
     async fn see(&mut self) -> Result<ClusterModel, Vec<Finding>> {
         let mut cluster = self.lock_and_look().await?;

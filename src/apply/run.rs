@@ -18,9 +18,10 @@ use std::time::Duration;
 
 use crate::apply::{Look, RunOptions};
 use crate::base::finding::{Finding, Severity, code};
-use crate::cluster::action::{Action, AlarmKind, Kind, MemberCall};
+use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Disturbance;
+use crate::cluster::op::{AlarmKind, Channel, Op};
 use crate::plan::document::Document;
 use crate::plan::progress::done::is_under_way;
 use crate::plan::progress::stale::disks::another_recovery;
@@ -194,7 +195,7 @@ impl<'p> Run<'p> {
 
     /// Records that the last start has failed after all.
     pub(super) fn record_failed_start(&mut self, why: Finding) {
-        if self.turn.sent.as_ref().is_some_and(|sent| sent.kind.starts()) {
+        if self.turn.sent.as_ref().is_some_and(|sent| sent.op().starts()) {
             self.turn.answer = Some(Err(why));
         }
     }
@@ -246,7 +247,7 @@ impl<'p> Run<'p> {
     /// 2 s later. Until then it is unknown whether they can connect to the new process.
     fn check_connections(&mut self, cluster: &ClusterModel) -> Result<(), Finding> {
         let Some(Step { action, member_id: Some(_), .. }) = self.current() else { return Ok(()) };
-        let is_new = action.kind.starts() && self.turn.sent.as_ref() == Some(action);
+        let is_new = action.op().starts() && self.turn.sent.as_ref() == Some(action);
         let message = format!("the other members are still connecting to {}", action.member);
         let finding = Finding::not_yet(code::NO_EFFECT_YET, message);
         let has_peers = cluster.members.len() > 1;
@@ -267,12 +268,15 @@ impl<'p> Run<'p> {
         // So an API call is retried after a while, but a script is not.
         let is_overdue =
             self.turn.condition == Some(Condition::AwaitsEffect) && self.turn.lasted >= ELECTION;
-        let is_lost = matches!(action.kind, Kind::Member(_)) && is_overdue;
+        let is_lost = action.op().channel() == Channel::Membership && is_overdue;
         match answer {
             None if is_under_way(action, cluster) => Err(no_effect),
             None => Ok(()),
             Some(Ok(())) if is_lost => Ok(()),
-            Some(Ok(())) if is_overdue && action.kind.disarms(AlarmKind::NoSpace) => {
+            Some(Ok(()))
+                if is_overdue
+                    && matches!(action.op(), Op::Disarm { alarm: AlarmKind::NoSpace }) =>
+            {
                 Err(self.upkeep.alarm_is_back(action))
             }
             Some(Err(finding)) if finding.severity < Severity::Refusal => Err(finding),
@@ -288,7 +292,7 @@ impl<'p> Run<'p> {
     /// A removal disarms its member's alarm by a second call, which may fail or never be sent. The step is
     /// done all the same, and the alarm goes on blocking every write.
     fn left_to_do(&self, look: &Look) -> Vec<Finding> {
-        let removes = |step: &Step| step.action.kind == Kind::Member(MemberCall::Remove);
+        let removes = |step: &Step| step.op() == Op::Remove;
         let has_alarm =
             |cluster: &ClusterModel| cluster.disturbances.contains(&Disturbance::Corrupt);
         let mut left = self.failures();
@@ -315,7 +319,7 @@ impl<'p> Run<'p> {
 
     /// etcd itself promotes at 90 % of the leader's log, so two looks must find a learner in sync.
     fn is_confirmed(&mut self, action: &Action) -> bool {
-        let is_promotion = action.kind == Kind::Member(MemberCall::Promote);
+        let is_promotion = action.op() == Op::Promote;
         !is_promotion || self.lasts(Condition::InSync) >= TWO_LOOKS
     }
 

@@ -19,8 +19,8 @@ use crate::cli::plan::{plan_live, print, wait_for_defragmentation};
 use crate::cli::progress::{ProgressView, in_words};
 use crate::cli::verify::Outcome;
 use crate::cli::{Exit, block_on};
-use crate::cluster::action::{AlarmKind, Kind, MemberCall};
 use crate::cluster::member::Name;
+use crate::cluster::op::{AlarmKind, Op};
 use crate::etcd::{self, ApplyState, Cluster};
 use crate::machines::Machines;
 use crate::plan::document::Document;
@@ -178,7 +178,7 @@ fn name_new_cluster(plan: &Plan, args: &Apply, console: Console) {
 /// The part of a plan whose hosts are checked: all of it, unless the cluster shows that it was begun.
 async fn steps_left(plan: &Plan, cluster: &Cluster) -> Plan {
     let may_be_begun = match plan.purpose() {
-        Purpose::Change => plan.topology.driver.kind.has_units(),
+        Purpose::Change => plan.topology.driver.capabilities().probes_hosts,
         Purpose::Bootstrap => true,
         Purpose::Recovery | Purpose::RollBack => false,
     };
@@ -344,15 +344,17 @@ fn conclude(
         console.note(format!("   {number:>2}  {step}"));
     }
     // Drop `--replace` once the old member is removed: if no intent was recorded, it would mean the new one.
-    let is_removal = |step: &Step| step.action.kind == Kind::Member(MemberCall::Remove);
+    let is_removal = |step: &Step| step.op() == Op::Remove;
     // Until its alarm is disarmed, the flag says where a corrupt member was.
-    let needs_flag = |step: &Step| is_removal(step) || step.action.kind.disarms(AlarmKind::Corrupt);
+    let needs_flag = |step: &Step| {
+        is_removal(step) || matches!(step.op(), Op::Disarm { alarm: AlarmKind::Corrupt })
+    };
     let is_replaced = !plan.steps.iter().skip(done).any(needs_flag);
     let left_out: &[_] = if is_replaced { &["until", "replace"] } else { &["until"] };
     console.note(format!("To continue: `{}`", command_line(&["apply"], left_out)));
     // A recovery that restarts members may be able to leave one out. A restored cluster starts with only one.
     let restarts_members = plan.is_recovery() && plan.goal().id == plan.base.cluster_id;
-    let next = plan.steps.get(done).filter(|step| restarts_members && step.action.kind.starts());
+    let next = plan.steps.get(done).filter(|step| restarts_members && step.op().starts());
     if let Some(Step { action, .. }) = next {
         let (file, member) = (&plan.source.file, &action.member);
         let recover = ["etcdplan", "recover", "-f", file, "--lost", member, "-o", "recovery.json"];

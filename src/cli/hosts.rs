@@ -8,6 +8,7 @@ use crate::cli::file::{self, Wanted};
 use crate::cluster::action::Action;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::evidence::hosts::Hosts;
 use crate::evidence::recording::Recording;
 use crate::machines::Machines;
@@ -36,7 +37,9 @@ pub(super) fn are_needed(wanted: &Wanted, now: &Recording) -> bool {
 /// A member as it was, if an unfinished apply moves it and it has not started at its new place.
 fn before_move<'a>(now: &'a Recording, live: &LiveMember) -> Option<&'a LiveMember> {
     let intent = now.evidence.intent.as_ref()?;
-    let is_its = |step: &Action| step.kind.moves_data() && live.name.as_ref() == Some(&step.member);
+    let is_its = |step: &Action| {
+        matches!(step.op(), Op::MoveData { .. }) && live.name.as_ref() == Some(&step.member)
+    };
     let old = intent.base.member(live.id).filter(|old| old.client_urls == live.client_urls);
     old.filter(|_| intent.steps.iter().any(is_its))
 }

@@ -180,7 +180,7 @@ pub(super) async fn plan_live(
     flags: HostFlags,
     may_verify: bool,
 ) -> Result<Document, Vec<Finding>> {
-    let has_ssh = wanted.topology.driver.kind.has_units();
+    let has_ssh = wanted.topology.driver.capabilities().probes_hosts;
     if flags.sync_settings && !has_ssh {
         return Err(hosts::needs_ssh("--sync-settings").into());
     }

@@ -24,7 +24,8 @@ use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity};
 use crate::cli::console::Console;
 use crate::cli::diagnostic::is_unicode;
-use crate::cluster::action::{Action, Kind, MemberCall};
+use crate::cluster::action::Action;
+use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::machines::{CopyProgress, Script};
 use crate::plan::Plan;
@@ -76,8 +77,7 @@ impl ProgressView {
     pub(super) fn new(plan: &Plan, interrupts: watch::Receiver<u32>, console: Console) -> Self {
         let steps = plan.steps.iter().map(|step| bare(&title(plan, step))).collect();
         let moves = plan.steps.iter().filter(|step| moves_leader(&step.action));
-        let promotions =
-            plan.steps.iter().filter(|step| step.action.kind == Kind::Member(MemberCall::Promote));
+        let promotions = plan.steps.iter().filter(|step| step.op() == Op::Promote);
         Self {
             console,
             interrupts,
@@ -97,7 +97,7 @@ impl ProgressView {
 }
 
 fn moves_leader(action: &Action) -> bool {
-    matches!(action.kind, Kind::Member(MemberCall::MoveLeader { .. }))
+    matches!(action.op(), Op::MoveLeader { .. })
 }
 
 impl Operator for ProgressView {

@@ -1,16 +1,11 @@
-//! Every action that can be performed on a member.
+//! A step as plans, journals and the library store it.
 //!
-//! The planner creates each action with all the data it needs. The plan stores it unchanged, the rule book
-//! judges it, and the run sends it. Each performer receives only its own group of actions: etcd's API never
-//! sees a host task.
+//! These types are released, so they cannot get new variants. Inside etcdplan, code matches on `Op` instead,
+//! which has every kind of step.
 //!
 //! ```json
 //! { "member": "m4", "kind": "start", "at": { "host": "10.0.0.4", "dataDir": "/var/lib/etcd" } }
 //! ```
-
-mod maintenance;
-
-use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,8 +14,6 @@ use strum::IntoStaticStr;
 use crate::base::url::Urls;
 use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId, Name};
-
-pub(crate) use maintenance::{AlarmKind, Maintenance};
 
 /// An operation and the member that it applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -158,9 +151,8 @@ pub enum Origin {
 }
 
 /// Maintenance of a member's database through etcd's API.
-// Match on `Maintenance`, which has more kinds.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(from = "Maintenance", into = "Maintenance")]
+// `op/stored.rs` writes and reads its JSON, which has more kinds.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Upkeep {
     /// Saves a verified copy of the database.
     Backup {
@@ -181,99 +173,4 @@ pub struct DataLocation {
     /// etcd's `--wal-dir`, if the log has a separate directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wal_dir: Option<String>,
-}
-
-impl HostTask {
-    /// How the token of a restore in place begins. The id of a dropped member follows, so that all plans for
-    /// one loss share a token, and no plan for a later loss does.
-    pub(crate) const IN_PLACE: &str = "in-place-without-";
-
-    /// Whether it is the `--force-new-cluster` of `recover --in-place`.
-    pub(crate) fn restores_in_place(&self) -> bool {
-        matches!(self, Self::Restore { token, .. } if token.starts_with(Self::IN_PLACE))
-    }
-}
-
-/// What an action does to its member's process. The quorum rules and the run depend on it.
-#[derive(Clone, Copy)]
-enum OnProcess {
-    Nothing,
-    Starts,
-    Stops,
-    Restarts,
-    /// It runs on, and serves nothing.
-    Blocks,
-}
-
-impl Kind {
-    /// Whether the member is unavailable during this action.
-    pub const fn interrupts(&self) -> bool {
-        matches!(self.on_process(), OnProcess::Stops | OnProcess::Restarts | OnProcess::Blocks)
-    }
-
-    /// Whether it starts a process.
-    pub const fn starts(&self) -> bool {
-        matches!(self.on_process(), OnProcess::Starts | OnProcess::Restarts)
-    }
-
-    /// Whether it replaces a process by one with the settings of the file.
-    pub(crate) const fn restarts(&self) -> bool {
-        matches!(self.on_process(), OnProcess::Restarts)
-    }
-
-    /// Whether it brings data to another machine.
-    pub const fn moves_data(&self) -> bool {
-        matches!(self, Self::Host(HostTask::MoveData { .. }))
-    }
-
-    /// Whether it removes or interrupts its member.
-    pub fn takes_down(&self) -> bool {
-        self.interrupts() || *self == Self::Member(MemberCall::Remove)
-    }
-
-    /// No wildcard: a new kind of step that interrupts nobody by default would pass the quorum rules.
-    const fn on_process(&self) -> OnProcess {
-        match self {
-            Self::Host(HostTask::Start { .. }) => OnProcess::Starts,
-            Self::Host(HostTask::Stop { .. }) => OnProcess::Stops,
-            Self::Host(HostTask::Restart { .. }) => OnProcess::Restarts,
-            Self::Upkeep(upkeep) if upkeep.interrupts() => OnProcess::Blocks,
-            Self::Host(
-                HostTask::MoveData { .. }
-                | HostTask::Wipe { .. }
-                | HostTask::PutAside { .. }
-                | HostTask::Restore { .. },
-            )
-            | Self::Member(
-                MemberCall::AddLearner { .. }
-                | MemberCall::Promote
-                | MemberCall::MoveLeader { .. }
-                | MemberCall::UpdatePeerUrls { .. }
-                | MemberCall::Remove,
-            )
-            | Self::Upkeep(_) => OnProcess::Nothing,
-        }
-    }
-}
-
-impl Action {
-    /// The action as a phrase for messages: `removing m2`.
-    pub fn doing(&self) -> String {
-        let verb = match &self.kind {
-            Kind::Member(MemberCall::Promote) => "promoting",
-            Kind::Member(MemberCall::Remove) => "removing",
-            Kind::Host(HostTask::Restart { .. }) => "restarting",
-            Kind::Host(HostTask::Stop { .. }) => "stopping",
-            other if other.defragments() => "defragmenting",
-            other => other.into(),
-        };
-        format!("{verb} {}", self.member)
-    }
-}
-
-impl fmt::Display for Action {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind: &'static str = (&self.kind).into();
-        write!(f, "{kind} {}", self.member)
-    }
 }

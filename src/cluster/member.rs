@@ -109,13 +109,40 @@ hex_id! {
     ClusterId
 }
 
+/// Released types and stored documents have no `Option` where a cluster id can be missing, so two values stand in
+/// for it. Only these functions know them.
 impl ClusterId {
-    /// The id of a process that does not say which cluster it belongs to. etcd never gives it to a cluster.
-    pub(crate) const UNKNOWN: Self = Self(0);
+    /// A process or a database that does not say which cluster it belongs to. etcd never gives out this id.
+    const UNKNOWN: Self = Self(0);
 
-    /// The id that a recovery gives to a lost cluster if no disk records one. Unlike [`Self::UNKNOWN`], a
-    /// saved step can hold it.
-    pub(crate) const UNRECORDED: Self = Self(1);
+    /// A lost cluster whose id no disk records. A saved step can hold this id, but not zero.
+    const UNRECORDED: Self = Self(1);
+
+    /// The id, unless it stands for an unknown one.
+    pub(crate) fn known(self) -> Option<Self> {
+        (self != Self::UNKNOWN).then_some(self)
+    }
+
+    /// Whether the id is known to differ from `other`.
+    pub(crate) fn is_other_than(self, other: Self) -> bool {
+        self.known().is_some_and(|id| id != other)
+    }
+
+    /// The value for an observation or a disk that does not show an id.
+    pub(crate) const fn unknown() -> Self {
+        Self::UNKNOWN
+    }
+
+    /// The id by which the steps of a recovery name the lost cluster.
+    pub(crate) fn of_lost_cluster(recorded: Option<Self>) -> Self {
+        recorded.unwrap_or(Self::UNRECORDED)
+    }
+
+    /// The id that the model gives to this cluster after `--force-new-cluster`. etcd keeps the real id, and the
+    /// members come back with the same names and URLs, so the end of that recovery would look like its beginning.
+    pub(crate) const fn after_force_new_cluster(self) -> Self {
+        Self(!self.0)
+    }
 }
 
 /// Whether a member votes.

@@ -17,9 +17,10 @@ use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::base::version::Version;
-use crate::cluster::action::{Action, HostTask, Kind, Maintenance, MemberCall};
+use crate::cluster::action::Action;
 use crate::cluster::member::{ClusterId, Health, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 
 /// A cluster and its machines. It holds no index, time or float, so it can be compared, hashed and explored.
@@ -84,12 +85,7 @@ impl ClusterModel {
     /// The cluster after the action has taken effect.
     pub fn after(&self, action: &Action) -> Result<Self, Finding> {
         let mut next = self.clone();
-        let member = &action.member;
-        match &action.kind {
-            Kind::Member(call) => next.change_members(member, call)?,
-            Kind::Host(task) => next.change_host(member, task)?,
-            Kind::Upkeep(upkeep) => next.maintain(member, &upkeep.clone().into())?,
-        }
+        next.perform(&action.member, action.op())?;
         Ok(next)
     }
 
@@ -98,39 +94,22 @@ impl ClusterModel {
         self.after(action).is_ok_and(|after| after == *self)
     }
 
-    fn change_members(&mut self, name: &Name, call: &MemberCall) -> Result<(), Finding> {
-        match call {
-            MemberCall::AddLearner { peer_urls } => {
+    fn perform(&mut self, name: &Name, op: Op<'_>) -> Result<(), Finding> {
+        match op {
+            Op::AddLearner { peer_urls } => {
                 let added = || Member::added(peer_urls.clone());
                 self.members.entry(name.clone()).or_insert_with(added);
             }
-            MemberCall::Promote => self.listed(name)?.role = Role::Voter,
-            MemberCall::MoveLeader { to } => {
+            Op::Promote => self.listed(name)?.role = Role::Voter,
+            Op::MoveLeader { to } => {
                 self.listed(to)?;
                 if self.leads(name) {
                     self.leader = Some(to.clone());
                 }
             }
-            MemberCall::UpdatePeerUrls { peer_urls } => {
-                self.listed(name)?.peer_urls = peer_urls.clone();
-            }
-            MemberCall::Remove => {
-                self.leader.take_if(|leader| leader == name);
-                let Some(member) = self.members.remove(name) else { return Ok(()) };
-                // A service manager may start a dead process again.
-                if !matches!(member.health, Health::Stopped | Health::Wiped) {
-                    self.leftover.insert(name.clone());
-                }
-                self.uncleared.insert(name.clone());
-                self.raise_version();
-            }
-        }
-        Ok(())
-    }
-
-    fn change_host(&mut self, name: &Name, task: &HostTask) -> Result<(), Finding> {
-        match task {
-            HostTask::Start { .. } => {
+            Op::UpdatePeerUrls { peer_urls } => self.listed(name)?.peer_urls = peer_urls.clone(),
+            Op::Remove => self.remove(name),
+            Op::Start { .. } => {
                 let member = self.listed(name)?;
                 member.settled = false;
                 if member.health != Health::Healthy {
@@ -138,46 +117,64 @@ impl ClusterModel {
                 }
                 self.elect();
             }
-            HostTask::Restart { version, .. } => {
+            Op::Stop { .. } => self.stop(name),
+            Op::Restart { version, .. } => {
                 let member = self.listed(name)?;
                 member.version = version.or(member.version);
                 (member.health, member.settled) = (Health::Healthy, false);
                 self.raise_version();
             }
-            HostTask::MoveData { .. } => self.listed(name)?.data_moved = true,
-            HostTask::Wipe { .. } => drop(self.uncleared.remove(name)),
-            HostTask::Stop { .. } => {
-                self.leader.take_if(|leader| leader == name);
-                self.leftover.remove(name);
-                if let Some(member) = self.members.get_mut(name)
-                    && member.health != Health::Wiped
-                {
-                    member.health = Health::Stopped;
-                }
-            }
-            HostTask::PutAside { cluster, .. } if self.id == *cluster => {
+            Op::MoveData { .. } => self.listed(name)?.data_moved = true,
+            Op::Wipe { .. } => drop(self.uncleared.remove(name)),
+            Op::PutAside { cluster, .. } if self.id == cluster => {
                 self.uncleared.remove(name);
                 if let Some(member) = self.members.get_mut(name) {
                     member.health = Health::Wiped;
                 }
             }
-            HostTask::Restore { cluster, peer_urls, .. } if task.restores_in_place() => {
-                if self.id == *cluster {
-                    self.begin_alone(successor(*cluster), name, peer_urls);
-                }
-            }
-            HostTask::Restore { cluster, peer_urls, .. } if self.id != *cluster => {
-                let member = self.members.get(name).filter(|it| it.health != Health::Wiped);
+            Op::Restore { cluster, peer_urls, .. } if self.id != cluster => {
+                let member = self.members.get(name).filter(|member| member.health != Health::Wiped);
                 if let Some(member) = member {
                     let message = format!("{name} must be without data: it is {}", member.health);
                     return Err(Finding::refusal("E0341", message));
                 }
-                self.begin_alone(*cluster, name, peer_urls);
+                self.begin_alone(cluster, name, peer_urls);
             }
-            // The new cluster already exists: its data is neither put aside nor restored again.
-            HostTask::PutAside { .. } | HostTask::Restore { .. } => {}
+            Op::ForceNewCluster { cluster, peer_urls, .. } if self.id == cluster => {
+                self.begin_alone(cluster.after_force_new_cluster(), name, peer_urls);
+            }
+            Op::Backup { .. } => self.has_backup = true,
+            Op::Defragment { .. } => _ = self.listed(name)?,
+            Op::Disarm { alarm } => drop(self.disturbances.remove(&alarm.into())),
+            // Once the new cluster exists, the first three change nothing. The model has no history and no sizes,
+            // so `plan/progress/upkeep.rs` says whether a compaction or a defragmentation is done.
+            Op::PutAside { .. }
+            | Op::Restore { .. }
+            | Op::ForceNewCluster { .. }
+            | Op::Compact { .. } => {}
         }
         Ok(())
+    }
+
+    fn remove(&mut self, name: &Name) {
+        self.leader.take_if(|leader| leader == name);
+        let Some(member) = self.members.remove(name) else { return };
+        // A service manager may start a dead process again.
+        if !matches!(member.health, Health::Stopped | Health::Wiped) {
+            self.leftover.insert(name.clone());
+        }
+        self.uncleared.insert(name.clone());
+        self.raise_version();
+    }
+
+    fn stop(&mut self, name: &Name) {
+        self.leader.take_if(|leader| leader == name);
+        self.leftover.remove(name);
+        if let Some(member) = self.members.get_mut(name)
+            && member.health != Health::Wiped
+        {
+            member.health = Health::Stopped;
+        }
     }
 
     /// etcd raises the cluster version as soon as every member is known to run a later one.
@@ -188,17 +185,6 @@ impl ClusterModel {
         {
             self.version = Some(Version::new(least.major, least.minor, 0));
         }
-    }
-
-    /// The model has no sizes, so a run asks `apply/upkeep.rs` whether a database has shrunk.
-    fn maintain(&mut self, name: &Name, work: &Maintenance) -> Result<(), Finding> {
-        match work {
-            Maintenance::Backup { .. } => self.has_backup = true,
-            Maintenance::Compact { .. } => {}
-            Maintenance::Defragment { .. } => _ = self.listed(name)?,
-            Maintenance::Disarm { alarm } => drop(self.disturbances.remove(&(*alarm).into())),
-        }
-        Ok(())
     }
 
     fn begin_alone(&mut self, id: ClusterId, name: &Name, peer_urls: &Urls) {
@@ -218,16 +204,16 @@ impl ClusterModel {
         action: &Action,
         later: impl IntoIterator<Item = &'a Action>,
     ) -> Option<Action> {
-        let member = action.member.clone();
-        if !self.leads(&member) || !self.standing().has_quorum() || !action.kind.takes_down() {
+        let member = &action.member;
+        if !self.leads(member) || !self.standing().has_quorum() || !action.op().takes_down() {
             return None;
         }
-        let later = later.into_iter().filter(|later| later.kind.takes_down());
+        let later = later.into_iter().filter(|later| later.op().takes_down());
         let going: BTreeSet<_> = later.map(|later| &later.member).collect();
         let is_settled = |name| self.members.get(name).is_some_and(|voter| voter.settled);
-        let others = self.healthy_voters().filter(|voter| **voter != member);
-        let to = others.min_by_key(|voter| (going.contains(voter), !is_settled(*voter)))?.clone();
-        Some(Action { member, kind: Kind::Member(MemberCall::MoveLeader { to }) })
+        let others = self.healthy_voters().filter(|voter| *voter != member);
+        let to = others.min_by_key(|voter| (going.contains(voter), !is_settled(*voter)))?;
+        Some(Op::MoveLeader { to }.on(member))
     }
 
     /// Models an election: if a quorum of voters is running, leaderless members become healthy.
@@ -330,7 +316,7 @@ impl ClusterModel {
     pub fn lowest(&self, action: &Action, after: &Self) -> Standing {
         let before = self.standing();
         let goes_down =
-            action.kind.interrupts() && self.healthy_voters().any(|voter| *voter == action.member);
+            action.op().interrupts() && self.healthy_voters().any(|voter| *voter == action.member);
         let during = Standing { healthy: before.healthy - usize::from(goes_down), ..before };
         let moments = [after.standing(), during, before];
         moments.into_iter().min_by_key(|moment| moment.can_lose()).unwrap_or(before)
@@ -349,12 +335,6 @@ impl Member {
             data_moved: false,
         }
     }
-}
-
-/// The model's id for a cluster that was restored in place. etcd keeps the id, and the members come back with
-/// the same names and URLs, so the end of such a recovery would otherwise look like its beginning.
-pub(crate) const fn successor(lost: ClusterId) -> ClusterId {
-    ClusterId(!lost.0)
 }
 
 /// Whether a member runs in the same process as before. A member that was down has a new one now.

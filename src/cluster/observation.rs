@@ -17,8 +17,8 @@ use crate::base::json;
 use crate::base::text::Text;
 use crate::base::url::{Url, Urls, is_localhost};
 use crate::base::version::Version;
-use crate::cluster::action::AlarmKind;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
+use crate::cluster::op::AlarmKind;
 use crate::cluster::quorum::Standing;
 
 /// How the `--initial-cluster-token` of a bootstrap begins.
@@ -65,7 +65,7 @@ pub struct Observation {
 fn read_strangers<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<BTreeMap<Url, ClusterId>, D::Error> {
-    let unknown = ClusterId::UNKNOWN;
+    let unknown = ClusterId::unknown();
     let mut strangers = BTreeMap::new();
     for (url, id) in BTreeMap::<Url, String>::deserialize(from)? {
         let id = if id == unknown.to_string() { Ok(unknown) } else { id.parse() };
@@ -210,9 +210,11 @@ impl Observation {
     /// Describes the process that answers at a URL instead of the expected member.
     pub fn stranger(&self, url: &Url) -> String {
         let is_advertised = self.members.iter().flat_map(|it| &it.client_urls).any(|it| it == url);
-        match self.strangers.get(url).copied().unwrap_or_default() {
-            ClusterId::UNKNOWN => "a process that refuses our connection".to_owned(),
-            other if other != self.cluster_id => format!("a member of another cluster: {other}"),
+        match self.strangers.get(url).and_then(|id| id.known()) {
+            None => "a process that refuses our connection".to_owned(),
+            Some(other) if other != self.cluster_id => {
+                format!("a member of another cluster: {other}")
+            }
             _ if is_advertised => "a process other than the member that advertises it".to_owned(),
             _ => "a process that is not a member of this cluster".to_owned(),
         }
@@ -220,8 +222,7 @@ impl Observation {
 
     /// The warning for another cluster at a URL by which this one is looked for.
     pub(crate) fn another_cluster(&self) -> Option<Finding> {
-        let is_other = |id: &ClusterId| ![ClusterId::UNKNOWN, self.cluster_id].contains(id);
-        let others = self.strangers.iter().filter(|(_, id)| is_other(id));
+        let others = self.strangers.iter().filter(|(_, id)| id.is_other_than(self.cluster_id));
         let others: Vec<_> =
             others.map(|(url, id)| format!("`{url}` has the cluster id {id}")).collect();
         (!others.is_empty()).then(|| {

@@ -5,8 +5,8 @@ pub(super) mod facts;
 use std::collections::BTreeMap;
 
 use crate::base::finding::Finding;
-use crate::cluster::action::{HostTask, Kind};
 use crate::cluster::member::MemberId;
+use crate::cluster::op::Op;
 use crate::compat::host_check::facts::{Check, Facts};
 use crate::config::{Key, Values};
 use crate::evidence::hosts::HostFacts;
@@ -21,8 +21,8 @@ pub type Peers = BTreeMap<MemberId, Facts>;
 pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Finding> {
     let host = &job.place().host;
     let makes_room = |step: &Step| {
-        let kind = &step.action.kind;
-        matches!(kind, Kind::Host(HostTask::Stop { at } | HostTask::Wipe { at } | HostTask::PutAside { at, .. }) if at.host == *host)
+        let kind = step.op();
+        matches!(kind, Op::Stop { at } | Op::Wipe { at } | Op::PutAside { at, .. } if at.host == *host)
     };
     let is_cleared = plan.steps.iter().take(job.step).any(makes_room);
     let obstacles = facts.problems.iter().filter(|problem| match problem.check {

@@ -25,7 +25,7 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::certificates::{Certificates, Kind, NextStart, Validity};
 use crate::evidence::hosts::variables;
-use crate::topology::{DriverKind, Topology};
+use crate::topology::Topology;
 
 /// The least and the most time that a port gets to accept a connection. A firewall often hides the peer ports.
 const WAIT: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(300));
@@ -114,7 +114,7 @@ fn ports(member: &LiveMember) -> impl Iterator<Item = (Kind, &Url)> {
 
 /// With the driver `process`, the files that `host.env` names are on this machine.
 fn at_next_start(topology: &Topology) -> BTreeMap<Name, NextStart> {
-    let local = topology.members.iter().filter(|_| topology.driver.kind == DriverKind::Process);
+    let local = topology.members.iter().filter(|_| topology.driver.capabilities().runs_locally);
     let found = local.filter_map(|entry| {
         let values = variables(entry);
         let file = |key: &str| values.get(key).map(Path::new).filter(|it| it.is_absolute());

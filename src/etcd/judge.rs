@@ -88,7 +88,7 @@ struct Evidence<'a> {
 
 impl<'a> Evidence<'a> {
     fn new(answers: &'a Answers, cluster: ClusterId) -> Option<Self> {
-        let is_ours = |it: &Answer| [ClusterId::UNKNOWN, cluster].contains(&it.cluster());
+        let is_ours = |it: &Answer| !it.cluster().is_other_than(cluster);
         let ours = || answered(answers).filter(|(_, answer)| is_ours(answer));
         // Applied entries are committed, so the highest applied index has the latest member list. The term is
         // no guide, because any member raises it by starting an election.
@@ -132,7 +132,7 @@ impl<'a> Evidence<'a> {
         let strangers = self.answers.clients.iter().filter_map(|(url, answer)| match answer {
             Ok(it) if !is_expected(url, &it.from) => Some((url, it.cluster())),
             Err(it) if it.presence == Presence::Answers && !is_advertised(url) => {
-                Some((url, ClusterId::UNKNOWN))
+                Some((url, ClusterId::unknown()))
             }
             _ => None,
         });

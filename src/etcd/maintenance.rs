@@ -15,9 +15,10 @@ use super::metrics::Metrics;
 use super::timeouts;
 use super::{Cluster, words};
 use crate::base::finding::Finding;
-use crate::cluster::action::{Action, AlarmKind};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::databases::Databases;
 
 impl Cluster {
@@ -109,7 +110,10 @@ impl Cluster {
 fn failure(action: &Action, error: &Error) -> Finding {
     let words = words(error);
     let code = if let Error::GRpcStatus(status) = error { status.code() } else { Code::Unknown };
-    if code == Code::DeadlineExceeded && (action.kind.compacts() || action.kind.defragments()) {
+    if code == Code::DeadlineExceeded
+        && (matches!(action.op(), Op::Compact { .. })
+            || matches!(action.op(), Op::Defragment { .. }))
+    {
         return Finding::error("E0427", format!("{action} is not done yet: {words}"))
             .detail("etcd goes on with it; `--step-timeout` sets how long a run waits");
     }
@@ -120,7 +124,9 @@ fn failure(action: &Action, error: &Error) -> Finding {
     let refusal = Finding::refusal("E0425", format!("etcd refuses {action}: {words}"));
     if is_about_users(&words) {
         refusal.help("log in as a user with the role `root`")
-    } else if action.kind.defragments() && words.contains("no space left on device") {
+    } else if matches!(action.op(), Op::Defragment { .. })
+        && words.contains("no space left on device")
+    {
         refusal.detail("its disk needs room for a second copy of the data in use")
     } else {
         refusal

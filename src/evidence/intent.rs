@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::action::{Action, Kind, MemberCall};
+use crate::cluster::action::Action;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 use crate::evidence::comparison::Divergence;
@@ -42,10 +42,7 @@ pub struct Intent {
 /// Whether there are steps, and these change no member.
 pub(crate) fn is_upkeep<'a>(steps: impl IntoIterator<Item = &'a Action>) -> bool {
     let mut steps = steps.into_iter().peekable();
-    steps.peek().is_some()
-        && steps.all(|it| {
-            matches!(it.kind, Kind::Upkeep(_) | Kind::Member(MemberCall::MoveLeader { .. }))
-        })
+    steps.peek().is_some() && steps.all(|step| step.op().is_upkeep())
 }
 
 impl Intent {

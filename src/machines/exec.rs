@@ -11,9 +11,10 @@ use tokio::process::Command;
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cluster::action::{HostTask, Origin};
+use crate::cluster::action::Origin;
 use crate::cluster::aside::aside;
 use crate::cluster::member::Name;
+use crate::cluster::op::Op;
 use crate::machines::program::{self, OnLine, Pipe};
 use crate::machines::{Machines, program_path};
 use crate::plan::job::Job;
@@ -59,13 +60,13 @@ impl Machines {
         };
         self.check_not_forced(job).await?;
         self.check_data(job).await?;
-        let is_long = matches!(job.task, HostTask::MoveData { .. } | HostTask::Restore { .. });
+        let is_long = matches!(job.op(), Op::MoveData { .. } | Op::Restore { .. });
         let limit = if is_long { exec.move_data_timeout } else { exec.timeout };
         let action: &'static str = (&job.task).into();
         let member = job.name();
         let on_line: &mut OnLine<'_> = &mut |_, line| say(format!("{member}: {line}").into());
         self.execute(program, action, job, limit.0, on_line).await?;
-        if matches!(job.task, HostTask::Stop { .. }) {
+        if matches!(job.op(), Op::Stop { .. }) {
             self.stopped.members().insert(job.member.clone());
         }
         let aside =
@@ -119,7 +120,7 @@ impl Machines {
 /// A program's environment: the description of the job, and etcd's settings.
 fn environment(job: &Job) -> BTreeMap<String, String> {
     let place = job.place();
-    let previous = if let HostTask::MoveData { from, .. } = &job.task { from } else { place };
+    let previous = if let Op::MoveData { from, .. } = job.op() { from } else { place };
     let (live, entry) = (job.live.as_ref(), job.entry.as_ref());
     let peer_urls = entry.map(|it| &it.peer_urls).or(live.map(|it| &it.peer_urls));
     let client_urls = entry.map(|it| &it.client_urls).or(live.map(|it| &it.client_urls));
@@ -157,11 +158,11 @@ fn environment(job: &Job) -> BTreeMap<String, String> {
             set(&format!("ETCDPLAN_ASIDE_{name}"), text(aside));
         }
     }
-    if let HostTask::Restore { from, raise_revisions, token, .. } = &job.task {
+    if let Op::Restore { from, raise_revisions, token, .. } = job.op() {
         let backup = if let Origin::Backup { path, .. } = from { path.as_str() } else { "" };
         set("ETCDPLAN_BACKUP", backup.to_owned());
         set("ETCDPLAN_REVISION_BUMP", raise_revisions.to_string());
-        set("ETCD_INITIAL_CLUSTER_TOKEN", token.clone());
+        set("ETCD_INITIAL_CLUSTER_TOKEN", token.to_owned());
     }
     all
 }

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use crate::base::finding::Finding;
 use crate::base::url::Urls;
-use crate::cluster::action::HostTask;
+use crate::cluster::op::Op;
 use crate::machines::script::{Host, MoveSource, Runner, Script};
 use crate::machines::{Machines, SCRIPT_TIMEOUT, program_path};
 use crate::plan::job::Job;
@@ -21,7 +21,7 @@ impl Machines {
         let (home, found) = self.home(job);
         let text = |path: PathBuf| path.join("data").display().to_string();
         (host.runner, host.wal_dir, host.is_disabled) = (Some(Runner::Process), None, true);
-        let is_move = matches!(job.task, HostTask::MoveData { .. });
+        let is_move = matches!(job.op(), Op::MoveData { .. });
         let from = Some(text(found.clone().unwrap_or_default()));
         host.origin = is_move.then_some(MoveSource { host: None, data_dir: from, wal_dir: None });
         host.data_dir = Some(text(found.filter(|_| !is_move).unwrap_or(home)));
@@ -38,8 +38,8 @@ impl Machines {
         let has_data = |place: &PathBuf| place.join("data/member").exists();
         let home = folder(job.name(), &job.place().host);
         let Some(live) = &job.live else { return (home, None) };
-        let hosts = match &job.task {
-            HostTask::MoveData { from, .. } => [&*from.host; 2],
+        let hosts = match job.op() {
+            Op::MoveData { from, .. } => [&*from.host; 2],
             _ if has_data(&home) => return (home, None),
             _ => [&live.client_urls, &live.peer_urls].map(Urls::first_host),
         };
@@ -51,7 +51,7 @@ impl Machines {
     pub(super) async fn bring_home(&self, job: &Job) -> Result<(), Finding> {
         let (home, found) = self.home(job);
         let Some(old) = found else { return Ok(()) };
-        let stop = Job { task: HostTask::Stop { at: job.place().clone() }, ..job.clone() };
+        let stop = job.stop_at(job.place());
         self.run(&Script::new(&stop, &self.host(&stop)), SCRIPT_TIMEOUT, &mut |_| {}).await?;
         fs::create_dir_all(&home)
             .and_then(|()| fs::rename(old.join("data"), home.join("data")))

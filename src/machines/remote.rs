@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
-use crate::cluster::action::HostTask;
+use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, Drift, HostFacts, SettingChange};
 use crate::machines::probe::{Probed, Target};
 use crate::machines::script::{Host, Script};
@@ -28,7 +28,7 @@ impl Machines {
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        if matches!(job.task, HostTask::MoveData { .. }) {
+        if matches!(job.op(), Op::MoveData { .. }) {
             return Box::pin(self.move_data(job, &mut |_| {})).await.map(say);
         }
         self.perform_once(ssh, job, say).await?;

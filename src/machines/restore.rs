@@ -7,7 +7,8 @@ use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::version::Version;
-use crate::cluster::action::{HostTask, Origin};
+use crate::cluster::action::Origin;
+use crate::cluster::op::Op;
 use crate::config::Key;
 use crate::evidence::hosts::{DataState, Owner, Supervisor, image_version};
 use crate::machines::Machines;
@@ -58,15 +59,16 @@ impl Machines {
         probed: &mut Probed<'_>,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<Equipment, Finding> {
-        let HostTask::Restore { cluster, new_member, from, .. } = &job.task else {
-            return Ok(Equipment::default());
+        let (restored, from) = match job.op() {
+            Op::Restore { cluster, new_member, from, .. } => {
+                (Some(Owner { member: new_member, cluster }), from)
+            }
+            Op::ForceNewCluster { .. } => (None, &Origin::Log),
+            _ => return Ok(Equipment::default()),
         };
-        let (data, in_place) = (&probed.facts.data, job.task.restores_in_place());
+        let (data, in_place) = (&probed.facts.data, restored.is_none());
         let mut equipment = Equipment { backup: brought_to(job, probed), ..Equipment::default() };
-        if !in_place
-            && data.state == DataState::Whole
-            && data.owner == Some(Owner { member: *new_member, cluster: *cluster })
-        {
+        if !in_place && data.state == DataState::Whole && data.owner == restored {
             return Ok(equipment);
         }
         let tools = self.tools(ssh, job, probed).await?;
@@ -126,12 +128,12 @@ impl Machines {
 }
 
 fn restore_of(plan: &Plan) -> Option<Job> {
-    Job::all(plan).into_iter().find(|job| matches!(job.task, HostTask::Restore { .. }))
+    Job::all(plan).into_iter().find(|job| job.op().replaces_cluster())
 }
 
 /// Where the backup of a job is on its host: on the disk that has room for the database.
 fn brought_to(job: &Job, probed: &Probed<'_>) -> Option<String> {
-    let HostTask::Restore { from: Origin::Backup { sha256, .. }, .. } = &job.task else {
+    let Op::Restore { from: Origin::Backup { sha256, .. }, .. } = job.op() else {
         return None;
     };
     Some(format!("{}/backup-{}.db", probed.facts.data.path, sha256.get(..16).unwrap_or(sha256)))

@@ -10,7 +10,7 @@ mod variables;
 
 use std::fmt;
 
-use crate::cluster::action::HostTask;
+use crate::cluster::op::Op;
 use crate::plan::job::Job;
 
 use parts::{Part, Recipe};
@@ -64,7 +64,7 @@ impl Script {
     fn at_source(job: &Job, host: &Host) -> Option<Self> {
         let MoveSource { data_dir, wal_dir, .. } =
             host.origin.clone().filter(|_| !host.is_disabled)?;
-        let stop = job.stop_before().filter(|_| matches!(job.task, HostTask::MoveData { .. }))?;
+        let stop = job.stop_before().filter(|_| matches!(job.op(), Op::MoveData { .. }))?;
         let source = Host { data_dir, wal_dir, ..host.clone() };
         Some(Self::assemble(&Recipe::leave_source(&source), &stop, &source))
     }

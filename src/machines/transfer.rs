@@ -24,7 +24,6 @@ use futures_util::future::try_join;
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
-use crate::cluster::action::HostTask;
 use crate::cluster::member::Name;
 use crate::evidence::hosts::{DataState, HostFacts};
 use crate::machines::Machines;
@@ -124,7 +123,7 @@ impl Machines {
         let (Some(ssh), Some(stop)) = (&self.ssh, job.stop_before()) else {
             return Err(cannot_copy(&job));
         };
-        let start = Job { task: HostTask::Start { at: job.place().clone() }, ..job };
+        let start = job.start_there();
         let end = async |job: Job, contents| {
             let facts = self.probe(ssh, &job).await?.facts;
             Ok::<_, Finding>(End { ssh, job, facts, contents })

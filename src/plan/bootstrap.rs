@@ -3,14 +3,14 @@
 //! This module only plans. Whether all hosts are empty is for `machines/emptiness.rs` to say.
 
 use crate::base::finding::Finding;
-use crate::cluster::action::{Action, HostTask, Kind};
 use crate::cluster::member::{Health, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::{Document, Requirements};
 use crate::plan::recovery::joins::{joins, one_by_one};
 use crate::plan::{Plan, PlanOptions, Step};
-use crate::topology::{DriverKind, MemberSpec, SettingsPolicy, Topology};
+use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
 /// Plans the cluster of a file, at whose URLs nothing answered at this time.
 pub fn plan(topology: &Topology, observed_at: &str, options: &PlanOptions) -> Document {
@@ -35,9 +35,10 @@ pub fn plan(topology: &Topology, observed_at: &str, options: &PlanOptions) -> Do
             reason: "the cluster is new".into(),
         };
         plan.changes = topology.members.iter().map(change).collect();
-        let kind = Kind::Host(HostTask::Start { at: first.place() });
-        let start =
-            Step::new(Action { member: first.name.clone(), kind }, "the cluster begins with it");
+        let start = Step::new(
+            Op::Start { at: &first.place() }.on(&first.name),
+            "the cluster begins with it",
+        );
         plan.follow(one_by_one([start].into_iter().chain(joins(topology, first, id, 1)?)))
     });
     Document::new(plan, Requirements { bootstrap: true, ..Requirements::default() })
@@ -59,7 +60,9 @@ fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
 }
 
 fn may_write_settings(topology: &Topology) -> Result<(), Finding> {
-    if topology.host.settings == SettingsPolicy::Write || topology.driver.kind != DriverKind::Ssh {
+    if topology.host.settings == SettingsPolicy::Write
+        || !topology.driver.capabilities().probes_hosts
+    {
         return Ok(());
     }
     Err(Finding::refusal("E0543", "a new cluster cannot be made with `host.settings: check`")

@@ -63,7 +63,7 @@ impl Plan {
             // Over ssh, the checks of the hosts read the CA files that count.
             if let Some(ca) = seen.expired_peer_ca(now)
                 && !others.is_empty()
-                && !self.topology.driver.kind.has_units()
+                && !self.topology.driver.capabilities().probes_hosts
             {
                 return vec![ca_has_expired(member, ca)];
             }
@@ -76,8 +76,8 @@ impl Plan {
                     next.fault(now).map(|it| format!("`{}` {it}", next.source.as_str()))
                 }
                 // Its settings may name other files than it has now. The checks of its host read those.
-                None if self.topology.driver.kind.has_units() => None,
-                None => fault(member).filter(|_| step.action.kind.restarts()),
+                None if self.topology.driver.capabilities().probes_hosts => None,
+                None => fault(member).filter(|_| step.op().restarts()),
             };
             let unchanged = others.into_iter().filter(|it| !restarted.contains(&it.id));
             let mut faults: Vec<_> = unchanged.filter_map(|it| Some((it, fault(it)?))).collect();
@@ -95,7 +95,7 @@ impl Plan {
         &'a self,
         live: &'a Observation,
     ) -> impl Iterator<Item = (&'a Step, &'a LiveMember)> {
-        let starts = |it: &&Step| self.purpose() == Purpose::Change && it.action.kind.starts();
+        let starts = |it: &&Step| self.purpose() == Purpose::Change && it.op().starts();
         let steps = self.steps.iter().filter(starts);
         let members = steps.filter_map(|step| Some((step, live.member(step.member_id?)?)));
         members.filter(|(_, member)| member.health.may_run())
@@ -105,7 +105,8 @@ impl Plan {
     fn unchecked(&self, live: &Observation, seen: &Certificates) -> Option<Finding> {
         let hidden =
             seen.unreached.iter().map(|url| format!("there was no handshake with `{url}`"));
-        let is_needed = self.needs_certificates(live) && !self.topology.driver.kind.has_units();
+        let is_needed =
+            self.needs_certificates(live) && !self.topology.driver.capabilities().probes_hosts;
         let message = "the peer certificates were not checked, and a restart needs valid ones";
         (is_needed && !seen.unreached.is_empty())
             .then(|| Finding::warning("W0363", message).details(hidden))

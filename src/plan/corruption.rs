@@ -1,8 +1,8 @@
 //! The CORRUPT alarm outlasts its member and goes on blocking all writes, so a step disarms it.
 
-use crate::cluster::action::{AlarmKind, Kind, Maintenance, MemberCall};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LiveMember};
+use crate::cluster::op::{AlarmKind, Op};
 use crate::plan::{Dependency, Plan, Step};
 
 /// Adds that step where the last corrupt member has left, unless one stays.
@@ -11,7 +11,7 @@ pub(super) fn disarm(steps: &mut Vec<Step>, plan: &Plan) {
     let before = at.checked_sub(1).and_then(|before| steps.get(before));
     let member = before.map(|step| step.action.member.clone());
     let Some(member) = member.or_else(|| plan.first_stage().leader) else { return };
-    let action = Maintenance::Disarm { alarm: AlarmKind::Corrupt }.on(&member);
+    let action = Op::Disarm { alarm: AlarmKind::Corrupt }.on(&member);
     let mut step = Step::new(action, "the alarm of a member that has left still blocks all writes");
     let reason = "the corrupt member leaves first".into();
     step.depends_on.extend((at > 0).then_some(Dependency { step: at, reason }));
@@ -37,10 +37,8 @@ fn first_chance(steps: &[Step], plan: &Plan) -> Option<usize> {
     };
     let mut suspects = plan.base.members.iter().filter(is_suspect);
     suspects.try_fold(0, |at, member| {
-        let removes = |step: &Step| {
-            step.action.kind == Kind::Member(MemberCall::Remove)
-                && step.action.member == plan.name(member)
-        };
+        let removes =
+            |step: &Step| step.op() == Op::Remove && step.action.member == plan.name(member);
         Some(at.max(steps.iter().position(removes)? + 1))
     })
 }
@@ -48,6 +46,6 @@ fn first_chance(steps: &[Step], plan: &Plan) -> Option<usize> {
 impl Plan {
     /// Whether it has that step. In a plan without it, a removal disarms the alarms of its member.
     pub(crate) fn disarms_corruption(&self) -> bool {
-        self.steps.iter().any(|step| step.action.kind.disarms(AlarmKind::Corrupt))
+        self.steps.iter().any(|step| matches!(step.op(), Op::Disarm { alarm: AlarmKind::Corrupt }))
     }
 }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Severity;
 use crate::base::json;
-use crate::cluster::action::{HostTask, Kind, MemberCall};
 use crate::cluster::member::Name;
+use crate::cluster::op::Op;
 use crate::plan::{Performer, Plan, Purpose, Summary};
 use crate::topology::Cluster;
 
@@ -19,14 +19,16 @@ impl Plan {
         let mut ids: BTreeMap<_, _> = ids.collect();
         for step in &mut self.steps {
             // Every member gets a new id in a restored cluster.
-            if let Kind::Host(HostTask::Restore { new_member, .. }) = step.action.kind {
+            if let Op::Restore { new_member, .. }
+            | Op::ForceNewCluster { survivor: new_member, .. } = step.op()
+            {
                 ids = [(step.action.member.clone(), new_member)].into();
             }
             step.member_id = ids.get(&step.action.member).copied();
-            step.by = match &step.action.kind {
-                Kind::Host(task) if self.topology.driver.is_by_hand(task) => Performer::Hand,
-                Kind::Host(_) => Performer::Driver,
-                Kind::Member(_) | Kind::Upkeep(_) => Performer::Api,
+            step.by = match step.action.host_task() {
+                Some(task) if self.topology.driver.is_by_hand(task) => Performer::Hand,
+                Some(_) => Performer::Driver,
+                None => Performer::Api,
             };
         }
         self.applyable = self.findings.iter().all(|found| found.severity == Severity::Warning);
@@ -53,10 +55,8 @@ impl Plan {
             let [before, after] = stages else { continue };
             come.extend(after.members.keys().filter(|name| !before.members.contains_key(*name)));
             leave.extend(before.members.keys().filter(|name| !after.members.contains_key(*name)));
-            match &step.action.kind {
-                Kind::Member(MemberCall::MoveLeader { .. }) => {}
-                kind @ Kind::Upkeep(_) if !kind.defragments() => {}
-                _ => drop(change.insert(&step.action.member)),
+            if !step.op().is_upkeep() || step.op().interrupts() {
+                change.insert(&step.action.member);
             }
         }
         if self.purpose() == Purpose::Bootstrap {

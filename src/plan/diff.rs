@@ -134,8 +134,7 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
     for MemberSpec { name, client_urls, peer_urls, .. } in &topology.members {
         // At a member's own address, a process with an unknown cluster id is taken to be that member.
         let is_there = live.members.iter().any(|it| it.peer_urls.shares_any(peer_urls));
-        let is_ours =
-            |id: ClusterId| id == live.cluster_id || (is_there && id == ClusterId::UNKNOWN);
+        let is_ours = |id: ClusterId| id == live.cluster_id || (is_there && id.known().is_none());
         let is_taken = |url: &&Url| live.strangers.get(url).is_some_and(|id| !is_ours(*id));
         if let Some(url) = client_urls.iter().find(is_taken) {
             return Err(Finding::refusal("E0403", format!("the address of {name} is taken"))

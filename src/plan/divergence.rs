@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, Severity};
-use crate::cluster::action::{HostTask, Kind};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::evidence::comparison::{Comparison, DataGroup, Divergence, names};
 use crate::plan::diff::{Change, Requests};
 use crate::plan::document::Document;
@@ -93,11 +93,11 @@ pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
         let is_unproven =
             trust.refusal.is_some() && !trust.trusted.contains(&sequence.change.member);
         for step in &mut sequence.steps {
-            if let Kind::Host(HostTask::Wipe { at }) = &step.action.kind
+            if let Op::Wipe { at } = step.op()
                 && (is_corrupt || is_unproven)
             {
-                let (at, cluster) = (at.clone(), plan.base.cluster_id);
-                step.action.kind = Kind::Host(HostTask::PutAside { at, cluster });
+                step.action =
+                    Op::PutAside { at, cluster: plan.base.cluster_id }.on(&step.action.member);
                 step.reason = "it may have keys that the others lack, so its data is kept".into();
             }
         }
@@ -106,7 +106,7 @@ pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
 
 /// The backup comes from a member with trusted data.
 pub(super) fn back_up_trusted(steps: &mut [Step], trust: &Trust) {
-    let backup = steps.iter_mut().find(|step| step.action.kind.backs_up());
+    let backup = steps.iter_mut().find(|step| matches!(step.op(), Op::Backup { .. }));
     if let (Some(backup), Some(trusted)) = (backup, trust.trusted.first()) {
         backup.action.member = trusted.clone();
     }

@@ -7,12 +7,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::finding::Finding;
 use crate::base::json;
+use crate::cluster::op::{Channel, Op};
 use crate::evidence::comparison::Divergence;
 use crate::evidence::hosts::{HostSection, MemberChanges};
 use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::recording::Recording;
 use crate::evidence::secret;
-use crate::plan::{Plan, PlanOptions, corruption};
+use crate::plan::{Plan, PlanOptions, Step, corruption};
 use crate::topology::Topology;
 
 /// What will be done to a cluster, and everything that people need to judge it.
@@ -82,8 +83,9 @@ impl Document {
     /// Joins a plan and its requirements under one id.
     pub fn new(plan: Plan, requires: Requirements) -> Self {
         let withheld_values = secret::first_withheld(&plan.topology).is_some();
-        let mut kinds = plan.steps.iter().map(|step| &step.action.kind);
-        let maintenance = kinds.any(|kind| kind.maintenance().is_some() && !kind.backs_up());
+        let is_new =
+            |op: Op<'_>| op.channel() == Channel::Maintenance && !matches!(op, Op::Backup { .. });
+        let maintenance = plan.steps.iter().map(Step::op).any(is_new);
         let requires = Requirements { maintenance, withheld_values, ..requires };
         Self { plan, requires, hosts: None }.named()
     }

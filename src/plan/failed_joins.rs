@@ -1,8 +1,8 @@
 //! `policy.onFailedJoin: remove` in a plan: a requirement, and a warning that announces it.
 
 use crate::base::finding::Finding;
-use crate::cluster::action::{HostTask, Kind, MemberCall};
 use crate::cluster::member::Role;
+use crate::cluster::op::Op;
 use crate::plan::document::Document;
 use crate::plan::{Plan, Step};
 use crate::topology::ExtraPolicy;
@@ -29,9 +29,6 @@ impl Plan {
         let before =
             self.stages.get(step.id - 1).and_then(|it| it.members.get(&step.action.member));
         before.is_some_and(|member| member.role == Role::Learner)
-            && matches!(
-                step.action.kind,
-                Kind::Host(HostTask::Start { .. }) | Kind::Member(MemberCall::Promote)
-            )
+            && matches!(step.op(), Op::Start { .. } | Op::Promote)
     }
 }

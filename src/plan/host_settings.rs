@@ -10,7 +10,7 @@ pub(crate) mod sync;
 use std::collections::BTreeSet;
 
 use crate::base::version::Version;
-use crate::cluster::action::HostTask;
+use crate::cluster::op::Op;
 use crate::config::{Key, Mount, Syntax, Values};
 use crate::evidence::hosts::{HostFacts, SettingChange, Supervisor, image_version, variables};
 use crate::evidence::secret;
@@ -102,15 +102,15 @@ impl Wanted {
         if job.is_new() && failures.is_some_and(|failures| failures < STARTUP_FAILURES) {
             self.values.insert(Key::STARTUP_FAILURES, STARTUP_FAILURES.to_string());
         }
-        let (HostTask::Restart { version: Some(version), .. }, Some(image)) =
-            (&job.task, now.get(&Key::IMAGE))
+        let (Op::Restart { version: Some(version), .. }, Some(image)) =
+            (job.op(), now.get(&Key::IMAGE))
         else {
             return;
         };
-        let is_upgrade = job.live.as_ref().is_some_and(|live| live.version != Some(*version));
-        if is_upgrade && image_version(image) != Some(*version) {
+        let is_upgrade = job.live.as_ref().is_some_and(|live| live.version != Some(version));
+        if is_upgrade && image_version(image) != Some(version) {
             let present = facts.readiness.images.as_deref().unwrap_or_default();
-            self.values.insert(Key::IMAGE, image_for(image, *version, present));
+            self.values.insert(Key::IMAGE, image_for(image, version, present));
         }
     }
 }

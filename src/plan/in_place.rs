@@ -1,16 +1,15 @@
 //! Tells a cluster that was restored in place from the lost one, which has the same id.
 
-use crate::cluster::action::Kind;
 use crate::cluster::member::MemberId;
-use crate::cluster::model::{ClusterModel, successor};
+use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
 use crate::plan::Plan;
 
 impl Plan {
     /// The member that this plan restores in place.
     pub(crate) fn survivor(&self) -> Option<MemberId> {
-        let is_it = |kind: &Kind| matches!(kind, Kind::Host(task) if task.restores_in_place());
-        self.steps.iter().find(|step| is_it(&step.action.kind))?.member_id
+        self.steps.iter().find(|step| matches!(step.op(), Op::ForceNewCluster { .. }))?.member_id
     }
 
     /// Whether that member is the only one of the lost cluster in this list. etcd never reuses an id.
@@ -21,7 +20,7 @@ impl Plan {
 
     pub(super) fn mark_restored_in_place(&self, live: &Observation, cluster: &mut ClusterModel) {
         if self.is_restored_in_place(live.members.iter().map(|member| member.id)) {
-            cluster.id = successor(live.cluster_id);
+            cluster.id = live.cluster_id.after_force_new_cluster();
             cluster.members.values_mut().for_each(|member| member.settled = false);
         }
     }

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use prost::encoding::encode_varint;
 
 use crate::base::url::Urls;
-use crate::cluster::action::{Action, DataLocation, HostTask, Kind};
+use crate::cluster::action::{Action, DataLocation, HostTask};
 use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::evidence::hosts::variables;
 use crate::plan::{Plan, Step};
 use crate::topology::MemberSpec;
@@ -38,7 +39,7 @@ pub struct Job {
 impl Job {
     /// The job for a step, given the last look at the cluster. `None`: the step uses etcd's API.
     pub fn new(plan: &Plan, step: &Step, live: &Observation) -> Option<Self> {
-        let Kind::Host(task) = &step.action.kind else { return None };
+        let task = step.action.host_task()?;
         let member = &step.action.member;
         let entry = plan.topology.member(member);
         // The replaced member may have the same peer URLs, so skip members that predate the plan.
@@ -68,23 +69,23 @@ impl Job {
             },
         };
         let restores = plan.steps.iter().take(step.id).filter(|it| it.action.member == *member);
-        Some(restores.fold(job, |job, step| job.restored(&step.action.kind)))
+        Some(restores.fold(job, |job, step| job.restored(step.op())))
     }
 
     /// The job for an action: a step of the plan, or the rollback of a member's join or move.
     pub(crate) fn for_action(plan: &Plan, action: &Action, live: &Observation) -> Option<Self> {
-        let is_move = |it: &&Step| it.action.member == action.member && it.action.kind.moves_data();
+        let is_move = |it: &&Step| {
+            it.action.member == action.member && matches!(it.op(), Op::MoveData { .. })
+        };
         if let Some(step) = plan.steps.iter().find(|step| step.action == *action) {
             return Self::new(plan, step, live);
         }
-        if let Kind::Host(HostTask::Stop { .. }) = action.kind {
+        if let Op::Stop { .. } = action.op() {
             let is_join = |it: &&Step| it.action.member == action.member && plan.is_join(it);
             let join = plan.steps.iter().find(is_join)?;
             return Self::new(plan, &Step { action: action.clone(), ..join.clone() }, live);
         }
-        let (step, Kind::Host(task)) = (plan.steps.iter().find(is_move)?, &action.kind) else {
-            return None;
-        };
+        let (step, task) = (plan.steps.iter().find(is_move)?, action.host_task()?);
         let job = Self { task: task.clone(), ..Self::new(plan, step, live)? };
         let before = plan.base.member(step.member_id?)?;
         let entry = job.entry.as_ref();
@@ -124,33 +125,30 @@ impl Job {
     }
 
     /// Takes the new ids from a restore step: they cannot be queried before the member starts.
-    fn restored(self, kind: &Kind) -> Self {
-        if let Kind::Host(HostTask::Restore { cluster, new_member, peer_urls, .. }) = kind
-            && self.cluster != Some(*cluster)
+    fn restored(self, op: Op<'_>) -> Self {
+        if let Op::Restore { cluster, new_member, peer_urls, .. }
+        | Op::ForceNewCluster { cluster, survivor: new_member, peer_urls, .. } = op
+            && self.cluster != Some(cluster)
         {
-            let (id, name, peer_urls) = (*new_member, self.member.clone(), peer_urls.clone());
+            let (id, name, peer_urls) = (new_member, self.member.clone(), peer_urls.clone());
             let live = LiveMember { id, name: Some(name), peer_urls, ..LiveMember::default() };
-            return Self { cluster: Some(*cluster), live: Some(live), members: Vec::new(), ..self };
+            return Self { cluster: Some(cluster), live: Some(live), members: Vec::new(), ..self };
         }
         self
     }
 
+    pub(crate) fn op(&self) -> Op<'_> {
+        self.task.op()
+    }
+
     /// Where the job runs. For a move, this is the destination.
     pub fn place(&self) -> &DataLocation {
-        match &self.task {
-            HostTask::Start { at }
-            | HostTask::Stop { at }
-            | HostTask::Restart { at, .. }
-            | HostTask::Wipe { at }
-            | HostTask::PutAside { at, .. }
-            | HostTask::Restore { at, .. }
-            | HostTask::MoveData { to: at, .. } => at,
-        }
+        self.task.place()
     }
 
     /// Where the member is before the job.
     pub(crate) fn origin(&self) -> &DataLocation {
-        if let HostTask::MoveData { from, .. } = &self.task { from } else { self.place() }
+        if let Op::MoveData { from, .. } = self.op() { from } else { self.place() }
     }
 
     /// Whether the member has never run. Only a new member may start without data: an existing one would have
@@ -175,34 +173,38 @@ impl Job {
     }
 
     /// Whether the job starts or restarts etcd.
-    pub(crate) const fn starts(&self) -> bool {
-        use HostTask::{MoveData, PutAside, Restart, Restore, Start, Stop, Wipe};
-        match self.task {
-            Start { .. } | Restart { .. } => true,
-            Stop { .. } | Wipe { .. } | PutAside { .. } | MoveData { .. } | Restore { .. } => false,
-        }
+    pub(crate) fn starts(&self) -> bool {
+        self.op().starts()
     }
 
     /// If this job takes data away: the job that stops the member there.
     pub(crate) fn stop_before(&self) -> Option<Self> {
-        use HostTask::{MoveData, PutAside, Restart, Restore, Start, Stop, Wipe};
-        match &self.task {
-            Wipe { at } | PutAside { at, .. } | MoveData { from: at, .. } => {
-                Some(Self { task: Stop { at: at.clone() }, ..self.clone() })
-            }
-            Start { .. } | Restart { .. } | Stop { .. } | Restore { .. } => None,
-        }
+        let (Op::Wipe { at } | Op::PutAside { at, .. } | Op::MoveData { from: at, .. }) = self.op()
+        else {
+            return None;
+        };
+        Some(self.stop_at(at))
+    }
+
+    /// The job that stops the same member at a location.
+    pub(crate) fn stop_at(&self, at: &DataLocation) -> Self {
+        Self { task: HostTask::Stop { at: at.clone() }, ..self.clone() }
+    }
+
+    /// The job that starts the same member where this job runs.
+    pub(crate) fn start_there(&self) -> Self {
+        Self { task: HostTask::Start { at: self.place().clone() }, ..self.clone() }
     }
 
     /// Whether the member must stay down after this job.
     pub(crate) fn keeps_down(&self) -> bool {
-        matches!(self.task, HostTask::Stop { .. }) || self.stop_before().is_some()
+        matches!(self.op(), Op::Stop { .. }) || self.stop_before().is_some()
     }
 
     /// If the job puts aside a removed member's data, which differs from the others': what the new name ends
     /// in. It is no cluster id, so a recovery never restores from that data.
     pub(crate) fn differing_suffix(&self) -> Option<String> {
-        let HostTask::PutAside { cluster, .. } = self.task else { return None };
+        let Op::PutAside { cluster, .. } = self.op() else { return None };
         let differs = self.recovery.is_none() && self.cluster == Some(cluster);
         self.live.as_ref().filter(|_| differs).map(|live| format!("differs-{}", live.id))
     }
@@ -212,13 +214,13 @@ impl Job {
     pub(crate) fn ids(&self) -> Vec<u8> {
         let mut member = self.live.as_ref().map(|live| live.id.0);
         let mut cluster = self.cluster.filter(|_| member.is_some());
-        if let HostTask::PutAside { cluster: lost, .. } = &self.task
+        if let Op::PutAside { cluster: lost, .. } = self.op()
             && self.differing_suffix().is_none()
             // After a restore in place, the new members have that cluster id too.
-            && self.recovery != Some((*lost, *lost))
+            && self.recovery != Some((lost, lost))
         {
             // Match the data of any member of the lost cluster.
-            (member, cluster) = (None, Some(*lost));
+            (member, cluster) = (None, Some(lost));
         }
         let mut bytes = Vec::new();
         for (field, id) in [(1, member), (2, cluster.map(|cluster| cluster.0))] {

@@ -1,30 +1,32 @@
 //! Moves with data, as far as they depend on the hosts.
 
-use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, Owner};
 use crate::evidence::recording::Recording;
 use crate::plan::diff::pair::fits;
 use crate::plan::{Plan, Step};
-use crate::topology::{DataPolicy, DriverKind, Topology};
+use crate::topology::{DataPolicy, Topology};
 
 /// Whether an action on a member that moves is part of that move. A backup or a change of leader is not.
 pub(crate) fn is_of_move(action: &Action) -> bool {
-    !matches!(action.kind, Kind::Upkeep(_) | Kind::Member(MemberCall::MoveLeader { .. }))
+    !action.op().is_upkeep()
 }
 
 impl Plan {
     /// The step that moves a member's data, if this program carries it.
     pub(crate) fn streamed_move(&self, member: &Name) -> Option<&Step> {
-        let is_it = |it: &&Step| it.action.member == *member && it.action.kind.moves_data();
-        self.steps.iter().find(is_it).filter(|_| self.topology.driver.kind == DriverKind::Ssh)
+        let is_it =
+            |it: &&Step| it.action.member == *member && matches!(it.op(), Op::MoveData { .. });
+        self.steps.iter().find(is_it).filter(|_| self.topology.driver.capabilities().streams_data)
     }
 
     /// The host to which a member's data is copied before this step, while the member runs.
     pub(crate) fn copies_ahead(&self, step: &Step) -> Option<&str> {
         let moved = self.streamed_move(&step.action.member)?;
-        let Kind::Host(HostTask::MoveData { to, .. }) = &moved.action.kind else { return None };
+        let Op::MoveData { to, .. } = moved.op() else { return None };
         let is_own = |it: &&Step| it.action.member == step.action.member && is_of_move(&it.action);
         let is_first = self.steps.iter().find(is_own).is_some_and(|first| first.id == step.id);
         let runs = self.base.member(moved.member_id?)?.health.may_run();

@@ -12,9 +12,10 @@ mod peers;
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::cluster::action::{DataLocation, HostTask};
+use crate::cluster::action::DataLocation;
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
 use crate::cluster::survey::same_beginning;
 use crate::evidence::hosts::{
     DataState, Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site, Supervisor, unchecked,
@@ -279,13 +280,13 @@ impl Reviewer<'_> {
             let Ok(target) = self.facts(earlier) else { continue };
             // No script stops or wipes another member than its own.
             let ids = target.data.owner.zip(earlier.live.as_ref());
-            let is_guarded = matches!(earlier.task, HostTask::Stop { .. } | HostTask::Wipe { .. });
+            let is_guarded = matches!(earlier.op(), Op::Stop { .. } | Op::Wipe { .. });
             let is_foreign = target.data.state == DataState::Unreadable
                 || ids.is_some_and(|(owner, live)| owner.member != live.id);
             if !(is_guarded && is_foreign) {
-                facts = facts.after(&earlier.task, target);
+                facts = facts.after(earlier.op(), target);
             }
-            if let (HostTask::MoveData { .. }, Some(member)) = (&earlier.task, &earlier.live) {
+            if let (Op::MoveData { .. }, Some(member)) = (earlier.op(), &earlier.live) {
                 facts = moves::without_data_of(member, facts);
             }
         }

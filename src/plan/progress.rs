@@ -13,10 +13,11 @@ pub(crate) mod upkeep;
 use std::mem;
 
 use crate::base::finding::{Finding, code};
-use crate::cluster::action::{Action, Kind};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::plan::diff::ChangeKind::{Readdress, Rename, Upgrade};
 use crate::plan::progress::restarts::Restarts;
@@ -57,7 +58,9 @@ impl Known<'_> {
             }
         }
         let done = mem::take(&mut self.done).into_iter();
-        self.done = done.filter(|act| !act.kind.moves_data() || self.still_holds(act)).collect();
+        self.done = done
+            .filter(|act| !matches!(act.op(), Op::MoveData { .. }) || self.still_holds(act))
+            .collect();
         self.check_starts()?;
         let cluster = self.cluster(restarts);
         let running = cluster.voters().filter(|(_, voter)| voter.health.may_run()).count();
@@ -84,14 +87,16 @@ impl Known<'_> {
         let last = self.seen.apply_since(&plan.base, &plan.plan_id);
         let Some(stale) = last else { return Ok(cluster) };
         let was_applied = self.seen.last_apply.iter().any(|it| it.plan_id.as_str() == plan.plan_id);
-        let is_own = |kind: &Kind| kind.restarts() || kind.compacts() || kind.defragments();
+        let is_own = |op: Op<'_>| {
+            matches!(op, Op::Restart { .. } | Op::Compact { .. } | Op::Defragment { .. })
+        };
         let is_assumed =
-            |act: &&Action| if is_own(&act.kind) { was_applied } else { !self.shows(act) };
+            |act: &&Action| if is_own(act.op()) { was_applied } else { !self.shows(act) };
         let hidden = plan.steps.iter().map(|step| &step.action).filter(is_assumed);
         self.done = hidden.cloned().collect();
         let cluster = self.cluster(&Restarts::default());
         // The model does not show upkeep.
-        let is_left = |step: &Step| step.action.kind.defragments() && !was_applied;
+        let is_left = |step: &Step| matches!(step.op(), Op::Defragment { .. }) && !was_applied;
         let is_done =
             plan.position(&cluster) == Some(plan.steps.len()) && !plan.steps.iter().any(is_left);
         if is_done { Ok(cluster) } else { Err(stale) }
@@ -103,7 +108,7 @@ impl Known<'_> {
         for change in &self.plan.changes {
             let live = change.member_id.and_then(|id| self.seen.member(id));
             let (Some(live), Some(entry)) = (live, self.plan.wanted(change)) else { continue };
-            let is_start = |act: &Action| act.kind.starts() && !act.kind.restarts();
+            let is_start = |act: &Action| act.op().starts() && !act.op().restarts();
             let gets_settings = matches!(change.kind, Readdress | Rename | Upgrade)
                 && self.steps_of(&change.member).any(is_start);
             let versions = live.version.zip(self.plan.topology.cluster.version);

@@ -1,6 +1,5 @@
 //! What a plan is for. It follows from the plan's cluster and its steps, so it needs no field.
 
-use crate::cluster::action::{HostTask, Kind};
 use crate::cluster::member::{ClusterId, Health, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -22,8 +21,7 @@ pub(crate) enum Purpose {
 
 impl Plan {
     pub(crate) fn purpose(&self) -> Purpose {
-        let restores =
-            |step: &Step| matches!(step.action.kind, Kind::Host(HostTask::Restore { .. }));
+        let restores = |step: &Step| step.op().replaces_cluster();
         match self.base.members.as_slice() {
             [LiveMember { role: Role::Voter, health: Health::Unstarted, .. }] => Purpose::Bootstrap,
             _ if !self.base.standing().has_quorum() => Purpose::Recovery,

@@ -27,10 +27,11 @@ mod warnings;
 use std::cmp::Reverse;
 
 use crate::base::finding::Finding;
-use crate::cluster::action::{Action, HostTask, Kind, Origin};
+use crate::cluster::action::{Action, Origin};
 use crate::cluster::member::{ClusterId, Health, MemberId, Role, first_member};
 use crate::cluster::model::kept_apart;
 use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState, Flaw, HostStates, Survey, second_cluster};
 use crate::evidence::v2::{V2Keys, Witness};
 use crate::plan::diff::{Change, ChangeKind};
@@ -122,7 +123,7 @@ fn start(plan: &mut Plan, roster: &Roster<'_>, members: &[&Old<'_>]) -> Result<(
     let has_part = |old: &Old<'_>| members.iter().any(|member| member.name == old.name);
     let stopped = |old: &&&Old<'_>| old.disk.is_some_and(|disk| disk.state == DiskState::Stopped);
     let starts = members.iter().filter(stopped).filter_map(|old| {
-        let start = HostTask::Start { at: old.spec?.place() };
+        let start = Op::Start { at: &old.spec?.place() };
         Some(step(old, start, "the newest log first, so that it leads"))
     });
     // Members that take no part could still vote or be elected.
@@ -141,7 +142,7 @@ fn start(plan: &mut Plan, roster: &Roster<'_>, members: &[&Old<'_>]) -> Result<(
 }
 
 fn stop(old: &Old<'_>) -> Option<Step> {
-    let stop = HostTask::Stop { at: old.spec?.place() };
+    let stop = Op::Stop { at: &old.spec?.place() };
     Some(step(old, stop, "it must not vote or write during recovery"))
 }
 
@@ -163,8 +164,8 @@ fn restore(
             && roster.hosts.supervised.contains(&old.name)
     };
     // A `putAside` step names the lost cluster. After a total loss, no disk records its id.
-    if plan.base.cluster_id == ClusterId::UNKNOWN && roster.members.iter().any(may_return) {
-        plan.base.cluster_id = roster.topology.cluster.id.unwrap_or(ClusterId::UNRECORDED);
+    if plan.base.cluster_id.known().is_none() && roster.members.iter().any(may_return) {
+        plan.base.cluster_id = ClusterId::of_lost_cluster(roster.topology.cluster.id);
     }
     for old in roster.members.iter().filter(|old| may_return(old)) {
         let own =
@@ -190,19 +191,16 @@ fn restore(
         let disk = old.disk.filter(|disk| disk.state != DiskState::PutAside);
         let cluster =
             disk.map(|it| it.cluster).or(may_return(old).then_some(plan.base.cluster_id))?;
-        Some(step(
-            old,
-            HostTask::PutAside { at: old.spec?.place(), cluster },
-            "nothing old is deleted",
-        ))
+        Some(step(old, Op::PutAside { at: &old.spec?.place(), cluster }, "nothing old is deleted"))
     });
     let Beginning { restore, new_member, warning } = if options.in_place {
         in_place::beginning(seed, spec)?
     } else {
-        new_cluster(&plan.base, spec, from, options.revisions)
+        new_cluster(&plan.base, spec, &from, options.revisions)
     };
-    let start = HostTask::Start { at: spec.place() };
-    let begin = [restore, start].map(|task| step(seed, task, "the new cluster begins with it"));
+    let start = Op::Start { at: &spec.place() };
+    let begin = [restore, start.on(&seed.name)]
+        .map(|action| Step::new(action, "the new cluster begins with it"));
     let begin: Vec<_> = stops.chain(asides).chain(begin).collect();
     let joins = joins(&wanted, spec, new_member, begin.len())?;
     plan.follow(one_by_one(begin.into_iter().chain(joins)))?;
@@ -226,7 +224,7 @@ fn restore(
 
 /// How the first member of the recovered cluster comes about.
 struct Beginning {
-    restore: HostTask,
+    restore: Action,
     new_member: MemberId,
     /// What that means for the cluster's id.
     warning: Finding,
@@ -235,7 +233,7 @@ struct Beginning {
 fn new_cluster(
     lost: &Observation,
     spec: &MemberSpec,
-    from: Origin,
+    from: &Origin,
     revisions: Option<Revisions>,
 ) -> Beginning {
     // etcd makes the ids from a token that is used once.
@@ -243,9 +241,9 @@ fn new_cluster(
     let token = format!("{}-{time}", lost.cluster_id);
     let (new_member, cluster) = first_member(&spec.peer_urls, &token);
     let raise_revisions = REVISIONS + revisions.map_or(0, Revisions::given_up);
-    let (at, peer_urls) = (spec.place(), spec.peer_urls.clone());
-    let restore =
-        HostTask::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions };
+    let (at, peer_urls, token) = (&spec.place(), &spec.peer_urls, &token);
+    let restore = Op::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions }
+        .on(&spec.name);
     let message = format!("the new cluster will have another id: {cluster}");
     let help = format!("when it is back, set `cluster.id` in the file to `{cluster}`");
     Beginning { restore, new_member, warning: Finding::warning("W0484", message).help(help) }
@@ -320,8 +318,8 @@ fn changes(
     changes.collect()
 }
 
-fn step(old: &Old<'_>, task: HostTask, reason: &'static str) -> Step {
-    Step::new(Action { member: old.name.clone(), kind: Kind::Host(task) }, reason)
+fn step(old: &Old<'_>, op: Op<'_>, reason: &'static str) -> Step {
+    Step::new(op.on(&old.name), reason)
 }
 
 #[cfg(test)]

@@ -2,10 +2,10 @@
 
 use std::sync::LazyLock;
 
-use crate::cluster::action::{HostTask, Kind, MemberCall};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::{ClusterModel, is_same_process};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::plan::diff::Change;
 use crate::plan::{Plan, Step};
 
@@ -32,9 +32,10 @@ impl Plan {
             return change.member.clone();
         }
         // Match only members that the plan adds: a stranger at a kept member's address is not that member.
-        let joined = self.steps.iter().find(|step| match &step.action.kind {
-            Kind::Member(MemberCall::AddLearner { peer_urls })
-            | Kind::Host(HostTask::Restore { peer_urls, .. }) => *peer_urls == member.peer_urls,
+        let joined = self.steps.iter().find(|step| match step.op() {
+            Op::AddLearner { peer_urls }
+            | Op::Restore { peer_urls, .. }
+            | Op::ForceNewCluster { peer_urls, .. } => *peer_urls == member.peer_urls,
             _ => false,
         });
         joined.map_or_else(|| member.id.to_string().into(), |step| step.action.member.clone())
@@ -68,8 +69,7 @@ impl Plan {
     pub fn position(&self, live: &ClusterModel) -> Option<usize> {
         // Leadership can change at any time. The run moves it whenever a step requires that.
         let is_done = |step: &&Step| {
-            matches!(step.action.kind, Kind::Member(MemberCall::MoveLeader { .. }))
-                || live.satisfies(&step.action)
+            matches!(step.op(), Op::MoveLeader { .. }) || live.satisfies(&step.action)
         };
         let stage = self.stages.iter().position(|stage| stage.same_members(live))?;
         Some(stage + self.steps.iter().skip(stage).take_while(is_done).count())

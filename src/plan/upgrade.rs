@@ -17,7 +17,7 @@ impl Document {
         }
         findings.extend(features.need_raft_snapshots(from, to).then(|| raft_snapshots(to)));
         // Over ssh, the hosts show all settings.
-        if !self.topology.driver.kind.has_units() {
+        if !self.topology.driver.capabilities().probes_hosts {
             findings.extend(removed_variables(&self, from, to));
         }
         self.with_findings(findings)
@@ -29,7 +29,7 @@ impl Plan {
     pub(crate) fn upgrade(&self) -> Option<(Version, Version)> {
         let from = self.base.members.iter().filter_map(|member| member.version).min()?;
         let to = self.topology.cluster.version.filter(|to| from.is_minor_before(*to))?;
-        self.steps.iter().any(|step| step.action.kind.starts()).then_some((from, to))
+        self.steps.iter().any(|step| step.op().starts()).then_some((from, to))
     }
 }
 

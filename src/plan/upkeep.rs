@@ -4,9 +4,10 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, code, permit};
-use crate::cluster::action::{Action, AlarmKind, Maintenance};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
+use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::comparison::names;
 use crate::evidence::databases::{Database, Databases, with_more_room};
 use crate::evidence::intent::{Intent, is_upkeep};
@@ -128,7 +129,7 @@ impl Planner<'_> {
         let defragmentations = self.defragmentations()?;
         let mut steps = Vec::new();
         if *self.request == Request::FreeSpace && !defragmentations.is_empty() {
-            let compact = Maintenance::Compact { revision: self.revision()? }.on(&leader);
+            let compact = Op::Compact { revision: self.revision()? }.on(&leader);
             steps.push(Step::new(
                 compact,
                 "old revisions take space; a watcher that is behind has to list again",
@@ -149,7 +150,7 @@ impl Planner<'_> {
         if *self.request == Request::FreeSpace
             && cluster.disturbances.contains(&Disturbance::NoSpace)
         {
-            let disarm = Maintenance::Disarm { alarm: AlarmKind::NoSpace };
+            let disarm = Op::Disarm { alarm: AlarmKind::NoSpace };
             let leader = cluster.leader.as_ref().unwrap_or(&leader);
             steps.push(Step::new(disarm.on(leader), "the alarm outlasts its cause"));
         }
@@ -171,7 +172,7 @@ impl Planner<'_> {
         members.dedup();
         let defragment = |member: &LiveMember| {
             let expected_size = self.expected_size(member);
-            Maintenance::Defragment { expected_size }.on(&self.plan.name(member))
+            Op::Defragment { expected_size }.on(&self.plan.name(member))
         };
         Ok(members.into_iter().map(defragment).collect())
     }
@@ -205,9 +206,10 @@ impl Planner<'_> {
             Request::Defragment(_) | Request::DefragmentAll => earlier.is_some(),
             Request::FreeSpace => {
                 let then = earlier.and_then(|earlier| earlier.base.member(member.id)?.db_size);
-                let was_left_out = !had(&|step| step.kind.defragments() && step.member == name);
-                let was_freed =
-                    had(&|step| step.kind.compacts()) && (was_left_out || member.db_size < then);
+                let was_left_out =
+                    !had(&|step| matches!(step.op(), Op::Defragment { .. }) && step.member == name);
+                let was_freed = had(&|step| matches!(step.op(), Op::Compact { .. }))
+                    && (was_left_out || member.db_size < then);
                 // A full cluster records no intent.
                 let is_compacted = self.databases.get(member).is_some_and(Database::is_compacted);
                 (was_freed || is_compacted) && !member.is_nearly_full()

@@ -5,8 +5,8 @@
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::url::Scheme;
-use crate::cluster::action::Maintenance;
 use crate::cluster::member::Health;
+use crate::cluster::op::Op;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::{Plan, Step};
 use crate::safety::{troubles, unfinished_apply};
@@ -35,7 +35,7 @@ pub(super) fn warnings(plan: &Plan) -> Vec<Finding> {
         members.chain(plan.changes.iter().filter_map(|change| no_certificate(plan, change)));
     let mut lasting = plan.base.clone();
     for step in &plan.steps {
-        if let Some(Maintenance::Disarm { alarm }) = step.action.kind.maintenance() {
+        if let Op::Disarm { alarm } = step.op() {
             lasting.disturbances.remove(&alarm.into());
         }
     }
@@ -105,7 +105,7 @@ fn data_is_sent_anew(plan: &Plan, change: &Change) -> Option<Finding> {
 fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
     let entry = plan
         .wanted(change)
-        .filter(|_| change.arrives() && !plan.topology.driver.kind.has_units())?;
+        .filter(|_| change.arrives() && !plan.topology.driver.capabilities().probes_hosts)?;
     let sides = [
         (&entry.peer_urls, "ETCD_PEER_CERT_FILE", "ETCD_PEER_AUTO_TLS"),
         (&entry.client_urls, "ETCD_CERT_FILE", "ETCD_AUTO_TLS"),
@@ -137,8 +137,11 @@ fn other_quota(plan: &Plan) -> Option<Finding> {
         (wanted != has).then(|| format!("{} has {has}, and the file says {wanted}", change.member))
     });
     let lines: Vec<_> = lines.collect();
-    let flag =
-        if plan.topology.driver.kind.has_units() { "--sync-settings" } else { "--restart all" };
+    let flag = if plan.topology.driver.capabilities().probes_hosts {
+        "--sync-settings"
+    } else {
+        "--restart all"
+    };
     let finding = Finding::warning(
         code::OTHER_QUOTA,
         "the quota differs from the file, and this plan does not change it",
@@ -152,7 +155,7 @@ pub(super) fn quota_is_small(plan: &Plan, change: &Change) -> Option<Finding> {
     let entry = plan.wanted(change).filter(|_| change.kind != ChangeKind::Keep)?;
     let set = entry.host.env.get(QUOTA).and_then(|bytes| bytes.parse::<i64>().ok());
     // An existing member keeps its quota. With systemd units, a new member inherits a peer's.
-    let is_default = change.arrives() && !plan.topology.driver.kind.has_units();
+    let is_default = change.arrives() && !plan.topology.driver.capabilities().probes_hosts;
     // For etcd, 0 means the default, and a negative value means no limit.
     let bytes = set.filter(|bytes| *bytes != 0).or(is_default.then_some(2 << 30))?;
     let (quota, size) = (Size(bytes.try_into().ok()?), plan.base.db_size()?);

@@ -1,6 +1,7 @@
 //! Where clients reach the cluster: applications and kube-apiservers keep lists of their own.
 
 use crate::base::url::{Url, Urls};
+use crate::cluster::op::Op;
 use crate::plan::Plan;
 
 impl Plan {
@@ -21,8 +22,8 @@ impl Plan {
         let (_, leave) = self.endpoints();
         let first = self.steps.iter().find(|step| {
             let live = step.member_id.and_then(|id| self.base.member(id));
-            step.action.kind.takes_down()
-                && !step.action.kind.defragments()
+            step.op().takes_down()
+                && !matches!(step.op(), Op::Defragment { .. })
                 && live.is_some_and(|live| live.client_urls.shares_any(&leave))
         })?;
         Some(first.id - 1).filter(|until| *until > 0)

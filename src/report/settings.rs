@@ -33,7 +33,7 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
 /// A step's title with its diff, for a graph, which has no other place for it.
 pub(super) fn titled(plan: &Document, step: &Step, title: &Text) -> Text {
     let all = plan.settings().unwrap_or_default().iter();
-    let own = all.filter(|it| it.member == step.action.member && step.action.kind.starts());
+    let own = all.filter(|it| it.member == step.action.member && step.op().starts());
     let files = own.flat_map(|own| SettingChange::by_file(&own.changes)).map(|(file, changes)| {
         let lines: Vec<_> = changes.into_iter().flat_map(SettingChange::diff).map(code).collect();
         format!("; {}: {}", code(file), lines.join(" "))
@@ -47,7 +47,7 @@ pub(super) fn not_compared(plan: &Document) -> Option<Text> {
     let has_settings = topology.members.iter().any(|entry| !entry.host.env.is_empty());
     let has_quota = plan.findings.iter().any(|finding| finding.code == OTHER_QUOTA);
     let settings = if has_quota { "Other settings" } else { "Settings" };
-    match topology.driver.kind.has_units() {
+    match topology.driver.capabilities().probes_hosts {
         _ if !plan.applyable || !plan.steps.is_empty() || plan.settings().is_some() => None,
         true => Some(format!("{settings} were not compared: `--check-hosts` does that.").into()),
         false => has_settings

@@ -1,8 +1,9 @@
 //! What is done, in order, and how many voters may fail meanwhile.
 
 use crate::base::text::Text;
-use crate::cluster::action::{HostTask, Kind, Maintenance, MemberCall, Origin};
+use crate::cluster::action::Origin;
 use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
 use crate::plan::{Performer, Plan, Purpose, Step};
 use crate::report::{Column, Depth, Row, Section, Sign, code};
 
@@ -31,60 +32,52 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     let live = step.member_id.and_then(|id| plan.base.member(id));
     let runs = |version| live.is_some_and(|live| live.version == version);
     let member = member(plan, step, live);
-    let what = match &step.action.kind {
-        Kind::Member(MemberCall::AddLearner { .. }) => format!("add {member} as a learner"),
-        Kind::Member(MemberCall::Promote) => format!("promote {member} when it is in sync"),
-        Kind::Member(MemberCall::MoveLeader { to }) => {
+    let what = match step.op() {
+        Op::AddLearner { .. } => format!("add {member} as a learner"),
+        Op::Promote => format!("promote {member} when it is in sync"),
+        Op::MoveLeader { to } => {
             format!("move leadership from {member} to {}", code(to))
         }
-        Kind::Member(MemberCall::UpdatePeerUrls { .. }) => format!("set the peer URLs of {member}"),
-        Kind::Member(MemberCall::Remove)
-            if !plan.base.disturbances.is_empty() && !plan.disarms_corruption() =>
-        {
+        Op::UpdatePeerUrls { .. } => format!("set the peer URLs of {member}"),
+        Op::Remove if !plan.base.disturbances.is_empty() && !plan.disarms_corruption() => {
             format!("remove {member}, and disarm its alarms")
         }
-        Kind::Member(MemberCall::Remove) => format!("remove {member}"),
-        Kind::Host(HostTask::Start { .. }) => format!("start {member}"),
-        Kind::Host(HostTask::Stop { .. }) => format!("stop {member}"),
-        Kind::Host(HostTask::Restart { version: Some(version), .. }) if !runs(Some(*version)) => {
+        Op::Remove => format!("remove {member}"),
+        Op::Start { .. } => format!("start {member}"),
+        Op::Stop { .. } => format!("stop {member}"),
+        Op::Restart { version: Some(version), .. } if !runs(Some(version)) => {
             format!("restart {member} with etcd {version}")
         }
-        Kind::Host(HostTask::Restart { .. }) => format!("restart {member}"),
-        Kind::Host(HostTask::MoveData { to, .. })
+        Op::Restart { .. } => format!("restart {member}"),
+        Op::MoveData { to, .. }
             if plan.steps.iter().any(|it| plan.copies_ahead(it) == Some(&to.host)) =>
         {
             format!("copy the changes of {member} to {}, and verify", code(&to.host))
         }
-        Kind::Host(HostTask::MoveData { to, .. }) => {
+        Op::MoveData { to, .. } => {
             format!("copy the data of {member} to {}", code(&to.host))
         }
-        Kind::Host(HostTask::Wipe { .. }) => format!("delete the data of {member}"),
-        Kind::Host(HostTask::PutAside { .. }) => format!("rename the data directory of {member}"),
-        Kind::Host(HostTask::Restore { from: Origin::Backup { path, .. }, .. }) => {
+        Op::Wipe { .. } => format!("delete the data of {member}"),
+        Op::PutAside { .. } => format!("rename the data directory of {member}"),
+        Op::Restore { from: Origin::Backup { path, .. }, .. } => {
             format!("restore {member} from {}", code(path.rsplit('/').next().unwrap_or(path)))
         }
-        Kind::Host(task) if task.restores_in_place() => format!("make {member} the only member"),
-        Kind::Host(HostTask::Restore { from: Origin::Log, .. }) => format!("restore {member}"),
-        Kind::Upkeep(upkeep) => maintenance(&upkeep.clone().into(), &member, live),
+        Op::ForceNewCluster { .. } => format!("make {member} the only member"),
+        Op::Restore { from: Origin::Log, .. } => format!("restore {member}"),
+        Op::Backup { .. } => format!("save a backup from {member}"),
+        Op::Compact { revision } => format!("compact the history to revision {revision}"),
+        Op::Defragment { expected_size } => {
+            let sizes = live.and_then(|live| live.db_size).zip(expected_size);
+            let sizes = sizes.map(|(now, then)| format!(" from {now} to about {then}"));
+            format!("defragment {member}{}", sizes.unwrap_or_default())
+        }
+        Op::Disarm { alarm } => format!("disarm the {alarm} alarm"),
     };
     if let Some(host) = plan.copies_ahead(step) {
         return format!("copy the data of {member} to {}, then {what}", code(host)).into();
     }
     let by_hand = if step.by == Performer::Hand { " (by hand)" } else { "" };
     format!("{what}{by_hand}").into()
-}
-
-fn maintenance(work: &Maintenance, member: &str, live: Option<&LiveMember>) -> String {
-    match work {
-        Maintenance::Backup { .. } => format!("save a backup from {member}"),
-        Maintenance::Compact { revision } => format!("compact the history to revision {revision}"),
-        Maintenance::Defragment { expected_size } => {
-            let sizes = live.and_then(|live| live.db_size).zip(*expected_size);
-            let sizes = sizes.map(|(now, then)| format!(" from {now} to about {then}"));
-            format!("defragment {member}{}", sizes.unwrap_or_default())
-        }
-        Maintenance::Disarm { alarm } => format!("disarm the {alarm} alarm"),
-    }
 }
 
 /// The display name of a step's member. The plan uses the id if another member has the same name.
@@ -102,12 +95,11 @@ fn member(plan: &Plan, step: &Step, live: Option<&LiveMember>) -> String {
 
 /// The step's effect on the member list.
 fn sign(step: &Step) -> Sign {
-    match step.action.kind {
-        Kind::Member(MemberCall::AddLearner { .. }) => Sign::Add,
-        Kind::Member(MemberCall::Promote | MemberCall::UpdatePeerUrls { .. }) => Sign::Change,
-        Kind::Member(MemberCall::Remove) => Sign::Remove,
-        Kind::Upkeep(_) if step.action.kind.defragments() => Sign::Change,
-        Kind::Member(MemberCall::MoveLeader { .. }) | Kind::Host(_) | Kind::Upkeep(_) => Sign::Same,
+    match step.op() {
+        Op::AddLearner { .. } => Sign::Add,
+        Op::Promote | Op::UpdatePeerUrls { .. } | Op::Defragment { .. } => Sign::Change,
+        Op::Remove => Sign::Remove,
+        _ => Sign::Same,
     }
 }
 

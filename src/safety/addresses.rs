@@ -3,20 +3,17 @@
 use crate::base::finding::Finding;
 use crate::base::url::{Scheme, Urls};
 use crate::base::version::Version;
-use crate::cluster::action::{Kind, MemberCall};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::model::Member;
+use crate::cluster::op::Op;
 use crate::safety::{Case, when};
 
 /// The peer URLs that the action sends to etcd.
 fn new_peer_urls<'a>(case: &Case<'a>) -> Option<&'a Urls> {
-    match &case.action.kind {
-        Kind::Member(
-            MemberCall::AddLearner { peer_urls } | MemberCall::UpdatePeerUrls { peer_urls },
-        ) => Some(peer_urls),
-        Kind::Member(MemberCall::Promote | MemberCall::MoveLeader { .. } | MemberCall::Remove)
-        | Kind::Host(_)
-        | Kind::Upkeep(_) => None,
+    if let Op::AddLearner { peer_urls } | Op::UpdatePeerUrls { peer_urls } = case.op {
+        Some(peer_urls)
+    } else {
+        None
     }
 }
 
@@ -56,7 +53,7 @@ pub(super) fn members_find_each_other(case: &Case<'_>) -> Option<Finding> {
 /// promoted nor demoted (etcd issue 21694).
 pub(super) fn learners_keep_their_urls(case: &Case<'_>) -> Option<Finding> {
     let fixed_in_3_5 = Version::new(3, 5, 31)..Version::new(3, 6, 0);
-    let updates = matches!(case.action.kind, Kind::Member(MemberCall::UpdatePeerUrls { .. }));
+    let updates = matches!(case.op, Op::UpdatePeerUrls { .. });
     when(updates && case.target()?.role == Role::Learner)?;
     let is_fixed = |version| fixed_in_3_5.contains(&version) || version >= Version::new(3, 6, 12);
     let mut members = case.cluster.members.values();

@@ -1,14 +1,14 @@
 //! No data is used twice, forgotten, or cleared by mistake.
 
 use crate::base::finding::Finding;
-use crate::cluster::action::{HostTask, Kind};
 use crate::cluster::member::Health;
 use crate::cluster::model::Member;
+use crate::cluster::op::Op;
 use crate::safety::{Case, when};
 
 /// A member that has forgotten its votes may vote twice: two leaders, and lost writes.
 pub(super) fn nobody_starts_without_data(case: &Case<'_>) -> Option<Finding> {
-    when(case.action.kind.starts() && case.target()?.health == Health::Wiped)?;
+    when(case.op.starts() && case.target()?.health == Health::Wiped)?;
     Finding::refusal("E0342", format!("the data directory of {} is empty", case.member))
         .detail("a voter that has forgotten its votes may vote twice")
         .help(format!("let a new member take its place: `--replace {}`", case.member))
@@ -18,12 +18,11 @@ pub(super) fn nobody_starts_without_data(case: &Case<'_>) -> Option<Finding> {
 /// Two processes with one id both vote, and etcd 3.4 keeps them alive without an error. Data that is
 /// copied while a process writes to it is incomplete. A dead process may come back by itself.
 pub(super) fn data_is_used_once(case: &Case<'_>) -> Option<Finding> {
-    let Kind::Host(task) = &case.action.kind else { return None };
     let Member { health, data_moved, .. } = *case.target()?;
-    let takes_data = matches!(task, HostTask::PutAside { .. } | HostTask::MoveData { .. })
-        || task.restores_in_place();
+    let takes_data =
+        matches!(case.op, Op::PutAside { .. } | Op::MoveData { .. } | Op::ForceNewCluster { .. });
     // If its data has moved to another host, its old process was stopped permanently.
-    if matches!(task, HostTask::Start { .. }) && health == Health::Unknown && !data_moved {
+    if matches!(case.op, Op::Start { .. }) && health == Health::Unknown && !data_moved {
         let message = format!("a process of {} may run already: it is {health}", case.member);
         return Some(Finding::not_yet("E0341", message));
     }
@@ -33,9 +32,7 @@ pub(super) fn data_is_used_once(case: &Case<'_>) -> Option<Finding> {
 
 /// The data of a listed member holds its votes.
 pub(super) fn only_data_of_nobody_is_cleared(case: &Case<'_>) -> Option<Finding> {
-    when(
-        matches!(case.action.kind, Kind::Host(HostTask::Wipe { .. })) || puts_removed_aside(case),
-    )?;
+    when(matches!(case.op, Op::Wipe { .. }) || puts_removed_aside(case))?;
     when(case.cluster.leftover.contains(case.member) || case.target().is_some())?;
     Finding::refusal("E0340", format!("the data of {} is still in use", case.member))
         .help("remove the member and stop its process first")
@@ -44,8 +41,7 @@ pub(super) fn only_data_of_nobody_is_cleared(case: &Case<'_>) -> Option<Finding>
 
 /// If the others still ran, two clusters would accept writes.
 pub(super) fn only_a_lost_cluster_is_restored(case: &Case<'_>) -> Option<Finding> {
-    let Kind::Host(task) = &case.action.kind else { return None };
-    when(matches!(task, HostTask::PutAside { .. } | HostTask::Restore { .. }))?;
+    when(matches!(case.op, Op::PutAside { .. }) || case.op.replaces_cluster())?;
     when(!puts_removed_aside(case))?;
     let (name, voter) = case.other_voters().find(|(_, voter)| voter.health.may_run())?;
     Finding::refusal("E0482", format!("the cluster may be alive: {name} is {}", voter.health))
@@ -55,6 +51,5 @@ pub(super) fn only_a_lost_cluster_is_restored(case: &Case<'_>) -> Option<Finding
 
 /// A recovery puts aside the data of listed members. For a removed member, this takes the place of a wipe.
 fn puts_removed_aside(case: &Case<'_>) -> bool {
-    matches!(case.action.kind, Kind::Host(HostTask::PutAside { .. }))
-        && case.cluster.uncleared.contains(case.member)
+    matches!(case.op, Op::PutAside { .. }) && case.cluster.uncleared.contains(case.member)
 }

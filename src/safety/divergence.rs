@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
-use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
+use crate::cluster::op::Op;
 use crate::safety::when;
 
 /// Whose data counts. The default: no difference is known.
@@ -28,25 +29,24 @@ impl Trust {
         let health = cluster.members.get(&action.member).map(|member| member.health);
         let is_led_well =
             cluster.healthy_voters().any(|it| self.trusted.contains(it) && cluster.leads(it));
-        let is_allowed = match &action.kind {
-            Kind::Member(MemberCall::AddLearner { .. } | MemberCall::Promote)
-            | Kind::Host(HostTask::Wipe { .. }) => false,
-            Kind::Member(MemberCall::Remove) => {
+        let is_allowed = match action.op() {
+            // The history may show whose data is right, so it is not compacted.
+            Op::AddLearner { .. } | Op::Promote | Op::Wipe { .. } | Op::Compact { .. } => false,
+            Op::Remove => {
                 !health.is_some_and(Health::may_run)
                     || (self.differing.contains(&action.member) && is_led_well)
             }
-            Kind::Host(HostTask::Start { .. } | HostTask::Restart { .. }) => {
-                health != Some(Health::Unstarted)
-            }
-            Kind::Member(MemberCall::MoveLeader { .. } | MemberCall::UpdatePeerUrls { .. })
-            | Kind::Host(
-                HostTask::Stop { .. }
-                | HostTask::MoveData { .. }
-                | HostTask::PutAside { .. }
-                | HostTask::Restore { .. },
-            ) => true,
-            // The history may show whose data is right.
-            Kind::Upkeep(_) => !action.kind.compacts(),
+            Op::Start { .. } | Op::Restart { .. } => health != Some(Health::Unstarted),
+            Op::MoveLeader { .. }
+            | Op::UpdatePeerUrls { .. }
+            | Op::Stop { .. }
+            | Op::MoveData { .. }
+            | Op::PutAside { .. }
+            | Op::Restore { .. }
+            | Op::ForceNewCluster { .. }
+            | Op::Backup { .. }
+            | Op::Defragment { .. }
+            | Op::Disarm { .. } => true,
         };
         if is_allowed { None } else { self.refusal.clone() }
     }
@@ -61,19 +61,16 @@ impl Trust {
     ) -> Option<Action> {
         let usual = cluster.move_leader_first(action, later);
         let leader = cluster.leader.as_ref()?;
-        let next_leader = match usual.as_ref().map(|usual| &usual.kind) {
-            Some(Kind::Member(MemberCall::MoveLeader { to })) => to,
+        let next_leader = match usual.as_ref().map(|usual| usual.op()) {
+            Some(Op::MoveLeader { to }) => to,
             _ => leader,
         };
-        let must_move = action.kind.takes_down() && self.differing.contains(next_leader);
+        let must_move = action.op().takes_down() && self.differing.contains(next_leader);
         match cluster
             .healthy_voters()
             .find(|it| self.trusted.contains(*it) && **it != action.member)
         {
-            Some(to) if must_move => Some(Action {
-                member: leader.clone(),
-                kind: Kind::Member(MemberCall::MoveLeader { to: to.clone() }),
-            }),
+            Some(to) if must_move => Some(Op::MoveLeader { to }.on(leader)),
             _ => usual,
         }
     }

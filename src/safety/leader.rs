@@ -1,8 +1,8 @@
 //! The leader hands over leadership before it goes down.
 
 use crate::base::finding::Finding;
-use crate::cluster::action::{Kind, MemberCall};
 use crate::cluster::member::Health;
+use crate::cluster::op::Op;
 use crate::safety::Case;
 
 /// Otherwise no write succeeds until a new leader is elected.
@@ -15,7 +15,7 @@ pub(super) fn leader_moves_first(case: &Case<'_>) -> Option<Finding> {
 
 /// The next leader must be a healthy voter, and the current one must be reachable to hand over.
 pub(super) fn leadership_can_move(case: &Case<'_>) -> Option<Finding> {
-    let Kind::Member(MemberCall::MoveLeader { to }) = &case.action.kind else { return None };
+    let Op::MoveLeader { to } = case.op else { return None };
     let reason = if !case.cluster.healthy_voters().any(|voter| voter == to) {
         format!("{to} is not a healthy voter")
     } else if case.target()?.health == Health::Unknown {

@@ -4,15 +4,16 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
-use crate::cluster::action::{Action, AlarmKind};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::databases::{Databases, with_more_room};
 use crate::safety::{Case, when};
 
 /// A learner refuses the call (`isRPCSupportedForLearner` in etcd's `v3rpc/util.go`).
 pub(super) fn only_healthy_voters_are_defragmented(case: &Case<'_>) -> Option<Finding> {
-    when(case.action.kind.defragments())?;
+    when(matches!(case.op, Op::Defragment { .. }))?;
     let (name, member) = (case.member, case.target()?);
     if member.role == Role::Learner {
         return Finding::refusal("E0381", format!("cannot defragment {name}: it is a learner"))
@@ -27,7 +28,11 @@ pub(super) fn only_healthy_voters_are_defragmented(case: &Case<'_>) -> Option<Fi
 
 /// A voter that answers without serving reads may be about to receive a snapshot, or be defragmenting.
 pub(super) fn voters_catch_up_first(case: &Case<'_>) -> Option<Finding> {
-    when(case.action.kind.defragments() && case.before.has_quorum() && !case.limits.allow_outage)?;
+    when(
+        matches!(case.op, Op::Defragment { .. })
+            && case.before.has_quorum()
+            && !case.limits.allow_outage,
+    )?;
     let (name, _) = case
         .other_voters()
         .find(|(_, voter)| matches!(voter.health, Health::Behind | Health::Leaderless))?;
@@ -37,14 +42,14 @@ pub(super) fn voters_catch_up_first(case: &Case<'_>) -> Option<Finding> {
 
 /// etcd applies no compaction during a CORRUPT alarm.
 pub(super) fn only_sound_data_is_compacted(case: &Case<'_>) -> Option<Finding> {
-    when(case.action.kind.compacts())?;
+    when(matches!(case.op, Op::Compact { .. }))?;
     let mut alarms = [Disturbance::Corrupt, Disturbance::Inconsistent].into_iter();
     alarms.find(|alarm| case.cluster.disturbances.contains(alarm)).map(Disturbance::finding)
 }
 
 /// Without its alarm, a corrupt member would serve its data again.
 pub(super) fn corrupt_members_keep_their_alarm(case: &Case<'_>) -> Option<Finding> {
-    when(case.action.kind.disarms(AlarmKind::Corrupt))?;
+    when(matches!(case.op, Op::Disarm { alarm: AlarmKind::Corrupt }))?;
     when(case.cluster.members.values().any(|member| member.health == Health::Corrupt))?;
     Some(Disturbance::Corrupt.finding())
 }
@@ -65,7 +70,7 @@ fn no_snapshot_is_under_way(
     databases: &Databases,
     action: &Action,
 ) -> Option<Finding> {
-    when(action.kind.defragments())?;
+    when(matches!(action.op(), Op::Defragment { .. }))?;
     let is_busy = |it: &&LiveMember| databases.get(it).is_some_and(|it| it.transfers_snapshot);
     let member = live.members.iter().find(is_busy)?;
     let message = format!("{} must wait: {member} sends or receives a snapshot", action.doing());
@@ -74,7 +79,7 @@ fn no_snapshot_is_under_way(
 
 /// The first write would raise the alarm again.
 fn all_have_room(live: &Observation, databases: &Databases, action: &Action) -> Option<Finding> {
-    when(action.kind.disarms(AlarmKind::NoSpace))?;
+    when(matches!(action.op(), Op::Disarm { alarm: AlarmKind::NoSpace }))?;
     let is_full = |it: &&LiveMember| it.db_size.is_some_and(|size| !it.has_room_at(size));
     let full = || live.members.iter().filter(is_full);
     let size = full().filter_map(|member| member.db_size).max()?;
@@ -99,7 +104,6 @@ fn all_have_room(live: &Observation, databases: &Databases, action: &Action) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::action::Maintenance;
     use crate::evidence::databases::Database;
 
     #[test]
@@ -109,7 +113,7 @@ mod tests {
             for (member, size) in live.members.iter_mut().zip(sizes) {
                 (member.db_size, member.quota) = (Some(Size(size << 20)), Some(Size(100 << 20)));
             }
-            let disarm = Maintenance::Disarm { alarm: AlarmKind::NoSpace }.on(&"m1".into());
+            let disarm = Op::Disarm { alarm: AlarmKind::NoSpace }.on(&"m1".into());
             all_have_room(&live, &Databases::default(), &disarm).map(|finding| finding.to_string())
         };
         let cluster = "voters=(m1* m2 m3) learners=(m4)";
@@ -122,7 +126,7 @@ mod tests {
     #[test]
     fn nobody_defragments_during_a_snapshot() {
         let live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
-        let defragment = Maintenance::Defragment { expected_size: None }.on(&"m2".into());
+        let defragment = Op::Defragment { expected_size: None }.on(&"m2".into());
         let waits = |transfers_snapshot| {
             let database = Database {
                 revision: 1,

@@ -1,23 +1,40 @@
 //! Enough voters are left, at every moment.
 
 use crate::base::finding::Finding;
-use crate::cluster::action::{Kind, MemberCall};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::model::{ClusterModel, Member, look_elsewhere};
+use crate::cluster::op::Op;
 use crate::safety::{Case, Limits, is_down, when};
 
-/// Without a quorum a membership change is never committed, and its caller waits in vain. And a
-/// member that is stopped then may be the one that the others are waiting for.
+/// Without a quorum a membership change is never committed, and its caller waits in vain. A member that is stopped
+/// during an outage may be the one that the others are waiting for.
 pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
     let is_running_voter = |member: &Member| member.role == Role::Voter && member.health.may_run();
-    let goes_down = case.interrupts() && case.target().is_some_and(is_running_voter);
-    // An isolated member still serves reads, so there is a quorum to correct its URL.
-    let mends = matches!(case.action.kind, Kind::Member(MemberCall::UpdatePeerUrls { .. }))
-        && case.target().is_some_and(|member| member.health == Health::Isolated);
-    // A backup only reads. A defragmentation would hold up the election that brings the quorum back.
-    let maintains = matches!(case.action.kind, Kind::Upkeep(_)) && !case.action.kind.backs_up();
-    let needs_it = maintains || (matches!(case.action.kind, Kind::Member(_)) && !mends);
-    when(needs_it || (goes_down && !case.limits.allow_outage))?;
+    let needs_quorum = match case.op {
+        // An isolated member still serves reads, so there is a quorum to correct its URL.
+        Op::UpdatePeerUrls { .. } => {
+            case.target().is_none_or(|member| member.health != Health::Isolated)
+        }
+        // A defragmentation would hold up the election that brings the quorum back.
+        Op::AddLearner { .. }
+        | Op::Promote
+        | Op::MoveLeader { .. }
+        | Op::Remove
+        | Op::Compact { .. }
+        | Op::Defragment { .. }
+        | Op::Disarm { .. } => true,
+        Op::Stop { .. } | Op::Restart { .. } => {
+            case.target().is_some_and(is_running_voter) && !case.limits.allow_outage
+        }
+        Op::Start { .. }
+        | Op::MoveData { .. }
+        | Op::Wipe { .. }
+        | Op::PutAside { .. }
+        | Op::Restore { .. }
+        | Op::ForceNewCluster { .. }
+        | Op::Backup { .. } => false,
+    };
+    when(needs_quorum)?;
     case.cluster.lost_quorum()
 }
 
@@ -93,7 +110,9 @@ pub fn missed_floor(now: &ClusterModel, end: &ClusterModel, limits: &Limits) -> 
 /// needs no new process, so it may suspend the quorum of any cluster.
 fn is_outage(case: &Case<'_>) -> bool {
     let loses = case.before.has_quorum() && !case.lowest.has_quorum();
-    case.interrupts() && loses && (case.before.voters <= 2 || case.action.kind.defragments())
+    case.interrupts()
+        && loses
+        && (case.before.voters <= 2 || matches!(case.op, Op::Defragment { .. }))
 }
 
 /// Refused for now if a voter is down, since it may come back; otherwise for good.
@@ -112,7 +131,7 @@ fn refuse(case: &Case<'_>, code: &'static str, message: String) -> Finding {
         return look_elsewhere(finding);
     }
     let finding = finding.help(format!("bring back {down}"));
-    if case.action.kind == Kind::Member(MemberCall::Remove) {
+    if case.op == Op::Remove {
         return finding.help(format!("remove {down} instead: take it out of the file"));
     }
     finding

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
-use crate::cluster::action::{HostTask, Kind};
 use crate::cluster::member::Name;
+use crate::cluster::op::Op;
 use crate::safety::{Case, when};
 
 /// Members may be at most one minor version apart, and none may be older than the cluster version: such a
@@ -26,7 +26,7 @@ pub(super) fn versions_fit_together(case: &Case<'_>) -> Option<Finding> {
 /// The cluster version rises once the last member is upgraded. From then on, the old etcd exits with `invalid
 /// downgrade`. Before that, no member may skip ahead. This also covers members whose version is unknown.
 pub(super) fn restart_fits_the_cluster(case: &Case<'_>) -> Option<Finding> {
-    let Kind::Host(HostTask::Restart { version: Some(to), .. }) = case.action.kind else {
+    let Op::Restart { version: Some(to), .. } = case.op else {
         return None;
     };
     // A new cluster reports 3.0 for a few seconds.
@@ -81,7 +81,7 @@ const fn v(minor: u16, patch: u16) -> Version {
 
 /// Whether a member is upgraded to this minor version of etcd 3, or to a later one.
 fn goes_to(case: &Case<'_>, minor: u16) -> bool {
-    matches!(case.action.kind, Kind::Host(HostTask::Restart { version: Some(to), .. }) if to >= v(minor, 0))
+    matches!(case.op, Op::Restart { version: Some(to), .. } if to >= v(minor, 0))
 }
 
 /// Omits bugs that a rule or the run already prevents: etcd issues 9173, 15096 and 21694, and 3.4 and 3.5
@@ -144,19 +144,19 @@ const KNOWN_BUGS: &[KnownBug] = &[
         source: "etcd change logs of 3.4.38, 3.5.23 and 3.6.5",
     },
     KnownBug {
-        is_met_by: |case| case.action.kind.defragments(),
+        is_met_by: |case| matches!(case.op, Op::Defragment { .. }),
         versions: &[v(4, 0)..v(4, 4)],
         what: "a defragmentation after an interrupted one can bring deleted data back",
         source: "etcd pull request 11613",
     },
     KnownBug {
-        is_met_by: |case| case.action.kind.defragments(),
+        is_met_by: |case| matches!(case.op, Op::Defragment { .. }),
         versions: &[v(5, 0)..v(5, 6)],
         what: "a member that crashes while it defragments can come back with a wrong revision",
         source: "etcd pull request 14733",
     },
     KnownBug {
-        is_met_by: |case| case.action.kind.defragments(),
+        is_met_by: |case| matches!(case.op, Op::Defragment { .. }),
         versions: &[v(4, 0)..v(4, 35), v(5, 0)..v(5, 17)],
         what: "a member crashes if its disk has no room for the defragmented copy",
         source: "etcd pull requests 18842 and 18843",

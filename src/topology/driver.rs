@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
 use crate::cluster::action::{Action, HostTask};
+use crate::cluster::op::Op;
 use crate::topology::older_keys;
 
 /// How etcd is started and stopped on the hosts.
@@ -37,12 +38,17 @@ pub enum DriverKind {
     Process,
 }
 
-impl DriverKind {
-    /// Whether etcd runs as a systemd unit. If so, hosts are checked before a plan is applied, and a new
-    /// member inherits the settings of a peer.
-    pub(crate) fn has_units(self) -> bool {
-        self == Self::Ssh
-    }
+/// What a driver can do besides starting and stopping etcd. Code outside the drivers asks this, and never asks which
+/// driver it has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Capabilities {
+    /// It reads how etcd is installed on each host. Hosts are then checked before the first step, settings are
+    /// compared with the file, and a new member inherits the settings of a peer.
+    pub probes_hosts: bool,
+    /// It streams the data of a move through etcdplan, so it can copy most of it while the member still runs.
+    pub streams_data: bool,
+    /// etcd runs on this machine, so the files that `host.env` names can be read here.
+    pub runs_locally: bool,
 }
 
 /// How to log in. Anything not set here comes from OpenSSH's own configuration.
@@ -102,19 +108,28 @@ impl Default for Process {
 }
 
 impl Driver {
+    pub(crate) fn capabilities(&self) -> Capabilities {
+        let none = Capabilities::default();
+        match self.kind {
+            DriverKind::Ssh => Capabilities { probes_hosts: true, streams_data: true, ..none },
+            DriverKind::Process => Capabilities { runs_locally: true, ..none },
+            DriverKind::Manual | DriverKind::Exec => none,
+        }
+    }
+
     /// The operator's program for a task, if there is one.
     pub fn program(&self, task: &HostTask) -> Option<&[String]> {
         let exec = self.exec.as_ref()?;
-        match task {
-            HostTask::Start { .. } => exec.start.as_deref(),
-            HostTask::Stop { .. } => exec.stop.as_deref(),
-            HostTask::Restart { .. } => exec.restart.as_deref(),
-            HostTask::MoveData { .. } => exec.move_data.as_deref(),
-            HostTask::Wipe { .. } => exec.wipe.as_deref(),
-            HostTask::PutAside { .. } => exec.put_aside.as_deref(),
-            // The program `restore` expects data that was put aside.
-            HostTask::Restore { .. } if task.restores_in_place() => None,
-            HostTask::Restore { .. } => exec.restore.as_deref(),
+        match task.op() {
+            Op::Start { .. } => exec.start.as_deref(),
+            Op::Stop { .. } => exec.stop.as_deref(),
+            Op::Restart { .. } => exec.restart.as_deref(),
+            Op::MoveData { .. } => exec.move_data.as_deref(),
+            Op::Wipe { .. } => exec.wipe.as_deref(),
+            Op::PutAside { .. } => exec.put_aside.as_deref(),
+            Op::Restore { .. } => exec.restore.as_deref(),
+            // This includes `ForceNewCluster`: the program `restore` expects data that was put aside.
+            _ => None,
         }
     }
 

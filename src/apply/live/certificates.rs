@@ -8,7 +8,7 @@ impl<O> Live<'_, O> {
     /// Judges a restart just before it is performed.
     pub(super) async fn check_certificates(&mut self, action: &Action) -> Result<(), Finding> {
         let (plan, live) = (self.known.plan, &self.known.seen);
-        if !action.kind.restarts() || !plan.needs_certificates(live) {
+        if !action.op().restarts() || !plan.needs_certificates(live) {
             return Ok(());
         }
         let seen = self.access.cluster.certificates_now(live, &plan.topology).await;

@@ -5,6 +5,7 @@ use crate::apply::{Event, World as _};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::action::Action;
+use crate::cluster::op::Op;
 use crate::plan::job::Job;
 
 impl<O: Operator + Send> Live<'_, O> {
@@ -14,7 +15,9 @@ impl<O: Operator + Send> Live<'_, O> {
             Finding::error("E0426", format!("{action} is not a host task of this plan"))
         })?;
         self.record_outage(action).await?;
-        if action.kind.moves_data() && self.known.plan.streamed_move(&action.member).is_some() {
+        if matches!(action.op(), Op::MoveData { .. })
+            && self.known.plan.streamed_move(&action.member).is_some()
+        {
             return self.move_data(&job).await;
         }
         let Some(script) = self.access.machines.by_hand(&job) else {
@@ -24,7 +27,7 @@ impl<O: Operator + Send> Live<'_, O> {
         self.note(Event::Script(&script))?;
         // The cluster shows a new process, but not whether the script or a crash began it.
         let is_shown = self.known.shows(action);
-        if (is_shown && !action.kind.restarts()) || self.operator.confirm().await {
+        if (is_shown && !action.op().restarts()) || self.operator.confirm().await {
             return Ok(());
         }
         if is_shown {

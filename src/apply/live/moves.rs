@@ -5,8 +5,9 @@ use crate::apply::Event;
 use crate::apply::live::{Live, Operator};
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
-use crate::cluster::action::{Action, HostTask, Kind};
+use crate::cluster::action::Action;
 use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
 use crate::evidence::intent::Restarted;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::machines::CopyProgress;
@@ -51,7 +52,7 @@ impl<O: Operator + Send> Live<'_, O> {
 
     /// Before the only voter is stopped, records on its new host what the next run could not ask anybody.
     pub(super) async fn record_outage(&mut self, before: &Action) -> Result<(), Finding> {
-        let is_stop = matches!(before.kind, Kind::Host(HostTask::Stop { .. }));
+        let is_stop = matches!(before.op(), Op::Stop { .. });
         if !is_stop || !self.moves_only_voter() || self.known.seen.leader.is_none() {
             return Ok(());
         }
@@ -89,7 +90,7 @@ impl<O: Operator + Send> Live<'_, O> {
         let plan = self.known.plan;
         let mut stages = plan.steps.iter().zip(&plan.stages);
         stages.any(|(step, before)| {
-            step.action.kind.moves_data()
+            matches!(step.op(), Op::MoveData { .. })
                 && before.voters().map(|(name, _)| name).eq([&step.action.member])
                 && plan.streamed_move(&step.action.member).is_some()
         })

@@ -62,7 +62,7 @@ impl<O: Operator + Send> Live<'_, O> {
             Err(_) if self.record == Record::Unwritable => {}
             Err(finding) => {
                 self.record = Record::Unwritable;
-                if self.document.steps.iter().any(|step| step.action.kind.restarts()) {
+                if self.document.steps.iter().any(|step| step.op().restarts()) {
                     self.say_unrecorded(
                         "this apply, so a second run would repeat its restarts",
                         &finding,

@@ -3,8 +3,9 @@
 use crate::apply::Event;
 use crate::apply::live::{Live, Operator};
 use crate::base::finding::{Finding, code};
-use crate::cluster::action::{Action, HostTask, Kind};
+use crate::cluster::action::Action;
 use crate::cluster::member::Health;
+use crate::cluster::op::Op;
 
 impl<O: Operator + Send> Live<'_, O> {
     /// Prepares all members that run an older minor version, once in a run. `Ok(true)`: that took time.
@@ -12,10 +13,10 @@ impl<O: Operator + Send> Live<'_, O> {
     /// The new program is installed by now, so a member that crashes would start with it too.
     pub(super) async fn prepare_upgrade(&mut self, before: &Action) -> Result<bool, Finding> {
         let (seen, cluster) = (&self.known.seen, &self.access.cluster);
-        let to = if let Kind::Host(HostTask::Restart { version, .. }) = before.kind {
+        let to = if let Op::Restart { version, .. } = before.op() {
             version
         } else {
-            self.known.plan.topology.cluster.version.filter(|_| before.kind.starts())
+            self.known.plan.topology.cluster.version.filter(|_| before.op().starts())
         };
         let Some(to) = to else { return Ok(false) };
         let mut old = seen.members.clone();

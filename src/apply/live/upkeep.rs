@@ -3,69 +3,67 @@
 use std::path::Path;
 
 use crate::apply::MAX_AGE;
-use crate::apply::live::{Live, Operator};
+use crate::apply::live::{Access, Live, Operator};
 use crate::base::finding::Finding;
-use crate::cluster::action::{Action, Maintenance};
-use crate::cluster::observation::Observation;
-use crate::etcd::{Cluster, Lock};
-use crate::plan::Plan;
+use crate::cluster::action::Action;
+use crate::cluster::op::AlarmKind;
 
 impl<O: Operator + Send> Live<'_, O> {
-    /// Performs such a step. A second Ctrl-C ends the waiting: a backup then leaves no partial file, and etcd
-    /// finishes all other work by itself.
-    pub(super) async fn maintain(
-        &mut self,
-        action: &Action,
-        work: Maintenance,
-    ) -> Result<(), Finding> {
-        let (cluster, seen, limit) = (&self.access.cluster, &self.known.seen, self.step_timeout);
-        let (plan, member) = (self.known.plan, self.known.member(action));
-        let divergence =
-            self.document.requires().divergence.clone().or(self.data.result.by_majority());
-        let performed = async {
-            match work {
-                Maintenance::Backup { dir } => {
-                    let sources =
-                        divergence.map_or_else(|| seen.clone(), |it| it.backup_sources(seen));
-                    back_up(cluster, &sources, plan, &dir).await
-                }
-                Maintenance::Compact { revision } => {
-                    cluster.compact(seen, action, revision, limit).await
-                }
-                Maintenance::Defragment { .. } => cluster.defragment(member, action, limit).await,
-                Maintenance::Disarm { alarm } => cluster.disarm(seen, action, alarm).await,
-            }
-        };
-        let mut interrupts = self.access.interrupts.clone();
-        let answer = tokio::select! {
-            answer = Box::pin(performed) => answer,
-            Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 1) => {
-                Err(Finding::not_yet("E0427", format!("the wait for `{action}` was interrupted")))
-            }
-        };
-        // An only voter renews no lease while it defragments. The next look takes the lock again.
-        let has_lapsed =
-            |lock: &mut Lock| action.kind.defragments() && lock.check(MAX_AGE).is_err();
-        if let Some(lock) = self.lock.take_if(has_lapsed) {
+    /// Saves the database, once for each plan. If members hold different data, it comes from a trusted one.
+    pub(super) async fn back_up(&mut self, action: &Action, dir: &str) -> Result<(), Finding> {
+        let (plan, seen) = (self.document, &self.known.seen);
+        let folder = Path::new(&plan.source.file).parent().unwrap_or(Path::new("")).join(dir);
+        let cluster_name = plan.topology.cluster.name.replace('/', "_");
+        let file = folder.join(format!("{cluster_name}-{}.db", plan.plan_id));
+        if file.exists() {
+            return Ok(());
+        }
+        let divergence = plan.requires().divergence.clone().or(self.data.result.by_majority());
+        let sources = divergence.map_or_else(|| seen.clone(), |found| found.backup_sources(seen));
+        let saved = self.access.cluster.backup(&sources, &file);
+        unless_aborted(&self.access, action, saved).await.map(drop)
+    }
+
+    pub(super) async fn compact(&mut self, action: &Action, revision: u64) -> Result<(), Finding> {
+        let call =
+            self.access.cluster.compact(&self.known.seen, action, revision, self.step_timeout);
+        unless_aborted(&self.access, action, call).await
+    }
+
+    pub(super) async fn defragment(&mut self, action: &Action) -> Result<(), Finding> {
+        let member = self.known.member(action);
+        let call = self.access.cluster.defragment(member, action, self.step_timeout);
+        let answer = unless_aborted(&self.access, action, call).await;
+        // An only voter renews no lease while it defragments. The next observation takes the lock again.
+        if let Some(lock) = self.lock.take_if(|lock| lock.check(MAX_AGE).is_err()) {
             lock.release().await;
             self.lock_wanted_at = self.began.elapsed();
         }
         answer
     }
+
+    pub(super) async fn disarm(
+        &mut self,
+        action: &Action,
+        alarm: AlarmKind,
+    ) -> Result<(), Finding> {
+        let call = self.access.cluster.disarm(&self.known.seen, action, alarm);
+        unless_aborted(&self.access, action, call).await
+    }
 }
 
-/// Saves the database, once for each plan.
-async fn back_up(
-    cluster: &Cluster,
-    sources: &Observation,
-    plan: &Plan,
-    dir: &str,
-) -> Result<(), Finding> {
-    let Plan { source, topology, plan_id, .. } = plan;
-    let folder = Path::new(&source.file).parent().unwrap_or(Path::new("")).join(dir);
-    let file = folder.join(format!("{}-{plan_id}.db", topology.cluster.name.replace('/', "_")));
-    if file.exists() {
-        return Ok(());
+/// Waits for a maintenance call. A second Ctrl-C ends the wait: a backup then leaves no partial file, and etcd
+/// finishes all other work by itself.
+async fn unless_aborted<T>(
+    access: &Access,
+    action: &Action,
+    call: impl Future<Output = Result<T, Finding>>,
+) -> Result<T, Finding> {
+    let mut interrupts = access.interrupts.clone();
+    tokio::select! {
+        answer = Box::pin(call) => answer,
+        Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 1) => {
+            Err(Finding::not_yet("E0427", format!("the wait for `{action}` was interrupted")))
+        }
     }
-    cluster.backup(sources, &file).await.map(drop)
 }

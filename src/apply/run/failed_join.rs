@@ -10,9 +10,10 @@ use crate::apply::Look;
 use crate::apply::run::waiting::LONGEST_PAUSE;
 use crate::apply::run::{Next, Run};
 use crate::base::finding::{Finding, code, permit};
-use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::model::ClusterModel;
+use crate::cluster::op::Op;
 use crate::plan::Plan;
 use crate::safety::assess;
 
@@ -25,7 +26,7 @@ pub(super) struct FailedJoin {
     learner: Name,
     /// Why it did not join.
     why: Vec<Finding>,
-    stop: HostTask,
+    stop: Action,
     /// The answer to `stop`. A host that cannot be reached does not hold up the removal.
     stopped: Option<Result<(), Finding>>,
     /// The last answer to the removal, until it is handled.
@@ -58,15 +59,15 @@ impl Run<'_> {
         let is_to_blame =
             cluster.members.get(&learner)?.health != Health::Healthy || self.turn.sent.is_some();
         let is_late = self.turn.waited >= self.options.step_timeout && is_to_blame;
-        let did_not_start = step.action.kind.starts() && matches!(self.turn.answer, Some(Err(_)));
+        let did_not_start = step.op().starts() && matches!(self.turn.answer, Some(Err(_)));
         // No learner catches up without a quorum, and a cluster that someone else changes is left alone.
         let is_as_planned = cluster.lost_quorum().is_none()
             && self.plan.stages.get(self.done())?.same_members(cluster);
         let at = self.plan.topology.member(&learner)?.place();
         ((is_late || did_not_start) && is_as_planned).then(|| FailedJoin {
+            stop: Op::Stop { at: &at }.on(&learner),
             learner,
             why: why.to_vec(),
-            stop: HostTask::Stop { at },
             stopped: None,
             removed: None,
             waited: Duration::ZERO,
@@ -110,11 +111,10 @@ impl FailedJoin {
             self.waited = PATIENCE;
             return Err(Finding::refusal("E0434", "it votes now").into());
         }
-        let action = |kind| Action { member: self.learner.clone(), kind };
-        let remove = action(Kind::Member(MemberCall::Remove));
+        let remove = Op::Remove.on(&self.learner);
         permit(assess(cluster, &remove, &plan.limits))?;
         if self.stopped.is_none() {
-            return Ok(Some(action(Kind::Host(self.stop.clone()))));
+            return Ok(Some(self.stop.clone()));
         }
         let Some(answer) = self.removed.take() else { return Ok(Some(remove)) };
         answer?;
@@ -139,7 +139,12 @@ impl FailedJoin {
     /// What was done about the learner's process.
     fn process(&self, plan: &Plan) -> Option<String> {
         Some(match self.stopped.as_ref()? {
-            Ok(()) if plan.topology.driver.is_by_hand(&self.stop) => {
+            Ok(())
+                if self
+                    .stop
+                    .host_task()
+                    .is_some_and(|task| plan.topology.driver.is_by_hand(task)) =>
+            {
                 "to stop its process, run the script above".to_owned()
             }
             Ok(()) => "its process was stopped".to_owned(),

@@ -3,9 +3,10 @@
 
 use crate::apply::run::Run;
 use crate::base::finding::{Finding, code};
-use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::action::Action;
 use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
+use crate::cluster::op::Op;
 use crate::plan::Step;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -21,7 +22,7 @@ impl Run<'_> {
         // A move that has not definitely failed may still take effect.
         let has_failed =
             matches!(&self.turn.answer, Some(Err(it)) if it.code != code::MOVE_HALF_DONE);
-        let is_put_back = step.action.kind.moves_data() && has_failed;
+        let is_put_back = matches!(step.op(), Op::MoveData { .. }) && has_failed;
         let goes_on = is_put_back || self.is_cleaning_up();
         if !goes_on || self.failed.contains_key(&step.id) {
             return false;
@@ -52,20 +53,18 @@ impl Run<'_> {
     /// The cluster as if the clean-ups that failed were done: nothing else waits for them.
     pub(super) fn without_clean_ups(&self, seen: &ClusterModel) -> Result<ClusterModel, Finding> {
         let failed = self.plan.steps.iter().filter(|step| self.failed.contains_key(&step.id));
-        let mut clean_ups = failed.filter(|step| !step.action.kind.moves_data());
+        let mut clean_ups = failed.filter(|step| !matches!(step.op(), Op::MoveData { .. }));
         clean_ups.try_fold(seen.clone(), |cluster, step| cluster.after(&step.action))
     }
 
     /// Whether the step only cleans up after a removed member, on a machine where no member starts later.
     pub(super) fn is_cleaning_up(&self) -> bool {
         let Some(step) = self.current() else { return false };
-        let Kind::Host(
-            HostTask::Stop { at } | HostTask::Wipe { at } | HostTask::PutAside { at, .. },
-        ) = &step.action.kind
-        else {
+        let (Op::Stop { at } | Op::Wipe { at } | Op::PutAside { at, .. }) = step.op() else {
             return false;
         };
-        let needs_machine = |later: &Step| matches!(&later.action.kind, Kind::Host(HostTask::Start { at: it }) if it.host == at.host);
+        let needs_machine =
+            |later: &Step| matches!(later.op(), Op::Start { at: it } if it.host == at.host);
         let now = self.plan.stages.get(step.id);
         let has_left = now.is_some_and(|now| !now.members.contains_key(&step.action.member));
         has_left && !self.plan.steps.iter().skip(step.id).any(needs_machine)
@@ -73,7 +72,8 @@ impl Run<'_> {
 
     pub(super) fn is_putting_back(&self) -> bool {
         let has_failed = |step: &Step| self.failed.contains_key(&step.id);
-        self.current().is_some_and(|step| step.action.kind.moves_data() && has_failed(step))
+        self.current()
+            .is_some_and(|step| matches!(step.op(), Op::MoveData { .. }) && has_failed(step))
     }
 
     /// The step's action or, after a failed move, the next action of the rollback. `None`: that is complete.
@@ -81,19 +81,18 @@ impl Run<'_> {
     /// A failed copy has changed nothing, so the old process starts on its old host. Its peer URLs are
     /// reverted after that: with one or two voters, there is no quorum until it runs.
     pub(super) fn action_for(&self, step: &Step, cluster: &ClusterModel) -> Option<Action> {
-        let Action { member, kind } = &step.action;
-        let failed = self.is_putting_back().then_some(kind);
-        let Some(Kind::Host(HostTask::MoveData { from, .. })) = failed else {
+        let (member, failed) = (&step.action.member, self.is_putting_back().then(|| step.op()));
+        let Some(Op::MoveData { from, .. }) = failed else {
             return Some(step.action.clone());
         };
         let base = self.plan.stages.first().and_then(|base| base.members.get(member));
-        let peer_urls = base.map(|base| base.peer_urls.clone()).unwrap_or_default();
-        let start = Kind::Host(HostTask::Start { at: from.clone() });
-        let update = Kind::Member(MemberCall::UpdatePeerUrls { peer_urls });
+        let peer_urls = &base.map(|base| base.peer_urls.clone()).unwrap_or_default();
+        let start = Op::Start { at: from };
+        let update = Op::UpdatePeerUrls { peer_urls };
         // An isolated member is already running: only its peer URLs are wrong.
         let runs = cluster.members.get(member).is_some_and(|it| it.health == Health::Isolated);
-        let kinds = if runs { vec![update] } else { vec![start, update] };
-        let mut actions = kinds.into_iter().map(|kind| Action { member: member.clone(), kind });
+        let ops = if runs { vec![update] } else { vec![start, update] };
+        let mut actions = ops.into_iter().map(|op| op.on(member));
         actions.find(|action| !cluster.satisfies(action))
     }
 }

@@ -23,7 +23,7 @@ impl Run<'_> {
         let lowest = cluster.lowest(action, &cluster.after(action)?);
         // If the operator approved an outage, there is no quorum to protect.
         let is_less = step.lowest.has_quorum() && lowest.can_lose() < step.lowest.can_lose();
-        if action.kind.takes_down() && is_less {
+        if action.op().takes_down() && is_less {
             return Err(Finding::not_yet("E0424", format!("{action} is less safe than planned"))
                 .detail(format!("now: {lowest}"))
                 .detail(format!("planned: {}", step.lowest))

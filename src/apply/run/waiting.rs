@@ -42,7 +42,7 @@ impl Run<'_> {
     fn advice_after_timeout(&self, look: &Look, has_help: bool) -> Option<&'static str> {
         let member = self.current().zip(look.cluster.as_ref().ok());
         let member = member.and_then(|(step, cluster)| cluster.members.get(&step.action.member));
-        let was_started = self.turn.sent.as_ref().is_some_and(|sent| sent.kind.starts());
+        let was_started = self.turn.sent.as_ref().is_some_and(|sent| sent.op().starts());
         match member.map(|member| member.health) {
             Some(Health::Behind) => {
                 Some("it is still catching up: run it again, or raise `--step-timeout`")

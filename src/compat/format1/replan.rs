@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use crate::base::finding::{Finding, Severity};
 use crate::base::json;
 use crate::base::url::Urls;
-use crate::cluster::action::{Kind, MemberCall};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
 use crate::compat::format1::plan::{HELP, SavedPlan, Step, StepKind};
 use crate::plan::diff::Requests;
 use crate::plan::document::Document;
@@ -98,11 +98,11 @@ impl<'a> Effect<'a> {
 
     fn planned(step: &'a plan::Step) -> Self {
         let mut effect = Self::new((&step.action.kind).into(), step.member_id, &step.action.member);
-        match &step.action.kind {
-            Kind::Upkeep(_) => effect.target = Target::Cluster,
-            Kind::Member(
-                MemberCall::AddLearner { peer_urls } | MemberCall::UpdatePeerUrls { peer_urls },
-            ) => effect.peer_urls = Some(peer_urls),
+        match step.op() {
+            Op::Backup { .. } => effect.target = Target::Cluster,
+            Op::AddLearner { peer_urls } | Op::UpdatePeerUrls { peer_urls } => {
+                effect.peer_urls = Some(peer_urls)
+            }
             _ => {}
         }
         effect

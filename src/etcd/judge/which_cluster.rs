@@ -11,8 +11,7 @@ use crate::etcd::obstacle::{Obstacle, Presence};
 /// Selects the target cluster by id, or else by endpoints. Another cluster may run at a new member's URL.
 pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
     let mut all: BTreeMap<ClusterId, Vec<&str>> = BTreeMap::new();
-    for (url, answer) in
-        answered(answers).filter(|(_, answer)| answer.cluster() != ClusterId::UNKNOWN)
+    for (url, answer) in answered(answers).filter(|(_, answer)| answer.cluster().known().is_some())
     {
         all.entry(answer.cluster()).or_default().push(url.as_str());
     }

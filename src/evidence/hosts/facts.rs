@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::json::is_default;
-use crate::cluster::action::HostTask;
 use crate::cluster::member::{ClusterId, MemberId};
+use crate::cluster::op::Op;
 use crate::config::{NotUnderstood, Stored, Values};
 use crate::evidence::hosts::{Readiness, Starter, Supervisor};
 
@@ -142,35 +142,33 @@ pub(crate) struct Owner {
 }
 
 impl HostFacts {
-    /// This site after a task at `target`, which may be this site or any other.
-    pub(crate) fn after(&self, task: &HostTask, target: &Self) -> Self {
+    /// This site after a step at `target`, which may be this site or any other.
+    pub(crate) fn after(&self, op: Op<'_>, target: &Self) -> Self {
         let mut after = self.clone();
         if self.machine != target.machine {
             return after;
         }
         let is_same_data = self.data.real_path == target.data.real_path;
-        match task {
-            HostTask::PutAside { cluster, .. }
-                if self.data.owner.is_some_and(|it| it.cluster != *cluster) => {}
-            HostTask::Stop { .. } => after.stop(target, is_same_data),
-            HostTask::Wipe { .. } | HostTask::PutAside { .. } if is_same_data => {
-                if matches!(task, HostTask::Wipe { .. }) {
+        match op {
+            Op::PutAside { cluster, .. }
+                if self.data.owner.is_some_and(|it| it.cluster != cluster) => {}
+            Op::Stop { .. } => after.stop(target, is_same_data),
+            Op::Wipe { .. } | Op::PutAside { .. } if is_same_data => {
+                if matches!(op, Op::Wipe { .. }) {
                     after.readiness.free_kib =
                         after.readiness.free_kib.map(|free| free + after.readiness.used_kib);
                 }
                 (after.data.state, after.data.owner) = (DataState::Empty, None);
                 (after.readiness.used_kib, after.readiness.foreign_file) = (0, None);
             }
-            HostTask::Restore { cluster, new_member, .. } if is_same_data => {
+            Op::Restore { cluster, new_member, .. }
+            | Op::ForceNewCluster { cluster, survivor: new_member, .. }
+                if is_same_data =>
+            {
                 after.data.state = DataState::Whole;
-                after.data.owner = Some(Owner { member: *new_member, cluster: *cluster });
+                after.data.owner = Some(Owner { member: new_member, cluster: cluster });
             }
-            HostTask::Wipe { .. }
-            | HostTask::PutAside { .. }
-            | HostTask::Restore { .. }
-            | HostTask::Start { .. }
-            | HostTask::Restart { .. }
-            | HostTask::MoveData { .. } => {}
+            _ => {}
         }
         after
     }

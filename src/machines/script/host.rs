@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::cluster::action::HostTask;
+use crate::cluster::op::Op;
 use crate::evidence::hosts::{HostFacts, Kubelet, Starter, Supervisor};
 use crate::machines::restore::Equipment;
 use crate::plan::job::Job;
@@ -108,7 +108,7 @@ impl Host {
 
     /// Whether a process that runs is replaced. One from an earlier attempt lacks what is written now.
     pub(in crate::machines) fn restarts(&self, job: &Job) -> bool {
-        matches!(job.task, HostTask::Restart { .. }) || !self.files.is_empty()
+        matches!(job.op(), Op::Restart { .. }) || !self.files.is_empty()
     }
 }
 

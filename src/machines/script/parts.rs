@@ -1,6 +1,6 @@
 //! Which files of `scripts/` make up each script.
 
-use crate::cluster::action::HostTask;
+use crate::cluster::op::Op;
 use crate::machines::script::host::{Host, Runner};
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec};
@@ -117,7 +117,7 @@ impl Recipe {
 
     /// The functions of a stop, with which the old host keeps the member down, and those of the copy.
     pub(super) fn of_transfer(job: &Job, host: &Host, main: &'static str) -> Self {
-        let stop = Job { task: HostTask::Stop { at: job.place().clone() }, ..job.clone() };
+        let stop = job.stop_at(job.place());
         let mut parts = Self::over_ssh(&stop, host).parts;
         parts.push(Part::Transfer);
         Self { verb: "move the data of", main, parts }
@@ -137,22 +137,30 @@ impl Recipe {
     }
 
     fn of_task(job: &Job, start: &'static str) -> (Self, Role) {
-        let (verb, main, role) = match &job.task {
-            HostTask::Start { .. } => ("start", start, Role::Starts),
-            HostTask::Restart { .. } => ("restart", start, Role::Starts),
-            HostTask::Stop { .. } => ("stop", file!("stop"), Role::Stops),
-            HostTask::Wipe { .. } => ("clear the data of", file!("wipe"), Role::KeepsDown),
-            HostTask::MoveData { .. } => ("move the data of", file!("move_data"), Role::OnlyData),
-            HostTask::PutAside { .. } if job.differing_suffix().is_some() => {
+        let (verb, main, role) = match job.op() {
+            Op::Start { .. } => ("start", start, Role::Starts),
+            Op::Restart { .. } => ("restart", start, Role::Starts),
+            Op::Stop { .. } => ("stop", file!("stop"), Role::Stops),
+            Op::Wipe { .. } => ("clear the data of", file!("wipe"), Role::KeepsDown),
+            Op::MoveData { .. } => ("move the data of", file!("move_data"), Role::OnlyData),
+            Op::PutAside { .. } if job.differing_suffix().is_some() => {
                 ("put aside the data of", file!("put_aside_removed"), Role::KeepsDown)
             }
-            HostTask::PutAside { .. } => {
-                ("put aside the data of", file!("put_aside"), Role::KeepsDown)
-            }
-            task @ HostTask::Restore { .. } if task.restores_in_place() => {
+            Op::PutAside { .. } => ("put aside the data of", file!("put_aside"), Role::KeepsDown),
+            Op::ForceNewCluster { .. } => {
                 ("drop the peers of", file!("restore_in_place"), Role::OnlyData)
             }
-            HostTask::Restore { .. } => ("restore the data of", file!("restore"), Role::OnlyData),
+            Op::Restore { .. } => ("restore the data of", file!("restore"), Role::OnlyData),
+            // No job holds a step of etcd's API.
+            Op::AddLearner { .. }
+            | Op::Promote
+            | Op::MoveLeader { .. }
+            | Op::UpdatePeerUrls { .. }
+            | Op::Remove
+            | Op::Backup { .. }
+            | Op::Compact { .. }
+            | Op::Defragment { .. }
+            | Op::Disarm { .. } => ("work on", "exit 1", Role::OnlyData),
         };
         (Self { verb, main, parts: vec![Part::Member, Part::LockHost] }, role)
     }

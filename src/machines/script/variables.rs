@@ -4,7 +4,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 use crate::base::text::sha256;
-use crate::cluster::action::{self, HostTask};
+use crate::cluster::action;
+use crate::cluster::op::{Op, force_new_cluster_token};
 use crate::evidence::hosts::{ManifestState, Starter};
 use crate::machines::script::host::{FileWrite, Host, Runner};
 use crate::machines::script::{Script, quote};
@@ -21,7 +22,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         Some(Runner::Unit(unit)) => unit,
         Some(Runner::Process | Runner::Pod(_)) => "none",
     };
-    let version = if let HostTask::Restart { version, .. } = job.task { version } else { None };
+    let version = if let Op::Restart { version, .. } = job.op() { version } else { None };
     let starter = host.other_starter.as_ref();
     let mut all = vec![
         ("MEMBER", job.member.to_string()),
@@ -85,13 +86,16 @@ fn of_move(job: &Job, host: &Host) -> Variables {
 }
 
 fn of_recovery(job: &Job, host: &Host) -> Variables {
-    if let HostTask::PutAside { cluster, .. } = &job.task {
+    if let Op::PutAside { cluster, .. } = job.op() {
         return vec![
             ("CLUSTER", cluster.to_string()),
             ("SUFFIX", job.differing_suffix().unwrap_or_default()),
         ];
     }
-    let HostTask::Restore { token, peer_urls, from, raise_revisions, .. } = &job.task else {
+    if let Op::ForceNewCluster { dropped, .. } = job.op() {
+        return vec![("TOKEN", force_new_cluster_token(dropped))];
+    }
+    let Op::Restore { token, peer_urls, from, raise_revisions, .. } = job.op() else {
         return Vec::new();
     };
     let (backup, sha256) = match from {
@@ -106,7 +110,7 @@ fn of_recovery(job: &Job, host: &Host) -> Variables {
         ("OWNER", host.owner.clone().unwrap_or_default()),
         ("NAME", job.name().to_string()),
         ("PEER_URLS", peer_urls.to_string()),
-        ("TOKEN", token.clone()),
+        ("TOKEN", token.to_owned()),
         ("RAISE", raise_revisions.to_string()),
     ]
 }

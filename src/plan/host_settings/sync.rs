@@ -28,7 +28,7 @@ impl SettingsSync {
         let (mut sync, intent) = (Self::default(), recording.evidence.intent.as_ref());
         let steps = intent.iter().flat_map(|intent| &intent.steps);
         let begun: BTreeSet<_> =
-            steps.filter(|step| step.kind.restarts()).map(|step| &step.member).collect();
+            steps.filter(|step| step.op().restarts()).map(|step| &step.member).collect();
         for site in recording.evidence.hosts.iter().flat_map(|hosts| &hosts.0) {
             let entry = site.entry.as_ref().and_then(|name| topology.member(name));
             let live = site.member_id.and_then(|id| recording.live.member(id));
@@ -79,7 +79,7 @@ impl Document {
             change.reason = REASON.into();
             let steps =
                 self.plan.steps.iter_mut().filter(|step| step.action.member == change.member);
-            for step in steps.filter(|step| step.action.kind.restarts()) {
+            for step in steps.filter(|step| step.op().restarts()) {
                 step.reason = REASON.into();
             }
         }

@@ -13,9 +13,9 @@ use petgraph::visit::EdgeRef as _;
 
 use crate::base::finding::Finding;
 use crate::base::url::Url;
-use crate::cluster::action::Maintenance;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::order::recipe::{Sequence, sequences};
 use crate::plan::{Dependency, Plan, Step};
@@ -202,10 +202,10 @@ fn clean_up_last(graph: &mut Graph<'_>, order: &mut Order, topology: &Topology) 
 
 /// The backup that the policy requires, preferably from a follower to spare the leader.
 pub(crate) fn backup(plan: &Plan) -> Option<Step> {
-    let dir = plan.topology.policy.backup_dir.clone()?;
+    let dir = plan.topology.policy.backup_dir.as_ref()?;
     let base = plan.first_stage();
     let member = base.healthy_voters().min_by_key(|voter| base.leads(voter))?.clone();
-    let action = Maintenance::Backup { dir }.on(&member);
+    let action = Op::Backup { dir }.on(&member);
     Some(Step::new(action, "`policy.backupDir` wants one before anything else"))
 }
 

@@ -8,9 +8,9 @@
 
 use std::borrow::Cow;
 
-use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::{Plan, Step};
 use crate::topology::{MemberSpec, Topology};
@@ -52,9 +52,9 @@ impl Sequence<'_> {
 }
 
 fn join(new: &MemberSpec) -> Vec<Step> {
-    let add = Kind::Member(MemberCall::AddLearner { peer_urls: new.peer_urls.clone() });
-    let start = Kind::Host(HostTask::Start { at: new.place() });
-    let promote = Kind::Member(MemberCall::Promote);
+    let add = Op::AddLearner { peer_urls: &new.peer_urls };
+    let start = Op::Start { at: &new.place() };
+    let promote = Op::Promote;
     steps(
         &new.name,
         [
@@ -66,7 +66,7 @@ fn join(new: &MemberSpec) -> Vec<Step> {
 }
 
 fn leave(change: &Change, old: &LiveMember, plan: &Plan) -> Vec<Step> {
-    let at = plan.topology.place_of(old);
+    let at = &plan.topology.place_of(old);
     let needs_directory = |other: &&Change| {
         plan.wanted(other).is_some_and(|new| new.needs_directory_of(old, &plan.topology))
     };
@@ -80,14 +80,14 @@ fn leave(change: &Change, old: &LiveMember, plan: &Plan) -> Vec<Step> {
     } else {
         "a removed etcd exits, and systemd would restart it"
     };
-    let stop = Kind::Host(HostTask::Stop { at: at.clone() });
-    let remove = Kind::Member(MemberCall::Remove);
+    let stop = Op::Stop { at };
+    let remove = Op::Remove;
     steps(
         &change.member,
         [
             (true, remove, change.reason.clone()),
             (wipes || old.health.may_run(), stop, why_it_stops.into()),
-            (wipes, Kind::Host(HostTask::Wipe { at }), "its data must not be reused".into()),
+            (wipes, Op::Wipe { at }, "its data must not be reused".into()),
         ],
     )
 }
@@ -104,32 +104,35 @@ fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, topology: &Topology
     let restarts = !starts && matches!(change.kind, Readdress | Rename | Upgrade | Restart);
     let promotes = old.role == Role::Learner && new.role == Role::Voter;
 
-    let update = Kind::Member(MemberCall::UpdatePeerUrls { peer_urls: new.peer_urls.clone() });
-    let (from, to) = (topology.place_of(old), new.place());
+    let update = Op::UpdatePeerUrls { peer_urls: &new.peer_urls };
+    let (from, to) = (&topology.place_of(old), &new.place());
     let version = topology.cluster.version.or(old.version);
-    let stop = Kind::Host(HostTask::Stop { at: from.clone() });
-    let move_data = Kind::Host(HostTask::MoveData { from, to: to.clone() });
-    let start = Kind::Host(HostTask::Start { at: to.clone() });
-    let restart = Kind::Host(HostTask::Restart { at: to, version });
+    let stop = Op::Stop { at: from };
+    let move_data = Op::MoveData { from, to };
+    let start = Op::Start { at: to };
+    let restart = Op::Restart { at: to, version };
     let known = "the others know the new address before it listens there";
     let reason = || change.reason.clone();
     steps(
         &change.member,
         [
-            (readdressed && update_first, update.clone(), known.into()),
+            (readdressed && update_first, update, known.into()),
             (moves, stop, "its data is copied while nothing writes to it".into()),
             (moves, move_data, reason()),
             (readdressed && !update_first, update, "a copy that fails has changed nothing".into()),
             (starts, start, reason()),
             (restarts, restart, reason()),
-            (promotes, Kind::Member(MemberCall::Promote), "it votes once it is in sync".into()),
+            (promotes, Op::Promote, "it votes once it is in sync".into()),
         ],
     )
 }
 
 /// Builds the steps whose condition is true.
-fn steps<const N: usize>(member: &Name, steps: [(bool, Kind, Cow<'static, str>); N]) -> Vec<Step> {
+fn steps<const N: usize>(
+    member: &Name,
+    steps: [(bool, Op<'_>, Cow<'static, str>); N],
+) -> Vec<Step> {
     let needed = steps.into_iter().filter(|(is_needed, ..)| *is_needed);
-    let step = |(_, kind, reason)| Step::new(Action { member: member.clone(), kind }, reason);
+    let step = |(_, op, reason): (_, Op<'_>, _)| Step::new(op.on(member), reason);
     needed.map(step).collect()
 }

@@ -1,9 +1,9 @@
 //! A move with data. Its new host is judged as for a new member, who takes after the old host.
 
 use crate::base::finding::Finding;
-use crate::cluster::action::HostTask;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts};
 use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
@@ -37,13 +37,13 @@ pub(super) fn without_data_of(member: &LiveMember, mut facts: HostFacts) -> Host
 impl Reviewer<'_> {
     /// What stands against each move itself.
     pub(super) fn of_moves(&self) -> Vec<Finding> {
-        let moves = self.jobs.iter().filter(|job| matches!(job.task, HostTask::MoveData { .. }));
+        let moves = self.jobs.iter().filter(|job| matches!(job.op(), Op::MoveData { .. }));
         moves.filter_map(|job| self.of_move(job).err()).collect()
     }
 
     fn of_move(&self, job: &Job) -> Result<(), Finding> {
         let (Some(stop), Some(live)) = (job.stop_before(), &job.live) else { return Ok(()) };
-        let start = Job { task: HostTask::Start { at: job.place().clone() }, ..job.clone() };
+        let start = job.start_there();
         let (source, target) = (self.facts(&stop)?, self.facts(&start)?);
         let (member, from, to) = (&job.member, &stop.place().host, &job.place().host);
         let refusal =

@@ -13,10 +13,11 @@
 //! | `compact`, `defragment` | see `upkeep.rs` |
 //! | any other | a driver or person has reported it, and nothing in the cluster contradicts that |
 
-use crate::cluster::action::{Action, HostTask, Kind, Maintenance};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::{ClusterModel, Member};
 use crate::cluster::observation::LiveMember;
+use crate::cluster::op::{Channel, Op};
 use crate::plan::progress::Known;
 use crate::plan::progress::restarts::Restarts;
 
@@ -38,17 +39,24 @@ impl Known<'_> {
         // A new process has a new start time, but a busy member may not report it on every look.
         let before = member.and_then(|live| self.plan.base.member(live.id));
         let is_dated = before.is_some_and(|before| before.started_at.is_some());
-        match act.kind {
-            Kind::Member(_) | Kind::Host(HostTask::Start { .. }) => true,
-            Kind::Host(HostTask::Stop { .. }) => member.is_some(),
-            Kind::Host(HostTask::Restart { .. }) => is_dated,
-            Kind::Host(
-                HostTask::MoveData { .. }
-                | HostTask::Wipe { .. }
-                | HostTask::PutAside { .. }
-                | HostTask::Restore { .. },
-            ) => false,
-            Kind::Upkeep(_) => matches!(act.kind.maintenance(), Some(Maintenance::Disarm { .. })),
+        match act.op() {
+            Op::AddLearner { .. }
+            | Op::Promote
+            | Op::MoveLeader { .. }
+            | Op::UpdatePeerUrls { .. }
+            | Op::Remove
+            | Op::Start { .. }
+            | Op::Disarm { .. } => true,
+            Op::Stop { .. } => member.is_some(),
+            Op::Restart { .. } => is_dated,
+            Op::MoveData { .. }
+            | Op::Wipe { .. }
+            | Op::PutAside { .. }
+            | Op::Restore { .. }
+            | Op::ForceNewCluster { .. }
+            | Op::Backup { .. }
+            | Op::Compact { .. }
+            | Op::Defragment { .. } => false,
         }
     }
 
@@ -59,12 +67,13 @@ impl Known<'_> {
             let name = self.plan.name(live);
             let Some(member) = cluster.members.get_mut(&name) else { continue };
             member.health = self.health(live, member.health);
-            member.data_moved = self.has_done(&name, Kind::moves_data) || self.has_moved(live);
+            member.data_moved = self.has_done(&name, |op| matches!(op, Op::MoveData { .. }))
+                || self.has_moved(live);
             member.settled = match self.process(live, member, restarts) {
                 Process::AsBefore => true,
                 Process::StartedByThisPlan => false,
                 // Any process does for a start. A restart is there for its settings, so it is repeated.
-                Process::StartedOtherwise => self.steps_of(&name).any(|act| act.kind.restarts()),
+                Process::StartedOtherwise => self.steps_of(&name).any(|act| act.op().restarts()),
             };
         }
         // Until more is known, assume that a removed member may still run and still has its data.
@@ -73,7 +82,7 @@ impl Known<'_> {
             cluster.uncleared.clone_from(&stage.uncleared);
             cluster.has_backup = stage.has_backup;
         }
-        let hidden = self.done.iter().filter(|act| !act.kind.starts() && self.still_holds(act));
+        let hidden = self.done.iter().filter(|act| !act.op().starts() && self.still_holds(act));
         hidden.fold(cluster, |cluster, act| cluster.after(act).unwrap_or(cluster))
     }
 
@@ -82,7 +91,7 @@ impl Known<'_> {
         // A restart is not visible if it happened within a second, or if there are no metrics.
         let planned_with = self.plan.base.member(live.id).and_then(|before| before.started_at);
         let is_same = live.started_at.is_some() && live.started_at == planned_with;
-        let was_started = self.has_done(&self.plan.name(live), Kind::starts);
+        let was_started = self.has_done(&self.plan.name(live), |op| op.starts());
         if was_started && !is_same && !restarts.may_be_pending(live, self.plan, &self.done) {
             Process::StartedByThisPlan
         } else if observed.settled {
@@ -105,7 +114,7 @@ impl Known<'_> {
         }
         // Since 3.5, a new process does not answer without a leader. A wiped member cannot start.
         let may_wait = !matches!(health, Health::Healthy | Health::Wiped);
-        let was_started = self.has_done(&self.plan.name(live), Kind::starts);
+        let was_started = self.has_done(&self.plan.name(live), |op| op.starts());
         if may_wait && was_started && self.seen.leader.is_none() {
             Health::Leaderless
         } else {
@@ -113,27 +122,34 @@ impl Known<'_> {
         }
     }
 
-    fn has_done(&self, member: &Name, is_meant: fn(&Kind) -> bool) -> bool {
-        self.done.iter().any(|act| act.member == *member && is_meant(&act.kind))
+    fn has_done(&self, member: &Name, is_meant: fn(Op<'_>) -> bool) -> bool {
+        self.done.iter().any(|act| act.member == *member && is_meant(act.op()))
     }
 
     /// A process that answers is not stopped (the operator may not have run the script yet), and a copy of
     /// its data is stale. Once the cluster has a leader, its id shows whether recovery steps are done.
     pub(crate) fn still_holds(&self, act: &Action) -> bool {
         let answering = self.member(act).filter(|live| live.endpoint.is_some());
-        match act.kind {
-            Kind::Host(HostTask::Stop { .. }) => answering.is_none(),
-            Kind::Host(HostTask::MoveData { .. }) => answering.is_none_or(|it| self.has_moved(it)),
-            Kind::Host(HostTask::PutAside { .. } | HostTask::Restore { .. }) => {
+        match act.op() {
+            Op::Stop { .. } => answering.is_none(),
+            Op::MoveData { .. } => answering.is_none_or(|it| self.has_moved(it)),
+            Op::PutAside { .. } | Op::Restore { .. } | Op::ForceNewCluster { .. } => {
                 let is_clean_up = !self.plan.is_recovery();
                 is_clean_up || self.seen.leader.is_none()
             }
-            Kind::Host(
-                HostTask::Start { .. } | HostTask::Restart { .. } | HostTask::Wipe { .. },
-            )
-            | Kind::Member(_) => true,
+            Op::Start { .. }
+            | Op::Restart { .. }
+            | Op::Wipe { .. }
+            | Op::AddLearner { .. }
+            | Op::Promote
+            | Op::MoveLeader { .. }
+            | Op::UpdatePeerUrls { .. }
+            | Op::Remove
+            | Op::Backup { .. }
+            | Op::Compact { .. }
+            | Op::Defragment { .. } => true,
             // An alarm can be raised again.
-            Kind::Upkeep(_) => !self.shows(act),
+            Op::Disarm { .. } => false,
         }
     }
 
@@ -164,5 +180,5 @@ pub(crate) fn is_under_way(action: &Action, cluster: &ClusterModel) -> bool {
     let Some(member) = cluster.members.get_mut(&action.member) else { return false };
     let starts = matches!(member.health, Health::Behind | Health::Leaderless | Health::Isolated);
     member.health = Health::Healthy;
-    starts && !matches!(action.kind, Kind::Upkeep(_)) && cluster.satisfies(action)
+    starts && action.op().channel() != Channel::Maintenance && cluster.satisfies(action)
 }

@@ -84,7 +84,7 @@ impl Restarts {
 
 /// The restarts that a driver has performed, or whose script a person has.
 fn reported<'p>(plan: &'p Plan, done: &[Action]) -> impl Iterator<Item = &'p Step> {
-    plan.steps.iter().filter(|step| step.action.kind.restarts() && done.contains(&step.action))
+    plan.steps.iter().filter(|step| step.op().restarts() && done.contains(&step.action))
 }
 
 /// The restarts of a plan, each with its live member.
@@ -92,7 +92,7 @@ fn restarts<'p, 's>(
     plan: &'p Plan,
     seen: &'s Observation,
 ) -> impl Iterator<Item = (&'p Step, &'s LiveMember)> {
-    let steps = plan.steps.iter().filter(|step| step.action.kind.restarts());
+    let steps = plan.steps.iter().filter(|step| step.op().restarts());
     steps.filter_map(|step| Some((step, seen.member(step.member_id?)?)))
 }
 

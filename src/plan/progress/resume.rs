@@ -4,10 +4,11 @@
 //! plan again, and a run finds its place in that as in a saved plan.
 
 use crate::base::finding::Finding;
-use crate::cluster::action::{Action, HostTask, Kind, MemberCall};
+use crate::cluster::action::Action;
 use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::recording::Recording;
 use crate::plan::diff::pair::fits;
@@ -86,7 +87,7 @@ fn recording_then(intent: &Intent, now: &Observation) -> Recording {
 
 /// `--replace` may be left out once the old member is removed.
 fn options_then(intent: &Intent, now: &Observation, options: &PlanOptions) -> PlanOptions {
-    let is_add = |step: &&Action| matches!(step.kind, Kind::Member(MemberCall::AddLearner { .. }));
+    let is_add = |step: &&Action| matches!(step.op(), Op::AddLearner { .. });
     let joining = intent.steps.iter().filter(is_add).map(|step| &step.member);
     let replaced =
         joining.filter(|name| removed(intent, now).any(|old| old.name.as_ref() == Some(name)));
@@ -102,27 +103,25 @@ fn removed<'a>(intent: &'a Intent, now: &Observation) -> impl Iterator<Item = &'
 /// The steps that change a member. Leadership moves whenever a step needs it.
 fn work(steps: &[Step]) -> impl Iterator<Item = &Action> {
     let actions = steps.iter().map(|step| &step.action);
-    actions.filter(|it| {
-        !matches!(it.kind, Kind::Member(MemberCall::MoveLeader { .. }) | Kind::Upkeep(_))
-    })
+    actions.filter(|action| !action.op().is_upkeep())
 }
 
 /// Warns of what the unfinished apply has left, where neither the members nor this plan show it.
 fn with_work_left(plan: Document, intent: &Intent, now: &Observation) -> Document {
     let mut left = Vec::new();
-    for step in intent.steps.iter().filter(|step| step.kind.interrupts()) {
+    for step in intent.steps.iter().filter(|step| step.op().interrupts()) {
         let is_its = |old: &&LiveMember| {
             old.name.as_ref() == Some(&step.member) || old.id.to_string() == *step.member
         };
         let Some(old) = intent.base.members.iter().find(is_its) else { continue };
         let is_planned =
-            plan.steps.iter().any(|it| it.member_id == Some(old.id) && it.action.kind.takes_down());
+            plan.steps.iter().any(|it| it.member_id == Some(old.id) && it.op().takes_down());
         // The file goes back from that upgrade.
-        let is_withdrawn = matches!(step.kind, Kind::Host(HostTask::Restart { version: Some(to), .. })
+        let is_withdrawn = matches!(step.op(), Op::Restart { version: Some(to), .. }
             if Some(to) != old.version && plan.topology.cluster.version == old.version);
         if now.member(old.id).is_none() {
             left.push(format!("{old} was removed, and may still run at `{}`", old.peer_urls));
-        } else if step.kind.restarts()
+        } else if step.op().restarts()
             && !is_planned
             && !is_withdrawn
             && !intent.restarted.done.contains_key(&old.id)
@@ -175,7 +174,7 @@ impl Interrupted {
             return None;
         }
         // No look shows a backup, which would hide the steps after it.
-        let backups = intent.steps.iter().filter(|step| step.kind.backs_up());
+        let backups = intent.steps.iter().filter(|step| matches!(step.op(), Op::Backup { .. }));
         let mut known =
             Known { plan: &plan, seen: plan.base.clone(), done: backups.cloned().collect() };
         if again.is_same_change(intent) {
@@ -195,9 +194,8 @@ impl Interrupted {
     fn is_moving(&self) -> bool {
         let Some(next) = self.rest().first() else { return false };
         let is_own = |step: &&Step| step.action.member == next.action.member;
-        let is_update =
-            |it: &Step| matches!(it.action.kind, Kind::Member(MemberCall::UpdatePeerUrls { .. }));
-        self.plan.steps.iter().filter(is_own).any(|step| step.action.kind.moves_data())
+        let is_update = |it: &Step| matches!(it.op(), Op::UpdatePeerUrls { .. });
+        self.plan.steps.iter().filter(is_own).any(|step| matches!(step.op(), Op::MoveData { .. }))
             && self.plan.steps.iter().take(self.done).filter(is_own).any(is_update)
     }
 

@@ -4,6 +4,7 @@ use crate::base::finding::{Finding, Severity};
 use crate::cluster::action::Action;
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
+use crate::cluster::op::{Channel, Op};
 use crate::evidence::databases::Databases;
 use crate::plan::Step;
 use crate::plan::progress::Known;
@@ -24,13 +25,13 @@ impl Progress {
     /// Takes in the last look. `is_continued`: an earlier run began this plan.
     pub fn update(&mut self, known: &Known<'_>, databases: &Databases, is_continued: bool) {
         let steps =
-            || known.plan.steps.iter().filter(|step| step.action.kind.maintenance().is_some());
+            || known.plan.steps.iter().filter(|step| step.op().channel() == Channel::Maintenance);
         for step in steps() {
             if !self.done.contains(&step.action) && is_done(step, known, databases, is_continued) {
                 self.done.push(step.action.clone());
             }
         }
-        let is_hidden = |it: &Action| it.kind.compacts() || it.kind.defragments();
+        let is_hidden = |it: &Action| matches!(it.op(), Op::Compact { .. } | Op::Defragment { .. });
         let is_left = |it: &Step| is_hidden(&it.action) && !self.done.contains(&it.action);
         self.next = known.plan.steps.iter().position(is_left);
         // A busy member does not report its quota in every look.
@@ -64,7 +65,7 @@ impl Progress {
 /// A compaction is cheap to repeat, and nothing shows whether each member has finished it.
 fn is_done(step: &Step, known: &Known<'_>, databases: &Databases, is_continued: bool) -> bool {
     let was_sent = known.done.contains(&step.action);
-    if !step.action.kind.defragments() {
+    if !matches!(step.op(), Op::Defragment { .. }) {
         return was_sent;
     }
     let members =
@@ -72,13 +73,13 @@ fn is_done(step: &Step, known: &Known<'_>, databases: &Databases, is_continued: 
     let Some((then, now)): Option<(&LiveMember, &LiveMember)> = members else { return false };
     // Until a compaction is through, the history counts as in use. Only a defragmentation shrinks the file.
     let has_shrunk = now.db_size < then.db_size;
-    let is_without_history = match known.plan.steps.iter().find(|step| step.action.kind.compacts())
-    {
-        Some(compact) => {
-            has_shrunk && known.done.contains(&compact.action) && !now.is_nearly_full()
-        }
-        None => has_shrunk || is_continued,
-    };
+    let is_without_history =
+        match known.plan.steps.iter().find(|step| matches!(step.op(), Op::Compact { .. })) {
+            Some(compact) => {
+                has_shrunk && known.done.contains(&compact.action) && !now.is_nearly_full()
+            }
+            None => has_shrunk || is_continued,
+        };
     now.health == Health::Healthy
         && (was_sent || (is_without_history && databases.has_nothing_to_free(now)))
 }

@@ -1,7 +1,7 @@
 //! `recover --in-place`: the survivor drops the other members, and the cluster keeps its id.
 
 use crate::base::finding::Finding;
-use crate::cluster::action::{HostTask, Origin};
+use crate::cluster::op::Op;
 use crate::plan::recovery::Beginning;
 use crate::plan::recovery::roster::Old;
 use crate::topology::MemberSpec;
@@ -19,15 +19,14 @@ pub(super) fn beginning(seed: &Old<'_>, spec: &MemberSpec) -> Result<Beginning, 
     }
     let dropped = disk.current_list().iter().find(|other| other.id != disk.member);
     let dropped = dropped.ok_or_else(|| refusal("it is the only member already"))?;
-    let restore = HostTask::Restore {
-        at: spec.place(),
+    let restore = Op::ForceNewCluster {
+        at: &spec.place(),
         cluster: disk.cluster,
-        new_member: disk.member,
-        token: format!("{}{}", HostTask::IN_PLACE, dropped.id),
-        peer_urls: spec.peer_urls.clone(),
-        from: Origin::Log,
-        raise_revisions: 0,
-    };
+        survivor: disk.member,
+        peer_urls: &spec.peer_urls,
+        dropped: dropped.id,
+    }
+    .on(&seed.name);
     Ok(Beginning { restore, new_member: disk.member, warning: warning(seed) })
 }
 

@@ -102,8 +102,8 @@ impl<'a> Roster<'a> {
 
 /// A database without a log does not record its owner, so it is attributed to the member at its location.
 pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
-    let recorded = survey.disks().map(|disk| disk.cluster).filter(|id| *id != ClusterId::UNKNOWN);
-    let cluster = recorded.max().unwrap_or(ClusterId::UNRECORDED);
+    let recorded = survey.disks().filter_map(|disk| disk.cluster.known());
+    let cluster = ClusterId::of_lost_cluster(recorded.max());
     let listed = list(&survey).members;
     for spec in &topology.members {
         let disk = survey.disks.get_mut(&spec.name).and_then(Option::as_mut);
@@ -125,13 +125,12 @@ pub(super) fn forget_other_clusters(topology: &Topology, survey: &mut Survey) ->
         disk.state != DiskState::PutAside && disk.current_list().iter().any(is_entry)
     };
     let in_place = survey.disks().find(is_of_the_file).map(|disk| disk.cluster);
-    let current = topology.cluster.id.or(in_place).filter(|id| *id != ClusterId::UNKNOWN)?;
+    let current = topology.cluster.id.or(in_place)?.known()?;
     if survey.disks().all(|disk| disk.cluster != current) && survey.backup.is_none() {
         return None;
     }
-    let is_other = |disk: &mut Disk| {
-        disk.state == DiskState::PutAside && ![current, ClusterId::UNKNOWN].contains(&disk.cluster)
-    };
+    let is_other =
+        |disk: &mut Disk| disk.state == DiskState::PutAside && disk.cluster.is_other_than(current);
     let others = survey.disks.iter_mut().filter_map(|(name, disk)| {
         Some(format!("`{name}` has data of cluster {}", disk.take_if(is_other)?.cluster))
     });

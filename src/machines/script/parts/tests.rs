@@ -3,7 +3,7 @@ use std::process::{Command, Stdio};
 
 use super::*;
 use crate::base::url::Urls;
-use crate::cluster::action::DataLocation;
+use crate::cluster::action::{DataLocation, HostTask};
 use crate::cluster::member::ClusterId;
 use crate::evidence::hosts::{Kubelet, ManifestState};
 use crate::machines::script::{FileWrite, Script, probe_functions};

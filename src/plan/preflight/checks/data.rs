@@ -1,9 +1,9 @@
 //! Whether a member finds its data, or an empty place for it.
 
 use crate::base::finding::Finding;
-use crate::cluster::action::HostTask;
 use crate::cluster::aside::aside;
 use crate::cluster::member::Health;
+use crate::cluster::op::Op;
 use crate::config::Key;
 use crate::evidence::hosts::{DataState, HostFacts, Owner};
 use crate::plan::host_settings::data_dir;
@@ -141,7 +141,7 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
 
 /// A cluster that was recovered in place has kept its id, which is the name of what is put aside.
 pub(crate) fn can_be_put_aside(job: &Job, facts: &HostFacts) -> Option<Finding> {
-    let HostTask::PutAside { cluster, .. } = job.task else { return None };
+    let Op::PutAside { cluster, .. } = job.op() else { return None };
     let own = job.live.as_ref().map(|live| Owner { member: live.id, cluster });
     let name = aside("member", cluster);
     let is_in_the_way = job.recovery.is_some() && own.is_some() && facts.data.owner == own;

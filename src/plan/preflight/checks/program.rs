@@ -2,7 +2,7 @@
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::version::Version;
-use crate::cluster::action::HostTask;
+use crate::cluster::op::Op;
 use crate::config::{Key, Removed};
 use crate::evidence::hosts::image_version;
 use crate::plan::host_settings::{is_flag, is_same_image};
@@ -162,7 +162,7 @@ fn is_passed_as_flag(start: &Start<'_>, key: &Key) -> Option<bool> {
 }
 
 fn planned_version(start: &Start<'_>) -> Option<Version> {
-    if let HostTask::Restart { version, .. } = &start.job.task { *version } else { None }
+    if let Op::Restart { version, .. } = start.job.op() { version } else { None }
 }
 
 fn installed_version(start: &Start<'_>) -> Option<Version> {

@@ -1,7 +1,7 @@
 //! Whether the supervisor can start a member, and whether a stopped member stays down.
 
 use crate::base::finding::{Finding, Severity};
-use crate::cluster::action::HostTask;
+use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts, Kubelet, Starter, Supervisor, Unit};
 use crate::plan::job::Job;
 use crate::plan::preflight::checks::Start;
@@ -82,7 +82,7 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts) -> Option<Finding> {
         return None;
     }
     // An earlier run has moved the data, and the confirmation with it.
-    if data.owner.is_none() && matches!(job.task, HostTask::MoveData { .. }) {
+    if data.owner.is_none() && matches!(job.op(), Op::MoveData { .. }) {
         return None;
     }
     let finding = if let Some(other) = facts.other_starters.first() {

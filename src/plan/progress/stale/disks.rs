@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use crate::base::finding::{Finding, code};
-use crate::cluster::action::{HostTask, Kind, Origin};
-use crate::cluster::member::{ClusterId, Health, Name};
+use crate::cluster::action::Origin;
+use crate::cluster::member::{Health, Name};
+use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState, Survey};
 use crate::plan::{Plan, Step};
 
@@ -14,9 +15,7 @@ pub fn check_disks(plan: &Plan, mut disks: BTreeMap<Name, Option<Disk>>) -> Resu
     let (old, new) = (plan.base.cluster_id, plan.goal().id);
     // What an earlier recovery has put aside says nothing about these clusters.
     for disk in disks.values_mut() {
-        disk.take_if(|it| {
-            it.state == DiskState::PutAside && ![old, ClusterId::UNKNOWN].contains(&it.cluster)
-        });
+        disk.take_if(|it| it.state == DiskState::PutAside && it.cluster.is_other_than(old));
     }
     let survey = Survey { disks, ..Survey::default() };
     let disks = || survey.disks.iter().filter_map(|(name, disk)| Some((name, disk.as_ref()?)));
@@ -29,15 +28,14 @@ pub fn check_disks(plan: &Plan, mut disks: BTreeMap<Name, Option<Disk>>) -> Resu
     if old != new && disks().any(|(_, disk)| is_new(disk)) {
         return Ok(());
     }
-    let is_third = |disk: &Disk| {
-        disk.state != DiskState::PutAside && ![old, ClusterId::UNKNOWN].contains(&disk.cluster)
-    };
+    let is_third =
+        |disk: &Disk| disk.state != DiskState::PutAside && disk.cluster.is_other_than(old);
     if let Some((name, disk)) = disks().find(|(_, disk)| old != new && is_third(disk)) {
         return Err(another_recovery(format!("`{name}` has data of cluster {}", disk.cluster)));
     }
     let is_stopped = |name: &Name| {
         let mut own = plan.steps.iter().filter(|step| step.action.member == *name);
-        own.any(|step| matches!(step.action.kind, Kind::Host(HostTask::Stop { .. })))
+        own.any(|step| matches!(step.op(), Op::Stop { .. }))
     };
     let had_none = |name: &Name| {
         let before = plan.stages.first().and_then(|base| base.members.get(name));
@@ -45,11 +43,9 @@ pub fn check_disks(plan: &Plan, mut disks: BTreeMap<Name, Option<Disk>>) -> Resu
             && !is_stopped(name)
     };
     // When restoring a backup, the plan has already warned of lost writes: there is no disk to compare with.
-    let reads_backup = |step: &Step| match &step.action.kind {
-        Kind::Host(HostTask::Restore { from, .. }) => *from != Origin::Log,
-        _ => false,
-    };
-    let first = plan.steps.iter().find(|step| step.action.kind.starts());
+    let reads_backup =
+        |step: &Step| matches!(step.op(), Op::Restore { from: Origin::Backup { .. }, .. });
+    let first = plan.steps.iter().find(|step| step.op().starts());
     let first = first.filter(|_| !plan.steps.iter().any(reads_backup)).map(|it| &it.action.member);
     let begin = disks().filter(|(name, it)| first == Some(name) || it.state == DiskState::Runs);
     let lost_its_data = |name: &&Name| survey.disks.get(*name).is_some_and(Option::is_none);

@@ -1,0 +1,132 @@
+//! Every kind of step. The model, the rule book, the report and the run each match on [`Op`] without a wildcard,
+//! so the compiler shows all that a new kind needs.
+//!
+//! A plan stores each step as an [`Action`](crate::cluster::action::Action). `action.op()` reads it, and
+//! `op.on(member)` makes one. Only `op/stored.rs` knows how the two correspond.
+
+mod downtime;
+mod stored;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use strum::{Display, EnumString};
+
+use crate::base::amount::Size;
+use crate::base::url::Urls;
+use crate::base::version::Version;
+use crate::cluster::action::{DataLocation, Origin};
+use crate::cluster::member::{ClusterId, MemberId, Name};
+
+pub(crate) use stored::force_new_cluster_token;
+
+/// What a step does to its member. A step for the whole cluster, such as a compaction, names the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Op<'a> {
+    /// Adds a member that does not vote yet.
+    AddLearner { peer_urls: &'a Urls },
+    /// Makes a learner a voter.
+    Promote,
+    /// Transfers leadership to another voter.
+    MoveLeader { to: &'a Name },
+    /// Changes the peer URLs in the member list.
+    UpdatePeerUrls { peer_urls: &'a Urls },
+    /// Removes the member from the member list.
+    Remove,
+
+    /// Starts etcd, and enables it at boot.
+    Start { at: &'a DataLocation },
+    /// Stops etcd, and disables it at boot.
+    Stop { at: &'a DataLocation },
+    /// Restarts etcd with the settings of the file. Without a `version`, the installed etcd starts.
+    Restart { at: &'a DataLocation, version: Option<Version> },
+    /// Copies the data of a stopped member to another host.
+    MoveData { from: &'a DataLocation, to: &'a DataLocation },
+    /// Deletes the data of a removed member.
+    Wipe { at: &'a DataLocation },
+    /// Renames the data directory if it belongs to `cluster`, so that the data is kept and etcd cannot start on it.
+    PutAside { at: &'a DataLocation, cluster: ClusterId },
+    /// Creates a new cluster of one member from old data. etcd derives both new ids from `token` and `peer_urls`.
+    Restore {
+        at: &'a DataLocation,
+        cluster: ClusterId,
+        new_member: MemberId,
+        token: &'a str,
+        peer_urls: &'a Urls,
+        from: &'a Origin,
+        raise_revisions: u64,
+    },
+    /// Drops all other members by etcd's `--force-new-cluster`. The cluster and the `survivor` keep their ids.
+    ForceNewCluster {
+        at: &'a DataLocation,
+        cluster: ClusterId,
+        survivor: MemberId,
+        peer_urls: &'a Urls,
+        /// One of the dropped members. It is the same in all plans for one loss, and differs for a later loss.
+        dropped: MemberId,
+    },
+
+    /// Saves a verified copy of the database into a folder.
+    Backup { dir: &'a str },
+    /// Drops the history before a revision, on all members.
+    Compact { revision: u64 },
+    /// Rewrites the database file without its free pages.
+    Defragment { expected_size: Option<Size> },
+    /// Ends an alarm, so that the cluster takes writes again.
+    Disarm { alarm: AlarmKind },
+}
+
+/// How a step reaches its member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Channel {
+    /// etcd's membership API, which needs a quorum.
+    Membership,
+    /// The driver, on the member's host.
+    Host,
+    /// etcd's maintenance API.
+    Maintenance,
+}
+
+/// One of etcd's alarms. Each blocks all writes.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "UPPERCASE")]
+#[strum(serialize_all = "UPPERCASE")]
+pub(crate) enum AlarmKind {
+    NoSpace,
+    Corrupt,
+}
+
+impl Op<'_> {
+    pub(crate) const fn channel(self) -> Channel {
+        match self {
+            Self::AddLearner { .. }
+            | Self::Promote
+            | Self::MoveLeader { .. }
+            | Self::UpdatePeerUrls { .. }
+            | Self::Remove => Channel::Membership,
+            Self::Start { .. }
+            | Self::Stop { .. }
+            | Self::Restart { .. }
+            | Self::MoveData { .. }
+            | Self::Wipe { .. }
+            | Self::PutAside { .. }
+            | Self::Restore { .. }
+            | Self::ForceNewCluster { .. } => Channel::Host,
+            Self::Backup { .. }
+            | Self::Compact { .. }
+            | Self::Defragment { .. }
+            | Self::Disarm { .. } => Channel::Maintenance,
+        }
+    }
+
+    /// Whether the step leaves the member list and all hosts as they are.
+    pub(crate) const fn is_upkeep(self) -> bool {
+        matches!(self.channel(), Channel::Maintenance) || matches!(self, Self::MoveLeader { .. })
+    }
+
+    /// Whether the step ends the old cluster, and makes its member the only one of a new cluster.
+    pub(crate) const fn replaces_cluster(self) -> bool {
+        matches!(self, Self::Restore { .. } | Self::ForceNewCluster { .. })
+    }
+}

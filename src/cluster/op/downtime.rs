@@ -1,0 +1,59 @@
+//! Whether a member serves during a step. The quorum rules count it as down if it does not.
+
+use crate::cluster::op::Op;
+
+/// What a step does to its member's process.
+#[derive(Clone, Copy)]
+enum OnProcess {
+    Nothing,
+    Starts,
+    Stops,
+    Restarts,
+    /// The process runs on, but it serves no request and acknowledges no write until the step ends.
+    Blocks,
+}
+
+impl Op<'_> {
+    /// Whether the member is unavailable during the step.
+    pub(crate) const fn interrupts(self) -> bool {
+        matches!(self.on_process(), OnProcess::Stops | OnProcess::Restarts | OnProcess::Blocks)
+    }
+
+    /// Whether the step removes or interrupts its member.
+    pub(crate) const fn takes_down(self) -> bool {
+        self.interrupts() || matches!(self, Self::Remove)
+    }
+
+    /// Whether the step starts a process, which a restart does too.
+    pub(crate) const fn starts(self) -> bool {
+        matches!(self.on_process(), OnProcess::Starts | OnProcess::Restarts)
+    }
+
+    /// Whether the step replaces a running process by one with the settings of the file.
+    pub(crate) const fn restarts(self) -> bool {
+        matches!(self.on_process(), OnProcess::Restarts)
+    }
+
+    /// This match has no wildcard: a new kind of step that interrupts nobody by default would pass the quorum rules.
+    const fn on_process(self) -> OnProcess {
+        match self {
+            Self::Start { .. } => OnProcess::Starts,
+            Self::Stop { .. } => OnProcess::Stops,
+            Self::Restart { .. } => OnProcess::Restarts,
+            Self::Defragment { .. } => OnProcess::Blocks,
+            Self::AddLearner { .. }
+            | Self::Promote
+            | Self::MoveLeader { .. }
+            | Self::UpdatePeerUrls { .. }
+            | Self::Remove
+            | Self::MoveData { .. }
+            | Self::Wipe { .. }
+            | Self::PutAside { .. }
+            | Self::Restore { .. }
+            | Self::ForceNewCluster { .. }
+            | Self::Backup { .. }
+            | Self::Compact { .. }
+            | Self::Disarm { .. } => OnProcess::Nothing,
+        }
+    }
+}

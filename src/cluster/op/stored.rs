@@ -1,0 +1,425 @@
+//! How an [`Op`] is stored in an [`Action`]. No other file knows that.
+//!
+//! `Action` is released, and its enums cannot grow without breaking the programs that match on them. So the later
+//! kinds of step travel inside earlier ones:
+//!
+//! | `Op` | in an `Action` | in JSON |
+//! |---|---|---|
+//! | `ForceNewCluster` | a `Restore` whose token is `in-place-without-ID` | the same |
+//! | `Compact`, `Defragment`, `Disarm` | a `Backup` whose `dir` is a NUL, the kind and its value | a `kind` of its own |
+//!
+//! Every action converts to an `Op` and back without loss. A folder whose name looks like a later kind is escaped,
+//! so it stays a folder.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use strum::IntoStaticStr;
+
+use crate::base::amount::Size;
+use crate::cluster::action::{Action, DataLocation, HostTask, Kind, MemberCall, Origin, Upkeep};
+use crate::cluster::member::{MemberId, Name};
+use crate::cluster::op::{AlarmKind, Op};
+
+const FORCE_NEW_CLUSTER: &str = "in-place-without-";
+
+/// The second byte is `!` if the step interrupts its member, which is all that a `const fn` can read.
+const COMPACT: &str = "\0.compact";
+const DEFRAGMENT: &str = "\0!defragment";
+const DISARM: &str = "\0.disarm";
+const ESCAPE: &str = "\0.backup ";
+
+impl Action {
+    pub(crate) fn op(&self) -> Op<'_> {
+        self.kind.op()
+    }
+
+    /// The step as etcd's client takes it, if it uses the membership API.
+    pub(crate) const fn membership_call(&self) -> Option<&MemberCall> {
+        if let Kind::Member(call) = &self.kind { Some(call) } else { None }
+    }
+
+    /// The step as a job holds it, if it works on a host.
+    pub(crate) const fn host_task(&self) -> Option<&HostTask> {
+        if let Kind::Host(task) = &self.kind { Some(task) } else { None }
+    }
+
+    /// The action as a phrase for messages: `removing m2`.
+    pub fn doing(&self) -> String {
+        let verb = match (&self.kind).into() {
+            "promote" => "promoting",
+            "remove" => "removing",
+            "restart" => "restarting",
+            "stop" => "stopping",
+            "defragment" => "defragmenting",
+            other => other,
+        };
+        format!("{verb} {}", self.member)
+    }
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind: &'static str = (&self.kind).into();
+        write!(f, "{kind} {}", self.member)
+    }
+}
+
+/// The released predicates. They are `const`, so they cannot ask [`Op`]; a test checks that both agree.
+impl Kind {
+    /// Whether the member is unavailable during this action.
+    pub const fn interrupts(&self) -> bool {
+        match self {
+            Self::Member(_) => false,
+            Self::Host(task) => matches!(task, HostTask::Stop { .. } | HostTask::Restart { .. }),
+            Self::Upkeep(Upkeep::Backup { dir }) => matches!(dir.as_bytes(), [0, b'!', ..]),
+        }
+    }
+
+    /// Whether it starts a process.
+    pub const fn starts(&self) -> bool {
+        matches!(self, Self::Host(HostTask::Start { .. } | HostTask::Restart { .. }))
+    }
+
+    /// Whether it brings data to another machine.
+    pub const fn moves_data(&self) -> bool {
+        matches!(self, Self::Host(HostTask::MoveData { .. }))
+    }
+
+    /// Whether it removes or interrupts its member.
+    pub fn takes_down(&self) -> bool {
+        self.op().takes_down()
+    }
+
+    fn op(&self) -> Op<'_> {
+        match self {
+            Self::Member(MemberCall::AddLearner { peer_urls }) => Op::AddLearner { peer_urls },
+            Self::Member(MemberCall::Promote) => Op::Promote,
+            Self::Member(MemberCall::MoveLeader { to }) => Op::MoveLeader { to },
+            Self::Member(MemberCall::UpdatePeerUrls { peer_urls }) => {
+                Op::UpdatePeerUrls { peer_urls }
+            }
+            Self::Member(MemberCall::Remove) => Op::Remove,
+            Self::Host(task) => task.op(),
+            Self::Upkeep(upkeep) => Maintenance::read(upkeep).into(),
+        }
+    }
+}
+
+impl HostTask {
+    /// Where the task runs. For a move, this is the destination.
+    pub(crate) const fn place(&self) -> &DataLocation {
+        match self {
+            Self::Start { at }
+            | Self::Stop { at }
+            | Self::Restart { at, .. }
+            | Self::Wipe { at }
+            | Self::PutAside { at, .. }
+            | Self::Restore { at, .. }
+            | Self::MoveData { to: at, .. } => at,
+        }
+    }
+
+    pub(crate) fn op(&self) -> Op<'_> {
+        match *self {
+            Self::Start { ref at } => Op::Start { at },
+            Self::Stop { ref at } => Op::Stop { at },
+            Self::Restart { ref at, version } => Op::Restart { at, version },
+            Self::MoveData { ref from, ref to } => Op::MoveData { from, to },
+            Self::Wipe { ref at } => Op::Wipe { at },
+            Self::PutAside { ref at, cluster } => Op::PutAside { at, cluster },
+            Self::Restore {
+                ref at,
+                cluster,
+                new_member,
+                ref token,
+                ref peer_urls,
+                ref from,
+                raise_revisions,
+            } => {
+                match dropped_member(token).filter(|_| *from == Origin::Log && raise_revisions == 0)
+                {
+                    Some(dropped) => Op::ForceNewCluster {
+                        at,
+                        cluster,
+                        survivor: new_member,
+                        peer_urls,
+                        dropped,
+                    },
+                    None => Op::Restore {
+                        at,
+                        cluster,
+                        new_member,
+                        token,
+                        peer_urls,
+                        from,
+                        raise_revisions,
+                    },
+                }
+            }
+        }
+    }
+}
+
+impl Op<'_> {
+    /// The action that does this to a member.
+    pub(crate) fn on(self, member: &Name) -> Action {
+        Action { member: member.clone(), kind: self.stored() }
+    }
+
+    fn stored(self) -> Kind {
+        match self {
+            Self::AddLearner { peer_urls } => {
+                Kind::Member(MemberCall::AddLearner { peer_urls: peer_urls.clone() })
+            }
+            Self::Promote => Kind::Member(MemberCall::Promote),
+            Self::MoveLeader { to } => Kind::Member(MemberCall::MoveLeader { to: to.clone() }),
+            Self::UpdatePeerUrls { peer_urls } => {
+                Kind::Member(MemberCall::UpdatePeerUrls { peer_urls: peer_urls.clone() })
+            }
+            Self::Remove => Kind::Member(MemberCall::Remove),
+            Self::Start { at } => Kind::Host(HostTask::Start { at: at.clone() }),
+            Self::Stop { at } => Kind::Host(HostTask::Stop { at: at.clone() }),
+            Self::Restart { at, version } => {
+                Kind::Host(HostTask::Restart { at: at.clone(), version })
+            }
+            Self::MoveData { from, to } => {
+                Kind::Host(HostTask::MoveData { from: from.clone(), to: to.clone() })
+            }
+            Self::Wipe { at } => Kind::Host(HostTask::Wipe { at: at.clone() }),
+            Self::PutAside { at, cluster } => {
+                Kind::Host(HostTask::PutAside { at: at.clone(), cluster })
+            }
+            Self::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions } => {
+                Kind::Host(HostTask::Restore {
+                    at: at.clone(),
+                    cluster,
+                    new_member,
+                    token: token.to_owned(),
+                    peer_urls: peer_urls.clone(),
+                    from: from.clone(),
+                    raise_revisions,
+                })
+            }
+            Self::ForceNewCluster { at, cluster, survivor, peer_urls, dropped } => {
+                Kind::Host(HostTask::Restore {
+                    at: at.clone(),
+                    cluster,
+                    new_member: survivor,
+                    token: force_new_cluster_token(dropped),
+                    peer_urls: peer_urls.clone(),
+                    from: Origin::Log,
+                    raise_revisions: 0,
+                })
+            }
+            Self::Backup { dir } => Kind::Upkeep(Maintenance::Backup { dir }.into()),
+            Self::Compact { revision } => {
+                Kind::Upkeep(Maintenance::<&str>::Compact { revision }.into())
+            }
+            Self::Defragment { expected_size } => {
+                Kind::Upkeep(Maintenance::<&str>::Defragment { expected_size }.into())
+            }
+            Self::Disarm { alarm } => Kind::Upkeep(Maintenance::<&str>::Disarm { alarm }.into()),
+        }
+    }
+}
+
+/// The token that stands for a `ForceNewCluster`, in a plan and on its host.
+pub(crate) fn force_new_cluster_token(dropped: MemberId) -> String {
+    format!("{FORCE_NEW_CLUSTER}{dropped}")
+}
+
+fn dropped_member(token: &str) -> Option<MemberId> {
+    let dropped = token.strip_prefix(FORCE_NEW_CLUSTER)?.parse().ok()?;
+    (force_new_cluster_token(dropped) == token).then_some(dropped)
+}
+
+/// Maintenance of a member's database through etcd's API.
+#[derive(Clone, Copy, IntoStaticStr, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[schemars(rename = "Maintenance")]
+#[strum(serialize_all = "camelCase")]
+enum Maintenance<Text> {
+    /// Saves a verified copy of the database.
+    Backup {
+        /// The folder for it.
+        dir: Text,
+    },
+    /// Drops the history before a revision, on all members. Every key keeps its value.
+    Compact {
+        /// The oldest revision that can still be read and watched.
+        revision: u64,
+    },
+    /// Rewrites the database file without its free pages.
+    Defragment {
+        /// An estimate of the size afterwards.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        expected_size: Option<Size>,
+    },
+    /// Ends an alarm, so that the cluster takes writes again.
+    Disarm {
+        /// NOSPACE ends for all members, CORRUPT only for those that have left.
+        alarm: AlarmKind,
+    },
+}
+
+impl<'a> Maintenance<&'a str> {
+    fn read(Upkeep::Backup { dir }: &'a Upkeep) -> Self {
+        match (carried(dir), dir.strip_prefix(ESCAPE)) {
+            (Some(_), Some(dir)) => Self::Backup { dir },
+            (Some(work), None) => work,
+            (None, _) => Self::Backup { dir },
+        }
+    }
+}
+
+/// The step that a text stands for, behind any number of escapes. Only the spelling that is written below counts.
+fn carried(dir: &str) -> Option<Maintenance<&'static str>> {
+    let text = dir.trim_start_matches(ESCAPE);
+    let work = match text.split_once(' ')? {
+        (COMPACT, revision) => Maintenance::Compact { revision: revision.parse().ok()? },
+        (DEFRAGMENT, size) => {
+            Maintenance::Defragment { expected_size: size.parse().ok().map(Size) }
+        }
+        (DISARM, alarm) => Maintenance::Disarm { alarm: alarm.parse().ok()? },
+        _ => return None,
+    };
+    let Upkeep::Backup { dir: written } = work.into();
+    (written == text).then_some(work)
+}
+
+impl<Text: AsRef<str>> From<Maintenance<Text>> for Upkeep {
+    fn from(work: Maintenance<Text>) -> Self {
+        let dir = match work {
+            Maintenance::Backup { dir } => {
+                let escape = if carried(dir.as_ref()).is_some() { ESCAPE } else { "" };
+                [escape, dir.as_ref()].concat()
+            }
+            Maintenance::Compact { revision } => format!("{COMPACT} {revision}"),
+            Maintenance::Defragment { expected_size: Some(Size(size)) } => {
+                format!("{DEFRAGMENT} {size}")
+            }
+            Maintenance::Defragment { expected_size: None } => format!("{DEFRAGMENT} "),
+            Maintenance::Disarm { alarm } => format!("{DISARM} {alarm}"),
+        };
+        Self::Backup { dir }
+    }
+}
+
+impl<'a> From<Maintenance<&'a str>> for Op<'a> {
+    fn from(work: Maintenance<&'a str>) -> Self {
+        match work {
+            Maintenance::Backup { dir } => Self::Backup { dir },
+            Maintenance::Compact { revision } => Self::Compact { revision },
+            Maintenance::Defragment { expected_size } => Self::Defragment { expected_size },
+            Maintenance::Disarm { alarm } => Self::Disarm { alarm },
+        }
+    }
+}
+
+impl From<&Upkeep> for &'static str {
+    fn from(upkeep: &Upkeep) -> Self {
+        Maintenance::read(upkeep).into()
+    }
+}
+
+impl From<Upkeep> for &'static str {
+    fn from(upkeep: Upkeep) -> Self {
+        (&upkeep).into()
+    }
+}
+
+impl Serialize for Upkeep {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Maintenance::read(self).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Upkeep {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Maintenance::<String>::deserialize(deserializer).map(Self::from)
+    }
+}
+
+impl JsonSchema for Upkeep {
+    fn schema_name() -> Cow<'static, str> {
+        "Upkeep".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        Maintenance::<String>::json_schema(generator)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::base::url::Urls;
+    use crate::cluster::member::ClusterId;
+
+    #[test]
+    fn every_kind_is_stored_without_loss() {
+        let (at, peer_urls, name) = (&DataLocation::default(), &Urls::default(), &"m1".into());
+        let (cluster, id, from) = (ClusterId(1), MemberId(2), &Origin::Log);
+        for (op, kind) in [
+            (Op::AddLearner { peer_urls }, "addLearner"),
+            (Op::Promote, "promote"),
+            (Op::MoveLeader { to: name }, "moveLeader"),
+            (Op::UpdatePeerUrls { peer_urls }, "updatePeerURLs"),
+            (Op::Remove, "remove"),
+            (Op::Start { at }, "start"),
+            (Op::Stop { at }, "stop"),
+            (Op::Restart { at, version: None }, "restart"),
+            (Op::MoveData { from: at, to: at }, "moveData"),
+            (Op::Wipe { at }, "wipe"),
+            (Op::PutAside { at, cluster }, "putAside"),
+            (
+                Op::Restore {
+                    at,
+                    cluster,
+                    new_member: id,
+                    token: "t",
+                    peer_urls,
+                    from,
+                    raise_revisions: 0,
+                },
+                "restore",
+            ),
+            (Op::ForceNewCluster { at, cluster, survivor: id, peer_urls, dropped: id }, "restore"),
+            (Op::Backup { dir: "backups" }, "backup"),
+            (Op::Backup { dir: "\0.compact 7" }, "backup"),
+            (Op::Compact { revision: 7 }, "compact"),
+            (Op::Defragment { expected_size: None }, "defragment"),
+            (Op::Defragment { expected_size: Some(Size(9)) }, "defragment"),
+            (Op::Disarm { alarm: AlarmKind::NoSpace }, "disarm"),
+        ] {
+            let action = op.on(name);
+            let json = serde_json::to_value(&action).unwrap();
+            assert_eq!((action.op(), json["kind"].as_str()), (op, Some(kind)));
+            assert_eq!(serde_json::from_value::<Action>(json).unwrap(), action);
+            assert_eq!(
+                (action.kind.interrupts(), action.kind.starts()),
+                (op.interrupts(), op.starts())
+            );
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn no_folder_becomes_another_step(
+            dir in "(\0\\.backup )*(\0[.!](compact|defragment|disarm) ?)?(\\+?0?7|NOSPACE|x)?",
+        ) {
+            let (name, backup) = ("m1".into(), Op::Backup { dir: &dir });
+            let action = backup.on(&name);
+            prop_assert_eq!(action.op(), backup);
+            prop_assert_eq!(&serde_json::to_value(&action).unwrap()["dir"], &dir);
+
+            let by_hand = Action { kind: Kind::Upkeep(Upkeep::Backup { dir }), ..action };
+            prop_assert_eq!(by_hand.op().on(&name), by_hand);
+        }
+    }
+}
