@@ -6,15 +6,16 @@
 mod apply;
 mod args;
 mod backup;
-mod bootstrap;
 mod connection;
 mod console;
 mod diagnostic;
 mod exit;
 mod explain;
 mod file;
+mod gather;
 mod hosts;
 mod live;
+mod look;
 mod output;
 mod plan;
 mod progress;

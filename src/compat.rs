@@ -5,3 +5,6 @@
 pub(crate) mod format1;
 mod host_check;
 pub(crate) mod paths;
+pub(crate) mod planning;
+pub(crate) mod reporting;
+pub(crate) mod running;

@@ -10,5 +10,6 @@ pub(crate) mod features;
 pub(crate) mod hosts;
 pub(crate) mod intent;
 pub(crate) mod recording;
+pub(crate) mod remains;
 pub(crate) mod secret;
 pub(crate) mod v2;

@@ -39,13 +39,16 @@ pub(crate) use html::html_page;
 pub use integrations::{dot, github, gitlab};
 pub(crate) use integrations::{dot_graph, gitlab_totals, mermaid};
 pub use markdown::markdown;
-pub use plan::{failure, report};
-pub(crate) use plan::{headline, outlook};
+pub use plan::failure;
+pub(crate) use plan::{headline, of_plan, outlook};
 pub(crate) use status::Status;
 pub use status::status;
 pub use steps::title;
 pub use text::text;
 pub(crate) use view::{GraphStep, PlanView};
+
+// The path of earlier releases.
+pub use crate::compat::reporting::report;
 
 /// The content of a report, independent of the output format.
 #[derive(Clone, Debug)]

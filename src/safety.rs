@@ -1,23 +1,28 @@
-//! The rule book: whether an action is safe on a cluster.
+//! The rule book: whether a step is safe.
 //!
-//! The planner uses it to find an order, and the run checks it again before each action, on a fresh look. A
-//! rule is one function that holds its condition, code, message, numbers and help. To add a rule, write the
-//! function and list it in [`RULES`].
+//! `judge` is the only gate. The planner asks it to find an order, and the run asks it again before each action,
+//! with a fresh observation. A rule is one function that holds its condition, code, message, numbers and help. To
+//! add a rule, write the function and list it below.
 
 mod addresses;
+mod alarms;
+mod certificates;
 mod data;
+mod defragmentation;
 mod disturbances;
 mod divergence;
+mod evidence;
 mod joining;
+mod known_bugs;
 mod leader;
-mod maintenance;
 mod quorum;
+mod v2_keys;
 mod versions;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, permit};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::{ClusterModel, Member};
@@ -25,13 +30,17 @@ use crate::cluster::op::{Channel, Op};
 use crate::cluster::quorum::Standing;
 use crate::topology::{MinCanLose, Policy};
 
+pub(crate) use alarms::alarm_is_back;
 pub use disturbances::{troubles, unfinished_apply};
-#[doc(hidden)]
-pub use divergence::Trust;
-pub(crate) use maintenance::assess_databases;
+pub(crate) use divergence::Trust;
+pub(crate) use evidence::NamedEvidence;
 pub use quorum::missed_floor;
+pub(crate) use v2_keys::has_v2_keys;
 pub(crate) use versions::goes_back;
 pub use versions::unreachable_version;
+
+// The path of earlier releases.
+pub use crate::compat::planning::assess;
 
 /// What the operator allows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -61,14 +70,21 @@ struct Case<'a> {
     action: &'a Action,
     op: Op<'a>,
     member: &'a Name,
+    evidence: &'a NamedEvidence,
     limits: &'a Limits,
     before: Standing,
     lowest: Standing,
     after: Standing,
 }
 
-/// Every rule, in reporting order. A rule returns a finding if something is wrong.
-const RULES: &[fn(&Case<'_>) -> Option<Finding>] = &[
+/// A rule returns a finding if something is wrong.
+type Rule = fn(&Case<'_>) -> Option<Finding>;
+
+/// If members hold different data, the advice of any other rule could destroy the right copy. So this comes first.
+const DATA_RULES: &[Rule] = &[divergence::differing_data_does_not_spread];
+
+/// The rules about the model, in reporting order.
+const RULES: &[Rule] = &[
     quorum::quorum_is_needed,
     disturbances::nothing_disturbs,
     disturbances::a_corrupt_member_leaves_first,
@@ -94,23 +110,39 @@ const RULES: &[fn(&Case<'_>) -> Option<Finding>] = &[
     data::data_is_used_once,
     data::only_data_of_nobody_is_cleared,
     data::only_a_lost_cluster_is_restored,
-    maintenance::only_healthy_voters_are_defragmented,
-    maintenance::voters_catch_up_first,
-    maintenance::only_sound_data_is_compacted,
-    maintenance::corrupt_members_keep_their_alarm,
+    defragmentation::only_healthy_voters_are_defragmented,
+    defragmentation::voters_catch_up_first,
+    alarms::only_sound_data_is_compacted,
+    alarms::corrupt_members_keep_their_alarm,
 ];
 
-/// Judges an action. An empty list means that it is safe.
-pub fn assess(cluster: &ClusterModel, action: &Action, limits: &Limits) -> Vec<Finding> {
-    let after = match cluster.after(action) {
-        Ok(after) => after,
-        Err(impossible) => return vec![impossible],
-    };
-    let (before, lowest) = (cluster.standing(), cluster.lowest(action, &after));
-    let (member, after) = (&action.member, after.standing());
-    let case = Case { cluster, action, op: action.op(), member, limits, before, lowest, after };
-    let findings = RULES.iter().filter_map(|rule| rule(&case));
-    findings.chain(versions::known_bugs(&case)).collect()
+/// The rules about what was seen besides the members. They come last, because a step may have to wait for the
+/// others first, and its evidence is then read again.
+const EVIDENCE_RULES: &[Rule] = &[
+    certificates::member_can_come_back,
+    v2_keys::none_block_the_upgrade,
+    defragmentation::no_snapshot_is_under_way,
+    alarms::all_have_room,
+];
+
+/// Judges an action on a cluster. `Ok` has the warnings, and `Err` the findings of the first list of rules that
+/// blocks the action.
+pub(crate) fn judge(
+    cluster: &ClusterModel,
+    action: &Action,
+    evidence: &NamedEvidence,
+    limits: &Limits,
+) -> Result<Vec<Finding>, Vec<Finding>> {
+    let next = cluster.after(action)?;
+    let (before, lowest, after) =
+        (cluster.standing(), cluster.lowest(action, &next), next.standing());
+    let (op, member) = (action.op(), &action.member);
+    let case = &Case { cluster, action, op, member, evidence, limits, before, lowest, after };
+    let findings = |rules: &'static [Rule]| rules.iter().filter_map(|rule| rule(case));
+    let mut warnings = permit(findings(DATA_RULES).collect())?;
+    warnings.extend(permit(findings(RULES).chain(known_bugs::met_by(case)).collect())?);
+    warnings.extend(permit(findings(EVIDENCE_RULES).collect())?);
+    Ok(warnings)
 }
 
 /// Ends a rule that does not apply.

@@ -1,42 +1,46 @@
 //! A run on real servers and machines.
 
-mod certificates;
-mod data;
+mod evidence;
+mod failed_start;
 mod hosts;
 mod lock;
 mod moves;
+pub(crate) mod preflight;
+mod preparations;
 mod record;
-mod strangers;
-mod upgrade;
 mod upkeep;
 
 use std::collections::BTreeSet;
-use std::os::unix::net::UnixListener;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::apply::data_check::DataCheck;
+use crate::apply::environment::{Environment, run_plan};
 use crate::apply::journal::{Fact, Journal};
-use crate::apply::{Event, Look, RunOptions, World, apply_document};
+use crate::apply::run::Observed;
+use crate::apply::{Event, Look, RunOptions};
 use crate::base::finding::Finding;
+use crate::base::text::Text;
 use crate::cluster::action::Action;
-use crate::cluster::member::{Health, MemberId, Name};
-use crate::cluster::model::{ClusterModel, evidence};
+use crate::cluster::member::Name;
+use crate::cluster::model::{self, ClusterModel};
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::{AlarmKind, Op};
-use crate::etcd::{Cluster, Lock, lock_holder};
+use crate::etcd::{Cluster, lock_holder};
 use crate::machines::{CopyProgress, Machines};
-use crate::plan::Plan;
+use crate::plan::assumed_health;
 use crate::plan::document::Document;
-use crate::plan::progress::Known;
-use crate::plan::progress::restarts::Restarts;
-use crate::plan::progress::upkeep::Progress;
-use crate::safety::Trust;
+use crate::plan::preparation::Prepared;
+use crate::plan::progress::Progress;
 
+use evidence::GatheredEvidence;
+use lock::RunLock;
 use record::Record;
+
+// The path of earlier releases.
+pub use crate::compat::running::perform;
 
 /// The resources that a run uses, and its interrupt signal.
 #[derive(Debug)]
@@ -64,132 +68,107 @@ pub trait Operator {
     /// Asks whether the last script shown has been run. Also false if there is no operator to ask.
     fn confirm(&mut self) -> impl Future<Output = bool>;
 
-    /// See [`World::pause`].
+    /// Lets the operator hold the run before an action. `Ok(true)`: it was held, so the run observes again.
     fn pause(&mut self, _before: &Action) -> impl Future<Output = Result<bool, Finding>> {
         async { Ok(false) }
     }
 }
 
-/// Performs a plan on real servers. `Err` says why it stopped; running it again continues.
-pub async fn perform(
-    plan: &Plan,
-    options: RunOptions,
-    access: Access,
-    operator: &mut (impl Operator + Send),
-) -> Result<(), Vec<Finding>> {
-    perform_document(&plan.clone().into(), options, access, &Given::default(), operator).await
-}
-
 /// What the command line knows besides the plan.
 #[derive(Debug, Default)]
-pub(crate) struct Given {
+pub(crate) struct ApplyOverrides {
     /// The hosts have shown that these members serve nobody, so it is no surprise if nobody answers.
     pub down: BTreeSet<Name>,
     /// `--no-verify`.
     pub skips_hashes: bool,
 }
 
-/// [`perform`], for a plan with its requirements.
-pub(crate) async fn perform_document(
-    document: &Document,
+/// Performs a plan on real servers. `Err` says why it stopped; running it again continues.
+pub(crate) async fn run_live(
+    plan: &Document,
     options: RunOptions,
     mut access: Access,
-    given: &Given,
+    overrides: &ApplyOverrides,
     operator: &mut (impl Operator + Send),
 ) -> Result<(), Vec<Finding>> {
-    let plan: &Plan = document;
     let holder = lock_holder();
-    access.journal.begin(&holder, document)?;
-    let mut known = Known { plan, seen: plan.base.clone(), done: Vec::new() };
-    for member in known.seen.members.iter_mut().filter(|member| member.health.may_run()) {
-        if given.down.contains(&plan.name(member)) {
-            member.health = Health::Dead;
-        } else if plan.gives_up(plan.base.cluster_id) {
-            // An earlier run may have ended the quorum, so the lock waits for a look.
-            member.health = Health::Unknown;
-        }
-    }
-    let (began, lock, machine_lock) = (Instant::now(), None, None);
+    access.journal.begin(&holder, plan)?;
     let mut live = Live {
+        plan,
         access,
         operator,
         holder,
-        lock,
-        machine_lock,
-        began,
-        known,
-        document,
-        data: DataCheck::new(given.skips_hashes),
-        upkeep: Progress::default(),
-        failed_start: None,
+        began: Instant::now(),
         step_timeout: options.step_timeout,
-        restarts: Restarts::default(),
+        lock: RunLock::default(),
         record: Record::Unread,
-        lock_wanted_at: Duration::ZERO,
-        begun_moves: BTreeSet::new(),
-        prepared: BTreeSet::new(),
+        progress: Progress::new(plan, assumed_health::before_first_answer(plan, &overrides.down)),
+        evidence: GatheredEvidence::default(),
+        prepared: Prepared::new(overrides.skips_hashes),
     };
     live.read_outage().await?;
-    let end = apply_document(document, options, &mut live).await;
+    let end = run_plan(plan, options, &mut live).await;
     live.record_end(end.is_ok()).await;
     live.end_outage().await;
-    if let Some(lock) = live.lock {
-        lock.release().await;
-    }
+    live.lock.release().await;
     end
 }
 
-/// Real servers and machines, as a run sees them.
+/// Real servers and hosts, as the environment of a run.
 struct Live<'a, O> {
+    plan: &'a Document,
     access: Access,
     operator: &'a mut O,
+    /// Who runs this apply, and where.
     holder: String,
-    lock: Option<Lock>,
-    /// A local substitute for the lock, used when etcd cannot write keys.
-    machine_lock: Option<UnixListener>,
     began: Instant,
-    /// When the wait for the lock began. It begins again after an outage, in which no lease expires.
-    lock_wanted_at: Duration,
-    known: Known<'a>,
-    document: &'a Document,
-    data: DataCheck,
-    upkeep: Progress,
-    failed_start: Option<Finding>,
     step_timeout: Duration,
-    restarts: Restarts,
+    lock: RunLock,
     record: Record,
-    /// The members that move, and on which this run has begun to act.
-    begun_moves: BTreeSet<Name>,
-    /// The members whose logs are ready for the newer etcd.
-    prepared: BTreeSet<MemberId>,
+    progress: Progress<'a>,
+    evidence: GatheredEvidence,
+    prepared: Prepared,
 }
 
-impl<O: Operator + Send> World for Live<'_, O> {
-    async fn look(&mut self) -> Look {
+impl<O: Operator + Send> Environment for Live<'_, O> {
+    async fn observe(&mut self) -> Observed {
         let mut since = self.now();
         let cluster = self.see().await;
-        self.failed_start = self.find_stranger().await;
-        let databases = self.access.cluster.databases();
-        self.upkeep.update(&self.known, &databases, self.record == Record::Inherited);
+        if let Ok(cluster) = &cluster {
+            self.gather_evidence(cluster).await;
+        }
+        let (seen, failed_start) = (self.recording(), self.detect_foreign_cluster().await);
+        let is_continued = self.record == Record::Inherited;
+        let unfinished_upkeep =
+            self.progress.unfinished_upkeep(&seen.evidence.databases, is_continued);
         let has_quorum = cluster.as_ref().is_ok_and(|seen| seen.standing().has_quorum());
         // Without a quorum, no other apply can take the lock, and we cannot renew it.
-        if let Some(lock) = self.lock.as_ref().filter(|_| has_quorum) {
+        if let Some(lock) = self.lock.held.as_ref().filter(|_| has_quorum) {
             since = since.min(lock.renewed_at().saturating_duration_since(self.began));
         }
-        let evidence = self.known.seen.members.iter().filter_map(evidence).collect();
-        Look { since, cluster, evidence, interrupts: *self.access.interrupts.borrow() }
+        let evidence = seen.live.members.iter().filter_map(model::evidence).collect();
+        let look = Look { since, cluster, evidence, interrupts: *self.access.interrupts.borrow() };
+        Observed { look, seen, unfinished_upkeep, failed_start }
+    }
+
+    async fn pause(&mut self, before: &Action) -> Result<bool, Finding> {
+        self.operator.pause(before).await
+    }
+
+    async fn prepare(&mut self, before: &Action) -> Result<bool, Finding> {
+        let (seen, features) = (&self.progress.seen, self.evidence.features());
+        let Some(preparation) = self.prepared.take_next(self.plan, before, seen, features) else {
+            return Ok(false);
+        };
+        self.do_preparation(&preparation).await.map(|()| true)
     }
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
-        self.check_certificates(action).await?;
         self.record_intent().await?;
-        // The lock has shown that no other apply is at work. It would not outlast its cluster.
-        if self.is_given_up()
-            && let Some(lock) = self.lock.take()
-        {
-            lock.release().await;
+        // The lock has shown that no other apply is at work. It cannot be kept while its cluster is stopped.
+        if self.sees_rolled_back_cluster() {
+            self.lock.release().await;
         }
-        let plan = self.known.plan;
         match action.op() {
             Op::AddLearner { .. }
             | Op::Promote
@@ -203,29 +182,23 @@ impl<O: Operator + Send> World for Live<'_, O> {
             | Op::Wipe { .. }
             | Op::PutAside { .. }
             | Op::Restore { .. }
-            | Op::ForceNewCluster { .. } => self.work(action).await?,
+            | Op::ForceNewCluster { .. } => self.work_on_host(action).await?,
             Op::Backup { dir } => self.back_up(action, dir).await?,
             Op::Compact { revision } => self.compact(action, revision).await?,
             Op::Defragment { .. } => self.defragment(action).await?,
             Op::Disarm { alarm } => self.disarm(action, alarm).await?,
         }
-        if let Some(entry) = plan.topology.member(&action.member).filter(|_| action.op().starts()) {
+        if let Some(entry) =
+            self.plan.topology.member(&action.member).filter(|_| action.op().starts())
+        {
             self.access.cluster.wait_for_start(&entry.client_urls).await;
         }
-        self.restarts.asked(action, plan, &self.known.seen);
-        self.known.done.push(action.clone());
+        self.progress.record(action);
         // The alarm was the last trace of the removed member, whose host is not cleaned up yet.
-        if matches!(action.op(), Op::Disarm { alarm: AlarmKind::Corrupt }) {
+        if action.op() == (Op::Disarm { alarm: AlarmKind::Corrupt }) {
             self.record_intent().await?;
         }
         Ok(())
-    }
-
-    async fn pause(&mut self, before: &Action) -> Result<bool, Finding> {
-        Ok(self.operator.pause(before).await?
-            || self.copy_ahead(before).await?
-            || Box::pin(self.prepare_upgrade(before)).await?
-            || self.verify_first(before).await)
     }
 
     fn note(&mut self, event: Event<'_>) -> Result<(), Finding> {
@@ -249,18 +222,6 @@ impl<O: Operator + Send> World for Live<'_, O> {
     fn now(&self) -> Duration {
         self.began.elapsed()
     }
-
-    fn trust(&self) -> Trust {
-        self.document.trust_now(&self.data.result, &self.known.seen)
-    }
-
-    fn upkeep(&self) -> Progress {
-        self.upkeep.clone()
-    }
-
-    fn failed_start(&self) -> Option<Finding> {
-        self.failed_start.clone()
-    }
 }
 
 impl<O: Operator + Send> Live<'_, O> {
@@ -269,7 +230,7 @@ impl<O: Operator + Send> Live<'_, O> {
         let call = action
             .membership_call()
             .ok_or_else(|| Finding::error("E0426", format!("{action} is not a membership call")))?;
-        let (plan, mut seen) = (self.known.plan, self.known.seen.clone());
+        let (plan, mut seen) = (self.plan, self.progress.seen.clone());
         // A removal also disarms the CORRUPT alarm if it sees one, unless the plan has a step for that.
         if plan.disarms_corruption() {
             seen.disturbances.remove(&Disturbance::Corrupt);
@@ -277,7 +238,7 @@ impl<O: Operator + Send> Live<'_, O> {
         self.access.cluster.call(&seen, &action.member, call, |member| plan.name(member)).await
     }
 
-    /// Looks at the cluster, while the lock is ours.
+    /// Observes the cluster while this run holds the lock.
     async fn see(&mut self) -> Result<ClusterModel, Vec<Finding>> {
         let mut cluster = self.lock_and_look().await?;
         if self.lacks_lock(&cluster) {
@@ -290,11 +251,7 @@ impl<O: Operator + Send> Live<'_, O> {
             )
             .into());
         }
-        let cluster = self.known.check_age(cluster)?;
-        if !self.is_given_up() {
-            self.compare_data().await;
-        }
-        Ok(cluster)
+        Ok(self.progress.check_age(cluster)?)
     }
 
     async fn lock_and_look(&mut self) -> Result<ClusterModel, Vec<Finding>> {
@@ -307,11 +264,17 @@ impl<O: Operator + Send> Live<'_, O> {
         if let (Ok(seen), Record::Unread) = (&look, &self.record) {
             self.read_intent(seen).await?;
         }
-        self.known.take_with(look, &mut self.restarts)
+        self.progress.observe(look)
     }
 
-    /// Whether the last look has seen the cluster that a roll-back ends.
-    fn is_given_up(&self) -> bool {
-        self.known.plan.gives_up(self.known.seen.cluster_id)
+    /// Shows a line to the operator, and writes it to the journal.
+    fn tell(&mut self, line: &Text) -> Result<(), Finding> {
+        self.operator.show(Event::Output(line));
+        self.access.journal.remark(line.as_str())
+    }
+
+    /// Whether the last observation is of the cluster that a roll-back ends.
+    fn sees_rolled_back_cluster(&self) -> bool {
+        self.plan.rolls_back(self.progress.seen.cluster_id)
     }
 }

@@ -9,25 +9,24 @@
 
 mod failed_join;
 mod failures;
-mod safe_now;
 mod waiting;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::apply::{Look, RunOptions};
+use crate::apply::{Look, Next, RunOptions};
 use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Disturbance;
-use crate::cluster::op::{AlarmKind, Channel, Op};
+use crate::cluster::op::{AlarmKind, Op};
+use crate::evidence::recording::Recording;
+use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::progress::done::is_under_way;
-use crate::plan::progress::stale::disks::another_recovery;
-use crate::plan::progress::{stale, upkeep};
-use crate::plan::{Plan, Step};
-use crate::safety::Trust;
+use crate::plan::progress::stale;
+use crate::safety::{NamedEvidence, alarm_is_back, judge};
 
 use failed_join::FailedJoin;
 use failures::Failure;
@@ -39,21 +38,24 @@ const ELECTION: Duration = Duration::from_secs(3);
 /// The interval between the two looks that must both find a learner in sync.
 const TWO_LOOKS: Duration = Duration::from_millis(100);
 
-/// What a run does next.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Next {
-    /// Do this.
-    Act(Action),
-    /// Look again after a pause: these findings may clear.
-    Wait(Duration, Vec<Finding>),
-    /// Stop. `Ok` says what is left for a person to do, `Err` why not every step is done.
-    End(Result<Vec<Finding>, Vec<Finding>>),
+/// One observation of a run, with its evidence.
+#[derive(Clone, Debug)]
+pub struct Observed {
+    /// The model of the cluster, and how old it is.
+    pub look: Look,
+    /// What etcd showed, with the evidence that the next step is judged by.
+    pub seen: Recording,
+    /// The index of the first compaction or defragmentation that is not done, which the model cannot show.
+    pub unfinished_upkeep: Option<usize>,
+    /// Why the member that was last started will never join, if the observation shows that.
+    pub failed_start: Option<Finding>,
 }
 
-/// A run of a plan. Each look shows its position, so it stores only what a look cannot show.
+/// A run of a plan. Each observation shows its position, so it stores only what an observation cannot show.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Run<'p> {
-    plan: &'p Plan,
+    /// It is owned only in the released `Run`, which is made from a `Plan`.
+    plan: Cow<'p, Document>,
     options: RunOptions,
     /// The index of the current step.
     step: Option<usize>,
@@ -62,11 +64,8 @@ pub struct Run<'p> {
     failed: BTreeMap<usize, Failure>,
     /// How long the whole run has taken, up to its time limit; 0 if it has none.
     taken: Duration,
-    removes_failed_joins: bool,
     /// Once this is set, no further step is performed.
     failed_join: Option<FailedJoin>,
-    trust: Trust,
-    upkeep: upkeep::Progress,
 }
 
 /// The state of the current step.
@@ -111,40 +110,10 @@ enum Decision {
 }
 
 impl<'p> Run<'p> {
-    /// A run that has not looked yet.
-    pub fn new(plan: &'p Plan, options: RunOptions) -> Self {
+    /// A run that has not observed the cluster yet.
+    pub fn new(plan: Cow<'p, Document>, options: RunOptions) -> Self {
         let (turn, failed, taken) = Default::default();
-        Self {
-            plan,
-            options,
-            step: None,
-            turn,
-            failed,
-            taken,
-            removes_failed_joins: false,
-            failed_join: None,
-            trust: Trust::default(),
-            upkeep: upkeep::Progress::default(),
-        }
-    }
-
-    pub(super) fn with_requirements(plan: &'p Document, options: RunOptions) -> Self {
-        Self {
-            removes_failed_joins: plan.requires().remove_failed_joins,
-            ..Self::new(plan, options)
-        }
-    }
-
-    /// Sets whose data counts from the next look on.
-    #[doc(hidden)]
-    pub fn set_trust(&mut self, trust: Trust) {
-        self.trust = trust;
-    }
-
-    /// Sets how far compacting and defragmenting have come.
-    #[doc(hidden)]
-    pub fn set_upkeep(&mut self, upkeep: upkeep::Progress) {
-        self.upkeep = upkeep;
+        Self { plan, options, step: None, turn, failed, taken, failed_join: None }
     }
 
     /// How many steps are done.
@@ -152,14 +121,20 @@ impl<'p> Run<'p> {
         self.step.unwrap_or_default()
     }
 
-    /// Decides what to do after a look. `elapsed` is the time since the last look or answer.
-    pub fn next(&mut self, look: &Look, elapsed: Duration) -> Next {
+    /// Decides what to do after an observation. `elapsed` is the time since the last observation or answer.
+    pub fn next(&mut self, observed: &Observed, elapsed: Duration) -> Next {
+        let look = &observed.look;
+        if let Some(why) = &observed.failed_start
+            && self.turn.sent.as_ref().is_some_and(|sent| sent.op().starts())
+        {
+            self.turn.answer = Some(Err(why.clone()));
+        }
         if let Some(next) = self.remove_learner(look, elapsed) {
             return next;
         }
         self.turn.waited = (self.turn.waited + elapsed).min(self.options.step_timeout);
         self.pass(elapsed);
-        let decision = self.decide(look);
+        let decision = self.decide(observed);
         match (decision, self.request_to_stop(look.interrupts)) {
             (Ok(Decision::AllDone), _) => {
                 self.try_again().map_or_else(|| Next::End(Ok(self.left_to_do(look))), Next::Act)
@@ -193,13 +168,6 @@ impl<'p> Run<'p> {
         self.pass(took);
     }
 
-    /// Records that the last start has failed after all.
-    pub(super) fn record_failed_start(&mut self, why: Finding) {
-        if self.turn.sent.as_ref().is_some_and(|sent| sent.op().starts()) {
-            self.turn.answer = Some(Err(why));
-        }
-    }
-
     /// Each clock stops at its limit, so that the model check can visit every state of a run.
     fn pass(&mut self, time: Duration) {
         self.turn.lasted = (self.turn.lasted + time).min(ELECTION);
@@ -207,40 +175,42 @@ impl<'p> Run<'p> {
     }
 
     /// `Err` has the findings that block the next action.
-    fn decide(&mut self, look: &Look) -> Result<Decision, Vec<Finding>> {
-        let seen = look.cluster.as_ref().map_err(Clone::clone)?;
+    fn decide(&mut self, observed: &Observed) -> Result<Decision, Vec<Finding>> {
+        let seen = observed.look.cluster.as_ref().map_err(Clone::clone)?;
         let cluster = &self.without_clean_ups(seen)?;
-        let Some(step) = self.find_step(cluster)? else { return Ok(Decision::AllDone) };
+        self.find_step(cluster, observed.unfinished_upkeep)?;
+        let Some(step) = &self.current().cloned() else { return Ok(Decision::AllDone) };
         let Some(wanted) = self.action_for(step, cluster) else { return Ok(Decision::RolledBack) };
+        let evidence = &self.plan.named_evidence(&observed.seen);
         let later = self.plan.steps.iter().skip(step.id).map(|later| &later.action);
-        let first = self.trust.move_leader_first(cluster, &wanted, later);
+        let first = evidence.trust.move_leader_first(cluster, &wanted, later);
         let action = first.as_ref().unwrap_or(&wanted);
-        self.check_answer(action, cluster)?;
-        // Leadership is not moved for a step that would then be refused.
+        self.check_answer(action, cluster, evidence)?;
+        // The step is judged as if leadership had moved, so that it does not move for a step that is then refused.
         let cluster = if first.is_some() { &cluster.after(action)? } else { cluster };
-        self.check_safety(&wanted, cluster, step)?;
+        stale::health::check_lost_members(&self.plan, self.done(), cluster)?;
+        judge(cluster, &wanted, evidence, &self.plan.limits)?;
+        stale::health::check_margin(step, &wanted, cluster)?;
         Ok(Decision::Perform(action.clone()))
     }
 
-    /// The first step that is not done.
-    fn find_step(&mut self, cluster: &ClusterModel) -> Result<Option<&'p Step>, Finding> {
-        // The members must match the current stage or a later one, or someone else has changed them.
-        let mut expected = self.plan.stages.iter().skip(self.done());
-        let is_ours = self.is_putting_back() || expected.any(|stage| stage.same_members(cluster));
-        let Some(step) = self.plan.position(cluster).filter(|_| is_ours) else {
-            let planned = self.plan.stages.get(self.done()).unwrap_or(cluster);
-            let is_known = self.plan.stages.iter().any(|stage| stage.id == cluster.id);
-            if self.plan.is_recovery() && !is_known {
-                return Err(another_recovery(format!("its id is {}", cluster.id)));
-            }
-            return Err(stale::members::refusal(planned, cluster));
-        };
-        let step = self.upkeep.position(step);
-        if self.step != Some(step) && !self.is_putting_back() {
+    /// Makes the first step that is not done the current one.
+    fn find_step(
+        &mut self,
+        cluster: &ClusterModel,
+        unfinished_upkeep: Option<usize>,
+    ) -> Result<(), Finding> {
+        // A failed move is undone, so the cluster goes back to earlier stages while its step stays the current one.
+        if self.is_putting_back() && self.plan.position(cluster).is_some() {
+            return Ok(());
+        }
+        let in_model = stale::members::position_from(&self.plan, self.done(), cluster)?;
+        let step = unfinished_upkeep.map_or(in_model, |upkeep| upkeep.min(in_model));
+        if self.step != Some(step) {
             self.check_connections(cluster)?;
             (self.step, self.turn) = (Some(step), Turn::default());
         }
-        Ok(self.current())
+        Ok(())
     }
 
     /// A stopped process leaves stale connections, which its peers notice only when a new one fails, up to
@@ -255,29 +225,31 @@ impl<'p> Run<'p> {
         if waits { Err(finding) } else { Ok(()) }
     }
 
-    fn current(&self) -> Option<&'p Step> {
+    fn current(&self) -> Option<&Step> {
         self.plan.steps.get(self.step?)
     }
 
     /// Handles the pending answer to this action, if there is one.
-    fn check_answer(&mut self, action: &Action, cluster: &ClusterModel) -> Result<(), Finding> {
+    fn check_answer(
+        &mut self,
+        action: &Action,
+        cluster: &ClusterModel,
+        evidence: &NamedEvidence,
+    ) -> Result<(), Finding> {
         let no_effect =
             Finding::not_yet(code::NO_EFFECT_YET, format!("{action} has no effect yet"));
         let answer = self.turn.answer.take().filter(|_| self.turn.sent.as_ref() == Some(action));
-        // Raft may drop a change that etcd has accepted, and leadership may move back before the next look.
-        // So an API call is retried after a while, but a script is not.
         let is_overdue =
             self.turn.condition == Some(Condition::AwaitsEffect) && self.turn.lasted >= ELECTION;
-        let is_lost = action.op().channel() == Channel::Membership && is_overdue;
         match answer {
             None if is_under_way(action, cluster) => Err(no_effect),
             None => Ok(()),
-            Some(Ok(())) if is_lost => Ok(()),
+            Some(Ok(())) if is_overdue && is_resent(action.op()) => Ok(()),
             Some(Ok(()))
                 if is_overdue
                     && matches!(action.op(), Op::Disarm { alarm: AlarmKind::NoSpace }) =>
             {
-                Err(self.upkeep.alarm_is_back(action))
+                Err(alarm_is_back(evidence))
             }
             Some(Err(finding)) if finding.severity < Severity::Refusal => Err(finding),
             Some(answer) => {
@@ -330,5 +302,36 @@ impl<'p> Run<'p> {
             self.turn.lasted = Duration::ZERO;
         }
         self.turn.lasted
+    }
+}
+
+/// Whether an action that was accepted is sent again if its effect does not show. Raft may drop a change that etcd
+/// has accepted, and leadership may move back before the next observation. A script that has succeeded is not repeated.
+const fn is_resent(op: Op<'_>) -> bool {
+    match op {
+        Op::AddLearner { .. }
+        | Op::Promote
+        | Op::MoveLeader { .. }
+        | Op::UpdatePeerUrls { .. }
+        | Op::Remove => true,
+        Op::Start { .. }
+        | Op::Stop { .. }
+        | Op::Restart { .. }
+        | Op::MoveData { .. }
+        | Op::Wipe { .. }
+        | Op::PutAside { .. }
+        | Op::Restore { .. }
+        | Op::ForceNewCluster { .. }
+        | Op::Backup { .. }
+        | Op::Compact { .. }
+        | Op::Defragment { .. }
+        | Op::Disarm { .. } => false,
+    }
+}
+
+/// An observation without evidence, which only the model's rules can judge.
+impl From<Look> for Observed {
+    fn from(look: Look) -> Self {
+        Self { look, seen: Recording::default(), unfinished_upkeep: None, failed_start: None }
     }
 }

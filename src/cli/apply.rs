@@ -9,8 +9,8 @@ use tokio::sync::watch;
 
 use crate::apply::RunOptions;
 use crate::apply::journal::{self, Journal};
-use crate::apply::live::{Access, Given, perform_document};
-use crate::base::finding::{Finding, code, permit};
+use crate::apply::live::{Access, ApplyOverrides, preflight, run_live};
+use crate::base::finding::{Finding, code};
 use crate::cli::args::{Apply, Format, Lock, command_line};
 use crate::cli::backup::warn_of_v2_keys;
 use crate::cli::console::Console;
@@ -25,7 +25,8 @@ use crate::etcd::{self, ApplyState, Cluster};
 use crate::machines::Machines;
 use crate::plan::document::Document;
 use crate::plan::progress::stale::disks::check_disks;
-use crate::plan::{Plan, Purpose, Step, Summary};
+use crate::plan::purpose::Purpose;
+use crate::plan::{Plan, Step, Summary};
 use crate::report::status;
 
 pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -67,24 +68,27 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         if plan.steps.is_empty() {
             return Ok(without_steps(&plan, cluster, args, console).await);
         }
-        console.report(&plan.check_safe_now()?);
+        let by_todays_rules = plan.check_safe_now()?;
+        console.report(&by_todays_rules);
         let options = options(args, &plan)?;
-        let left = steps_left(&plan, &cluster).await;
-        let checked = machines.check_approved(&left, plan.settings()).await;
+        let checked = preflight::check_hosts(&plan, &cluster, &mut machines).await;
         machines.take_news().into_iter().for_each(|line| console.note(line));
         let mut warnings = checked?;
         if args.plan.is_some() {
-            warnings.extend(check_certificates(&plan, &cluster).await?);
+            warnings.extend(preflight::check_certificates(&plan, &cluster).await?);
         }
-        warnings.retain(|warning| !plan.findings.contains(warning));
+        warnings.retain(|warning| {
+            !plan.findings.contains(warning) && !by_todays_rules.contains(warning)
+        });
         console.report(&warnings);
         if plan.goal().has_backup {
             warn_of_v2_keys(&cluster, &plan.base, Some(&wanted), console).await;
         }
         confirm(&plan, args, console)?;
-        let mut given = Given { skips_hashes: args.no_verify, ..Given::default() };
+        let mut overrides =
+            ApplyOverrides { skips_hashes: args.no_verify, ..ApplyOverrides::default() };
         if plan.is_recovery() {
-            given.down = prepare_recovery(&plan, &machines, console).await?;
+            overrides.down = prepare_recovery(&plan, &machines, console).await?;
             // Surviving members may be unable to return the member list, so take it from the plan.
             settings.lost = plan.base.clone();
             cluster = Cluster::new(settings)?;
@@ -102,7 +106,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             journal: Journal::open(&journal::folder()?, &plan)?,
             interrupts: interrupts.clone(),
         };
-        let ended = Box::pin(perform_document(&plan, options, access, &given, &mut progress)).await;
+        let ended = Box::pin(run_live(&plan, options, access, &overrides, &mut progress)).await;
         let is_over = ended.is_ok();
         if !is_over
             && !progress.has_acted
@@ -144,7 +148,7 @@ async fn without_steps(plan: &Document, cluster: Cluster, args: &Apply, console:
 
 /// Checks the disks once more, and brings what the restore needs. Returns the members that are down.
 async fn prepare_recovery(
-    plan: &Plan,
+    plan: &Document,
     machines: &Machines,
     console: Console,
 ) -> Result<BTreeSet<Name>, Finding> {
@@ -158,7 +162,7 @@ async fn prepare_recovery(
 }
 
 /// The lost members still have the old cluster's data and settings, as far as anybody knows.
-fn warn_of_the_lost(plan: &Plan, console: Console) {
+fn warn_of_the_lost(plan: &Document, console: Console) {
     let names: Vec<&str> = plan.confirm_lost.iter().map(|name| &**name).collect();
     if !names.is_empty() && plan.goal().id != plan.base.cluster_id {
         let names = names.join(", ");
@@ -168,41 +172,15 @@ fn warn_of_the_lost(plan: &Plan, console: Console) {
 }
 
 /// Says the id of a cluster that the file does not name yet.
-fn name_new_cluster(plan: &Plan, args: &Apply, console: Console) {
+fn name_new_cluster(plan: &Document, args: &Apply, console: Console) {
     let is_unnamed = args.requests.bootstrap && plan.topology.cluster.id.is_none();
     if let Some(id) = plan.new_cluster().or(is_unnamed.then_some(plan.base.cluster_id)) {
         console.note(format!("Write its id into the file: `cluster.id: \"{id}\"`"));
     }
 }
 
-/// The part of a plan whose hosts are checked: all of it, unless the cluster shows that it was begun.
-async fn steps_left(plan: &Plan, cluster: &Cluster) -> Plan {
-    let may_be_begun = match plan.purpose() {
-        Purpose::Change => plan.topology.driver.capabilities().probes_hosts,
-        Purpose::Bootstrap => true,
-        Purpose::Recovery | Purpose::RollBack => false,
-    };
-    // The run reports a cluster that does not answer.
-    if may_be_begun && let Ok(now) = cluster.look().await {
-        return plan.rest(&now);
-    }
-    plan.clone()
-}
-
-/// Certificates may have expired since a plan was saved.
-async fn check_certificates(plan: &Plan, cluster: &Cluster) -> Result<Vec<Finding>, Vec<Finding>> {
-    // The run reports a cluster that does not answer.
-    if plan.needs_certificates(&plan.base)
-        && let Ok(now) = cluster.look().await
-    {
-        let seen = cluster.certificates_now(&now, &plan.topology).await;
-        return permit(plan.rest(&now).check_certificates(&now, &seen, None));
-    }
-    Ok(Vec::new())
-}
-
 /// With nothing left to do, this plan takes the place of an unfinished earlier apply.
-async fn settle(plan: &Plan, cluster: &Arc<Cluster>) -> Result<(), Finding> {
+async fn settle(plan: &Document, cluster: &Arc<Cluster>) -> Result<(), Finding> {
     if plan.base.last_apply.as_ref().is_none_or(|last| last.finished) {
         return Ok(());
     }
@@ -226,7 +204,7 @@ fn options(args: &Apply, plan: &Plan) -> Result<RunOptions, Finding> {
 }
 
 /// Asks for the cluster's name if the plan removes a voter or lowers fault tolerance, otherwise for `yes`.
-fn confirm(plan: &Plan, args: &Apply, console: Console) -> Result<(), Finding> {
+fn confirm(plan: &Document, args: &Apply, console: Console) -> Result<(), Finding> {
     let is_confirmed = |name: &str| args.confirm_lost.iter().any(|given| given == name);
     let unconfirmed = || plan.confirm_lost.iter().filter(|lost| !is_confirmed(lost));
     let unseen = |lost: &Name| format!("Could not inspect the machine of `{lost}`.");
@@ -244,7 +222,7 @@ fn confirm(plan: &Plan, args: &Apply, console: Console) -> Result<(), Finding> {
     }
     let cluster = &plan.topology.cluster.name;
     // A recovery drops voters too, without a `remove` step.
-    let [.., leaving] = plan.turnover();
+    let leaving = plan.turnover().leaving;
     let voters = plan.base.voters().filter(|voter| leaving.contains(&plan.name(voter)));
     let mut removed: Vec<_> = voters.map(ToString::to_string).collect();
     removed.sort();
@@ -308,7 +286,7 @@ fn count_interrupts(console: Console) -> Result<watch::Receiver<u32>, Finding> {
 
 /// Reports how the run ended: why it stopped, the cluster's standing, the steps left, and how to continue.
 fn conclude(
-    plan: &Plan,
+    plan: &Document,
     ended: Result<Outcome, Vec<Finding>>,
     progress: &ProgressView,
     console: Console,

@@ -16,7 +16,7 @@ use crate::base::json;
 use crate::cli::args::{Backup, BackupCommand, TextOrJson};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
-use crate::cli::live::look;
+use crate::cli::look::look;
 use crate::cli::{Exit, block_on, until_interrupted};
 use crate::cluster::member::{ClusterId, Health};
 use crate::cluster::observation::Observation;

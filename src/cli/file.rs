@@ -16,8 +16,9 @@ use crate::compat::format1;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret::{self, Secrets};
 use crate::machines::Machines;
+use crate::plan::Source;
 use crate::plan::document::Document;
-use crate::plan::{Plan, Source};
+use crate::plan::request::{Request, Task};
 use crate::report::PlanView;
 use crate::topology::{self, ExtraPolicy, Topology, TopologyFile};
 
@@ -46,13 +47,24 @@ impl Wanted {
         file.parent().map(Path::to_owned).unwrap_or_default()
     }
 
+    /// A request to plan this file.
+    pub(super) fn request(&self, task: Task) -> Request {
+        Request {
+            task,
+            source: self.source.clone(),
+            warnings: self.warnings.clone(),
+            allow_outage: false,
+            removes_failed_joins: self.extra_policy.removes_failed_joins,
+        }
+    }
+
     pub(super) fn machines(&self) -> Result<Machines, Finding> {
         Ok(Machines::new(&self.topology, &self.folder())?.with_secrets(&self.secrets))
     }
 
     /// The topology of a saved plan, with a warning if its source file has changed since. Only the values that
     /// the plan withholds come from that file.
-    pub(super) fn of_plan(plan: &Plan) -> Result<Self, Finding> {
+    pub(super) fn of_plan(plan: &Document) -> Result<Self, Finding> {
         let (source, topology) = (plan.source.clone(), plan.topology.clone());
         let path = Path::new(&source.file);
         let now = (path.is_file() && !is_descriptor(path)).then(|| self::topology(path));

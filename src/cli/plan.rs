@@ -1,6 +1,6 @@
 //! `etcdplan plan`: what would change, and how. Nothing is changed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
@@ -9,24 +9,21 @@ use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 use tokio::time::{sleep, timeout};
 
-use crate::base::amount::TimeSpan;
+use crate::base::amount::{TimeSpan, now};
 use crate::base::finding::{Finding, code};
+use crate::base::json;
 use crate::cli::args::{self, Format, HostFlags, Requests, command_line};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
-use crate::cli::live::look_for;
 use crate::cli::output::Results;
-use crate::cli::{Exit, block_on, bootstrap, hosts};
-use crate::cluster::member::Health;
-use crate::cluster::observation::LiveMember;
+use crate::cli::{Exit, block_on, gather, hosts};
+use crate::cluster::observation::Observation;
 use crate::etcd::Cluster;
-use crate::evidence::hosts::HostSection;
 use crate::evidence::recording::Recording;
+use crate::plan::diff;
 use crate::plan::document::Document;
-use crate::plan::host_settings::sync::SettingsSync;
-use crate::plan::preflight::review;
-use crate::plan::progress::resume::continue_or_plan;
-use crate::plan::{PlanOptions, diff};
+use crate::plan::make::make;
+use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::report::{PlanView, failure, github, html, markdown};
 
 /// How many clusters are planned concurrently.
@@ -42,7 +39,7 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
             return fail(&file, &[finding], args.output.format, console);
         }
     };
-    let tasks = files.iter().map(|file| Task { file, args, is_one });
+    let tasks = files.iter().map(|file| OneFile { file, args, is_one });
     block_on(async {
         let plans = iter(tasks).map(|task| async move { (task, task.plan(console).await) });
         let (mut plans, mut exits) = (pin!(plans.buffered(AT_ONCE)), Vec::new());
@@ -86,13 +83,13 @@ fn is_joined(format: Format, is_one: bool) -> bool {
 
 /// The plan of one file.
 #[derive(Clone, Copy)]
-struct Task<'a> {
+struct OneFile<'a> {
     file: &'a Path,
     args: &'a args::Plan,
     is_one: bool,
 }
 
-impl Task<'_> {
+impl OneFile<'_> {
     async fn plan(self, console: Console) -> Result<Document, Vec<Finding>> {
         let args = self.args;
         let wanted = file::topology(self.file)?;
@@ -110,7 +107,7 @@ impl Task<'_> {
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
                 .into());
         }
-        Ok(build(&wanted, &live, &args.requests, args.hosts))
+        Ok(make(&wanted.topology, &live, &request(&wanted, &args.requests, args.hosts)))
     }
 
     /// Prints and saves the plan, and suggests the next command.
@@ -172,7 +169,7 @@ impl Task<'_> {
     }
 }
 
-/// Looks at the cluster and, if asked, at its hosts, and plans. Every format then shows what the hosts lack.
+/// Gathers the evidence that the flags ask for, and plans. `may_verify` is false with `--no-verify`.
 pub(super) async fn plan_live(
     wanted: &Wanted,
     cluster: &Cluster,
@@ -180,35 +177,76 @@ pub(super) async fn plan_live(
     flags: HostFlags,
     may_verify: bool,
 ) -> Result<Document, Vec<Finding>> {
-    let has_ssh = wanted.topology.driver.capabilities().probes_hosts;
-    if flags.sync_settings && !has_ssh {
+    let probes_hosts = wanted.topology.driver.capabilities().probes_hosts;
+    if flags.sync_settings && !probes_hosts {
         return Err(hosts::needs_ssh("--sync-settings").into());
     }
-    let mut live = match look_for(Some(wanted), cluster).await {
-        Err(why) if requests.bootstrap && why.iter().all(|it| it.code == code::NO_ANSWER) => {
-            return bootstrap::plan(wanted).await;
+    let mut seen = match gather::recording(Some(wanted), cluster).await {
+        Err(why)
+            if requests.bootstrap && why.iter().all(|finding| finding.code == code::NO_ANSWER) =>
+        {
+            return plan_bootstrap(wanted).await;
         }
-        look => look?,
+        seen => seen?,
     };
-    // A run that finds a difference by hashes advises these flags, so their plan must find it too.
-    let is_replaced = |it: &LiveMember| {
-        it.health == Health::Healthy && requests.replace.contains(&it.to_string())
-    };
-    if may_verify && (requests.trust.is_some() || live.live.members.iter().any(is_replaced)) {
-        live.evidence.data = cluster.verify(&live.live).await.comparison;
+    let request = request(wanted, requests, flags);
+    if may_verify && request.change().is_some_and(|asked| gather::needs_hashes(asked, &seen.live)) {
+        seen.evidence.data = cluster.verify(&seen.live).await.comparison;
     }
     if flags.need_hosts() {
-        live.evidence.hosts = hosts::for_plan(wanted, &live).await?;
+        seen.evidence.hosts = gather::hosts(wanted, &seen).await?;
     }
-    let plan = build(wanted, &live, requests, flags);
-    if has_ssh || !flags.check_hosts || !plan.applyable {
+    let plan = make(&wanted.topology, &seen, &request);
+    if probes_hosts || !flags.check_hosts || !plan.applyable {
         return Ok(plan);
     }
-    let (Ok(mut findings) | Err(mut findings)) =
-        wanted.machines()?.check(&plan.rest(&live.live)).await;
+    // The other drivers check step by step, so their evidence needs a first plan.
+    let (Ok(findings) | Err(findings)) =
+        wanted.machines()?.check_approved(&plan.rest(&seen.live), None).await;
     let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
-    findings.push(Finding::warning("W0510", message));
-    Ok(plan.with_findings(findings))
+    seen.evidence.checks = [findings, vec![Finding::warning("W0510", message)]].concat();
+    Ok(make(&wanted.topology, &seen, &request))
+}
+
+/// `--bootstrap`, when no member answers. A first plan says which member the hosts are checked for.
+async fn plan_bootstrap(wanted: &Wanted) -> Result<Document, Vec<Finding>> {
+    let (topology, request) = (&wanted.topology, wanted.request(Task::Bootstrap));
+    let format_version = json::FORMAT_VERSION.to_owned();
+    let mut seen = Recording::from(Observation {
+        format_version,
+        observed_at: now(),
+        ..Observation::default()
+    });
+    let plan = make(topology, &seen, &request);
+    if !plan.applyable {
+        return Ok(plan);
+    }
+    let mut machines = wanted.machines()?;
+    (seen.evidence.hosts, seen.evidence.listening) =
+        tokio::join!(machines.hosts(&plan.base), gather::listening(topology));
+    if seen.evidence.hosts.is_none() {
+        let (Ok(findings) | Err(findings)) = machines.check_approved(&plan, None).await;
+        seen.evidence.checks = findings;
+    }
+    Ok(make(topology, &seen, &request))
+}
+
+/// What the flags of `plan` or `apply -f` ask of the planner.
+fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) -> Request {
+    let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
+    let restart = if requests.restart == ["all"] {
+        wanted.topology.members.iter().map(|member| member.name.clone()).collect()
+    } else {
+        named(&requests.restart)
+    };
+    let change = ChangeRequest {
+        members: diff::Requests { restart, replace: named(&requests.replace) },
+        trust: requests.trust.clone(),
+        sync_settings: flags.sync_settings,
+        omits_disarm: false,
+    };
+    let task = requests.upkeep().map_or(Task::Change(change), Task::Upkeep);
+    Request { allow_outage: requests.allow_outage, ..wanted.request(task) }
 }
 
 /// A member goes on defragmenting when its apply is killed. Until it is done, a plan would take it for down.
@@ -248,41 +286,6 @@ pub(super) fn fail(
     })?;
     console.report(findings);
     Ok(Exit::after(findings))
-}
-
-/// Plans the steps from the live cluster to the topology file.
-fn build(wanted: &Wanted, live: &Recording, requests: &Requests, flags: HostFlags) -> Document {
-    let Wanted { source, topology, extra_policy, warnings, .. } = wanted;
-    let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
-    let asked: BTreeSet<_> = if requests.restart == ["all"] {
-        topology.members.iter().map(|member| member.name.clone()).collect()
-    } else {
-        named(&requests.restart)
-    };
-    let sync = flags.sync_settings.then(|| SettingsSync::new(topology, live));
-    let restart = sync.iter().flat_map(|sync| &sync.restarts).chain(&asked).cloned().collect();
-    let options = PlanOptions {
-        source: source.clone(),
-        warnings: warnings.clone(),
-        requests: diff::Requests { restart, replace: named(&requests.replace) },
-        allow_outage: requests.allow_outage,
-    };
-    let plan = match requests.upkeep() {
-        Some(request) => Document::upkeep(topology, live, &options, &request),
-        None => continue_or_plan(live, &options, |live, options| {
-            Document::build(topology, live, options, requests.trust.as_deref())
-                .with_policy(extra_policy)
-        }),
-    };
-    let plan = plan.with_certificates(live);
-    let plan = plan.with_upgrade(live.evidence.features);
-    let Some(sites) = live.evidence.hosts.clone() else { return plan };
-    let review = review(&plan.rest(&live.live), &sites, None);
-    let plan = plan.with_hosts(HostSection { sites, settings: review.settings }, review.findings);
-    match sync {
-        Some(sync) => plan.with_sync(sync, &asked),
-        None => plan,
-    }
 }
 
 /// Prints a plan in a format.

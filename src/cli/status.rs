@@ -12,7 +12,7 @@ use crate::base::finding::Finding;
 use crate::base::json;
 use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
-use crate::cli::live::look;
+use crate::cli::look::look;
 use crate::cli::{Exit, block_on, file, hosts, until_interrupted};
 use crate::etcd::Cluster;
 use crate::report::{Depth, OUTPUT_VERSION, Status, diagnostics, text};

@@ -5,7 +5,7 @@ use tokio::sync::watch;
 use crate::base::finding::{Finding, Severity};
 use crate::cli::Exit;
 use crate::cli::console::Console;
-use crate::cli::live::look;
+use crate::cli::look::look;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::quorum::Standing;
 use crate::etcd::Cluster;

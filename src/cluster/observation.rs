@@ -12,10 +12,10 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::text::Text;
-use crate::base::url::{Url, Urls, is_localhost};
+use crate::base::url::{Scheme, Url, Urls, is_localhost};
 use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::cluster::op::AlarmKind;
@@ -232,6 +232,12 @@ impl Observation {
         })
     }
 
+    /// Whether a member has an https URL for its peers.
+    pub(crate) fn has_tls_peers(&self) -> bool {
+        let mut urls = self.members.iter().flat_map(|member| &member.peer_urls);
+        urls.any(|url| url.scheme() == Some(Scheme::Https))
+    }
+
     /// The size of the database: the largest that a member reports.
     pub fn db_size(&self) -> Option<Size> {
         self.members.iter().filter_map(|member| member.db_size).max()
@@ -295,23 +301,6 @@ impl Observation {
         });
         // On Debian, a machine's own name resolves to 127.0.1.1.
         hosts.filter(|host| !is_localhost(host)).collect()
-    }
-
-    /// A refusal if another apply has changed the cluster since the `planned` observation.
-    pub fn apply_since(&self, planned: &Self, plan_id: &str) -> Option<Finding> {
-        let is_continued = |last: &&LastApply| !last.finished && last.plan_id.as_str() == plan_id;
-        let last = self.last_apply.as_ref().filter(|last| !is_continued(last))?;
-        // A restore resets the raft index, and a cluster without a leader may have reported too low an index.
-        let is_restored = self.raft_index < Some(last.raft_index);
-        let index = planned.leader.and(planned.raft_index).filter(|_| !is_restored)?;
-        (index < last.raft_index).then(|| {
-            Finding::refusal(
-                code::STALE_PLAN,
-                "the cluster has been changed since this plan was made",
-            )
-            .detail(format!("{} applied plan {}", last.by.as_str(), last.plan_id.as_str()))
-            .help("plan again")
-        })
     }
 
     /// The token of a cluster that begins after this observation, so that no earlier one had its ids.

@@ -125,6 +125,15 @@ impl Op<'_> {
         matches!(self.channel(), Channel::Maintenance) || matches!(self, Self::MoveLeader { .. })
     }
 
+    /// The etcd version that the step starts, if it starts one. `wanted` is the version in the topology file.
+    pub(crate) fn started_version(self, wanted: Option<Version>) -> Option<Version> {
+        if let Self::Restart { version, .. } = self {
+            version
+        } else {
+            wanted.filter(|_| self.starts())
+        }
+    }
+
     /// Whether the step ends the old cluster, and makes its member the only one of a new cluster.
     pub(crate) const fn replaces_cluster(self) -> bool {
         matches!(self, Self::Restore { .. } | Self::ForceNewCluster { .. })

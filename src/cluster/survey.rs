@@ -17,7 +17,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 
 /// All evidence.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survey {
     /// When the survey was made: UTC, RFC 3339, whole seconds.
     pub observed_at: String,
@@ -32,7 +32,7 @@ pub struct Survey {
 }
 
 /// What the hosts of the file's members show besides their disks. Only the driver `ssh` sees it.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostStates {
     /// Their hosts do not answer.
     pub unreachable: BTreeSet<Name>,

@@ -13,7 +13,8 @@ pub mod data {
 
 /// What happens to each member.
 pub mod diff {
-    pub use crate::plan::diff::{Change, ChangeKind, Requests, between, pair};
+    pub use crate::compat::planning::between;
+    pub use crate::plan::diff::{Change, ChangeKind, Requests, pair};
 }
 
 /// The results of a host check.
@@ -38,7 +39,7 @@ pub mod journal {
 
 /// What a run knows about its cluster.
 pub mod known {
-    pub use crate::plan::progress::Known;
+    pub use crate::compat::running::Known;
 }
 
 /// Judges the results of a host check.
@@ -53,8 +54,8 @@ pub mod recipe {
 
 /// Recovery from a lost quorum.
 pub mod recovery {
-    pub use crate::plan::progress::stale::disks::check_disks;
-    pub use crate::plan::recovery::recover;
+    pub use crate::compat::planning::recover;
+    pub use crate::compat::running::check_disks;
 }
 
 /// A local cluster to practise on.

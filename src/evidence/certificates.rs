@@ -163,6 +163,12 @@ impl Certificates {
         own.filter(|it| it.kind == Kind::Peer).map(|it| &it.validity)
     }
 
+    /// Forgets what a member has shown to its peers.
+    pub(crate) fn forget_peer(&mut self, id: MemberId) {
+        self.unusable.remove(&id);
+        self.in_use.retain(|used| used.kind != Kind::Peer || used.member_id != Some(id));
+    }
+
     /// One warning for each kind and day, the earliest first.
     pub(crate) fn warnings(&self, live: &Observation) -> Vec<Finding> {
         let Some(now) = seconds(&live.observed_at) else { return Vec::new() };

@@ -3,13 +3,12 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::version::Version;
 use crate::evidence::v2::{V2Keys, WITHOUT_V2};
 
 /// The first version that panics on a v2 request in its log. 3.5 writes one at each start.
-const WITHOUT_V2_REQUESTS: Version = Version::new(3, 7, 0);
+pub(crate) const WITHOUT_V2_REQUESTS: Version = Version::new(3, 7, 0);
 
 /// The first version with the call `AuthStatus`, and with hashed passwords in its log.
 pub(crate) const NEW_AUTHENTICATION: Version = Version::new(3, 5, 0);
@@ -33,25 +32,9 @@ impl Features {
         let serves_v2 = self.v2_keys == V2Keys::Absent;
         crosses(from, to, WITHOUT_V2_REQUESTS) || (crosses(from, to, WITHOUT_V2) && serves_v2)
     }
-
-    /// The refusal for an upgrade that the keys of the v2 API would stop.
-    pub(crate) fn v2_refusal(self, from: Version, to: Version) -> Option<Finding> {
-        (self.v2_keys == V2Keys::Present && crosses(from, to, WITHOUT_V2))
-            .then(|| has_v2_keys("a member lists them at `/v2/keys/`"))
-    }
 }
 
 /// Whether going from one version to the other passes the first release with some change.
 pub(crate) fn crosses(from: Version, to: Version, first: Version) -> bool {
     from < first && first <= to
-}
-
-pub(crate) fn has_v2_keys(evidence: &str) -> Finding {
-    Finding::refusal(
-        "E0370",
-        "the cluster has keys of the v2 API, with which etcd 3.6 does not start",
-    )
-    .detail(evidence)
-    .help("move their clients to v3, and delete them: `ETCDCTL_API=2 etcdctl rm --recursive KEY`")
-    .help("that needs `ETCD_ENABLE_V2`: leave it on until the upgrade restarts the members")
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::base::finding::Finding;
 use crate::base::json;
+use crate::base::url::Url;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Observation, invalid_recording};
 use crate::evidence::certificates::Certificates;
@@ -16,6 +17,7 @@ use crate::evidence::databases::Databases;
 use crate::evidence::features::Features;
 use crate::evidence::hosts::Hosts;
 use crate::evidence::intent::Intent;
+use crate::evidence::remains::Remains;
 
 /// One look at a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
@@ -32,7 +34,6 @@ pub struct Recording {
 /// The sections of a recording beside the observation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Evidence {
     /// How the members' data compares. If it differs, the recording has `formatVersion` 3.
     #[serde(skip_serializing_if = "json::is_default")]
@@ -55,6 +56,15 @@ pub struct Evidence {
     /// What an upgrade to the file's version depends on.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) features: Features,
+    /// For a recovery: what is left of the lost cluster.
+    #[serde(skip)]
+    pub remains: Remains,
+    /// For a bootstrap: the URLs of the file at which something accepts connections.
+    #[serde(skip)]
+    pub(crate) listening: Vec<Url>,
+    /// The findings of checks that need I/O of their own: those of a backup, and of a driver that probes no hosts.
+    #[serde(skip)]
+    pub(crate) checks: Vec<Finding>,
 }
 
 impl Recording {

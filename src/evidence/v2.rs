@@ -49,7 +49,7 @@ impl Inspection {
 }
 
 /// A disk or a member, and what it shows.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Witness {
     pub name: String,
     pub keys: V2Keys,

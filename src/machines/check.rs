@@ -8,9 +8,11 @@ use crate::cluster::observation::Observation;
 use crate::cluster::survey::second_cluster;
 use crate::evidence::hosts::{Hosts, MemberChanges};
 use crate::machines::{Machines, probe};
+use crate::plan::Plan;
+use crate::plan::document::Document;
 use crate::plan::job::Job;
 use crate::plan::preflight::{emptiness, review};
-use crate::plan::{Plan, Purpose};
+use crate::plan::purpose::Purpose;
 use crate::topology::Topology;
 
 impl Machines {
@@ -19,13 +21,13 @@ impl Machines {
     /// Returns warnings for the operator to read before confirming, above all the etcd settings that will
     /// change. [`perform`](Self::perform) writes exactly those settings.
     pub async fn check(&mut self, plan: &Plan) -> Result<Vec<Finding>, Vec<Finding>> {
-        self.check_approved(plan, None).await
+        self.check_approved(&plan.clone().into(), None).await
     }
 
     /// [`check`](Self::check), for a plan that may have its settings already. They are then the only ones.
     pub(crate) async fn check_approved(
         &mut self,
-        plan: &Plan,
+        plan: &Document,
         approved: Option<&[MemberChanges]>,
     ) -> Result<Vec<Finding>, Vec<Finding>> {
         let (topology, live) = within_reach(plan);
@@ -49,7 +51,7 @@ impl Machines {
     }
 
     /// What the other drivers can check: data directories, and what this machine passes on to etcd.
-    async fn check_without_ssh(&self, plan: &Plan) -> Result<Vec<Finding>, Vec<Finding>> {
+    async fn check_without_ssh(&self, plan: &Document) -> Result<Vec<Finding>, Vec<Finding>> {
         let (jobs, mut findings) = (Job::all(plan), Vec::new());
         // A dead member's disk may be the last copy of the original cluster, if a second one replaced it.
         if jobs.iter().any(Job::is_for_the_dead) {

@@ -15,7 +15,7 @@ use crate::machines::Machines;
 use crate::machines::probe::{Probed, Tool};
 use crate::machines::ssh::Ssh;
 use crate::machines::upload::Upload;
-use crate::plan::Plan;
+use crate::plan::document::Document;
 use crate::plan::job::Job;
 use crate::storage::Unpacked;
 
@@ -35,7 +35,7 @@ impl Machines {
     /// Prepares the host of a plan's restore. Says what it brings there.
     pub(crate) async fn prepare_restore(
         &self,
-        plan: &Plan,
+        plan: &Document,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
         let (Some(ssh), Some(job)) = (&self.ssh, restore_of(plan)) else { return Ok(()) };
@@ -44,7 +44,7 @@ impl Machines {
     }
 
     /// Deletes the backup that was brought for a run which has then done nothing.
-    pub(crate) async fn take_back(&self, plan: &Plan) -> Result<(), Finding> {
+    pub(crate) async fn take_back(&self, plan: &Document) -> Result<(), Finding> {
         let (Some(ssh), Some(job)) = (&self.ssh, restore_of(plan)) else { return Ok(()) };
         let mut probed = self.probe(ssh, &self.revealed(&job)).await?;
         let Some(path) = brought_to(&job, &probed) else { return Ok(()) };
@@ -127,7 +127,7 @@ impl Machines {
     }
 }
 
-fn restore_of(plan: &Plan) -> Option<Job> {
+fn restore_of(plan: &Document) -> Option<Job> {
     Job::all(plan).into_iter().find(|job| job.op().replaces_cluster())
 }
 

@@ -1,10 +1,11 @@
 //! Keys of the v2 API stay in the data after that API is switched off. Only the disks show them then.
 
 use crate::base::finding::Finding;
-use crate::evidence::features::{crosses, has_v2_keys};
+use crate::evidence::features::crosses;
 use crate::evidence::v2::{V2Keys, WITHOUT_V2};
 use crate::machines::Machines;
 use crate::plan::Plan;
+use crate::safety::has_v2_keys;
 
 impl Machines {
     /// Refuses an upgrade to 3.6 if a member's data has such keys, and says where it could not look.

@@ -1,62 +1,47 @@
 //! A new cluster, as an ordinary plan: one member starts alone, and the others join it.
 //!
-//! This module only plans. Whether all hosts are empty is for `machines/emptiness.rs` to say.
+//! `preflight/emptiness.rs` checks that all hosts are empty.
 
 use crate::base::finding::Finding;
+use crate::base::url::Url;
 use crate::cluster::member::{Health, first_member};
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
+use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan::document::{Document, Requirements};
-use crate::plan::recovery::joins::{joins, one_by_one};
-use crate::plan::{Plan, PlanOptions, Step};
+use crate::plan::draft::{Draft, Proposal};
+use crate::plan::joins::{joins, one_by_one};
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
-/// Plans the cluster of a file, at whose URLs nothing answered at this time.
-pub fn plan(topology: &Topology, observed_at: &str, options: &PlanOptions) -> Document {
-    let nothing = Observation {
-        format_version: crate::base::json::FORMAT_VERSION.to_owned(),
-        observed_at: observed_at.to_owned(),
-        ..Observation::default()
+/// The first voter of the file starts alone, and the other members join it.
+pub(super) fn propose(draft: &mut Draft) -> Result<Proposal, Vec<Finding>> {
+    let topology = &draft.topology.clone();
+    may_write_settings(topology)?;
+    let Some(first) = topology.voters().next() else { return Ok(Proposal::default()) };
+    let (id, cluster_id) = first_member(&first.peer_urls, &draft.base.bootstrap_token());
+    let (peer_urls, health) = (first.peer_urls.clone(), Health::Unstarted);
+    draft.plan.base.members.push(LiveMember { id, peer_urls, health, ..LiveMember::default() });
+    draft.plan.base.cluster_id = cluster_id;
+    let change = |entry: &MemberSpec| Change {
+        kind: ChangeKind::Add,
+        member: entry.name.clone(),
+        member_id: (entry.name == first.name).then_some(id),
+        entry: Some(entry.name.clone()),
+        reason: "the cluster is new".into(),
     };
-    let plan = Plan::without_steps(topology, &nothing, options).completed(|plan| {
-        is_not_pinned(topology)?;
-        may_write_settings(topology)?;
-        let Some(first) = topology.voters().next() else { return Ok(()) };
-        let (id, cluster_id) = first_member(&first.peer_urls, &nothing.bootstrap_token());
-        let (peer_urls, health) = (first.peer_urls.clone(), Health::Unstarted);
-        plan.base.members.push(LiveMember { id, peer_urls, health, ..LiveMember::default() });
-        plan.base.cluster_id = cluster_id;
-        let change = |entry: &MemberSpec| Change {
-            kind: ChangeKind::Add,
-            member: entry.name.clone(),
-            member_id: (entry.name == first.name).then_some(id),
-            entry: Some(entry.name.clone()),
-            reason: "the cluster is new".into(),
-        };
-        plan.changes = topology.members.iter().map(change).collect();
-        let start = Step::new(
-            Op::Start { at: &first.place() }.on(&first.name),
-            "the cluster begins with it",
-        );
-        plan.follow(one_by_one([start].into_iter().chain(joins(topology, first, id, 1)?)))
-    });
-    Document::new(plan, Requirements { bootstrap: true, ..Requirements::default() })
+    draft.plan.changes = topology.members.iter().map(change).collect();
+    let start = Op::Start { at: &first.place() }.on(&first.name);
+    let start = Step::new(start, "the cluster begins with it");
+    let steps = one_by_one([start].into_iter().chain(joins(topology, first, id, 1)?));
+    Ok(Proposal { steps, warnings: Vec::new() })
 }
 
-/// A host whose disk is not mounted looks empty, so a file that names an existing cluster never creates one.
-fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
-    let members = topology.members.iter().filter_map(|it| Some((&it.name, it.id?)));
-    let members = members.map(|(name, id)| format!("`{name}` has the id {id}"));
-    let cluster = topology.cluster.id.map(|id| format!("`cluster.id` is {id}"));
-    let ids: Vec<_> = cluster.into_iter().chain(members).collect();
-    if ids.is_empty() {
-        return Ok(());
-    }
-    Err(Finding::refusal("E0540", "the file names a cluster that exists, and it does not answer")
-        .details(ids)
-        .help("to bring that cluster back: `etcdplan recover`")
-        .help("if it is gone and nobody needs its data: delete these ids from the file"))
+/// An etcd without a leader accepts connections and answers nothing, so an open port may be a cluster.
+pub(super) fn ports_in_use(listening: &[Url]) -> Option<Finding> {
+    let finding = Finding::refusal("E0542", "something listens where the new cluster is to run")
+        .details(listening.iter().map(|url| format!("`{url}` accepts connections")))
+        .help("if it is an etcd that has lost its quorum: `etcdplan recover`");
+    (!listening.is_empty()).then_some(finding)
 }
 
 fn may_write_settings(topology: &Topology) -> Result<(), Finding> {

@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::Finding;
 use crate::base::spelling::nearest;
 use crate::base::url::Url;
-use crate::cluster::member::{ClusterId, MemberId, Name, Role};
-use crate::cluster::observation::{Disturbance, LiveMember, Machine, Observation};
+use crate::cluster::member::{MemberId, Name, Role};
+use crate::cluster::observation::{LiveMember, Machine, Observation};
 use crate::safety::{goes_back, unreachable_version};
 use crate::topology::{DataPolicy, MemberSpec, Topology};
 
@@ -79,17 +79,16 @@ pub struct Requests {
     pub replace: BTreeSet<Name>,
 }
 
-/// Compares what is wanted with what is live: a change for every member, in the order of names.
+/// Compares what is wanted with what is live: a change for every member, in the order of names. `drifted` are the
+/// members that `--sync-settings` restarts.
 ///
-/// # Errors
-///
-/// Every change that is refused, and every entry that cannot be matched unambiguously.
-pub fn between(
+/// `Err` has every change that is refused, and every entry that cannot be matched unambiguously.
+pub(crate) fn between(
     topology: &Topology,
     live: &Observation,
     asked: &Requests,
+    drifted: &BTreeSet<Name>,
 ) -> Result<Vec<Change>, Vec<Finding>> {
-    is_this_cluster(topology, live)?;
     let change =
         |kind: ChangeKind, reason, wanted: Option<&MemberSpec>, old: Option<&LiveMember>| {
             let leaving = old.filter(|_| kind.removes()).map(|old| own_name(old, topology, live));
@@ -105,7 +104,7 @@ pub fn between(
             DataPolicy::InPlace => Machine::Same,
             _ => live.machine_at(old, &wanted.peer_urls, &wanted.client_urls),
         };
-        let (kind, reason) = difference(wanted, old, topology, machine, asked);
+        let (kind, reason) = difference(wanted, old, topology, machine, asked, drifted);
         let refusal = refuse(wanted, old, kind, machine);
         refusals.extend(refusal.or_else(|| refuse_version(wanted, old, topology, live)));
         changes.push(change(kind, reason, Some(wanted), Some(old)));
@@ -125,25 +124,6 @@ pub fn between(
     refusals.extend(changes.iter().filter_map(|change| place_is_taken(change, topology, live)));
     changes.sort_by_key(|change| (change.entry.clone(), change.member.clone()));
     if refusals.is_empty() { Ok(changes) } else { Err(refusals) }
-}
-
-pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result<(), Finding> {
-    if let Some(second) = live.disturbance(Disturbance::SecondCluster) {
-        return Err(second);
-    }
-    for MemberSpec { name, client_urls, peer_urls, .. } in &topology.members {
-        // At a member's own address, a process with an unknown cluster id is taken to be that member.
-        let is_there = live.members.iter().any(|it| it.peer_urls.shares_any(peer_urls));
-        let is_ours = |id: ClusterId| id == live.cluster_id || (is_there && id.known().is_none());
-        let is_taken = |url: &&Url| live.strangers.get(url).is_some_and(|id| !is_ours(*id));
-        if let Some(url) = client_urls.iter().find(is_taken) {
-            return Err(Finding::refusal("E0403", format!("the address of {name} is taken"))
-                .detail(format!("`{url}` leads to {}", live.stranger(url)))
-                .help(format!("give {name} another address or other ports"))
-                .help("if nobody needs that cluster any more, end its process first"));
-        }
-    }
-    topology.cluster.check_id(live)
 }
 
 fn refuse_version(

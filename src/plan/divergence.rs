@@ -9,15 +9,61 @@ use crate::cluster::op::Op;
 use crate::evidence::comparison::{Comparison, DataGroup, Divergence, names};
 use crate::plan::diff::{Change, Requests};
 use crate::plan::document::Document;
+use crate::plan::draft::Draft;
 use crate::plan::order::graph::Graph;
+use crate::plan::request::Request;
 use crate::plan::{Plan, Step};
 use crate::safety::Trust;
 
-impl Plan {
-    /// The divergence, by the names of this plan.
-    pub(super) fn trust(&self, divergence: Option<&Divergence>) -> Trust {
-        let Some(divergence) = divergence else { return Trust::default() };
-        let named = |members: Vec<&LiveMember>| members.iter().map(|it| self.name(it)).collect();
+/// Records in the plan whose data differs and whose is trusted, and what could not be compared.
+pub(super) fn choose_trusted_data(
+    draft: &mut Draft,
+    data: &Comparison,
+    request: &Request,
+) -> Result<(), Finding> {
+    draft.add(data.warning());
+    let trusted = request.change().and_then(|change| change.trust.as_deref());
+    draft.requires.divergence = data.divergence(&draft.base, trusted)?;
+    Ok(())
+}
+
+/// The minority may have the right data, so an edit of the file alone does not remove it.
+pub(super) fn check_consent(plan: &Document, asked: &Requests) -> Result<(), Finding> {
+    let Some(divergence) = &plan.requires.divergence else { return Ok(()) };
+    let differing = divergence.differing(&plan.base);
+    let is_unasked = |change: &Change| {
+        change.kind.removes()
+            && plan.live(change).is_some_and(|live| differing.contains(&live))
+            && !change.entry.iter().any(|entry| asked.replace.contains(entry))
+    };
+    if divergence.trust.is_some() || !plan.changes.iter().any(is_unasked) {
+        return Ok(());
+    }
+    let help = "to remove what differs as the file says, name a member with the right data: `--trust NAME`";
+    Err(divergence.finding(&plan.base).help(help))
+}
+
+/// Says whose data the plan discards, or that the difference stays.
+pub(super) fn warning(plan: &Document) -> Option<Finding> {
+    let (divergence, live) = (plan.requires.divergence.as_ref()?, &plan.base);
+    let differing = divergence.differing(live);
+    if differing.iter().any(|member| plan.goal().members.contains_key(&plan.name(member))) {
+        return Some(Finding { severity: Severity::Warning, ..divergence.finding(live) });
+    }
+    let (kept, lost) = (names(divergence.trusted(live), ", "), names(differing, ", "));
+    let why = if divergence.trust.is_some() { "as `--trust` says" } else { "the majority" };
+    Finding::warning("W0338", format!("the cluster keeps the data of {kept} ({why})"))
+        .details(divergence.evidence(live))
+        .detail(format!("the data of {lost} stays on disk, and is no longer served"))
+        .into()
+}
+
+impl Document {
+    /// Whose data counted when the plan was made.
+    pub(super) fn planned_trust(&self) -> Trust {
+        let Some(divergence) = &self.requires.divergence else { return Trust::default() };
+        let named =
+            |members: Vec<&LiveMember>| members.iter().map(|member| self.name(member)).collect();
         Trust {
             trusted: named(divergence.trusted(&self.base)),
             differing: named(divergence.differing(&self.base)),
@@ -25,53 +71,18 @@ impl Plan {
         }
     }
 
-    /// The minority may have the right data, so an edit of the file alone does not remove it.
-    pub(super) fn check_consent(
-        &self,
-        divergence: &Divergence,
-        asked: &Requests,
-    ) -> Result<(), Finding> {
-        let differing = divergence.differing(&self.base);
-        let is_unasked = |change: &Change| {
-            change.kind.removes()
-                && self.live(change).is_some_and(|live| differing.contains(&live))
-                && !change.entry.iter().any(|entry| asked.replace.contains(entry))
-        };
-        if divergence.trust.is_some() || !self.changes.iter().any(is_unasked) {
-            return Ok(());
-        }
-        Err(divergence.finding(&self.base).help("to remove what differs as the file says, name a member with the right data: `--trust NAME`"))
-    }
-
-    /// Says whose data the plan gives up, or that the difference stays.
-    pub(super) fn divergence_warning(&self, divergence: &Divergence) -> Finding {
-        let differing = divergence.differing(&self.base);
-        if differing.iter().any(|it| self.goal().members.contains_key(&self.name(it))) {
-            return Finding { severity: Severity::Warning, ..divergence.finding(&self.base) };
-        }
-        let (kept, lost) = (names(divergence.trusted(&self.base), ", "), names(differing, ", "));
-        let why = if divergence.trust.is_some() { "as `--trust` says" } else { "the majority" };
-        Finding::warning("W0338", format!("the cluster keeps the data of {kept} ({why})"))
-            .details(divergence.evidence(&self.base))
-            .detail(format!("the data of {lost} stays on disk, and is no longer served"))
-    }
-}
-
-impl Document {
-    /// Whose data counts during a run. A difference that the plan does not know was not reviewed, so
-    /// nobody is trusted then.
-    pub fn trust_now(&self, data: &Comparison, live: &Observation) -> Trust {
-        match self.unplanned_divergence(data) {
-            None => self.trust(self.requires.divergence.as_ref()),
-            Some(found) => Trust {
-                trusted: BTreeSet::new(),
-                differing: live.members.iter().map(|member| self.name(member)).collect(),
-                refusal: Some(found.finding(live)),
-            },
+    /// Whose data counts now. Nobody has reviewed a difference that the plan does not know, so no member is
+    /// trusted then.
+    pub(super) fn trust_now(&self, data: &Comparison, live: &Observation) -> Trust {
+        let Some(found) = self.unplanned_divergence(data) else { return self.planned_trust() };
+        Trust {
+            trusted: BTreeSet::new(),
+            differing: live.members.iter().map(|member| self.name(member)).collect(),
+            refusal: Some(found.finding(live)),
         }
     }
 
-    /// A difference among the members that the plan takes to agree.
+    /// A difference among members whose data was the same when the plan was made.
     pub(crate) fn unplanned_divergence(&self, data: &Comparison) -> Option<Divergence> {
         let known = self.requires.divergence.iter().flat_map(|it| it.differing(&self.base));
         let known: BTreeSet<_> = known.map(|member| member.id).collect();

@@ -5,16 +5,13 @@ use std::ops::Deref;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::Finding;
+use crate::base::finding::Severity;
 use crate::base::json;
-use crate::cluster::op::{Channel, Op};
 use crate::evidence::comparison::Divergence;
 use crate::evidence::hosts::{HostSection, MemberChanges};
 use crate::evidence::intent::{Intent, Restarted};
-use crate::evidence::recording::Recording;
-use crate::evidence::secret;
-use crate::plan::{Plan, PlanOptions, Step, corruption};
-use crate::topology::Topology;
+use crate::plan::Plan;
+use crate::plan::purpose::Purpose;
 
 /// What will be done to a cluster, and everything that people need to judge it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, JsonSchema)]
@@ -28,17 +25,19 @@ pub struct Document {
     /// What `--check-hosts` has seen, and the settings that `apply` writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) hosts: Option<HostSection>,
+    /// It follows from the cluster and the steps, so it is not saved.
+    #[serde(skip)]
+    pub(super) purpose: Purpose,
 }
 
 /// What a program must not skip. It refuses a plan with a requirement that it does not know.
 // Each field is left out at its default, so that a new one changes no other plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
-pub struct Requirements {
+pub(crate) struct Requirements {
     /// Stop and remove a learner that does not start or catch up in time: `policy.onFailedJoin: remove`.
     #[serde(skip_serializing_if = "json::is_default")]
-    pub remove_failed_joins: bool,
+    pub(crate) remove_failed_joins: bool,
     /// Whose data differs, and whose is trusted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) divergence: Option<Divergence>,
@@ -63,35 +62,22 @@ pub struct Requirements {
 }
 
 impl Document {
-    /// Plans the steps from a recorded cluster to the wanted one. `trust` is the value of `--trust`.
-    pub fn build(
-        topology: &Topology,
-        recording: &Recording,
-        options: &PlanOptions,
-        trust: Option<&str>,
-    ) -> Self {
-        let (live, data) = (&recording.with_disks_seen(topology), &recording.evidence.data);
-        let mut requires = Requirements::default();
-        let plan = Plan::without_steps(topology, live, options).completed(|plan| {
-            plan.findings.extend(data.warning());
-            requires.divergence = data.divergence(live, trust)?;
-            plan.find_steps(&options.requests, requires.divergence.as_ref(), corruption::disarm)
-        });
-        Self::new(plan, requires)
+    pub(super) fn new(plan: Plan, requires: Requirements, hosts: Option<HostSection>) -> Self {
+        Self { purpose: Purpose::of(&plan.base, &plan.steps), plan, requires, hosts }
     }
 
-    /// Joins a plan and its requirements under one id.
-    pub fn new(plan: Plan, requires: Requirements) -> Self {
-        let withheld_values = secret::first_withheld(&plan.topology).is_some();
-        let is_new =
-            |op: Op<'_>| op.channel() == Channel::Maintenance && !matches!(op, Op::Backup { .. });
-        let maintenance = plan.steps.iter().map(Step::op).any(is_new);
-        let requires = Requirements { maintenance, withheld_values, ..requires };
-        Self { plan, requires, hosts: None }.named()
+    /// The part that formats 2 and 3 have in common.
+    pub(crate) fn into_plan(self) -> Plan {
+        self.plan
     }
 
-    /// This document with its format and its id.
-    pub(super) fn named(mut self) -> Self {
+    /// Whether a finding blocks `apply`. Unlike `applyable`, this is also right for a draft.
+    pub(crate) fn is_refused(&self) -> bool {
+        self.findings.iter().any(|finding| finding.severity > Severity::Warning)
+    }
+
+    /// This document with its format, and with the digest of all else as its id.
+    pub(super) fn with_id(mut self) -> Self {
         self.requires.format_version().clone_into(&mut self.plan.format_version);
         self.plan.plan_id.clear();
         self.plan.plan_id = json::digest(&self);
@@ -104,7 +90,7 @@ impl Document {
     }
 
     /// What `apply` must do besides the steps.
-    pub fn requires(&self) -> &Requirements {
+    pub(crate) const fn requires(&self) -> &Requirements {
         &self.requires
     }
 
@@ -118,18 +104,6 @@ impl Document {
             restarted,
         }
     }
-
-    /// This plan with one more warning.
-    pub(crate) fn warned(self, warning: Finding) -> Self {
-        self.with_findings(vec![warning])
-    }
-
-    /// This plan with more findings. A refusal among them blocks `apply`.
-    pub(crate) fn with_findings(mut self, findings: Vec<Finding>) -> Self {
-        self.plan.findings.extend(findings);
-        self.plan.derive_fields();
-        self.named()
-    }
 }
 
 impl Requirements {
@@ -140,7 +114,7 @@ impl Requirements {
 
 impl From<Plan> for Document {
     fn from(plan: Plan) -> Self {
-        Self { plan, requires: Requirements::default(), hosts: None }
+        Self::new(plan, Requirements::default(), None)
     }
 }
 

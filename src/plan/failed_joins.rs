@@ -3,24 +3,19 @@
 use crate::base::finding::Finding;
 use crate::cluster::member::Role;
 use crate::cluster::op::Op;
-use crate::plan::document::Document;
+use crate::plan::draft::Draft;
+use crate::plan::request::Request;
 use crate::plan::{Plan, Step};
-use crate::topology::ExtraPolicy;
 
-impl Document {
-    /// This plan with what the policy requires. A plan in which no learner joins stays as it is.
-    pub(crate) fn with_policy(mut self, policy: &ExtraPolicy) -> Self {
-        if !policy.removes_failed_joins || !self.steps.iter().any(|step| self.is_join(step)) {
-            return self;
-        }
-        let limit = self.topology.policy.step_timeout;
-        let message = format!("a learner that does not join within {limit} is stopped and removed");
-        let warning =
-            Finding::warning("W0411", message).detail("`policy.onFailedJoin` is `remove`");
-        self.plan.findings.push(warning);
-        self.requires.remove_failed_joins = true;
-        Self::new(self.plan, self.requires)
+/// Requires of `apply` what the policy says. A plan in which no learner joins stays as it is.
+pub(super) fn require_removal(draft: &mut Draft, request: &Request) {
+    if !request.removes_failed_joins || !draft.steps.iter().any(|step| draft.is_join(step)) {
+        return;
     }
+    let limit = draft.topology.policy.step_timeout;
+    let message = format!("a learner that does not join within {limit} is stopped and removed");
+    draft.add([Finding::warning("W0411", message).detail("`policy.onFailedJoin` is `remove`")]);
+    draft.requires.remove_failed_joins = true;
 }
 
 impl Plan {

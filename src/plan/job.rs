@@ -10,7 +10,8 @@ use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::hosts::variables;
-use crate::plan::{Plan, Step};
+use crate::plan::Step;
+use crate::plan::document::Document;
 use crate::topology::MemberSpec;
 
 /// The work on a host for one step.
@@ -38,7 +39,7 @@ pub struct Job {
 
 impl Job {
     /// The job for a step, given the last look at the cluster. `None`: the step uses etcd's API.
-    pub fn new(plan: &Plan, step: &Step, live: &Observation) -> Option<Self> {
+    pub(crate) fn for_step(plan: &Document, step: &Step, live: &Observation) -> Option<Self> {
         let task = step.action.host_task()?;
         let member = &step.action.member;
         let entry = plan.topology.member(member);
@@ -73,20 +74,20 @@ impl Job {
     }
 
     /// The job for an action: a step of the plan, or the rollback of a member's join or move.
-    pub(crate) fn for_action(plan: &Plan, action: &Action, live: &Observation) -> Option<Self> {
+    pub(crate) fn for_action(plan: &Document, action: &Action, live: &Observation) -> Option<Self> {
         let is_move = |it: &&Step| {
             it.action.member == action.member && matches!(it.op(), Op::MoveData { .. })
         };
         if let Some(step) = plan.steps.iter().find(|step| step.action == *action) {
-            return Self::new(plan, step, live);
+            return Self::for_step(plan, step, live);
         }
         if let Op::Stop { .. } = action.op() {
             let is_join = |it: &&Step| it.action.member == action.member && plan.is_join(it);
             let join = plan.steps.iter().find(is_join)?;
-            return Self::new(plan, &Step { action: action.clone(), ..join.clone() }, live);
+            return Self::for_step(plan, &Step { action: action.clone(), ..join.clone() }, live);
         }
         let (step, task) = (plan.steps.iter().find(is_move)?, action.host_task()?);
-        let job = Self { task: task.clone(), ..Self::new(plan, step, live)? };
+        let job = Self { task: task.clone(), ..Self::for_step(plan, step, live)? };
         let before = plan.base.member(step.member_id?)?;
         let entry = job.entry.as_ref();
         let entry = entry.map(|it| it.before_move(before, job.place(), &plan.topology));
@@ -94,12 +95,12 @@ impl Job {
     }
 
     /// All jobs of a plan, each with the member list expected at its step.
-    pub(crate) fn all(plan: &Plan) -> Vec<Self> {
+    pub(crate) fn all(plan: &Document) -> Vec<Self> {
         let steps = plan.steps.iter().zip(&plan.stages);
         let jobs = steps.filter_map(|(step, before)| {
             let members = before.members.iter();
             let members = members.map(|(name, member)| (name.clone(), member.peer_urls.clone()));
-            Some(Self { members: members.collect(), ..Self::new(plan, step, &plan.base)? })
+            Some(Self { members: members.collect(), ..Self::for_step(plan, step, &plan.base)? })
         });
         jobs.collect()
     }
@@ -273,7 +274,7 @@ impl Job {
 }
 
 /// The first member of a bootstrap gets the token that its ids are derived from.
-fn with_token(mut entry: MemberSpec, plan: &Plan, step: &Step) -> MemberSpec {
+fn with_token(mut entry: MemberSpec, plan: &Document, step: &Step) -> MemberSpec {
     let token = plan.bootstrap_token().filter(|_| step.member_id.is_some());
     entry.host.env.extend(token.map(|token| ("ETCD_INITIAL_CLUSTER_TOKEN".to_owned(), token)));
     entry

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use petgraph::Direction::Incoming;
 use petgraph::graph::NodeIndex;
 
-use crate::base::finding::{Finding, permit};
+use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::model::ClusterModel;
@@ -23,32 +23,30 @@ use crate::cluster::quorum::Standing;
 use crate::plan::order::graph::Graph;
 use crate::plan::order::recipe::Sequence;
 use crate::plan::{Plan, Step};
-use crate::safety::{Limits, Trust, assess};
+use crate::safety::{Limits, NamedEvidence, Trust, judge};
 
-pub use crate::plan::order::graph::Order;
+pub use graph::Order;
+
+// The path of earlier releases.
+pub use crate::compat::planning::safest;
 
 /// Finds the safest order, or reports why no order is safe.
-pub fn safest(graph: &Graph<'_>, plan: &Plan) -> Result<Order, Vec<Finding>> {
-    safest_with(&Trust::default(), graph, plan)
-}
-
-/// [`safest`], for members whose data may differ.
-pub(super) fn safest_with(
-    trust: &Trust,
+pub(crate) fn find_safest(
     graph: &Graph<'_>,
     plan: &Plan,
+    evidence: &NamedEvidence,
 ) -> Result<Order, Vec<Finding>> {
-    let (base, limits, voters) = (plan.first_stage(), plan.limits, plan.topology.voters().count());
+    let (base, limits, voters) = (plan.base_model(), plan.limits, plan.topology.voters().count());
     // No order does better than the cluster that it ends with.
     let highest = Standing { voters, healthy: voters }.can_lose();
     let floors = (0..=highest).map(Some).filter(|floor| *floor > limits.min_can_lose);
-    let classes = classes(graph, plan, trust);
+    let classes = classes(graph, plan, &evidence.trust);
     let mut safest = None;
     for min_can_lose in [limits.min_can_lose].into_iter().chain(floors) {
         let limits = Limits { min_can_lose, ..limits };
         let (dead_ends, farthest, obstacles) = Default::default();
         let mut search =
-            Search { graph, classes: &classes, limits, trust, dead_ends, farthest, obstacles };
+            Search { graph, classes: &classes, limits, evidence, dead_ends, farthest, obstacles };
         let Some(order) = search.finish(&base, &BTreeSet::new()) else {
             return safest.ok_or(search.obstacles);
         };
@@ -119,7 +117,7 @@ struct Search<'g> {
     graph: &'g Graph<'g>,
     classes: &'g [Class],
     limits: Limits,
-    trust: &'g Trust,
+    evidence: &'g NamedEvidence,
     /// Sets of completed nodes from which no order exists. The leader is not part of the key: as long as
     /// there is a quorum, leadership can be moved.
     dead_ends: BTreeSet<BTreeSet<NodeIndex>>,
@@ -177,7 +175,7 @@ impl Search<'_> {
         let (mut steps, mut cluster) = (Vec::new(), cluster.clone());
         for step in &self.graph[node].steps {
             let later = later.iter().map(|later| &later.action);
-            let first = self.trust.move_leader_first(&cluster, &step.action, later);
+            let first = self.evidence.trust.move_leader_first(&cluster, &step.action, later);
             let reason = if cluster.leads(&step.action.member) {
                 "the leader is about to go down"
             } else {
@@ -185,8 +183,7 @@ impl Search<'_> {
             };
             let first = first.map(|action| Step::new(action, reason));
             for step in first.into_iter().chain([step.clone()]) {
-                permit(Vec::from_iter(self.trust.assess(&cluster, &step.action)))?;
-                permit(assess(&cluster, &step.action, &self.limits))?;
+                judge(&cluster, &step.action, self.evidence, &self.limits)?;
                 cluster = cluster.after(&step.action)?;
                 steps.push(step);
             }

@@ -18,14 +18,19 @@ use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::cluster::survey::same_beginning;
 use crate::evidence::hosts::{
-    DataState, Drift, HostFacts, Hosts, MemberChanges, SettingChange, Site, Supervisor, unchecked,
+    DataState, Drift, HostFacts, HostSection, Hosts, MemberChanges, SettingChange, Site,
+    Supervisor, unchecked,
 };
+use crate::evidence::recording::Recording;
+use crate::plan::document::Document;
+use crate::plan::draft::Draft;
+use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::host_settings::{ModelPeer, Wanted};
 use crate::plan::job::Job;
 use crate::plan::preflight::checks::Start;
 use crate::plan::progress::stale::disks::another_recovery;
 use crate::plan::progress::stale::settings::still_to_write;
-use crate::plan::{Plan, Purpose};
+use crate::plan::purpose::Purpose;
 use crate::topology::SettingsPolicy;
 
 /// What the hosts mean for a plan.
@@ -36,8 +41,19 @@ pub(crate) struct Review {
     pub settings: Vec<MemberChanges>,
 }
 
+/// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
+pub(super) fn check_hosts(draft: &mut Draft, seen: &Recording, sync: &SettingsSync) {
+    let Some(sites) = seen.evidence.hosts.clone() else { return };
+    let Review { mut findings, settings } = review(&draft.rest(&seen.live), &sites, None);
+    // `--sync-settings` refuses a host that was not seen, so the warning about that host would repeat it.
+    findings.retain(|found| sync.refusals.iter().all(|refusal| refusal.message != found.message));
+    draft.add(findings.into_iter().chain(sync.refusals.iter().cloned()));
+    draft.requires.exact_settings = sync.is_asked && !settings.is_empty();
+    draft.hosts = Some(HostSection { sites, settings });
+}
+
 /// Reviews the steps that are left of a plan. With `approved`, exactly those settings must do.
-pub(crate) fn review(plan: &Plan, hosts: &Hosts, approved: Option<&[MemberChanges]>) -> Review {
+pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberChanges]>) -> Review {
     let reviewer = Reviewer { plan, hosts, jobs: moves::jobs(plan) };
     let obstacles = reviewer.of_new_cluster();
     if !obstacles.is_empty() {
@@ -101,7 +117,7 @@ impl Hosts {
 }
 
 struct Reviewer<'a> {
-    plan: &'a Plan,
+    plan: &'a Document,
     hosts: &'a Hosts,
     jobs: Vec<Job>,
 }
@@ -179,14 +195,15 @@ impl Reviewer<'_> {
         } else {
             format!("start it with them: `--restart {name}`")
         };
-        let differs = (!from_file.is_empty() && !is_started && self.plan.applyable).then(|| {
-            Finding::warning(
-                code::OTHER_SETTINGS,
-                format!("the settings of {name} differ from the file"),
-            )
-            .details(from_file)
-            .help(help)
-        });
+        let differs =
+            (!from_file.is_empty() && !is_started && !self.plan.is_refused()).then(|| {
+                Finding::warning(
+                    code::OTHER_SETTINGS,
+                    format!("the settings of {name} differ from the file"),
+                )
+                .details(from_file)
+                .help(help)
+            });
         let pending = (!pending.is_empty()).then(|| {
             let message = format!("the settings of {name} were changed after it started");
             Finding::warning("W0516", message).details(pending)
@@ -249,7 +266,7 @@ impl Reviewer<'_> {
         }
         // A member that is down or cut off may be the very reason for this start.
         let is_well = |site: &&Site| match plan.purpose() {
-            Purpose::Change => site
+            Purpose::Change | Purpose::Upkeep => site
                 .member_id
                 .and_then(|id| plan.base.member(id))
                 .is_some_and(|live| matches!(live.health, Health::Healthy | Health::Behind)),

@@ -18,15 +18,14 @@ use crate::evidence::hosts::HostSection;
 use crate::plan::diff::Change;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::{Document, Requirements};
-use crate::plan::{Plan, warnings};
+use crate::plan::draft::Draft;
+use crate::plan::warnings;
 use crate::safety::Limits;
 
-const HELP: &str = "make the plan again: `etcdplan plan -o PLAN`";
+// The path of earlier releases.
+pub use crate::compat::planning::digest;
 
-/// A digest of the whole plan except its id.
-pub fn digest(plan: &Plan) -> String {
-    json::digest(&Plan { plan_id: String::new(), ..plan.clone() })
-}
+const HELP: &str = "make the plan again: `etcdplan plan -o PLAN`";
 
 /// What is read first: in another format, all other fields may differ.
 #[derive(Deserialize)]
@@ -47,12 +46,11 @@ impl Document {
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
         let requires = json::read::<Header>(text).map_err(unreadable)?.requirements()?;
         let Sections { hosts } = json::read(text).map_err(unreadable)?;
-        let saved = Self { plan: serde_json::from_str(text).map_err(unreadable)?, requires, hosts };
+        let saved = Self::new(serde_json::from_str(text).map_err(unreadable)?, requires, hosts);
         if !saved.is_intact(text) {
             return Err(edited().into());
         }
-        let plan = saved.plan.consistent(text).ok_or_else(edited)?;
-        Ok(Self { plan, ..saved })
+        Ok(saved.consistent(text).ok_or_else(edited)?)
     }
 
     /// The digest depends on the order of fields. The text has fields that this release may not know, and
@@ -61,7 +59,7 @@ impl Document {
         // Unlike `serde_json::Map`, this keeps the order of the text.
         let Ok(mut fields) = json::read::<serde_yaml::Mapping>(text) else { return false };
         fields.insert("planID".into(), "".into());
-        json::digest(&fields) == self.plan_id || json::is_same(text, &self.clone().named())
+        json::digest(&fields) == self.plan_id || json::is_same(text, &self.clone().with_id())
     }
 }
 
@@ -81,38 +79,29 @@ impl Header {
     }
 }
 
-impl Plan {
-    /// Reads a saved plan of format 2 that is intact and consistent. A run judges each step again.
-    pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
-        let Document { plan, requires, .. } = Document::from_json(text)?;
-        if !json::is_default(&requires) {
-            return Err(unsupported("it has a section `requires`").into());
-        }
-        Ok(plan)
-    }
-
+impl Document {
     /// Judges a saved plan by today's rules. `Ok` has the kinds of warning that the plan lacks.
     pub(crate) fn check_safe_now(&self) -> Result<Vec<Finding>, Vec<Finding>> {
-        let mut today = Self { findings: Vec::new(), ..self.clone() };
+        let mut today = Draft::reopen(self);
         today.follow(self.steps.clone())?;
-        today.warn(warnings::warnings(&today));
-        today.findings.retain(|new| self.findings.iter().all(|saved| saved.code != new.code));
-        Ok(today.findings)
+        today.warn(warnings::of_plan(&today, self.hosts.is_some()));
+        let is_new = |found: &&Finding| self.findings.iter().all(|saved| saved.code != found.code);
+        Ok(today.findings.iter().filter(is_new).cloned().collect())
     }
 
     /// This plan with its stages, if the text has all that is derived from its steps.
     fn consistent(&self, text: &str) -> Option<Self> {
-        let mut again =
-            Self { steps: Vec::new(), stages: vec![self.first_stage()], ..self.clone() };
+        let mut again = self.clone();
+        (again.plan.steps, again.plan.stages) = (Vec::new(), vec![self.first_stage()]);
         // `policy.minCanLose` does not apply to a recovery, which has no alternative.
         if !self.is_recovery() {
-            again.limits.min_can_lose = Limits::from(&self.topology.policy).min_can_lose;
+            again.plan.limits.min_can_lose = Limits::from(&self.topology.policy).min_can_lose;
         }
         for step in &self.steps {
-            again.append(step.clone()).ok()?;
+            again.plan.append(step.clone()).ok()?;
         }
         again.derive_fields();
-        let is_same = json::write(&again) == json::write(self) && json::agrees(text, &again);
+        let is_same = json::write(&again) == json::write(self) && json::agrees(text, &again.plan);
         (is_same && again.names_every_member()).then_some(again)
     }
 
@@ -140,7 +129,7 @@ fn unreadable(reason: impl Display) -> Finding {
         .help(HELP)
 }
 
-fn unsupported(reason: impl Display) -> Finding {
+pub(crate) fn unsupported(reason: impl Display) -> Finding {
     Finding::error("E0411", "this plan needs a newer etcdplan").detail(reason).help(HELP)
 }
 

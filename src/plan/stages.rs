@@ -1,28 +1,22 @@
-//! The stages that a cluster passes, and at which of them a live cluster is.
+//! The stages of a plan: the model of the cluster before each step, and after the last one.
 
 use std::sync::LazyLock;
 
-use crate::cluster::member::{Health, Name};
+use crate::base::finding::Finding;
+use crate::cluster::member::Name;
 use crate::cluster::model::{ClusterModel, is_same_process};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::plan::diff::Change;
-use crate::plan::{Plan, Step};
+use crate::plan::document::Document;
+use crate::plan::{Plan, Step, assumed_health};
+use crate::safety::{NamedEvidence, judge};
 
 impl Plan {
     /// The cluster when every step is done.
     pub fn goal(&self) -> &ClusterModel {
         static NOTHING: LazyLock<ClusterModel> = LazyLock::new(ClusterModel::default);
         self.stages.last().unwrap_or(&NOTHING)
-    }
-
-    /// The cluster before the first step.
-    pub(super) fn first_stage(&self) -> ClusterModel {
-        let mut cluster = self.observed(&self.base);
-        // A lagging member will have caught up by its turn, because the run waits for it.
-        let behind = cluster.members.values_mut().filter(|member| member.health == Health::Behind);
-        behind.for_each(|member| member.health = Health::Healthy);
-        cluster
     }
 
     /// What the plan calls a live member.
@@ -41,8 +35,54 @@ impl Plan {
         joined.map_or_else(|| member.id.to_string().into(), |step| step.action.member.clone())
     }
 
-    /// The model of an observed cluster, using the plan's member names.
-    pub fn observed(&self, live: &Observation) -> ClusterModel {
+    /// The model of the cluster that the plan was made for.
+    pub(super) fn base_model(&self) -> ClusterModel {
+        let mut cluster = self.model_of(&self.base);
+        assumed_health::caught_up(&mut cluster);
+        cluster
+    }
+
+    /// Appends a step, unless the rule book refuses it or a run could not be resumed after it.
+    pub(crate) fn push_judged(
+        &mut self,
+        step: Step,
+        evidence: &NamedEvidence,
+    ) -> Result<(), Vec<Finding>> {
+        let warnings = judge(self.goal(), &step.action, evidence, &self.limits)?;
+        self.merge_warnings(warnings);
+        self.append(step)?;
+        let id = self.steps.len();
+        if self.position(self.goal()) != Some(id) {
+            let message = format!("after step {id} the cluster matches an earlier stage");
+            let help = "split the change into two files, and apply one after the other";
+            return Err(Finding::refusal("E0302", message).help(help).into());
+        }
+        Ok(())
+    }
+
+    /// Appends a step with its number, its standings and the stage after it.
+    pub(super) fn append(&mut self, step: Step) -> Result<(), Finding> {
+        let (id, cluster) = (self.steps.len() + 1, self.goal());
+        let next = cluster.after(&step.action)?;
+        let (before, after) = (cluster.standing(), next.standing());
+        let lowest = cluster.lowest(&step.action, &next);
+        self.steps.push(Step { id, before, lowest, after, ..step });
+        self.stages.push(next);
+        Ok(())
+    }
+
+    /// Adds warnings. If the plan has a finding with the same message, that finding gets the warning's evidence.
+    pub(super) fn merge_warnings(&mut self, warnings: Vec<Finding>) {
+        for warning in warnings {
+            match self.findings.iter_mut().find(|known| known.message == warning.message) {
+                Some(known) => known.details = warning.details,
+                None => self.findings.push(warning),
+            }
+        }
+    }
+
+    /// The model of an observed cluster, with the plan's member names.
+    fn model_of(&self, live: &Observation) -> ClusterModel {
         let max_lag = self.topology.policy.max_learner_lag;
         let mut cluster = ClusterModel::observed(live, max_lag, |member| self.name(member));
         for member in &live.members {
@@ -57,21 +97,28 @@ impl Plan {
             now.settled = before
                 .is_some_and(|before| is_same_process(before, member) || has_old_settings(before));
         }
-        self.mark_restored_in_place(live, &mut cluster);
-        self.mark_given_up(&mut cluster);
+        cluster
+    }
+}
+
+impl Document {
+    /// The cluster before the first step.
+    pub(super) fn first_stage(&self) -> ClusterModel {
+        let mut cluster = self.observed(&self.base);
+        assumed_health::caught_up(&mut cluster);
         cluster
     }
 
-    /// The index of the first step that is not done; `None` if the cluster matches no stage of this plan.
-    ///
-    /// A run keeps no position of its own, so resuming and starting again are the same thing. It passes a
-    /// model that also has what etcd does not show (`apply/done.rs`).
-    pub fn position(&self, live: &ClusterModel) -> Option<usize> {
-        // Leadership can change at any time. The run moves it whenever a step requires that.
-        let is_done = |step: &&Step| {
-            matches!(step.op(), Op::MoveLeader { .. }) || live.satisfies(&step.action)
-        };
-        let stage = self.stages.iter().position(|stage| stage.same_members(live))?;
-        Some(stage + self.steps.iter().skip(stage).take_while(is_done).count())
+    /// The model of an observed cluster, in the form in which it can be compared with the stages.
+    pub(crate) fn observed(&self, live: &Observation) -> ClusterModel {
+        let mut cluster = self.model_of(live);
+        if self.has_dropped_others(live.members.iter().map(|member| member.id)) {
+            cluster.id = live.cluster_id.after_force_new_cluster();
+            cluster.members.values_mut().for_each(|member| member.settled = false);
+        }
+        if self.rolls_back(cluster.id) {
+            assumed_health::without_quorum(&mut cluster);
+        }
+        cluster
     }
 }

@@ -7,21 +7,19 @@ use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses};
 use crate::plan::Plan;
 use crate::plan::document::Document;
 
-impl Document {
-    /// This plan with the findings about its upgrade, if it has one.
-    pub(crate) fn with_upgrade(self, features: Features) -> Self {
-        let Some((from, to)) = self.upgrade() else { return self };
-        let mut findings = Vec::from_iter(features.v2_refusal(from, to));
-        if crosses(from, to, NEW_AUTHENTICATION) {
-            findings.push(mixed_authentication(features.authentication));
-        }
-        findings.extend(features.need_raft_snapshots(from, to).then(|| raft_snapshots(to)));
-        // Over ssh, the hosts show all settings.
-        if !self.topology.driver.capabilities().probes_hosts {
-            findings.extend(removed_variables(&self, from, to));
-        }
-        self.with_findings(findings)
+/// The findings about a plan's upgrade, if it has one. The rule book judges each of its steps.
+pub(super) fn findings(plan: &Document, features: Features) -> Vec<Finding> {
+    let Some((from, to)) = plan.upgrade() else { return Vec::new() };
+    let mut findings = Vec::new();
+    if crosses(from, to, NEW_AUTHENTICATION) {
+        findings.push(mixed_authentication(features.authentication));
     }
+    findings.extend(features.need_raft_snapshots(from, to).then(|| raft_snapshots(to)));
+    // A driver that probes the hosts sees all settings, and the checks of the hosts judge those.
+    if !plan.topology.driver.capabilities().probes_hosts {
+        findings.extend(removed_variables(plan, from, to));
+    }
+    findings
 }
 
 impl Plan {
@@ -29,7 +27,9 @@ impl Plan {
     pub(crate) fn upgrade(&self) -> Option<(Version, Version)> {
         let from = self.base.members.iter().filter_map(|member| member.version).min()?;
         let to = self.topology.cluster.version.filter(|to| from.is_minor_before(*to))?;
-        self.steps.iter().any(|step| step.op().starts()).then_some((from, to))
+        // The members of a restored cluster have no log of the old version.
+        let keeps_cluster = self.goal().id == self.base.cluster_id;
+        (keeps_cluster && self.steps.iter().any(|step| step.op().starts())).then_some((from, to))
     }
 }
 

@@ -2,118 +2,83 @@
 //!
 //! They change no member, whatever the file says, so a full cluster gets its space back first.
 
+use std::collections::BTreeSet;
+
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, code, permit};
+use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::comparison::names;
 use crate::evidence::databases::{Database, Databases, with_more_room};
-use crate::evidence::intent::{Intent, is_upkeep};
-use crate::evidence::recording::Recording;
+use crate::evidence::intent::Intent;
+use crate::evidence::recording::Evidence;
 use crate::plan::diff::{self, Change, ChangeKind, Requests};
-use crate::plan::document::{Document, Requirements};
+use crate::plan::document::Document;
+use crate::plan::draft::{Draft, Proposal};
 use crate::plan::order::graph;
-use crate::plan::{Dependency, Plan, PlanOptions, Step};
-use crate::topology::Topology;
+use crate::plan::request::UpkeepRequest;
+use crate::plan::{Dependency, Plan, Step};
 
-/// What the command line asks for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Request {
-    /// `--defragment NAME`.
-    Defragment(Vec<Name>),
-    /// `--defragment all`.
-    DefragmentAll,
-    /// `--free-space`.
-    FreeSpace,
-}
-
-impl Document {
-    /// Plans the upkeep of a recorded cluster.
-    pub fn upkeep(
-        topology: &Topology,
-        recording: &Recording,
-        options: &PlanOptions,
-        request: &Request,
-    ) -> Self {
-        let Recording { live, evidence } = recording;
-        let requires =
-            Requirements { divergence: evidence.data.by_majority(), ..Requirements::default() };
-        let plan = Plan::without_steps(topology, live, options).completed(|plan| {
-            plan.findings.extend(evidence.data.warning());
-            plan.keep_all_members()?;
-            let (databases, earlier) = (&evidence.databases, evidence.intent.as_ref());
-            let planner = Planner { plan, request, databases, earlier };
-            let (steps, warnings) = (planner.steps()?, planner.warnings());
-            let trust = plan.trust(requires.divergence.as_ref());
-            let cluster = plan.first_stage();
-            permit(Vec::from_iter(steps.iter().find_map(|it| trust.assess(&cluster, &it.action))))?;
-            plan.follow(steps)?;
-            plan.findings.extend(warnings);
-            plan.findings.extend(
-                requires
-                    .divergence
-                    .iter()
-                    .map(|it| plan.divergence_warning(it))
-                    .collect::<Vec<_>>(),
-            );
-            Ok(())
-        });
-        Self::new(plan, requires)
-    }
+/// Finds the members that have space to free, and the steps for that.
+pub(super) fn propose(
+    draft: &mut Draft,
+    evidence: &Evidence,
+    request: &UpkeepRequest,
+) -> Result<Proposal, Vec<Finding>> {
+    draft.add(changes_left_out(draft));
+    draft.plan.changes = keep_all_members(draft);
+    let (databases, earlier) = (&evidence.databases, evidence.intent.as_ref());
+    let planner = Planner { plan: draft, request, databases, earlier };
+    Ok(Proposal { steps: planner.steps()?, warnings: planner.warnings() })
 }
 
 impl Plan {
-    /// Whether it has steps, and these change no member.
-    pub(crate) fn is_upkeep(&self) -> bool {
-        is_upkeep(self.steps.iter().map(|step| &step.action))
-    }
-
-    /// Whether the file has changes that this plan does not make.
+    /// Whether the plan keeps every member as it is, although the file asks for changes.
     pub(crate) fn leaves_file_out(&self) -> bool {
-        self.findings.iter().any(|finding| finding.code == code::FILE_LEFT_OUT)
-    }
-
-    /// Checks that the file is about this cluster, and names each member as it is now.
-    fn keep_all_members(&mut self) -> Result<(), Finding> {
-        diff::is_this_cluster(&self.topology, &self.base)?;
-        let left_out: Vec<_> = match diff::between(&self.topology, &self.base, &Requests::default())
-        {
-            Ok(changes) => {
-                let changes = changes.iter().filter(|change| change.kind != ChangeKind::Keep);
-                changes.map(|it| format!("{} {}", it.kind, it.member)).collect()
-            }
-            Err(refusals) => refusals.iter().map(|it| it.message.as_str().to_owned()).collect(),
-        };
-        if !left_out.is_empty() {
-            let message = "the file has changes that this plan does not make";
-            let finding = Finding::warning(code::FILE_LEFT_OUT, message)
-                .details(left_out)
-                .help("afterwards, apply the file without `--defragment` and `--free-space`");
-            self.findings.push(finding);
-        }
-        let keep = |live: &LiveMember| {
-            let namesakes = self.base.members.iter().filter(|other| other.name == live.name);
-            let name = live.name.clone().filter(|_| namesakes.count() == 1);
-            Change {
-                kind: ChangeKind::Keep,
-                member: name.clone().unwrap_or_else(|| live.id.to_string().into()),
-                member_id: Some(live.id),
-                entry: name.filter(|name| self.topology.member(name).is_some()),
-                reason: "upkeep changes no member".into(),
-            }
-        };
-        self.changes = self.base.members.iter().map(keep).collect();
-        self.changes.sort_by_key(|change| change.member.clone());
-        Ok(())
+        let keeps = |change: &Change| change.kind == ChangeKind::Keep;
+        !self.changes.is_empty()
+            && self.changes.iter().all(keeps)
+            && changes_left_out(self).is_some()
     }
 }
 
+fn changes_left_out(plan: &Plan) -> Option<Finding> {
+    let changes = diff::between(&plan.topology, &plan.base, &Requests::default(), &BTreeSet::new());
+    let left_out: Vec<_> = match changes {
+        Ok(changes) => {
+            let changes = changes.iter().filter(|change| change.kind != ChangeKind::Keep);
+            changes.map(|change| format!("{} {}", change.kind, change.member)).collect()
+        }
+        Err(refusals) => refusals.iter().map(|why| why.message.as_str().to_owned()).collect(),
+    };
+    let finding = Finding::warning("W0380", "the file has changes that this plan does not make")
+        .help("afterwards, apply the file without `--defragment` and `--free-space`");
+    (!left_out.is_empty()).then(|| finding.details(left_out))
+}
+
+/// Names each member as it is now, whatever the file calls it.
+fn keep_all_members(plan: &Plan) -> Vec<Change> {
+    let keep = |live: &LiveMember| {
+        let namesakes = plan.base.members.iter().filter(|other| other.name == live.name);
+        let name = live.name.clone().filter(|_| namesakes.count() == 1);
+        Change {
+            kind: ChangeKind::Keep,
+            member: name.clone().unwrap_or_else(|| live.id.to_string().into()),
+            member_id: Some(live.id),
+            entry: name.filter(|name| plan.topology.member(name).is_some()),
+            reason: "upkeep changes no member".into(),
+        }
+    };
+    let mut changes: Vec<_> = plan.base.members.iter().map(keep).collect();
+    changes.sort_by_key(|change| change.member.clone());
+    changes
+}
+
 struct Planner<'a> {
-    plan: &'a Plan,
-    request: &'a Request,
+    plan: &'a Document,
+    request: &'a UpkeepRequest,
     databases: &'a Databases,
     /// An apply that has not finished.
     earlier: Option<&'a Intent>,
@@ -128,7 +93,7 @@ impl Planner<'_> {
         let leader = cluster.leader.clone().unwrap_or_default();
         let defragmentations = self.defragmentations()?;
         let mut steps = Vec::new();
-        if *self.request == Request::FreeSpace && !defragmentations.is_empty() {
+        if *self.request == UpkeepRequest::FreeSpace && !defragmentations.is_empty() {
             let compact = Op::Compact { revision: self.revision()? }.on(&leader);
             steps.push(Step::new(
                 compact,
@@ -147,7 +112,7 @@ impl Planner<'_> {
                 "only this shrinks the file, which the quota limits",
             ));
         }
-        if *self.request == Request::FreeSpace
+        if *self.request == UpkeepRequest::FreeSpace
             && cluster.disturbances.contains(&Disturbance::NoSpace)
         {
             let disarm = Op::Disarm { alarm: AlarmKind::NoSpace };
@@ -179,7 +144,7 @@ impl Planner<'_> {
 
     fn members(&self) -> Result<Vec<&LiveMember>, Finding> {
         let all = &self.plan.base.members;
-        let Request::Defragment(asked) = self.request else {
+        let UpkeepRequest::Defragment(asked) = self.request else {
             return Ok(all.iter().filter(|member| can_be_defragmented(member)).collect());
         };
         let find = |name: &Name| {
@@ -203,8 +168,8 @@ impl Planner<'_> {
         };
         // Before and during a compaction, the history counts as in use.
         let is_without_history = match self.request {
-            Request::Defragment(_) | Request::DefragmentAll => earlier.is_some(),
-            Request::FreeSpace => {
+            UpkeepRequest::Defragment(_) | UpkeepRequest::DefragmentAll => earlier.is_some(),
+            UpkeepRequest::FreeSpace => {
                 let then = earlier.and_then(|earlier| earlier.base.member(member.id)?.db_size);
                 let was_left_out =
                     !had(&|step| matches!(step.op(), Op::Defragment { .. }) && step.member == name);
@@ -235,12 +200,12 @@ impl Planner<'_> {
 
     fn expected_size(&self, member: &LiveMember) -> Option<Size> {
         let database = self.databases.get(member)?;
-        let compacts = *self.request == Request::FreeSpace;
+        let compacts = *self.request == UpkeepRequest::FreeSpace;
         Some(if compacts { database.in_use_after_compaction() } else { database.in_use })
     }
 
     fn warnings(&self) -> Vec<Finding> {
-        if matches!(self.request, Request::Defragment(_)) {
+        if matches!(self.request, UpkeepRequest::Defragment(_)) {
             return Vec::new();
         }
         [self.left_out(), self.not_enough(), self.unchecked()].into_iter().flatten().collect()
@@ -256,7 +221,7 @@ impl Planner<'_> {
         let finding = Finding::warning("W0381", "not every member is defragmented");
         let alarm =
             "a member whose database is full raises the alarm again, also when it comes back";
-        let alarm = (*self.request == Request::FreeSpace).then_some(alarm);
+        let alarm = (*self.request == UpkeepRequest::FreeSpace).then_some(alarm);
         (!lines.is_empty()).then(|| finding.details(lines).details(alarm))
     }
 
@@ -270,7 +235,7 @@ impl Planner<'_> {
     }
 
     fn not_enough(&self) -> Option<Finding> {
-        let voters = self.plan.base.voters().filter(|_| *self.request == Request::FreeSpace);
+        let voters = self.plan.base.voters().filter(|_| *self.request == UpkeepRequest::FreeSpace);
         let mut expected = voters.filter_map(|it| Some((it, self.expected_size(it)?)));
         let (member, size) = expected.find(|(member, size)| {
             LiveMember { db_size: Some(*size), ..(*member).clone() }.is_nearly_full()

@@ -8,25 +8,25 @@ use crate::base::url::Scheme;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::plan::diff::{Change, ChangeKind};
+use crate::plan::document::Document;
 use crate::plan::{Plan, Step};
 use crate::safety::{troubles, unfinished_apply};
 use crate::topology::DataPolicy;
 
 const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
 
-/// Every warning that no single step shows.
-pub(super) fn warnings(plan: &Plan) -> Vec<Finding> {
+/// Every warning that no single step shows. If the plan `has_hosts`, their checks compare the quota.
+pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
     let is_recovery = !plan.steps.is_empty() || plan.limits.allow_outage;
     if is_recovery && plan.first_stage().lost_quorum().is_some() {
         // A recovery has its own warnings about what may be lost.
         return Vec::new();
     }
-    let is_refused = plan.findings.iter().any(|finding| finding.severity > Severity::Warning);
     let of_the_plan = [
         no_voter_to_spare(plan),
         unfinished_apply(&plan.base),
-        other_quota(plan),
-        plan.base.another_cluster().filter(|_| !is_refused),
+        other_quota(plan).filter(|_| !has_hosts),
+        plan.base.another_cluster().filter(|_| !plan.is_refused()),
     ];
     let members = plan.changes.iter().filter_map(|change| {
         a_member_is_down(plan, change).or_else(|| data_is_sent_anew(plan, change))

@@ -6,13 +6,16 @@ use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
-use crate::plan::{Plan, Purpose};
+use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+use crate::plan::summary::Turnover;
 use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
 
 /// The members before and after the plan.
-pub(super) fn members(plan: &Plan) -> Section {
-    let [come, change, leave] = plan.turnover();
+pub(super) fn members(plan: &Document) -> Section {
+    let Turnover { joining: come, changing: change, leaving: leave } = plan.turnover();
     let exist = plan.purpose() != Purpose::Bootstrap;
     let there = plan.base.members.iter().filter(|_| exist).map(|live| {
         let name = plan.name(live);

@@ -5,14 +5,18 @@ use std::cmp::Reverse;
 use crate::base::finding::Finding;
 use crate::base::finding::code::{OTHER_QUOTA, OTHER_SETTINGS};
 use crate::base::text::Text;
-use crate::plan::{Plan, Purpose, Summary};
+use crate::evidence::features::WITHOUT_V2_REQUESTS;
+use crate::plan::document::Document;
+use crate::plan::preparation::Preparation;
+use crate::plan::purpose::Purpose;
+use crate::plan::{Plan, Step, Summary};
 use crate::report::members::{difference, endpoints, members};
 use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
 use crate::report::{Report, code, counted};
 
 /// The report of a plan, whether it has changes, has none, or is refused.
-pub fn report(plan: &Plan) -> Report {
+pub(crate) fn of_plan(plan: &Document) -> Report {
     let facts = [
         ("cluster", (&plan.topology.cluster.name).into()),
         ("id", plan.base.cluster_id.into()),
@@ -65,7 +69,7 @@ pub(crate) fn headline(summary: Summary, applyable: bool) -> Text {
     format!("Plan: {add} to add, {change} to change, {destroy} to destroy.").into()
 }
 
-fn notes(plan: &Plan, is_well: bool) -> Vec<Text> {
+fn notes(plan: &Document, is_well: bool) -> Vec<Text> {
     if !plan.applyable || (plan.steps.is_empty() && plan.leaves_file_out()) {
         return Vec::new();
     }
@@ -86,8 +90,10 @@ fn notes(plan: &Plan, is_well: bool) -> Vec<Text> {
         }
         _ => outlook(plan.summary),
     };
-    let notes = [Some(outlook), departure(plan), given_up(plan)];
-    notes.into_iter().flatten().map(Text::from).collect()
+    let preparations = plan.preparations().into_iter().map(|(step, work)| preparation(step, &work));
+    let notes =
+        [outlook].into_iter().chain(preparations).chain(departure(plan)).chain(given_up(plan));
+    notes.map(Text::from).collect()
 }
 
 /// The number of steps, and how many voters may fail while they run.
@@ -104,6 +110,20 @@ fn state(summary: Summary) -> String {
         ..0 => "has no quorum".to_owned(),
         voters => format!("can lose {}", counted(voters, "voter")),
     }
+}
+
+fn preparation(step: &Step, preparation: &Preparation) -> String {
+    let work = match preparation {
+        Preparation::CopyAhead { member, .. } => {
+            format!("copies the data of {} while it still serves", code(member))
+        }
+        Preparation::ForceSnapshots { version, .. } if *version < WITHOUT_V2_REQUESTS => {
+            "makes the members write a raft snapshot, if they serve the v2 API".to_owned()
+        }
+        Preparation::ForceSnapshots { .. } => "makes the members write a raft snapshot".to_owned(),
+        Preparation::VerifyHashes => "compares the hashes of the members' data".to_owned(),
+    };
+    format!("Before step {}, `apply` {work}.", step.id)
 }
 
 /// Clients keep lists of endpoints: they need the new ones before the old ones are gone.

@@ -4,15 +4,20 @@ use crate::base::text::Text;
 use crate::cluster::action::Origin;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
-use crate::plan::{Performer, Plan, Purpose, Step};
+use crate::plan::document::Document;
+use crate::plan::preparation::Preparation;
+use crate::plan::purpose::Purpose;
+use crate::plan::{Performer, Plan, Step};
 use crate::report::{Column, Depth, Row, Section, Sign, code};
 
 /// The table of steps. Each row shows the lowest standing during its step.
-pub(super) fn steps(plan: &Plan) -> Option<Section> {
+pub(super) fn steps(plan: &Document) -> Option<Section> {
     let (first, last) = (plan.steps.first()?, plan.steps.last()?);
     let moment = |when: &str| Row::new(Sign::Same, ["", when]);
     let mut rows = match plan.purpose() {
-        Purpose::Change | Purpose::Recovery => vec![moment("now").at(first.before)],
+        Purpose::Change | Purpose::Upkeep | Purpose::Recovery => {
+            vec![moment("now").at(first.before)]
+        }
         Purpose::RollBack => vec![moment("now").at(plan.base.standing())],
         Purpose::Bootstrap => Vec::new(),
     };
@@ -32,6 +37,7 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     let live = step.member_id.and_then(|id| plan.base.member(id));
     let runs = |version| live.is_some_and(|live| live.version == version);
     let member = member(plan, step, live);
+    let copied_ahead = copied_ahead(plan, step);
     let what = match step.op() {
         Op::AddLearner { .. } => format!("add {member} as a learner"),
         Op::Promote => format!("promote {member} when it is in sync"),
@@ -49,9 +55,7 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
             format!("restart {member} with etcd {version}")
         }
         Op::Restart { .. } => format!("restart {member}"),
-        Op::MoveData { to, .. }
-            if plan.steps.iter().any(|it| plan.copies_ahead(it) == Some(&to.host)) =>
-        {
+        Op::MoveData { to, .. } if copied_ahead.is_some() => {
             format!("copy the changes of {member} to {}, and verify", code(&to.host))
         }
         Op::MoveData { to, .. } => {
@@ -73,11 +77,22 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         }
         Op::Disarm { alarm } => format!("disarm the {alarm} alarm"),
     };
-    if let Some(host) = plan.copies_ahead(step) {
-        return format!("copy the data of {member} to {}, then {what}", code(host)).into();
+    if let Some((_, host)) = copied_ahead.filter(|(before, _)| *before == step.id) {
+        return format!("copy the data of {member} to {}, then {what}", code(&host)).into();
     }
     let by_hand = if step.by == Performer::Hand { " (by hand)" } else { "" };
     format!("{what}{by_hand}").into()
+}
+
+/// If the data of a step's member is copied ahead: the number of the step before which, and the new host.
+fn copied_ahead(plan: &Plan, step: &Step) -> Option<(usize, String)> {
+    plan.streamed_move(&step.action.member)?;
+    plan.preparations().into_iter().find_map(|(before, preparation)| match preparation {
+        Preparation::CopyAhead { member, host } if member == step.action.member => {
+            Some((before.id, host))
+        }
+        _ => None,
+    })
 }
 
 /// The display name of a step's member. The plan uses the id if another member has the same name.

@@ -4,7 +4,7 @@ use crate::base::json;
 use crate::base::text::Text;
 use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
-use crate::report::{Report, report, settings, title};
+use crate::report::{Report, of_plan, settings, title};
 
 /// A plan, ready for every format.
 #[derive(Clone, Debug)]
@@ -29,7 +29,7 @@ pub(crate) struct GraphStep {
 
 impl From<&Document> for PlanView {
     fn from(plan: &Document) -> Self {
-        let mut report = report(plan);
+        let mut report = of_plan(plan);
         report.sections.extend(settings::section(plan));
         report.notes.extend(settings::not_compared(plan));
         let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| GraphStep {

@@ -10,47 +10,47 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::op::Op;
-use crate::safety::when;
+use crate::safety::{Case, NamedEvidence, when};
 
 /// Whose data counts. The default: no difference is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Trust {
+pub(crate) struct Trust {
     /// Empty if nobody has decided whose data is right.
-    pub(crate) trusted: BTreeSet<Name>,
-    pub(crate) differing: BTreeSet<Name>,
+    pub trusted: BTreeSet<Name>,
+    pub differing: BTreeSet<Name>,
     /// What the operator is told about the difference.
-    pub(crate) refusal: Option<Finding>,
+    pub refusal: Option<Finding>,
+}
+
+pub(super) fn differing_data_does_not_spread(case: &Case<'_>) -> Option<Finding> {
+    let Case { cluster, action, evidence: NamedEvidence { trust, .. }, .. } = case;
+    when(trust.differing.iter().any(|name| cluster.members.contains_key(name)))?;
+    let health = cluster.members.get(&action.member).map(|member| member.health);
+    let is_led_well =
+        cluster.healthy_voters().any(|voter| trust.trusted.contains(voter) && cluster.leads(voter));
+    let is_allowed = match case.op {
+        // The history may show whose data is right, so it is not compacted.
+        Op::AddLearner { .. } | Op::Promote | Op::Wipe { .. } | Op::Compact { .. } => false,
+        Op::Remove => {
+            !health.is_some_and(Health::may_run)
+                || (trust.differing.contains(&action.member) && is_led_well)
+        }
+        Op::Start { .. } | Op::Restart { .. } => health != Some(Health::Unstarted),
+        Op::MoveLeader { .. }
+        | Op::UpdatePeerUrls { .. }
+        | Op::Stop { .. }
+        | Op::MoveData { .. }
+        | Op::PutAside { .. }
+        | Op::Restore { .. }
+        | Op::ForceNewCluster { .. }
+        | Op::Backup { .. }
+        | Op::Defragment { .. }
+        | Op::Disarm { .. } => true,
+    };
+    if is_allowed { None } else { trust.refusal.clone() }
 }
 
 impl Trust {
-    /// The rule. It holds beside [`assess`](super::assess), whose cluster has no data.
-    pub(crate) fn assess(&self, cluster: &ClusterModel, action: &Action) -> Option<Finding> {
-        when(self.differing.iter().any(|name| cluster.members.contains_key(name)))?;
-        let health = cluster.members.get(&action.member).map(|member| member.health);
-        let is_led_well =
-            cluster.healthy_voters().any(|it| self.trusted.contains(it) && cluster.leads(it));
-        let is_allowed = match action.op() {
-            // The history may show whose data is right, so it is not compacted.
-            Op::AddLearner { .. } | Op::Promote | Op::Wipe { .. } | Op::Compact { .. } => false,
-            Op::Remove => {
-                !health.is_some_and(Health::may_run)
-                    || (self.differing.contains(&action.member) && is_led_well)
-            }
-            Op::Start { .. } | Op::Restart { .. } => health != Some(Health::Unstarted),
-            Op::MoveLeader { .. }
-            | Op::UpdatePeerUrls { .. }
-            | Op::Stop { .. }
-            | Op::MoveData { .. }
-            | Op::PutAside { .. }
-            | Op::Restore { .. }
-            | Op::ForceNewCluster { .. }
-            | Op::Backup { .. }
-            | Op::Defragment { .. }
-            | Op::Disarm { .. } => true,
-        };
-        if is_allowed { None } else { self.refusal.clone() }
-    }
-
     /// [`ClusterModel::move_leader_first`], which also takes leadership from a member that differs, and
     /// gives it to a trusted one: a follower that falls behind gets the leader's database.
     pub(crate) fn move_leader_first<'a>(

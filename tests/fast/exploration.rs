@@ -10,10 +10,12 @@
 //!    if one came back by itself, or if apply or the host died between writing the settings and the restart.
 //! 6. Planning the same file again leaves the same work to do. Without the intent, it removes no other member.
 //! 7. A run that succeeds has defragmented each member that it was to, and never the leader while it led.
+//! 8. No running member is restarted while a certificate or a v2 key would keep it from coming back.
 //!
 //! A run sees only what etcd shows, including the recorded intent.
 //! A restarted run does not remember what it did on machines.
 
+use std::borrow::Cow;
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::fmt::{self, Display};
 use std::hash::Hash;
@@ -22,17 +24,12 @@ use std::time::Duration;
 
 use etcdplan::action::{Action, HostTask, Kind, MemberCall};
 use etcdplan::amount::Size;
-use etcdplan::apply::known::Known;
-use etcdplan::apply::{Look, Next, Run, RunOptions};
+use etcdplan::apply::{Look, Next, RunOptions};
 use etcdplan::diff::Change;
 use etcdplan::finding::Finding;
-use etcdplan::internal::Comparison;
-use etcdplan::internal::Document;
-use etcdplan::internal::Progress;
-use etcdplan::internal::Recording;
-use etcdplan::internal::Restarts;
-use etcdplan::internal::continue_or_plan;
-use etcdplan::internal::{Intent, Restarted};
+use etcdplan::internal::{
+    Document, Evidence, Intent, Observed, Progress, Recording, Restarted, Restarts, Run, Task, make,
+};
 use etcdplan::member::{Health, MemberId, Name};
 use etcdplan::model::{ClusterModel, Member};
 use etcdplan::observation::{LiveMember, Observation};
@@ -41,6 +38,8 @@ use etcdplan::recovery::recover;
 use etcdplan::sim::{Fault, Servers};
 use etcdplan::survey::Survey;
 use etcdplan::topology::DriverKind;
+use etcdplan::url::{Scheme, Urls};
+use serde_json::json;
 
 use crate::action;
 use crate::new_clusters::{bootstrapped, roll_back};
@@ -83,6 +82,15 @@ pub fn look(cluster: Result<ClusterModel, Vec<Finding>>) -> Look {
     Look { since: Duration::ZERO, cluster, evidence: Vec::new(), interrupts: 0 }
 }
 
+/// A fault that the member list does not show, and the evidence of an observation does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Hazard {
+    /// The peer certificate of the member with this id expires.
+    Certificate(MemberId),
+    /// A client writes a key of the v2 API.
+    V2Key,
+}
+
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct State<'p> {
     plan: &'p Document,
@@ -103,9 +111,12 @@ struct State<'p> {
     crashed: BTreeSet<Name>,
     /// Members whose host has the new settings, while their process does not.
     written: BTreeSet<Name>,
-    upkeep: Progress,
+    finished_upkeep: Vec<Action>,
     /// Members whose database has shrunk.
     defragmented: BTreeSet<Name>,
+    /// The hazards that can arise, and the one that has.
+    hazards: &'p [Hazard],
+    hazard: Option<Hazard>,
     faults_left: u8,
     quorum_taken: bool,
     /// What a run has left undone although it ended with success.
@@ -148,6 +159,12 @@ impl States for State<'_> {
             for (name, _) in members.filter(|(_, member)| member.health.may_run()) {
                 add(format!("{name} dies"), &|next| next.kill(name));
             }
+            for hazard in self.hazards {
+                add(format!("{hazard:?}"), &|next| {
+                    next.faults_left -= 1;
+                    next.hazard = Some(*hazard);
+                });
+            }
             add("somebody else adds m9".into(), &|next| {
                 next.faults_left -= 1;
                 let _ = next.servers.perform(&action("addLearner m9"));
@@ -168,6 +185,9 @@ impl States for State<'_> {
         };
         if defragments(&action) && self.servers.cluster.leads(&action.member) {
             looked.left_undone = Some(format!("{action} is sent to the leader"));
+        }
+        if let Some(hazard) = self.present_hazard().filter(|_| is_restart(&action)) {
+            looked.left_undone = Some(format!("{action} is sent in spite of {hazard:?}"));
         }
         if is_restart(&action) {
             successors.extend(looked.restarts_cut_short(&action));
@@ -194,7 +214,7 @@ impl States for State<'_> {
 
 impl<'p> State<'p> {
     fn new(plan: &'p Document, faults_left: u8) -> Self {
-        let (run, seen, done) = (Run::new(plan, TERMS), None, Vec::new());
+        let (run, seen, done) = (Run::new(Cow::Borrowed(plan), TERMS), None, Vec::new());
         let (servers, dead) = (plan.stages[0].clone().into(), BTreeSet::new());
         Self {
             plan,
@@ -208,7 +228,9 @@ impl<'p> State<'p> {
             restarts: None,
             recorded: None,
             outage: None,
-            upkeep: Progress::default(),
+            finished_upkeep: Vec::new(),
+            hazards: &[],
+            hazard: None,
             defragmented: BTreeSet::new(),
             faults_left,
             quorum_taken: false,
@@ -218,8 +240,9 @@ impl<'p> State<'p> {
 
     /// A new run, which knows only the plan.
     fn begin(&mut self, options: RunOptions) {
-        (self.run, self.seen, self.done) = (Run::new(self.plan, options), None, Vec::new());
-        (self.restarts, self.upkeep) = (None, Progress::default());
+        (self.run, self.seen, self.done) =
+            (Run::new(Cow::Borrowed(self.plan), options), None, Vec::new());
+        (self.restarts, self.finished_upkeep) = (None, Vec::new());
     }
 
     /// A restart writes the settings and then replaces the process. These are the states in between.
@@ -252,7 +275,8 @@ impl<'p> State<'p> {
             }
             (None, _) => plan.base.clone(),
         };
-        let mut known = Known { plan, seen, done };
+        let finished_upkeep = mem::take(&mut self.finished_upkeep);
+        let mut progress = Progress { done, finished_upkeep, ..Progress::new(plan, seen) };
         let answer = if self.answers() {
             // Remember only the membership, not health or leadership.
             let mut seen = self.servers.cluster.clone();
@@ -263,12 +287,12 @@ impl<'p> State<'p> {
         } else {
             Err(vec![Finding::not_yet("E0402", "no member answers")])
         };
-        let cluster = self.take(answer, &mut known);
-        self.run.set_trust(plan.trust_now(&Comparison::default(), &known.seen));
-        self.upkeep.update(&known, &databases(&known.seen, 1), false);
-        self.run.set_upkeep(self.upkeep.clone());
-        self.done = known.done;
-        let next = self.run.next(&look(cluster), WHILE);
+        let look = look(self.take(answer, &mut progress));
+        let seen = self.with_evidence(progress.seen.clone());
+        let unfinished_upkeep = progress.unfinished_upkeep(&seen.evidence.databases, false);
+        (self.done, self.finished_upkeep) = (progress.done, progress.finished_upkeep);
+        let next =
+            self.run.next(&Observed { look, seen, unfinished_upkeep, failed_start: None }, WHILE);
         if matches!(next, Next::Act(_)) && self.servers.cluster.leader.is_some() {
             self.recorded = self.restarts.as_ref().map(Restarts::done);
         }
@@ -278,14 +302,38 @@ impl<'p> State<'p> {
     fn take(
         &mut self,
         answer: Result<Observation, Vec<Finding>>,
-        known: &mut Known<'_>,
+        progress: &mut Progress<'_>,
     ) -> Result<ClusterModel, Vec<Finding>> {
         let unread = self.restarts.is_none().then(|| self.intent()).flatten();
-        let restarts = self.restarts.get_or_insert_default();
+        progress.restarts = self.restarts.take().unwrap_or_default();
         if let (Some(intent), Ok(seen)) = (unread, &answer) {
-            known.done.extend(restarts.resume(&intent, known.plan, seen));
+            progress.inherit(&intent, seen);
         }
-        known.take_with(answer, restarts)
+        let cluster = progress.observe(answer);
+        self.restarts = Some(mem::take(&mut progress.restarts));
+        cluster
+    }
+
+    /// Only a member before 3.6 serves the v2 API.
+    fn present_hazard(&self) -> Option<Hazard> {
+        let mut versions =
+            self.servers.cluster.members.values().filter_map(|member| member.version);
+        let serves_v2 = versions.any(|version| version.minor < 6);
+        self.hazard.filter(|hazard| *hazard != Hazard::V2Key || serves_v2)
+    }
+
+    fn with_evidence(&self, mut live: Observation) -> Recording {
+        let shown = self.present_hazard().map(|hazard| match hazard {
+            Hazard::Certificate(id) => json!({ "certificates": { "inUse": [{
+                "kind": "peer", "memberID": id, "source": "", "subject": "", "begins": 0, "expires": 1,
+            }] } }),
+            Hazard::V2Key => json!({ "features": { "v2Keys": "present" } }),
+        });
+        let mut evidence: Evidence =
+            shown.map(|shown| serde_json::from_value(shown).unwrap()).unwrap_or_default();
+        evidence.databases = databases(&live, 1);
+        live.observed_at = "2026-01-01T00:00:00Z".into();
+        Recording { live, evidence }
     }
 
     fn intent(&self) -> Option<Intent> {
@@ -293,26 +341,24 @@ impl<'p> State<'p> {
     }
 
     /// What a new run of a plan would still do to members.
-    fn work_left(&self, plan: &Plan) -> Option<Vec<Action>> {
-        let mut known = Known { plan, seen: plan.base.clone(), done: Vec::new() };
+    fn work_left(&self, plan: &Document) -> Option<Vec<Action>> {
+        let mut progress = Progress::new(plan, plan.base.clone());
         let recorded =
             self.recorded.clone().filter(|_| plan.base.members == self.plan.base.members);
         let mut again = Self { restarts: None, recorded, ..self.clone() };
-        let done = plan.position(&again.take(Ok(self.observe()), &mut known).ok()?)?;
+        let done = plan.position(&again.take(Ok(self.observe()), &mut progress).ok()?)?;
         let left = plan.steps[done..].iter().map(|step| step.action.clone());
         Some(left.filter(|it| !["moveLeader", "backup"].contains(&(&it.kind).into())).collect())
     }
 
     /// Runs `apply -f` again, as far as its plan.
-    fn plan_again(mut self, inputs: &Inputs<'_>) -> Result<(), String> {
+    fn plan_again(mut self, inputs: &Inputs) -> Result<(), String> {
         self.dead.clone().iter().for_each(|name| self.revive(name));
         self.servers.settle();
         if !self.answers() || self.recorded.is_none() {
             return Ok(());
         }
-        let build = |now: &Recording, options: &_| {
-            Document::build(&inputs.topology, now, options, inputs.trust)
-        };
+        let build = |now: &Recording| make(&inputs.topology, now, &inputs.request);
         let mut now = Recording::from(self.observe());
         let is_listed =
             |step: &&Step| step.member_id.is_some_and(|id| self.plan.base.member(id).is_some());
@@ -321,11 +367,11 @@ impl<'p> State<'p> {
                 plan.steps.iter().filter(|it| it.action.kind == Kind::Member(MemberCall::Remove));
             removals.filter(is_listed).map(|step| step.member_id).collect()
         };
-        if !removed(&build(&now, &inputs.options)).is_subset(&removed(self.plan)) {
+        if !removed(&build(&now)).is_subset(&removed(self.plan)) {
             return Err("without the intent, the file removes a member that was to stay".into());
         }
         now.evidence.intent = self.intent();
-        let again = continue_or_plan(&now, &inputs.options, build);
+        let again = build(&now);
         let (left, expected) = (self.work_left(&again), self.work_left(self.plan));
         if again.applyable && left.is_some() && left == expected {
             return Ok(());
@@ -417,11 +463,7 @@ impl<'p> State<'p> {
 
     /// The invariant that this state violates. Checks that depend only on the servers run once per server
     /// state.
-    fn violation(
-        &self,
-        inputs: Option<&Inputs<'_>>,
-        finished: &mut HashSet<Self>,
-    ) -> Option<String> {
+    fn violation(&self, inputs: Option<&Inputs>, finished: &mut HashSet<Self>) -> Option<String> {
         if self.quorum_taken {
             return Some("we took the quorum".into());
         }
@@ -450,6 +492,7 @@ impl<'p> State<'p> {
 
     /// Runs the plan again without faults.
     fn finish(mut self) -> Result<(), String> {
+        self.hazard = None;
         self.dead.clone().iter().for_each(|name| self.revive(name));
         // While the only member is down, only that record shows the run's progress. Else `recover` restarts it.
         if !self.answers() && self.outage.is_none() && self.plan.stages[0].standing().has_quorum() {
@@ -537,7 +580,7 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
 
 fn explore_plan(
     plan: &Document,
-    inputs: Option<&Inputs<'_>>,
+    inputs: Option<&Inputs>,
     faults_left: u8,
 ) -> Result<usize, String> {
     assert!(plan.applyable && !plan.steps.is_empty(), "{:#?}", plan.findings);
@@ -549,7 +592,7 @@ fn explore_plan(
 fn check(live: &str, wanted: &str) {
     let inputs = inputs(live, wanted);
     // A plan of upkeep is not rebuilt from the intent: it leaves out the members that are done.
-    let replanned = Some(&inputs).filter(|it| it.upkeep.is_none());
+    let replanned = Some(&inputs).filter(|it| matches!(it.request.task, Task::Change(_)));
     match explore_plan(&inputs.document(), replanned, 1) {
         Ok(states) => println!("{live} -> {wanted}: {states} states"),
         Err(story) => panic!("{story}"),
@@ -584,6 +627,34 @@ fn a_cluster_is_upgraded() {
 #[test]
 fn a_cluster_is_restarted() {
     check("voters=(m1* m2 m3)", "m1 m2 m3 --restart m1 m2 m3");
+}
+
+#[track_caller]
+fn check_hazards(plan: &Document, hazards: &[Hazard]) {
+    assert!(plan.applyable, "{:#?}", plan.findings);
+    let (mut finished, mut arisen) = (HashSet::new(), HashSet::new());
+    let states = explore(State { hazards, ..State::new(plan, 1) }, |state| {
+        arisen.extend(state.hazard);
+        state.violation(None, &mut finished)
+    });
+    println!("{} states", states.unwrap_or_else(|story| panic!("{story}")));
+    assert_eq!(arisen.len(), hazards.len());
+}
+
+#[test]
+fn a_certificate_expires_during_a_restart() {
+    let mut inputs = inputs("voters=(m1* m2 m3)", "m1 m2 m3 --restart m2 m3");
+    let with_tls =
+        |urls: &mut Urls| *urls = urls.iter().map(|url| url.with_scheme(Scheme::Https)).collect();
+    inputs.topology.members.iter_mut().for_each(|entry| with_tls(&mut entry.peer_urls));
+    inputs.recording.live.members.iter_mut().for_each(|member| with_tls(&mut member.peer_urls));
+    check_hazards(&inputs.document(), &[1, 2].map(|id| Hazard::Certificate(MemberId(id))));
+}
+
+#[test]
+fn a_v2_key_is_written_during_an_upgrade() {
+    let inputs = inputs("voters=(m1*@3.6.14 m2@3.5.30 m3@3.5.30)", "m1 m2 m3 --version 3.6.14");
+    check_hazards(&inputs.document(), &[Hazard::V2Key]);
 }
 
 #[test]

@@ -1,11 +1,10 @@
 //! Plans that end in another cluster than they began with: roll-backs and bootstraps.
 
-use etcdplan::internal::Document;
-use etcdplan::internal::{RecoveryOptions, bootstrap, document};
+use etcdplan::internal::{Document, Recording, Request, Task, make};
 use etcdplan::json;
 use etcdplan::member::ClusterId;
 use etcdplan::observation::Observation;
-use etcdplan::plan::{Plan, PlanOptions, Source, build};
+use etcdplan::plan::{Plan, PlanOptions, build};
 use etcdplan::recovery::check_disks;
 use etcdplan::sim::notation::split_logs;
 use etcdplan::survey::{Backup, ListedMember, Survey};
@@ -20,13 +19,16 @@ pub fn roll_back(left: &str, lost: &[&str], allow_outage: bool) -> Document {
     let members = list.members.iter().map(ListedMember::from).collect();
     survey.backup = Some(Backup { path: "c.db".into(), index: 5, members, ..Backup::default() });
     survey.lost = lost.iter().map(|name| (*name).into()).collect();
-    let mut options = RecoveryOptions::default();
-    options.allow_outage = allow_outage;
-    document(&same_as(&list), &survey, &Source::default(), &options)
+    let mut seen = Recording::default();
+    seen.evidence.remains.survey = survey;
+    let task = Task::Recover { in_place: false };
+    make(&same_as(&list), &seen, &Request { task, allow_outage, ..Request::default() })
 }
 
 pub fn bootstrapped(file: &Topology) -> Document {
-    bootstrap(file, "2026-11-28T09:59:04Z", &PlanOptions::default())
+    let nothing =
+        Observation { observed_at: "2026-11-28T09:59:04Z".into(), ..Observation::default() };
+    make(file, &nothing.into(), &Request { task: Task::Bootstrap, ..Request::default() })
 }
 
 fn actions(plan: &Plan) -> String {

@@ -7,10 +7,9 @@ use etcdplan::action::{Kind, MemberCall};
 use etcdplan::amount::Size;
 use etcdplan::diff::ChangeKind;
 use etcdplan::finding::Finding;
-use etcdplan::internal::Databases;
-use etcdplan::internal::Document;
-use etcdplan::internal::Request;
-use etcdplan::internal::{Evidence, Recording};
+use etcdplan::internal::{
+    ChangeRequest, Databases, Document, Evidence, Recording, Request, Task, UpkeepRequest, make,
+};
 use etcdplan::member::{ClusterId, MemberId, Name};
 use etcdplan::observation::Observation;
 use etcdplan::plan::{Plan, PlanOptions, Step, build};
@@ -42,45 +41,40 @@ pub(crate) fn planned(live: &str, wanted: &str) -> Plan {
 }
 
 /// What a plan is made from.
-pub(crate) struct Inputs<'a> {
+pub(crate) struct Inputs {
     pub topology: Topology,
     pub recording: Recording,
-    pub options: PlanOptions,
-    pub trust: Option<&'a str>,
-    pub upkeep: Option<Request>,
+    pub request: Request,
 }
 
-impl Inputs<'_> {
+impl Inputs {
     pub(crate) fn document(&self) -> Document {
-        match &self.upkeep {
-            Some(request) => {
-                Document::upkeep(&self.topology, &self.recording, &self.options, request)
-            }
-            None => Document::build(&self.topology, &self.recording, &self.options, self.trust),
-        }
+        make(&self.topology, &self.recording, &self.request)
     }
 }
 
-pub(crate) fn inputs<'a>(live: &str, wanted: &'a str) -> Inputs<'a> {
-    let (mut evidence, mut trust, mut upkeep) = (Evidence::default(), None, None);
+pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
+    let (mut evidence, mut change, mut upkeep) =
+        (Evidence::default(), ChangeRequest::default(), None);
     let mut words = wanted.split(" --");
     let mut topology: Topology = words.next().unwrap().parse().unwrap();
     let mut live: Observation = live.parse().unwrap();
     live.members.iter_mut().for_each(|member| member.started_at = Some(LONG_AGO));
-    let mut options = PlanOptions::default();
+    let mut request = Request::default();
     for flag in words {
         let (flag, value) = flag.split_once(' ').unwrap_or((flag, ""));
         let names = || value.split(' ').map(Into::into).collect();
         match flag {
-            "allow-outage" => options.allow_outage = true,
-            "restart" => options.requests.restart = names(),
-            "replace" => options.requests.replace = names(),
-            "trust" => trust = Some(value),
-            "defragment" if value == "all" => upkeep = Some(Request::DefragmentAll),
+            "allow-outage" => request.allow_outage = true,
+            "restart" => change.members.restart = names(),
+            "replace" => change.members.replace = names(),
+            "trust" => change.trust = Some(value.to_owned()),
+            "defragment" if value == "all" => upkeep = Some(UpkeepRequest::DefragmentAll),
             "defragment" => {
-                upkeep = Some(Request::Defragment(value.split(' ').map(Into::into).collect()));
+                upkeep =
+                    Some(UpkeepRequest::Defragment(value.split(' ').map(Into::into).collect()));
             }
-            "free-space" => upkeep = Some(Request::FreeSpace),
+            "free-space" => upkeep = Some(UpkeepRequest::FreeSpace),
             // The remaining flags stand for topology settings or observed values.
             "version" => topology.cluster.version = Some(value.parse().unwrap()),
             "runs-as" => live.version = Some(value.parse().unwrap()),
@@ -127,7 +121,8 @@ pub(crate) fn inputs<'a>(live: &str, wanted: &'a str) -> Inputs<'a> {
             _ => panic!("unknown flag: {flag}"),
         }
     }
-    Inputs { topology, recording: Recording { live, evidence }, options, trust, upkeep }
+    request.task = upkeep.map_or(Task::Change(change), Task::Upkeep);
+    Inputs { topology, recording: Recording { live, evidence }, request }
 }
 
 /// Databases without free pages.

@@ -1,7 +1,8 @@
 //! A step on a machine: by the driver, or by a person with a script.
 
+use crate::apply::Event;
+use crate::apply::environment::Environment as _;
 use crate::apply::live::{Live, Operator};
-use crate::apply::{Event, World as _};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::action::Action;
@@ -10,13 +11,13 @@ use crate::plan::job::Job;
 
 impl<O: Operator + Send> Live<'_, O> {
     /// Does the work of a step on a machine, or has a person do it.
-    pub(super) async fn work(&mut self, action: &Action) -> Result<(), Finding> {
-        let job = Job::for_action(self.known.plan, action, &self.known.seen).ok_or_else(|| {
+    pub(super) async fn work_on_host(&mut self, action: &Action) -> Result<(), Finding> {
+        let job = Job::for_action(self.plan, action, &self.progress.seen).ok_or_else(|| {
             Finding::error("E0426", format!("{action} is not a host task of this plan"))
         })?;
         self.record_outage(action).await?;
         if matches!(action.op(), Op::MoveData { .. })
-            && self.known.plan.streamed_move(&action.member).is_some()
+            && self.plan.streamed_move(&action.member).is_some()
         {
             return self.move_data(&job).await;
         }
@@ -26,7 +27,7 @@ impl<O: Operator + Send> Live<'_, O> {
         };
         self.note(Event::Script(&script))?;
         // The cluster shows a new process, but not whether the script or a crash began it.
-        let is_shown = self.known.shows(action);
+        let is_shown = self.progress.shows(action);
         if (is_shown && !action.op().restarts()) || self.operator.confirm().await {
             return Ok(());
         }

@@ -27,9 +27,9 @@ impl<O: Operator + Send> Live<'_, O> {
     /// Takes over what an earlier run of the same change has recorded.
     pub(super) async fn read_intent(&mut self, seen: &Observation) -> Result<(), Finding> {
         let (earlier, own) =
-            (self.access.cluster.intent(seen).await?, self.document.intent(Restarted::default()));
+            (self.access.cluster.intent(seen).await?, self.plan.intent(Restarted::default()));
         if let Some(earlier) = earlier.as_ref().filter(|it| it.is_same_change(&own)) {
-            self.known.done.extend(self.restarts.resume(earlier, self.known.plan, seen));
+            self.progress.inherit(earlier, seen);
         }
         if own.is_upkeep() && earlier.as_ref().is_some_and(|it| !it.is_upkeep()) {
             self.record = Record::Kept;
@@ -39,30 +39,30 @@ impl<O: Operator + Send> Live<'_, O> {
             || seen
                 .last_apply
                 .iter()
-                .any(|it| !it.finished && it.plan_id.as_str() == self.document.plan_id);
+                .any(|it| !it.finished && it.plan_id.as_str() == self.plan.plan_id);
         self.record = if is_begun { Record::Inherited } else { Record::Other };
         Ok(())
     }
 
     /// Records this change before it is acted on. Without a leader, the write would fail.
     pub(super) async fn record_intent(&mut self) -> Result<(), Finding> {
-        let written = Record::Written(self.restarts.done());
+        let written = Record::Written(self.progress.restarts.done());
         if self.record == written
             || self.record == Record::Kept
-            || self.known.seen.leader.is_none()
-            || self.is_given_up()
+            || self.progress.seen.leader.is_none()
+            || self.sees_rolled_back_cluster()
         {
             return Ok(());
         }
-        let intent = self.document.intent(self.restarts.done());
+        let intent = self.plan.intent(self.progress.restarts.done());
         match self.write_record(ApplyState::Begun(Some(&intent))).await {
             Ok(()) => self.record = written,
             // A run that could write the lock must be able to write this record too.
-            Err(finding) if self.lock.is_some() => return Err(finding),
+            Err(finding) if self.lock.held.is_some() => return Err(finding),
             Err(_) if self.record == Record::Unwritable => {}
             Err(finding) => {
                 self.record = Record::Unwritable;
-                if self.document.steps.iter().any(|step| step.op().restarts()) {
+                if self.plan.steps.iter().any(|step| step.op().restarts()) {
                     self.say_unrecorded(
                         "this apply, so a second run would repeat its restarts",
                         &finding,
@@ -76,7 +76,7 @@ impl<O: Operator + Send> Live<'_, O> {
     /// Records that the change is finished or, for the next run, the last restart.
     pub(super) async fn record_end(&mut self, is_finished: bool) {
         // Without the lock, the record may be another apply's by now.
-        let has_lock = self.lock.as_ref().is_none_or(|lock| lock.check(MAX_AGE).is_ok());
+        let has_lock = self.lock.held.as_ref().is_none_or(|lock| lock.check(MAX_AGE).is_ok());
         let written = match self.record {
             Record::Inherited | Record::Written(_) if is_finished => {
                 self.write_record(ApplyState::Finished).await
@@ -97,7 +97,7 @@ impl<O: Operator + Send> Live<'_, O> {
     async fn write_record(&mut self, state: ApplyState<'_>) -> Result<(), Finding> {
         self.access
             .cluster
-            .record_apply(&self.holder, &self.document.plan_id, &self.known.seen, state)
+            .record_apply(&self.holder, &self.plan.plan_id, &self.progress.seen, state)
             .await
     }
 

@@ -11,14 +11,15 @@ use crate::cluster::op::AlarmKind;
 impl<O: Operator + Send> Live<'_, O> {
     /// Saves the database, once for each plan. If members hold different data, it comes from a trusted one.
     pub(super) async fn back_up(&mut self, action: &Action, dir: &str) -> Result<(), Finding> {
-        let (plan, seen) = (self.document, &self.known.seen);
+        let (plan, seen) = (self.plan, &self.progress.seen);
         let folder = Path::new(&plan.source.file).parent().unwrap_or(Path::new("")).join(dir);
         let cluster_name = plan.topology.cluster.name.replace('/', "_");
         let file = folder.join(format!("{cluster_name}-{}.db", plan.plan_id));
         if file.exists() {
             return Ok(());
         }
-        let divergence = plan.requires().divergence.clone().or(self.data.result.by_majority());
+        let divergence =
+            plan.requires().divergence.clone().or(self.evidence.comparison().by_majority());
         let sources = divergence.map_or_else(|| seen.clone(), |found| found.backup_sources(seen));
         let saved = self.access.cluster.backup(&sources, &file);
         unless_aborted(&self.access, action, saved).await.map(drop)
@@ -26,18 +27,18 @@ impl<O: Operator + Send> Live<'_, O> {
 
     pub(super) async fn compact(&mut self, action: &Action, revision: u64) -> Result<(), Finding> {
         let call =
-            self.access.cluster.compact(&self.known.seen, action, revision, self.step_timeout);
+            self.access.cluster.compact(&self.progress.seen, action, revision, self.step_timeout);
         unless_aborted(&self.access, action, call).await
     }
 
     pub(super) async fn defragment(&mut self, action: &Action) -> Result<(), Finding> {
-        let member = self.known.member(action);
+        let member = self.progress.member(action);
         let call = self.access.cluster.defragment(member, action, self.step_timeout);
         let answer = unless_aborted(&self.access, action, call).await;
         // An only voter renews no lease while it defragments. The next observation takes the lock again.
-        if let Some(lock) = self.lock.take_if(|lock| lock.check(MAX_AGE).is_err()) {
+        if let Some(lock) = self.lock.held.take_if(|lock| lock.check(MAX_AGE).is_err()) {
             lock.release().await;
-            self.lock_wanted_at = self.began.elapsed();
+            self.lock.wanted_at = self.began.elapsed();
         }
         answer
     }
@@ -47,7 +48,7 @@ impl<O: Operator + Send> Live<'_, O> {
         action: &Action,
         alarm: AlarmKind,
     ) -> Result<(), Finding> {
-        let call = self.access.cluster.disarm(&self.known.seen, action, alarm);
+        let call = self.access.cluster.disarm(&self.progress.seen, action, alarm);
         unless_aborted(&self.access, action, call).await
     }
 }

@@ -6,16 +6,16 @@
 
 use std::time::Duration;
 
-use crate::apply::Look;
+use crate::apply::run::Run;
 use crate::apply::run::waiting::LONGEST_PAUSE;
-use crate::apply::run::{Next, Run};
-use crate::base::finding::{Finding, code, permit};
+use crate::apply::{Look, Next};
+use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::op::Op;
 use crate::plan::Plan;
-use crate::safety::assess;
+use crate::safety::{NamedEvidence, judge};
 
 /// How long the removal may wait: for several elections, however short the step's own timeout is.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -44,7 +44,7 @@ impl Run<'_> {
 
     /// Goes on with the removal, if one has begun.
     pub(super) fn remove_learner(&mut self, look: &Look, elapsed: Duration) -> Option<Next> {
-        let next = self.failed_join.as_mut()?.next(self.plan, look, elapsed);
+        let next = self.failed_join.as_mut()?.next(&self.plan, look, elapsed);
         // The steps that added the learner are no longer done.
         if let (Next::End(_), Ok(cluster)) = (&next, &look.cluster) {
             self.step = self.plan.position(cluster).min(self.step);
@@ -53,8 +53,9 @@ impl Run<'_> {
     }
 
     fn failed_join(&self, cluster: &ClusterModel, why: &[Finding]) -> Option<FailedJoin> {
-        let step =
-            self.current().filter(|it| self.removes_failed_joins && self.plan.is_join(it))?;
+        let step = self
+            .current()
+            .filter(|step| self.plan.requires().remove_failed_joins && self.plan.is_join(step))?;
         let learner = step.action.member.clone();
         let is_to_blame =
             cluster.members.get(&learner)?.health != Health::Healthy || self.turn.sent.is_some();
@@ -112,7 +113,8 @@ impl FailedJoin {
             return Err(Finding::refusal("E0434", "it votes now").into());
         }
         let remove = Op::Remove.on(&self.learner);
-        permit(assess(cluster, &remove, &plan.limits))?;
+        // A learner that never joined has no data that counts, so no evidence bears on its removal.
+        judge(cluster, &remove, &NamedEvidence::default(), &plan.limits)?;
         if self.stopped.is_none() {
             return Ok(Some(self.stop.clone()));
         }

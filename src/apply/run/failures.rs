@@ -29,7 +29,8 @@ impl Run<'_> {
         }
         let aftermath = is_put_back.then_some("its old process is started again in its old place");
         let why = why.clone().details(aftermath);
-        self.failed.insert(step.id, Failure { why, tried_again: false });
+        let id = step.id;
+        self.failed.insert(id, Failure { why, tried_again: false });
         true
     }
 

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::{ELECTION, Next, Run};
-use crate::apply::Look;
+use super::{ELECTION, Run};
+use crate::apply::{Look, Next};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::Health;

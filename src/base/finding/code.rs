@@ -24,7 +24,5 @@ pub(crate) const MAY_HAVE_QUORUM: &str = "E0480";
 pub(crate) const MOVE_HALF_DONE: &str = "E0533";
 /// `/metrics` shows another quota than the file has.
 pub(crate) const OTHER_QUOTA: &str = "W0344";
-/// A plan of `--defragment` or `--free-space` does not make the changes in the file.
-pub(crate) const FILE_LEFT_OUT: &str = "W0380";
 /// A member's host shows other settings than the file has.
 pub(crate) const OTHER_SETTINGS: &str = "W0515";

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use crate::plan::upkeep;
+use crate::plan::request::UpkeepRequest;
 
 /// A plan of upkeep changes no member.
 const NOT_WITH_UPKEEP: [&str; 5] = ["restart", "replace", "trust", "bootstrap", "sync_settings"];
@@ -36,13 +36,13 @@ pub(in crate::cli) struct Requests {
 
 impl Requests {
     /// What `--defragment` or `--free-space` asks for.
-    pub(in crate::cli) fn upkeep(&self) -> Option<upkeep::Request> {
+    pub(in crate::cli) fn upkeep(&self) -> Option<UpkeepRequest> {
         match self.defragment.as_slice() {
-            [] => self.free_space.then_some(upkeep::Request::FreeSpace),
-            [all] if all == "all" => Some(upkeep::Request::DefragmentAll),
-            names => Some(upkeep::Request::Defragment(
-                names.iter().map(|it| it.as_str().into()).collect(),
-            )),
+            [] => self.free_space.then_some(UpkeepRequest::FreeSpace),
+            [all] if all == "all" => Some(UpkeepRequest::DefragmentAll),
+            names => {
+                Some(UpkeepRequest::Defragment(names.iter().map(|it| it.as_str().into()).collect()))
+            }
         }
     }
 }

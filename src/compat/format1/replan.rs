@@ -13,6 +13,8 @@ use crate::cluster::op::Op;
 use crate::compat::format1::plan::{HELP, SavedPlan, Step, StepKind};
 use crate::plan::diff::Requests;
 use crate::plan::document::Document;
+use crate::plan::make::make;
+use crate::plan::request::Request;
 use crate::plan::{self, Plan, PlanOptions};
 use crate::topology::{TopologyFile, load_values};
 
@@ -45,9 +47,11 @@ impl SavedPlan {
             allow_outage: self.allows_outage(),
         };
         let live = Observation::from_json(&json::write(&self.observation()))?;
-        let today = plan::build(&topology, &live, &options);
+        let request =
+            Request { removes_failed_joins: extra_policy.removes_failed_joins, ..options.into() };
+        let today = make(&topology, &live.into(), &request);
         self.check_same_steps(&today)?;
-        Ok(Document::from(today).with_policy(&extra_policy))
+        Ok(today)
     }
 
     fn check_same_steps(&self, today: &Plan) -> Result<(), Finding> {

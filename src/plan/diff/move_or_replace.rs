@@ -1,7 +1,9 @@
 //! Whether a member that differs from its entry is restarted, moved or replaced.
 
+use std::collections::BTreeSet;
+
 use crate::base::finding::Finding;
-use crate::cluster::member::{Health, Role};
+use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Machine};
 use crate::plan::diff::{ChangeKind, Requests};
 use crate::topology::{DataPolicy, MemberSpec, Topology};
@@ -13,6 +15,7 @@ pub(super) fn difference(
     topology: &Topology,
     machine: Machine,
     asked: &Requests,
+    drifted: &BTreeSet<Name>,
 ) -> (ChangeKind, &'static str) {
     use ChangeKind::{Demote, Finish, Keep, Move, Readdress, Rename, Replace, Restart, Upgrade};
     let votes = live.role == Role::Voter;
@@ -41,6 +44,7 @@ pub(super) fn difference(
         (live.client_urls != wanted.client_urls, Rename, "its client URLs differ"),
         (upgraded, Upgrade, "its etcd version differs"),
         (asked.restart.contains(&wanted.name), Restart, "asked for by --restart"),
+        (drifted.contains(&wanted.name), Restart, "its settings differ from the file"),
         (!votes && wanted.role == Role::Voter, Finish, "still a learner"),
     ];
     let found = differences.into_iter().find(|(differs, ..)| *differs);

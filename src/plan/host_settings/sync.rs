@@ -1,31 +1,35 @@
-//! Settings in a plan: the restarts of `--sync-settings`, and the section `hosts`.
+//! Which members `--sync-settings` restarts.
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::Finding;
 use crate::base::json;
 use crate::cluster::member::Name;
-use crate::evidence::hosts::{Drift, HostSection};
+use crate::evidence::hosts::Drift;
 use crate::evidence::recording::Recording;
-use crate::plan::diff::ChangeKind;
-use crate::plan::document::Document;
+use crate::plan::request::Request;
 use crate::topology::Topology;
-
-const REASON: &str = "its settings differ from the file";
 
 /// What `--sync-settings` asks for. A change of settings is a restart whose diff is in the section `hosts`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SettingsSync {
+    /// Without the flag, both lists are empty.
+    pub is_asked: bool,
     pub restarts: BTreeSet<Name>,
     /// The running members whose settings were not seen, so that nobody knows whether they differ.
-    refusals: Vec<Finding>,
+    pub refusals: Vec<Finding>,
 }
 
 impl SettingsSync {
     /// Every member that differs. One that is down is started only if an unfinished apply has restarted it: its
     /// new settings may be why it is down.
-    pub(crate) fn new(topology: &Topology, recording: &Recording) -> Self {
-        let (mut sync, intent) = (Self::default(), recording.evidence.intent.as_ref());
+    pub(crate) fn new(topology: &Topology, recording: &Recording, request: &Request) -> Self {
+        let is_asked = request.change().is_some_and(|change| change.sync_settings);
+        if !is_asked {
+            return Self::default();
+        }
+        let (mut sync, intent) =
+            (Self { is_asked, ..Self::default() }, recording.evidence.intent.as_ref());
         let steps = intent.iter().flat_map(|intent| &intent.steps);
         let begun: BTreeSet<_> =
             steps.filter(|step| step.op().restarts()).map(|step| &step.member).collect();
@@ -61,30 +65,5 @@ impl SettingsSync {
             sync.restarts.extend(begun.into_iter().cloned());
         }
         sync
-    }
-}
-
-impl Document {
-    /// This plan with what was seen on the hosts, the settings that it writes, and the findings about both.
-    pub(crate) fn with_hosts(mut self, section: HostSection, findings: Vec<Finding>) -> Self {
-        self.plan.findings.retain(|finding| finding.code != code::OTHER_QUOTA);
-        self.hosts = Some(section);
-        self.with_findings(findings)
-    }
-
-    /// This plan as one of `--sync-settings`. `asked` are the members that `--restart` names.
-    pub(crate) fn with_sync(mut self, sync: SettingsSync, asked: &BTreeSet<Name>) -> Self {
-        let restarts = self.plan.changes.iter_mut().filter(|it| it.kind == ChangeKind::Restart);
-        for change in restarts.filter(|change| !asked.contains(&change.member)) {
-            change.reason = REASON.into();
-            let steps =
-                self.plan.steps.iter_mut().filter(|step| step.action.member == change.member);
-            for step in steps.filter(|step| step.op().restarts()) {
-                step.reason = REASON.into();
-            }
-        }
-        self.requires.exact_settings = self.hosts.iter().any(|hosts| !hosts.settings.is_empty());
-        self.plan.findings.retain(|told| sync.refusals.iter().all(|it| it.message != told.message));
-        self.with_findings(sync.refusals)
     }
 }

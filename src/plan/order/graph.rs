@@ -203,7 +203,7 @@ fn clean_up_last(graph: &mut Graph<'_>, order: &mut Order, topology: &Topology) 
 /// The backup that the policy requires, preferably from a follower to spare the leader.
 pub(crate) fn backup(plan: &Plan) -> Option<Step> {
     let dir = plan.topology.policy.backup_dir.as_ref()?;
-    let base = plan.first_stage();
+    let base = plan.base_model();
     let member = base.healthy_voters().min_by_key(|voter| base.leads(voter))?.clone();
     let action = Op::Backup { dir }.on(&member);
     Some(Step::new(action, "`policy.backupDir` wants one before anything else"))

@@ -11,7 +11,8 @@ use crate::evidence::hosts::{
     ManifestState, Owner, Readiness, RunningEtcd, Seen, Site, Supervisor, Unit,
 };
 use crate::plan::diff::Requests;
-use crate::plan::{self, Plan, PlanOptions};
+use crate::plan::document::Document;
+use crate::plan::{self, PlanOptions};
 use crate::topology::{DriverKind, Topology};
 
 pub(super) const FILE: &str = "/etc/etcd.env";
@@ -112,11 +113,11 @@ impl Bed {
         }
     }
 
-    pub(super) fn plan(&self) -> Plan {
+    pub(super) fn plan(&self) -> Document {
         let options = PlanOptions { requests: self.requests.clone(), ..PlanOptions::default() };
         let plan = plan::build(&self.topology, &self.live, &options);
         assert!(plan.applyable, "{:?}", plan.findings);
-        plan
+        plan.into()
     }
 
     pub(super) fn review(&self) -> Review {

@@ -4,8 +4,8 @@ use super::fixture::Bed;
 use crate::cluster::member::Health;
 use crate::evidence::hosts::DataState;
 use crate::evidence::recording::Recording;
-use crate::plan::PlanOptions;
-use crate::plan::document::Document;
+use crate::plan::make::make;
+use crate::plan::request::Request;
 
 /// m3 moves to the fourth host.
 fn bed() -> Bed {
@@ -63,9 +63,10 @@ fn a_dead_member_moves_if_its_data_was_seen_and_the_others_have_a_quorum() {
         bed.host(3).data.state = state;
         let mut recording = Recording::from(bed.live);
         recording.evidence.hosts = Some(bed.hosts);
-        let plan = Document::build(&bed.topology, &recording, &PlanOptions::default(), None);
-        assert_eq!(plan.applyable, plan.findings.iter().all(|it| it.code != "E0212"));
-        !plan.applyable
+        let plan = make(&bed.topology, &recording, &Request::default());
+        let is_refused = plan.findings.iter().any(|finding| finding.code == "E0212");
+        assert_eq!(plan.steps.is_empty(), is_refused);
+        is_refused
     };
     assert!(!is_refused(&[3], DataState::Whole));
     assert!(is_refused(&[3], DataState::WithoutDatabase));

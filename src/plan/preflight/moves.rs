@@ -7,6 +7,7 @@ use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts};
 use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
+use crate::plan::document::Document;
 use crate::plan::job::Job;
 use crate::plan::preflight::Reviewer;
 
@@ -17,7 +18,7 @@ pub(super) fn moved<'a>(plan: &'a Plan, name: &Name) -> Option<&'a LiveMember> {
 }
 
 /// The jobs of a plan, in which a member that has moved starts as a new one.
-pub(super) fn jobs(plan: &Plan) -> Vec<Job> {
+pub(super) fn jobs(plan: &Document) -> Vec<Job> {
     let mut jobs = Job::all(plan);
     for job in jobs.iter_mut().filter(|job| job.starts() && moved(plan, &job.member).is_some()) {
         job.live = None;

@@ -1,10 +1,10 @@
 //! The other members, as a start finds them.
 
 use super::Reviewer;
-use crate::plan::Purpose;
 use crate::plan::host_settings::Wanted;
 use crate::plan::job::Job;
 use crate::plan::preflight::checks::Peer;
+use crate::plan::purpose::Purpose;
 
 impl Reviewer<'_> {
     /// The members that run now and still do at this job, with their new settings if an earlier step restarts them.

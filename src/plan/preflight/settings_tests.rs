@@ -5,6 +5,7 @@ use super::review;
 use crate::config::Key;
 use crate::evidence::recording::Recording;
 use crate::plan::host_settings::sync::SettingsSync;
+use crate::plan::request::{ChangeRequest, Request, Task};
 
 #[test]
 fn a_new_member_is_like_its_peers() {
@@ -97,7 +98,8 @@ fn sync_restarts_each_member_that_differs_now_or_at_its_next_start() {
     let restarts = |bed: &Bed| {
         let mut recording = Recording::from(bed.live.clone());
         recording.evidence.hosts = Some(bed.hosts.clone());
-        SettingsSync::new(&bed.topology, &recording)
+        let task = Task::Change(ChangeRequest { sync_settings: true, ..ChangeRequest::default() });
+        SettingsSync::new(&bed.topology, &recording, &Request { task, ..Request::default() })
             .restarts
             .iter()
             .map(ToString::to_string)

@@ -3,9 +3,11 @@
 //! Planning is a pure function. So the file and the cluster of the recorded [`Intent`] give the interrupted
 //! plan again, and a run finds its place in that as in a saved plan.
 
+use std::collections::BTreeSet;
+
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
-use crate::cluster::member::Health;
+use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -13,47 +15,67 @@ use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::recording::Recording;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::Document;
-use crate::plan::progress::Known;
-use crate::plan::progress::restarts::Restarts;
-use crate::plan::{PlanOptions, Step};
+use crate::plan::draft::Draft;
+use crate::plan::progress::Progress;
+use crate::plan::progress::interrupted_move::is_between_hosts;
+use crate::plan::request::{Request, Task};
+use crate::plan::{Plan, Step};
 
-/// The interrupted plan if the operator asks for the same change, and otherwise a new one. `build` plans the
+/// The draft that a plan goes on with.
+pub(crate) struct Resumption {
+    pub draft: Draft,
+    /// Says that the draft continues an unfinished apply, or what it leaves undone of one.
+    pub notice: Option<Finding>,
+}
+
+/// The interrupted plan if the operator asks for the same change, and otherwise a new one. `find_steps` plans the
 /// operator's file for a cluster.
-pub fn continue_or_plan(
+pub(crate) fn interrupted_or_new(
     now: &Recording,
-    options: &PlanOptions,
-    build: impl Fn(&Recording, &PlanOptions) -> Document,
-) -> Document {
-    let fresh = build(now, options);
-    let implied = before_removal(now, &fresh, options)
-        .map(|then| build(&then.into(), options).intent(Restarted::default()));
-    let Some(intent) = implied.as_ref().or(now.evidence.intent.as_ref()) else { return fresh };
-    let earlier =
-        build(&recording_then(intent, &now.live), &options_then(intent, &now.live, options));
-    let Some(interrupted) = Interrupted::find(earlier, intent, now, options) else {
-        return with_work_left(fresh, intent, &now.live);
+    request: &Request,
+    find_steps: impl Fn(&Recording, &Request) -> Draft,
+) -> Resumption {
+    let fresh = find_steps(now, request);
+    // Upkeep leaves out the members that are done, and a bootstrap or a recovery has no cluster to record it.
+    let Some(replace) = request.change().map(|change| &change.members.replace) else {
+        return Resumption { draft: fresh, notice: None };
     };
-    // A new plan shows the cluster as it is now. But it would take `--replace` to mean the new member.
-    if fresh.applyable
-        && !interrupted.is_moving()
-        && (options.requests.replace.is_empty() || interrupted.done == 0)
+    let implied = before_removal(now, &fresh, replace)
+        .map(|then| find_steps(&then.into(), request).intent(Restarted::default()));
+    let Some(intent) = implied.as_ref().or(now.evidence.intent.as_ref()) else {
+        return Resumption { draft: fresh, notice: None };
+    };
+    let instead = |draft: Draft| Resumption { notice: work_left(&draft, intent, &now.live), draft };
+    let earlier =
+        find_steps(&recording_then(intent, &now.live), &request_then(intent, &now.live, request));
+    let Some(interrupted) = Interrupted::find(earlier, intent, now, replace) else {
+        return instead(fresh);
+    };
+    // A new plan shows the cluster as it is now, so it is preferred. But it would take `--replace` to mean the new
+    // member, and would not know the old host of a member that is being moved.
+    if !fresh.is_refused()
+        && !is_between_hosts(&interrupted.plan, interrupted.done)
+        && (replace.is_empty() || interrupted.done == 0)
     {
         if work(&fresh.steps).eq(work(interrupted.rest())) {
-            return fresh;
+            return Resumption { draft: fresh, notice: None };
         }
         if interrupted.has_other_health() {
-            return with_work_left(fresh, intent, &now.live);
+            return instead(fresh);
         }
     }
-    let notice = interrupted.notice(&now.live);
-    interrupted.plan.warned(notice)
+    Resumption { notice: Some(interrupted.notice(&now.live)), draft: interrupted.plan }
 }
 
 /// The cluster before a corrupt member was removed for `--replace`. Its alarm has kept that apply from recording
 /// an intent, and names the member itself.
-fn before_removal(now: &Recording, fresh: &Document, options: &PlanOptions) -> Option<Observation> {
+fn before_removal(
+    now: &Recording,
+    fresh: &Document,
+    replace: &BTreeSet<Name>,
+) -> Option<Observation> {
     let [id] = Vec::from_iter(&now.evidence.removed_corrupt)[..] else { return None };
-    let [name] = Vec::from_iter(&options.requests.replace)[..] else { return None };
+    let [name] = Vec::from_iter(replace)[..] else { return None };
     let entry = fresh
         .topology
         .member(name)
@@ -86,14 +108,16 @@ fn recording_then(intent: &Intent, now: &Observation) -> Recording {
 }
 
 /// `--replace` may be left out once the old member is removed.
-fn options_then(intent: &Intent, now: &Observation, options: &PlanOptions) -> PlanOptions {
+fn request_then(intent: &Intent, now: &Observation, request: &Request) -> Request {
     let is_add = |step: &&Action| matches!(step.op(), Op::AddLearner { .. });
     let joining = intent.steps.iter().filter(is_add).map(|step| &step.member);
     let replaced =
         joining.filter(|name| removed(intent, now).any(|old| old.name.as_ref() == Some(name)));
-    let mut options = options.clone();
-    options.requests.replace.extend(replaced.cloned());
-    options
+    let mut request = request.clone();
+    if let Task::Change(change) = &mut request.task {
+        change.members.replace.extend(replaced.cloned());
+    }
+    request
 }
 
 fn removed<'a>(intent: &'a Intent, now: &Observation) -> impl Iterator<Item = &'a LiveMember> {
@@ -107,7 +131,7 @@ fn work(steps: &[Step]) -> impl Iterator<Item = &Action> {
 }
 
 /// Warns of what the unfinished apply has left, where neither the members nor this plan show it.
-fn with_work_left(plan: Document, intent: &Intent, now: &Observation) -> Document {
+fn work_left(plan: &Plan, intent: &Intent, now: &Observation) -> Option<Finding> {
     let mut left = Vec::new();
     for step in intent.steps.iter().filter(|step| step.op().interrupts()) {
         let is_its = |old: &&LiveMember| {
@@ -129,19 +153,15 @@ fn with_work_left(plan: Document, intent: &Intent, now: &Observation) -> Documen
             left.push(format!("{old} was to be restarted, and may have its old settings"));
         }
     }
-    if left.is_empty() {
-        return plan;
-    }
     let finding =
         Finding::warning("W0423", "the unfinished apply has left work that this plan does not do")
-            .details(left)
             .help("finish that apply first, with its own file and flags");
-    plan.warned(finding)
+    (!left.is_empty()).then(|| finding.details(left))
 }
 
 /// The plan of an unfinished apply, and how far it has come.
 struct Interrupted {
-    plan: Document,
+    plan: Draft,
     cluster: ClusterModel,
     done: usize,
 }
@@ -149,10 +169,10 @@ struct Interrupted {
 impl Interrupted {
     /// `None`: the operator asks for something else, or the cluster no longer fits.
     fn find(
-        plan: Document,
+        plan: Draft,
         intent: &Intent,
         now: &Recording,
-        options: &PlanOptions,
+        replace: &BTreeSet<Name>,
     ) -> Option<Self> {
         let again = plan.intent(Restarted::default());
         // `--replace` means the new member if there was no old one, or the new one has failed.
@@ -160,7 +180,7 @@ impl Interrupted {
             plan.base.member(new.id).is_none()
                 && matches!(new.health, Health::Dead | Health::Corrupt)
         };
-        let replaces_all = options.requests.replace.iter().all(|name| {
+        let replaces_all = replace.iter().all(|name| {
             let entry = plan.topology.member(name);
             entry.is_some_and(|entry| {
                 plan.base.members.iter().any(|old| fits(entry, old))
@@ -173,30 +193,20 @@ impl Interrupted {
         {
             return None;
         }
-        // No look shows a backup, which would hide the steps after it.
+        // No observation shows a backup. Unless it counts as done, the position never gets past it.
         let backups = intent.steps.iter().filter(|step| matches!(step.op(), Op::Backup { .. }));
-        let mut known =
-            Known { plan: &plan, seen: plan.base.clone(), done: backups.cloned().collect() };
+        let mut progress = Progress::new(&plan, plan.base.clone());
+        progress.done.extend(backups.cloned());
         if again.is_same_change(intent) {
-            known.done.extend(Restarts::default().resume(intent, &plan, &now.live));
+            progress.inherit(intent, &now.live);
         }
-        let cluster = known.take(Ok(now.live.clone())).ok()?;
+        let cluster = progress.observe(Ok(now.live.clone())).ok()?;
         let done = plan.position(&cluster)?;
         Some(Self { plan, cluster, done })
     }
 
     fn rest(&self) -> &[Step] {
         self.plan.steps.get(self.done..).unwrap_or_default()
-    }
-
-    /// Whether a member has its new peer URLs, and has yet to start at its new place. A new plan would no longer
-    /// know its old host.
-    fn is_moving(&self) -> bool {
-        let Some(next) = self.rest().first() else { return false };
-        let is_own = |step: &&Step| step.action.member == next.action.member;
-        let is_update = |it: &Step| matches!(it.op(), Op::UpdatePeerUrls { .. });
-        self.plan.steps.iter().filter(is_own).any(|step| matches!(step.op(), Op::MoveData { .. }))
-            && self.plan.steps.iter().take(self.done).filter(is_own).any(is_update)
     }
 
     /// Whether a member has died or come back meanwhile, so that another order may be needed.
@@ -220,7 +230,7 @@ impl Interrupted {
             ),
         )
         .details(now.last_apply.iter().map(|last| format!("{} began it", last.by.as_str())))
-        .detail(format!("the tables begin with the cluster of {}", self.plan.created_at))
+        .detail(format!("the tables begin with the cluster of {}", self.plan.base.observed_at))
         .detail(format!("now: {}", now.standing()))
     }
 }

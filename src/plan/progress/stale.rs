@@ -1,5 +1,15 @@
-//! Whether a plan still fits the cluster, the disks and the hosts that it was made for.
+//! Whether a plan is stale: something is neither as the plan found it, nor as this very plan has left it.
+//!
+//! | what has changed | file | checked |
+//! |---|---|---|
+//! | another apply has run | `later_apply.rs` | at each observation |
+//! | the member list | `members.rs` | at each observation |
+//! | a member is down, or has come back | `health.rs` | before each action |
+//! | the disks of a lost cluster | `disks.rs` | before a recovery |
+//! | the settings on a host | `settings.rs` | before the first step, and before each start |
 
 pub(crate) mod disks;
+pub(crate) mod health;
+mod later_apply;
 pub(crate) mod members;
 pub(crate) mod settings;

@@ -5,20 +5,8 @@ use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::DiskState;
-use crate::plan::recovery::roster::{Old, Roster};
-
-/// The revisions of the live cluster and of the backup.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Revisions {
-    pub live: u64,
-    pub backup: u64,
-}
-
-impl Revisions {
-    pub(super) const fn given_up(self) -> u64 {
-        self.live.saturating_sub(self.backup)
-    }
-}
+use crate::evidence::remains::Revisions;
+use crate::plan::recovery::roster::{Roster, RosterEntry};
 
 /// The live cluster, if it has a quorum and is the one of the file.
 pub(super) fn cluster_to_give_up<'a>(roster: &Roster<'a>) -> Option<&'a Observation> {
@@ -36,7 +24,7 @@ pub(super) fn cluster_to_give_up<'a>(roster: &Roster<'a>) -> Option<&'a Observat
 pub(super) fn a_majority_is_out_of_reach(roster: &Roster<'_>) -> Vec<Finding> {
     let live = roster.survey.live.iter().flat_map(Observation::voters);
     let can_stop = |voter: &&LiveMember| {
-        let is_its = |old: &Old<'_>| {
+        let is_its = |old: &RosterEntry<'_>| {
             old.data().is_some_and(|it| it.member == voter.id && it.state == DiskState::Runs)
         };
         voter.health == Health::Healthy && roster.members.iter().any(is_its)

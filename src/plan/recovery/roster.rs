@@ -17,12 +17,12 @@ pub(super) struct Roster<'a> {
     pub topology: &'a Topology,
     pub survey: &'a Survey,
     pub hosts: &'a HostStates,
-    pub members: Vec<Old<'a>>,
+    pub members: Vec<RosterEntry<'a>>,
 }
 
 /// A member of the lost cluster, or an entry of the file.
 #[derive(Debug)]
-pub(super) struct Old<'a> {
+pub(super) struct RosterEntry<'a> {
     /// What the plan calls it.
     pub name: Name,
     /// Its entry in the file.
@@ -62,7 +62,7 @@ impl<'a> Roster<'a> {
         let in_file = topology.members.iter().map(|spec| {
             let listed = kept.iter().find(|(kept, _)| kept.name == spec.name);
             let listed = listed.map(|(_, listed)| (*listed).clone());
-            Old::new(
+            RosterEntry::new(
                 spec.name.clone(),
                 Some(spec),
                 listed.map_or(Membership::None, Membership::Listed),
@@ -75,10 +75,15 @@ impl<'a> Roster<'a> {
         let mut newer = outside(topology, survey.live.iter().cloned(), &list);
         newer.retain(|id, _| !former.contains_key(id));
         let others = surplus.into_iter().cloned().chain(newer.into_values()).map(|listed| {
-            Old::new(own_name(&listed, topology, &list), None, Membership::Listed(listed), survey)
+            RosterEntry::new(
+                own_name(&listed, topology, &list),
+                None,
+                Membership::Listed(listed),
+                survey,
+            )
         });
         let former = former.into_iter().map(|(id, former)| {
-            Old::new(id.to_string().into(), None, Membership::Former(former), survey)
+            RosterEntry::new(id.to_string().into(), None, Membership::Former(former), survey)
         });
         Ok(Self { topology, survey, hosts, members: in_file.chain(others).chain(former).collect() })
     }
@@ -86,7 +91,7 @@ impl<'a> Roster<'a> {
     /// The lost cluster before the first step. With `all`, it includes non-members that have data.
     pub(super) fn observation(&self, all: bool) -> Observation {
         let members = self.members.iter().filter(|old| old.listed.is_some() || all);
-        let mut members: Vec<_> = members.filter_map(Old::observed).collect();
+        let mut members: Vec<_> = members.filter_map(RosterEntry::observed).collect();
         members.sort_by_key(|member| member.id);
         let seen = self.survey.live.as_ref().map(|live| live.cluster_id);
         let cluster_id = self.survey.disks().next().map(|disk| disk.cluster).or(seen);
@@ -183,7 +188,7 @@ fn observed(list: &[ListedMember]) -> Observation {
     Observation { members: list.iter().map(LiveMember::from).collect(), ..Observation::default() }
 }
 
-impl<'a> Old<'a> {
+impl<'a> RosterEntry<'a> {
     fn new(
         name: Name,
         spec: Option<&'a MemberSpec>,

@@ -4,14 +4,14 @@ use crate::base::finding::Finding;
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Backup, DiskState};
 use crate::evidence::v2::{self, Witness};
-use crate::plan::recovery::roster::{Old, Roster};
+use crate::plan::recovery::roster::{Roster, RosterEntry};
 
 /// Every acknowledged write is in the logs of a quorum. With fewer logs, some writes may be missing.
 pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     if let Some(backup) = &roster.survey.backup {
         return what_a_backup_lacks(roster, backup);
     }
-    let is_read = |old: &&Old<'_>| old.data().is_some_and(|disk| disk.flaw.is_none());
+    let is_read = |old: &&RosterEntry<'_>| old.data().is_some_and(|disk| disk.flaw.is_none());
     let (read, unread): (Vec<_>, Vec<_>) =
         roster.members.iter().filter(|old| old.votes()).partition(is_read);
     let standing = Standing { voters: read.len() + unread.len(), healthy: read.len() };
@@ -45,7 +45,7 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
 /// A restore takes the database alone.
 pub(super) fn v2_keys_are_lost(
     roster: &Roster<'_>,
-    seed: &Old<'_>,
+    seed: &RosterEntry<'_>,
     witnesses: &[Witness],
 ) -> Option<Finding> {
     let finding = v2::warning("the new cluster", witnesses, Some(roster.topology))?;
@@ -54,9 +54,9 @@ pub(super) fn v2_keys_are_lost(
 }
 
 /// Warns about members that have data but are not started, and says what to do about each.
-pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&Old<'_>]) -> Vec<Finding> {
+pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&RosterEntry<'_>]) -> Vec<Finding> {
     let farthest = started.iter().filter_map(|old| Some(old.disk?.log.end())).max();
-    let finding = |old: &Old<'_>| {
+    let finding = |old: &RosterEntry<'_>| {
         let disk = old.data().filter(|disk| disk.state != DiskState::PutAside)?;
         let name = &old.name;
         let because = |why| Finding::warning("W0483", format!("`{name}` is not started: {why}"));
@@ -87,7 +87,7 @@ pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&Old<'_>]) -> Vec<
 
 /// Warns about former members that an old disk still lists.
 pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
-    let finding = |old: &Old<'_>| {
+    let finding = |old: &RosterEntry<'_>| {
         let (id, former) = (&old.name, old.former.as_ref()?);
         let message = format!("an old disk lists `{former}`, which is no longer a member");
         Finding::warning("W0486", message)

@@ -1,4 +1,4 @@
-//! Whether a recovery still fits the disks when it is applied.
+//! A recovery is stale if the disks have changed since it was planned.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -8,10 +8,14 @@ use crate::cluster::action::Origin;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState, Survey};
-use crate::plan::{Plan, Step};
+use crate::plan::Step;
+use crate::plan::document::Document;
 
 /// Refuses a plan if a disk has reappeared since it was made, or is ahead of the disk that it starts from.
-pub fn check_disks(plan: &Plan, mut disks: BTreeMap<Name, Option<Disk>>) -> Result<(), Finding> {
+pub(crate) fn check_disks(
+    plan: &Document,
+    mut disks: BTreeMap<Name, Option<Disk>>,
+) -> Result<(), Finding> {
     let (old, new) = (plan.base.cluster_id, plan.goal().id);
     // What an earlier recovery has put aside says nothing about these clusters.
     for disk in disks.values_mut() {
@@ -23,7 +27,7 @@ pub fn check_disks(plan: &Plan, mut disks: BTreeMap<Name, Option<Disk>>) -> Resu
     let is_new = |disk: &Disk| {
         disk.cluster == new
             || (plan.survivor() == Some(disk.member)
-                && plan.is_restored_in_place(disk.list_after_log().iter().map(|it| it.id)))
+                && plan.has_dropped_others(disk.list_after_log().iter().map(|it| it.id)))
     };
     if old != new && disks().any(|(_, disk)| is_new(disk)) {
         return Ok(());

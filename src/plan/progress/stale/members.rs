@@ -1,14 +1,27 @@
-//! What somebody else has changed since a plan was made, in words.
+//! A plan is stale if somebody else has changed the member list.
 
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::model::{ClusterModel, Member};
+use crate::plan::document::Document;
+use crate::plan::progress::stale::disks::another_recovery;
 
-/// The refusal for a cluster that is not as `planned`.
-pub(crate) fn refusal(planned: &ClusterModel, now: &ClusterModel) -> Finding {
-    Finding::refusal(code::STALE_PLAN, "the member list does not match this plan")
-        .details(differences(planned, now))
-        .help("plan again")
+/// The index of the first step that is not done, if the members match the stage after `done` steps or a later one.
+pub(crate) fn position_from(
+    plan: &Document,
+    done: usize,
+    cluster: &ClusterModel,
+) -> Result<usize, Finding> {
+    let is_expected = plan.stages.iter().skip(done).any(|stage| stage.same_members(cluster));
+    if let Some(position) = plan.position(cluster).filter(|_| is_expected) {
+        return Ok(position);
+    }
+    if plan.is_recovery() && plan.stages.iter().all(|stage| stage.id != cluster.id) {
+        return Err(another_recovery(format!("its id is {}", cluster.id)));
+    }
+    Err(Finding::refusal(code::STALE_PLAN, "the member list does not match this plan")
+        .details(differences(plan.stages.get(done).unwrap_or(cluster), cluster))
+        .help("plan again"))
 }
 
 fn differences(planned: &ClusterModel, now: &ClusterModel) -> Vec<String> {

@@ -1,4 +1,4 @@
-//! `apply` writes the settings that were approved, and no others.
+//! A plan is stale if a host's settings have changed: `apply` writes the approved settings, and no others.
 
 use crate::base::finding::{Finding, code};
 use crate::config::Setting;

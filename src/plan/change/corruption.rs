@@ -6,11 +6,11 @@ use crate::cluster::op::{AlarmKind, Op};
 use crate::plan::{Dependency, Plan, Step};
 
 /// Adds that step where the last corrupt member has left, unless one stays.
-pub(super) fn disarm(steps: &mut Vec<Step>, plan: &Plan) {
+pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan) {
     let Some(at) = first_chance(steps, plan) else { return };
     let before = at.checked_sub(1).and_then(|before| steps.get(before));
     let member = before.map(|step| step.action.member.clone());
-    let Some(member) = member.or_else(|| plan.first_stage().leader) else { return };
+    let Some(member) = member.or_else(|| plan.base_model().leader) else { return };
     let action = Op::Disarm { alarm: AlarmKind::Corrupt }.on(&member);
     let mut step = Step::new(action, "the alarm of a member that has left still blocks all writes");
     let reason = "the corrupt member leaves first".into();

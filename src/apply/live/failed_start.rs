@@ -1,4 +1,4 @@
-//! A new member that was started, and has begun a cluster of its own.
+//! Detects a new member that was started, and has begun a cluster of its own instead of joining.
 
 use crate::apply::live::{Live, Operator};
 use crate::base::finding::Finding;
@@ -7,9 +7,9 @@ use crate::cluster::observation::LiveMember;
 
 impl<O: Operator + Send> Live<'_, O> {
     /// Such a process waits for a leader for ever. It answers no client, but its peer port names its cluster.
-    pub(super) async fn find_stranger(&mut self) -> Option<Finding> {
-        let (plan, seen) = (self.known.plan, &self.known.seen);
-        let start = self.known.done.last().filter(|action| action.op().starts())?;
+    pub(super) async fn detect_foreign_cluster(&mut self) -> Option<Finding> {
+        let (plan, seen) = (self.plan, &self.progress.seen);
+        let start = self.progress.done.last().filter(|action| action.op().starts())?;
         let is_waited_for =
             |it: &&LiveMember| it.health == Health::Unstarted && plan.name(it) == start.member;
         let url = seen.members.iter().find(is_waited_for)?.peer_urls.first()?;

@@ -22,7 +22,12 @@ pub struct Restarts(Restarted);
 impl Restarts {
     /// Takes over the restarts of an earlier run of the same change, where their processes still run.
     /// Returns their actions.
-    pub fn resume(&mut self, earlier: &Intent, plan: &Plan, seen: &Observation) -> Vec<Action> {
+    pub(crate) fn resume(
+        &mut self,
+        earlier: &Intent,
+        plan: &Plan,
+        seen: &Observation,
+    ) -> Vec<Action> {
         let mut proven = Vec::new();
         let Restarted { done, asked } = &earlier.restarted;
         for (step, live) in restarts(plan, seen) {

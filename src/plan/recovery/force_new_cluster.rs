@@ -3,11 +3,11 @@
 use crate::base::finding::Finding;
 use crate::cluster::op::Op;
 use crate::plan::recovery::Beginning;
-use crate::plan::recovery::roster::Old;
+use crate::plan::recovery::roster::RosterEntry;
 use crate::topology::MemberSpec;
 
 /// Makes `seed` the only member, unless etcd could not go on with its data.
-pub(super) fn beginning(seed: &Old<'_>, spec: &MemberSpec) -> Result<Beginning, Finding> {
+pub(super) fn beginning(seed: &RosterEntry<'_>, spec: &MemberSpec) -> Result<Beginning, Finding> {
     let refusal = |reason: &str| {
         Finding::refusal("E0490", format!("`{}` cannot go on in place: {reason}", seed.name))
             .detail("it has the most complete log")
@@ -30,7 +30,7 @@ pub(super) fn beginning(seed: &Old<'_>, spec: &MemberSpec) -> Result<Beginning, 
     Ok(Beginning { restore, new_member: disk.member, warning: warning(seed) })
 }
 
-fn warning(seed: &Old<'_>) -> Finding {
+fn warning(seed: &RosterEntry<'_>) -> Finding {
     Finding::warning("W0490", "the cluster keeps its id: the lost members must never start again")
         .detail("a majority of them would be a second cluster with the same id")
         .detail(format!("the data of `{}` is changed without a copy", seed.name))

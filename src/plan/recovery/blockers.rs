@@ -1,6 +1,6 @@
 //! Checks that block a recovery, and how to get the missing evidence.
 //!
-//! Each doubt is one function, like a rule in the rule book. Its help must make progress: a test follows the
+//! Each blocker is one function, like a rule in the rule book. Its help must make progress: a test follows the
 //! help until the cluster is back, or nothing is left to recover.
 
 use crate::base::finding::{Finding, code, permit};
@@ -9,13 +9,13 @@ use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Disk, DiskState};
-use crate::plan::recovery::election;
-use crate::plan::recovery::roster::{Old, Roster};
+use crate::plan::recovery::restart;
+use crate::plan::recovery::roster::{Roster, RosterEntry};
 
-type Doubt = fn(&Roster<'_>) -> Vec<Finding>;
+type Blocker = fn(&Roster<'_>) -> Vec<Finding>;
 
 /// Checked before any recovery.
-pub(super) const ALWAYS: &[Doubt] = &[
+pub(super) const ALWAYS: &[Blocker] = &[
     a_lost_name_is_unknown,
     a_lost_member_is_there,
     a_member_is_not_in_the_file,
@@ -25,19 +25,19 @@ pub(super) const ALWAYS: &[Doubt] = &[
 ];
 
 /// Checked before restoring a new cluster.
-pub(super) const RESTORE: &[Doubt] = &[a_disk_is_unseen, a_running_member_is_silent];
+pub(super) const RESTORE: &[Blocker] = &[a_disk_is_unseen, a_running_member_is_silent];
 
-pub(super) fn check(doubts: &[Doubt], roster: &Roster<'_>) -> Result<(), Vec<Finding>> {
-    permit(doubts.iter().flat_map(|doubt| doubt(roster)).collect()).map(drop)
+pub(super) fn check(blockers: &[Blocker], roster: &Roster<'_>) -> Result<(), Vec<Finding>> {
+    permit(blockers.iter().flat_map(|blocker| blocker(roster)).collect()).map(drop)
 }
 
-/// A finding for each member that a doubt is about.
+/// A finding for each member that a blocker is about.
 fn each(
     roster: &Roster<'_>,
-    is_doubtful: impl Fn(&&Old<'_>) -> bool,
-    finding: impl Fn(&Old<'_>) -> Finding,
+    is_affected: impl Fn(&&RosterEntry<'_>) -> bool,
+    finding: impl Fn(&RosterEntry<'_>) -> Finding,
 ) -> Vec<Finding> {
-    roster.members.iter().filter(is_doubtful).map(finding).collect()
+    roster.members.iter().filter(is_affected).map(finding).collect()
 }
 
 /// One linearizable read proves a quorum, even if other members are unreachable or declared lost.
@@ -87,9 +87,10 @@ fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
 
 fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
     // A member whose etcd does not start may be declared lost if the others have a quorum without it.
-    let is_needed = election::quorum(roster).is_none();
-    let has_data = |old: &Old<'_>| is_needed && old.data().is_some();
-    let is_there = |old: &&Old<'_>| old.is_lost && (old.health().may_run() || has_data(old));
+    let is_needed = restart::quorum(roster).is_none();
+    let has_data = |old: &RosterEntry<'_>| is_needed && old.data().is_some();
+    let is_there =
+        |old: &&RosterEntry<'_>| old.is_lost && (old.health().may_run() || has_data(old));
     each(roster, is_there, |old| {
         let name = &old.name;
         let finding = |what| {
@@ -109,7 +110,8 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
 
 /// The host of such a member is not inspected, and the member may be part of a quorum.
 fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
-    let is_missing = |old: &&Old<'_>| old.listed.is_some() && old.spec.is_none() && !old.is_lost;
+    let is_missing =
+        |old: &&RosterEntry<'_>| old.listed.is_some() && old.spec.is_none() && !old.is_lost;
     each(roster, is_missing, |old| {
         let name = &old.name;
         let message = format!("`{name}` is a member that the file does not have: it may be alive");
@@ -121,8 +123,8 @@ fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
 
 /// The disks may be older than the last change of members.
 fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
-    let is_new = |old: &&Old<'_>| old.spec.is_some() && old.listed.is_none();
-    let is_unheard_of = |old: &&Old<'_>| is_new(old) && !old.is_seen() && !old.is_lost;
+    let is_new = |old: &&RosterEntry<'_>| old.spec.is_some() && old.listed.is_none();
+    let is_unheard_of = |old: &&RosterEntry<'_>| is_new(old) && !old.is_seen() && !old.is_lost;
     each(roster, is_unheard_of, |old| {
         let name = &old.name;
         let message = format!("`{name}` is in the file, and no disk lists it: it may be alive");
@@ -133,7 +135,7 @@ fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
 
 /// Such a member does not know that it was removed, and could win the votes of members with older disks.
 fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
-    let runs = |old: &&Old<'_>| match old.disk {
+    let runs = |old: &&RosterEntry<'_>| match old.disk {
         Some(disk) => disk.state == DiskState::Runs && old.data().is_none(),
         None => old.listed.is_none() && old.answers(),
     };
@@ -144,7 +146,8 @@ fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
 }
 
 fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
-    let place = |old: &Old<'_>| Some((old.disk?.cluster, format!("the data of `{}`", old.name)));
+    let place =
+        |old: &RosterEntry<'_>| Some((old.disk?.cluster, format!("the data of `{}`", old.name)));
     let live = roster.survey.live.as_ref().map(|live| (live.cluster_id, "live members".to_owned()));
     let file = roster.topology.cluster.id.map(|id| (id, "`cluster.id` in the file".to_owned()));
     let found: Vec<_> = roster.members.iter().filter_map(place).chain(live).chain(file).collect();
@@ -158,7 +161,8 @@ fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
 
 /// A member whose data was not found counts as lost only when the operator says so.
 pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
-    let is_unseen = |old: &&Old<'_>| old.listed.is_some() && old.data().is_none() && !old.is_lost;
+    let is_unseen =
+        |old: &&RosterEntry<'_>| old.listed.is_some() && old.data().is_none() && !old.is_lost;
     each(roster, is_unseen, |old| {
         let name = &old.name;
         let finding = if let Some(address) = old.elsewhere() {
@@ -191,7 +195,7 @@ fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
     if !standing.has_quorum() || are_apart {
         return Vec::new();
     }
-    let is_silent = |old: &&Old<'_>| old.votes() && old.runs() && !old.answers();
+    let is_silent = |old: &&RosterEntry<'_>| old.votes() && old.runs() && !old.answers();
     each(roster, is_silent, |old| {
         let message = format!("`{}` runs, but did not answer the quorum check", old.name);
         Finding::refusal("E0482", message)

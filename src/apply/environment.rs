@@ -1,0 +1,92 @@
+//! The loop of a run, and what it needs of the outside world.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use crate::apply::run::{Observed, Run};
+use crate::apply::{Event, Next, RunOptions};
+use crate::base::finding::Finding;
+use crate::cluster::action::Action;
+use crate::cluster::model::ClusterModel;
+use crate::plan::document::Document;
+
+/// The cluster, its hosts, the operator and the clock.
+pub trait Environment {
+    /// Observes the cluster, gathers the evidence for the next step, and checks that this run still holds the lock.
+    fn observe(&mut self) -> impl Future<Output = Observed>;
+
+    /// Lets the operator hold the run before an action. `Ok(true)`: it was held, so the observation is outdated.
+    fn pause(&mut self, before: &Action) -> impl Future<Output = Result<bool, Finding>>;
+
+    /// Does one preparation that is due before an action. `Ok(true)`: there was one, so the observation is outdated.
+    fn prepare(&mut self, before: &Action) -> impl Future<Output = Result<bool, Finding>>;
+
+    /// Performs an action, which is safe to repeat. Only the next observation shows the outcome: after *not yet*
+    /// the action may still take effect; after any other error it will not, even if retried.
+    fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Finding>>;
+
+    /// Reports an event to the operator and the journal. The entry is on disk when this returns.
+    fn note(&mut self, event: Event<'_>) -> Result<(), Finding>;
+
+    /// Sleeps, and returns early on an interrupt.
+    fn rest(&mut self, span: Duration) -> impl Future<Output = ()>;
+
+    /// The time since some fixed moment.
+    fn now(&self) -> Duration;
+}
+
+/// Performs a plan, or the rest of it. `Err` says why it stopped; running it again continues.
+pub async fn run_plan(
+    plan: &Document,
+    options: RunOptions,
+    world: &mut impl Environment,
+) -> Result<(), Vec<Finding>> {
+    let mut run = Run::new(Cow::Borrowed(plan), options);
+    let mut before = world.now();
+    loop {
+        let observed = world.observe().await;
+        let now = world.now();
+        let mut next = run.next(&observed, now.saturating_sub(before));
+        before = now;
+        let standing = observed.look.cluster.as_ref().ok().map(ClusterModel::standing);
+        world.note(Event::Look(run.done(), standing))?;
+        if let Next::Act(action) = &next {
+            match pause_and_prepare(world, action).await {
+                Ok(false) => {}
+                Ok(true) => {
+                    before = world.now();
+                    continue;
+                }
+                Err(stop) => next = Next::End(Err(stop.into())),
+            }
+        }
+        match next {
+            Next::Act(action) => {
+                world.note(Event::Act(&action))?;
+                // If this process was suspended since the observation, anything may have changed.
+                if !observed.look.is_fresh(world.now()) {
+                    continue;
+                }
+                let answer = world.act(&action).await;
+                world.note(Event::Answer(&answer))?;
+                run.record_answer(action, answer, world.now().saturating_sub(before));
+                before = world.now();
+            }
+            Next::Wait(pause, findings) => {
+                world.note(Event::Wait(&findings))?;
+                world.rest(pause).await;
+            }
+            Next::End(end) => {
+                let (Ok(findings) | Err(findings)) = &end;
+                // The run's outcome matters more than a failure to record it.
+                let _ = world.note(Event::End(findings));
+                return end.map(drop);
+            }
+        }
+    }
+}
+
+/// `Ok(true)`: time has passed, so the action must be judged again.
+async fn pause_and_prepare(world: &mut impl Environment, action: &Action) -> Result<bool, Finding> {
+    Ok(world.pause(action).await? || world.prepare(action).await?)
+}

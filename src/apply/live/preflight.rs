@@ -1,0 +1,44 @@
+//! What `apply` checks before it asks for confirmation: the hosts, and the evidence for a saved plan.
+
+use crate::base::finding::{Finding, permit};
+use crate::etcd::Cluster;
+use crate::evidence::recording::{Evidence, Recording};
+use crate::machines::Machines;
+use crate::plan::Step;
+use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+
+/// Checks the hosts of the steps that are left. `Ok` has warnings for the operator to read before confirming.
+pub(crate) async fn check_hosts(
+    plan: &Document,
+    cluster: &Cluster,
+    machines: &mut Machines,
+) -> Result<Vec<Finding>, Vec<Finding>> {
+    let may_be_begun = match plan.purpose() {
+        Purpose::Change | Purpose::Upkeep => plan.topology.driver.capabilities().probes_hosts,
+        Purpose::Bootstrap => true,
+        Purpose::Recovery | Purpose::RollBack => false,
+    };
+    // If the cluster does not answer, the run reports that.
+    let now = if may_be_begun { cluster.look().await.ok() } else { None };
+    let left = now.map_or_else(|| plan.clone(), |now| plan.rest(&now));
+    machines.check_approved(&left, plan.settings()).await
+}
+
+/// Judges the steps that are left by today's certificates, which may have expired since the plan was saved.
+pub(crate) async fn check_certificates(
+    plan: &Document,
+    cluster: &Cluster,
+) -> Result<Vec<Finding>, Vec<Finding>> {
+    let starts_again = |step: &Step| step.op().starts() && step.member_id.is_some();
+    let is_needed = plan.purpose() == Purpose::Change
+        && plan.base.has_tls_peers()
+        && plan.steps.iter().any(starts_again);
+    // If the cluster does not answer, the run reports that.
+    if is_needed && let Ok(live) = cluster.look().await {
+        let certificates = cluster.certificates_now(&live, &plan.topology).await;
+        let seen = Recording { live, evidence: Evidence { certificates, ..Evidence::default() } };
+        return permit(plan.judge_remaining_steps(&seen));
+    }
+    Ok(Vec::new())
+}

@@ -1,0 +1,71 @@
+//! How a run does each preparation. `plan/preparation.rs` says when one is due.
+
+use crate::apply::Event;
+use crate::apply::live::{Live, Operator};
+use crate::base::finding::{Finding, code};
+use crate::cluster::member::Name;
+use crate::cluster::observation::LiveMember;
+use crate::machines::CopyProgress;
+use crate::plan::job::Job;
+use crate::plan::preparation::Preparation;
+
+impl<O: Operator + Send> Live<'_, O> {
+    /// A preparation changes no member, so the first Ctrl-C ends it, and the run with it.
+    pub(super) async fn do_preparation(
+        &mut self,
+        preparation: &Preparation,
+    ) -> Result<(), Finding> {
+        let mut interrupts = self.access.interrupts.clone();
+        let work = async {
+            match preparation {
+                Preparation::CopyAhead { member, .. } => self.copy_ahead(member).await,
+                Preparation::ForceSnapshots { members, .. } => self.force_snapshots(members).await,
+                Preparation::VerifyHashes => {
+                    self.verify_hashes().await;
+                    Ok(())
+                }
+            }
+        };
+        tokio::select! {
+            done = Box::pin(work) => done,
+            Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 0) => {
+                Err(Finding::error(code::INTERRUPTED, "interrupted"))
+            }
+        }
+    }
+
+    async fn copy_ahead(&mut self, member: &Name) -> Result<(), Finding> {
+        let step = self.plan.streamed_move(member);
+        let Some(job) = step.and_then(|step| Job::for_step(self.plan, step, &self.progress.seen))
+        else {
+            return Ok(());
+        };
+        self.access
+            .journal
+            .remark(&format!("copying the data of {member} to {}", job.place().host))?;
+        self.operator.show(Event::Wait(&[]));
+        let mut on_progress = |progress: &CopyProgress| self.operator.show_copy(progress);
+        let copied = self.access.machines.copy_ahead(&job, &mut on_progress).await;
+        let aftermath = format!("{member} runs where it was; the next run continues the copy");
+        self.tell(&copied.map_err(|failed| failed.detail(aftermath))?)
+    }
+
+    async fn force_snapshots(&mut self, members: &[LiveMember]) -> Result<(), Finding> {
+        let names = members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        self.tell(
+            &format!("appending empty log entries until there is a raft snapshot on {names}")
+                .into(),
+        )?;
+        let entries = self.access.cluster.cause_raft_snapshots(members).await?;
+        self.operator.show(Event::Output(&format!("appended {entries} entries").into()));
+        Ok(())
+    }
+
+    /// The rule book judges the result at the next observation.
+    async fn verify_hashes(&mut self) {
+        let seen = &self.progress.seen;
+        let verified = self.access.cluster.verify(seen).await;
+        self.operator.show(Event::Output(&verified.verdict(seen).into()));
+        self.evidence.set_comparison(verified.comparison, seen);
+    }
+}

@@ -1,0 +1,109 @@
+//! Gathers the evidence that a plan is made from. `plan/make.rs` then judges it, without any I/O.
+
+pub(super) mod remains;
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use futures_util::future::{join, join_all};
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::{Instant, timeout};
+
+use crate::base::finding::{Finding, code};
+use crate::base::url::Url;
+use crate::cli::file::Wanted;
+use crate::cli::look::look;
+use crate::cluster::member::Health;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::etcd::Cluster;
+use crate::evidence::features::Features;
+use crate::evidence::hosts::Hosts;
+use crate::evidence::recording::{Evidence, Recording};
+use crate::plan::progress::interrupted_move;
+use crate::plan::request::ChangeRequest;
+use crate::topology::Topology;
+
+/// An observation with its evidence. Host names are resolved too, because two names may point to one machine.
+pub(super) async fn recording(
+    wanted: Option<&Wanted>,
+    cluster: &Cluster,
+) -> Result<Recording, Vec<Finding>> {
+    let began = Instant::now();
+    let live = match look(cluster).await {
+        Ok(live) => live,
+        Err(why) => return look_during_move(wanted, why).await,
+    };
+    let certificates =
+        cluster.certificates(&live, wanted.map(|wanted| &wanted.topology), began.elapsed());
+    let (certificates, data) = join(certificates, cluster.compare(&live)).await;
+    let evidence = Evidence {
+        databases: cluster.databases(),
+        data,
+        certificates,
+        removed_corrupt: cluster.removed_corrupt(&live).await,
+        intent: cluster.intent(&live).await?,
+        features: match wanted.and_then(|wanted| wanted.topology.cluster.version) {
+            Some(version) => cluster.features(&live, version).await,
+            None => Features::default(),
+        },
+        ..Evidence::default()
+    };
+    let entries = wanted.iter().flat_map(|wanted| &wanted.topology.members);
+    let entries = entries.flat_map(|member| [&member.peer_urls, &member.client_urls]);
+    let urls = live.members.iter().flat_map(|member| [&member.peer_urls, &member.client_urls]);
+    let names: BTreeSet<_> = urls.chain(entries).flatten().map(Url::canonical_host).collect();
+    let names = names.into_iter().filter(|host| host.parse::<IpAddr>().is_err());
+    let answers = join_all(names.map(async |name| {
+        let found = timeout(Duration::from_secs(3), lookup_host((&*name, 0))).await.ok()?.ok()?;
+        let found = found.map(|found| found.ip().to_canonical().to_string()).collect();
+        Some((name, found))
+    }));
+    let addresses = answers.await.into_iter().flatten().collect();
+    let mut now = Recording { live: Observation { addresses, ..live }, evidence };
+    if let Some(wanted) =
+        wanted.filter(|wanted| interrupted_move::needs_hosts(&now, &wanted.topology))
+    {
+        now.evidence.hosts = hosts(wanted, &now).await?;
+    }
+    Ok(now)
+}
+
+/// Nobody answers while the only voter is down for a move. Its new host then has the last observation.
+async fn look_during_move(
+    wanted: Option<&Wanted>,
+    why: Vec<Finding>,
+) -> Result<Recording, Vec<Finding>> {
+    let is_silent = why.iter().all(|finding| finding.code == code::NO_ANSWER);
+    let Some(wanted) = wanted.filter(|_| is_silent) else { return Err(why) };
+    match Box::pin(wanted.machines()?.recorded_outage()).await {
+        Ok(recorded) => recorded.ok_or(why),
+        Err(unread) => Err([why, vec![unread]].concat()),
+    }
+}
+
+/// The facts of all hosts that a plan may work on. `None`: the file's driver cannot see them.
+pub(super) async fn hosts(wanted: &Wanted, now: &Recording) -> Result<Option<Hosts>, Finding> {
+    Ok(wanted.machines()?.hosts(&interrupted_move::members_on_hosts(now)).await)
+}
+
+/// Whether a plan needs the members' hashes. A run that finds a difference by hashes advises `--trust` and
+/// `--replace`, so a plan with these flags must find that difference too.
+pub(super) fn needs_hashes(asked: &ChangeRequest, live: &Observation) -> bool {
+    let is_replaced = |member: &LiveMember| {
+        member.health == Health::Healthy && asked.members.replace.contains(&*member.to_string())
+    };
+    asked.trust.is_some() || live.members.iter().any(is_replaced)
+}
+
+/// The URLs of the file's members at which something accepts connections.
+pub(super) async fn listening(topology: &Topology) -> Vec<Url> {
+    let services = topology.services();
+    let own =
+        topology.members.iter().flat_map(|entry| entry.peer_urls.iter().chain(&entry.client_urls));
+    let attempts = own.filter(|url| !services.contains(url)).map(async |url| {
+        let connection = TcpStream::connect((url.host(), url.port()?));
+        timeout(Duration::from_secs(1), connection).await.ok()?.ok().map(|_| url.clone())
+    });
+    join_all(attempts).await.into_iter().flatten().collect()
+}

@@ -1,0 +1,167 @@
+//! Gathers what is left of a lost cluster: its disks, the members that still answer, and the backup.
+
+use std::path::absolute;
+
+use tokio::time::Instant;
+
+use crate::base::amount::now;
+use crate::base::finding::{Finding, Severity, code};
+use crate::cli::args::Recover;
+use crate::cli::backup::verify::read_back;
+use crate::cli::block_on;
+use crate::cli::console::Console;
+use crate::cli::file::{self, Wanted};
+use crate::cli::look::{START, look_until_settled};
+use crate::cluster::member::Name;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+use crate::cluster::survey::{Backup, DiskState, Survey};
+use crate::etcd::{Cluster, Settings, backup_source};
+use crate::evidence::recording::{Evidence, Recording};
+use crate::evidence::remains::{Remains, Revisions};
+use crate::evidence::v2::{Inspection, Witness};
+use crate::plan::make::make;
+use crate::plan::request::Task;
+use crate::storage::{Contents, Unpacked, contents};
+use crate::topology::Driver;
+
+/// The evidence for `etcdplan recover`.
+pub(in crate::cli) fn gather(
+    args: &Recover,
+    wanted: &Wanted,
+    settings: Settings,
+    console: Console,
+) -> Result<Recording, Vec<Finding>> {
+    let (backup, contents) = backup(args, &wanted.topology.driver)?.unzip();
+    let password = settings.password.as_ref().map(|password| password.0.as_str());
+    let about_backup =
+        contents.as_ref().map(|contents| contents.warnings(settings.user.as_deref(), password));
+    let lost = args.lost.iter().map(|name| name.as_str().into()).collect();
+    let survey = Survey { observed_at: now(), backup, lost, ..Survey::default() };
+    let mut remains = Remains { survey, ..Remains::default() };
+    block_on(async {
+        let began = Instant::now();
+        add_disks(&mut remains, args, wanted, console).await?;
+        add_members(
+            &mut remains,
+            wanted,
+            settings,
+            contents.map(|contents| contents.revision),
+            began,
+        )
+        .await
+    })?;
+    let checks = about_backup.unwrap_or_default();
+    Ok(Recording {
+        evidence: Evidence { remains, checks, ..Evidence::default() },
+        ..Recording::default()
+    })
+}
+
+async fn add_disks(
+    remains: &mut Remains,
+    args: &Recover,
+    wanted: &Wanted,
+    console: Console,
+) -> Result<(), Finding> {
+    let machines = wanted.machines()?.with_host_program(args.host_program.path());
+    let mut disks = machines.remains(&wanted.topology).await;
+    machines.take_news().into_iter().for_each(|line| console.note(line));
+    // A host that cannot be inspected is only a warning: its member counts as unseen.
+    let warning = |finding| Finding { severity: Severity::Warning, ..finding };
+    console.report(&disks.failures.into_iter().map(warning).collect::<Vec<_>>());
+    for (name, path) in &args.disk {
+        let name = Name::from(name.as_str());
+        let disk = Inspection::from_json(&name, &file::text(path)?)?;
+        disks.inspections.insert(name, disk);
+    }
+    for (member, found) in disks.inspections {
+        let name = format!("the disk of `{member}`");
+        remains.v2_keys.extend(found.as_ref().map(|found| Witness { name, keys: found.v2_keys }));
+        remains.survey.disks.insert(member, found.map(|found| found.disk));
+    }
+    remains.hosts = disks.hosts;
+    Ok(())
+}
+
+/// Asks every member that a disk or the backup lists: it may have moved, or be missing from the file.
+async fn add_members(
+    remains: &mut Remains,
+    wanted: &Wanted,
+    mut settings: Settings,
+    backup_revision: Option<u64>,
+    mut began: Instant,
+) -> Result<(), Vec<Finding>> {
+    settings.lost = lost_cluster(wanted, &remains.survey);
+    let on_disks = remains.survey.disks().flat_map(|disk| disk.lists.iter().flatten());
+    let listed = on_disks.flat_map(|member| &member.client_urls);
+    let listed = listed.chain(settings.lost.members.iter().flat_map(|member| &member.client_urls));
+    settings.members = settings.members.iter().chain(listed).cloned().collect();
+    if shows_majority_down(&remains.survey, wanted, &settings.lost) {
+        began = began.checked_sub(START).unwrap_or(began);
+    }
+    // If no disk has a member list, the plan explains how to inspect the disks.
+    let is_unknown = settings.lost.members.is_empty();
+    let is_silence = |why: &Finding| {
+        why.severity == Severity::NotYet && (why.code != code::MAY_HAVE_QUORUM || is_unknown)
+    };
+    let cluster = Cluster::new(settings)?;
+    let live = match look_until_settled(&cluster, began).await {
+        Ok(live) => live,
+        // Continue only if no member answers. A member that rejects us may be alive.
+        Err(findings) if findings.iter().all(is_silence) => return Ok(()),
+        Err(findings) => return Err(findings),
+    };
+    remains.v2_keys.extend(cluster.v2_keys(&live).await);
+    remains.revisions = revisions(&cluster, &live, backup_revision).await;
+    remains.survey.live = Some(live);
+    Ok(())
+}
+
+/// Whether so many hosts have no process that it is pointless to wait for members that are starting.
+fn shows_majority_down(survey: &Survey, wanted: &Wanted, lost: &Observation) -> bool {
+    let may_start = |voter: &&LiveMember| {
+        let entry = wanted.topology.members.iter().find(|entry| entry.peer_urls == voter.peer_urls);
+        let disk = entry.and_then(|entry| survey.disks.get(&entry.name));
+        disk.is_none_or(|disk| disk.as_ref().is_some_and(|disk| disk.state == DiskState::Runs))
+    };
+    let (voters, healthy) = (lost.voters().count(), lost.voters().filter(may_start).count());
+    voters > 0 && !Standing { voters, healthy }.has_quorum()
+}
+
+/// The members of the lost cluster, as a plan finds them in the disks and the backup alone.
+fn lost_cluster(wanted: &Wanted, survey: &Survey) -> Observation {
+    let mut seen = Recording::default();
+    seen.evidence.remains.survey = survey.clone();
+    make(&wanted.topology, &seen, &wanted.request(Task::Recover { in_place: false }))
+        .into_plan()
+        .base
+}
+
+async fn revisions(
+    cluster: &Cluster,
+    live: &Observation,
+    backup: Option<u64>,
+) -> Option<Revisions> {
+    let (backup, (_, endpoint)) = (backup?, backup_source(live).ok()?);
+    Some(Revisions { backup, live: cluster.revision(endpoint).await.ok()?.try_into().ok()? })
+}
+
+/// The backup to restore, verified, and what it holds.
+fn backup(args: &Recover, driver: &Driver) -> Result<Option<(Backup, Contents)>, Vec<Finding>> {
+    let Some(path) = &args.backup else { return Ok(None) };
+    if driver.restores_by_hand() {
+        Unpacked::refuse_packed(path)?;
+    }
+    // Make the path absolute: scripts and programs that run elsewhere use it too.
+    let file = Unpacked::open(&absolute(path).unwrap_or(path.clone()))?;
+    let mut backup = file.read()?;
+    if let Some(program) = &args.etcdutl {
+        let refusal = |finding| Finding { severity: Severity::Refusal, ..finding };
+        block_on(async { Ok(read_back(&file, program).await.map_err(refusal)?) })?;
+    }
+    if args.foreign_backup {
+        backup.members.clear();
+    }
+    Ok(Some((backup, contents(file.path())?)))
+}

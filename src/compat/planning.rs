@@ -1,0 +1,147 @@
+//! The released functions that make and judge plans. They have no evidence besides an observation or a survey.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::cluster::action::Action;
+use crate::cluster::member::Name;
+use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::Observation;
+use crate::cluster::survey::Survey;
+use crate::evidence::recording::Recording;
+use crate::evidence::remains::Remains;
+use crate::evidence::v2::{V2Keys, Witness};
+use crate::plan::diff::{self, Change, Requests};
+use crate::plan::document::Document;
+use crate::plan::make::make;
+use crate::plan::order::graph::{Graph, Order};
+use crate::plan::purpose::Purpose;
+use crate::plan::request::{ChangeRequest, Request, Task};
+use crate::plan::summary::Turnover;
+use crate::plan::{Plan, Source, Step, order, saved, target};
+use crate::safety::{Limits, NamedEvidence, judge};
+use crate::topology::Topology;
+
+/// The inputs to a plan besides the file and the cluster.
+#[derive(Clone, Debug, Default)]
+pub struct PlanOptions {
+    /// The topology file, and its digest.
+    pub source: Source,
+    /// Warnings about the file.
+    pub warnings: Vec<Finding>,
+    /// Restarts and replacements requested on the command line.
+    pub requests: Requests,
+    /// `--allow-outage`.
+    pub allow_outage: bool,
+}
+
+/// Plans the steps from the live cluster to the wanted one. If no safe plan exists, its findings say why.
+pub fn build(topology: &Topology, live: &Observation, options: &PlanOptions) -> Plan {
+    in_format_2(make(topology, &live.clone().into(), &options.clone().into()))
+}
+
+/// Plans a recovery. If none is possible, the plan says why, and what would help.
+///
+/// ```
+/// use etcdplan::recovery::recover;
+///
+/// let file = "m1 m2 m3".parse().unwrap();
+/// let two_are_older = "voters=(m1-@10 m2-@10 m3-@15)".parse().unwrap();
+/// let plan = recover(&file, &two_are_older, &Default::default());
+/// assert_eq!(plan.steps[0].action.to_string(), "start m3");
+/// ```
+pub fn recover(topology: &Topology, survey: &Survey, source: &Source) -> Plan {
+    // A `Survey` says nothing about v2 keys, so the file decides. etcd does not serve them by default.
+    let v2_keys = vec![Witness { name: "etcd's default".to_owned(), keys: V2Keys::NotServed }];
+    let mut seen = Recording::default();
+    seen.evidence.remains = Remains { survey: survey.clone(), v2_keys, ..Remains::default() };
+    let task = Task::Recover { in_place: false };
+    in_format_2(make(
+        topology,
+        &seen,
+        &Request { task, source: source.clone(), ..Request::default() },
+    ))
+}
+
+/// Only a topology with the text `(withheld)` gives these plans a requirement, and a `Plan` cannot hold one.
+fn in_format_2(document: Document) -> Plan {
+    let mut plan = document.into_plan();
+    if plan.format_version != json::FORMAT_VERSION {
+        json::FORMAT_VERSION.clone_into(&mut plan.format_version);
+        plan.plan_id = digest(&plan);
+    }
+    plan
+}
+
+impl From<PlanOptions> for Request {
+    fn from(PlanOptions { source, warnings, requests, allow_outage }: PlanOptions) -> Self {
+        let change =
+            ChangeRequest { members: requests, omits_disarm: true, ..ChangeRequest::default() };
+        Self {
+            task: Task::Change(change),
+            source,
+            warnings,
+            allow_outage,
+            removes_failed_joins: false,
+        }
+    }
+}
+
+/// Compares what is wanted with what is live: a change for every member, in the order of names.
+///
+/// # Errors
+///
+/// Every change that is refused, and every entry that cannot be matched unambiguously.
+pub fn between(
+    topology: &Topology,
+    live: &Observation,
+    asked: &Requests,
+) -> Result<Vec<Change>, Vec<Finding>> {
+    target::is_this_cluster(topology, live)?;
+    diff::between(topology, live, asked, &BTreeSet::new())
+}
+
+/// Finds the safest order, or reports why no order is safe.
+pub fn safest(graph: &Graph<'_>, plan: &Plan) -> Result<Order, Vec<Finding>> {
+    order::find_safest(graph, plan, &NamedEvidence::default())
+}
+
+/// Judges an action. An empty list means that it is safe.
+pub fn assess(cluster: &ClusterModel, action: &Action, limits: &Limits) -> Vec<Finding> {
+    let (Ok(findings) | Err(findings)) = judge(cluster, action, &NamedEvidence::default(), limits);
+    findings
+}
+
+/// A digest of the whole plan except its id.
+pub fn digest(plan: &Plan) -> String {
+    json::digest(&Plan { plan_id: String::new(), ..plan.clone() })
+}
+
+impl Plan {
+    /// Reads a saved plan of format 2 that is intact and consistent. A run judges each step again.
+    pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
+        let document = Document::from_json(text)?;
+        if !json::is_default(document.requires()) {
+            return Err(saved::unsupported("it has a section `requires`").into());
+        }
+        Ok(document.into_plan())
+    }
+
+    /// Appends a step, unless the rule book refuses it or a run could not be resumed after it.
+    pub fn push(&mut self, step: Step) -> Result<(), Vec<Finding>> {
+        self.push_judged(step, &NamedEvidence::default())
+    }
+
+    /// The model of an observed cluster, using the plan's member names.
+    pub fn observed(&self, live: &Observation) -> ClusterModel {
+        Document::from(self.clone()).observed(live)
+    }
+
+    /// The members that join, those that stay and change, and those that leave.
+    pub fn turnover(&self) -> [BTreeSet<&Name>; 3] {
+        let Turnover { joining, changing, leaving } =
+            Turnover::of(self, Purpose::of(&self.base, &self.steps));
+        [joining, changing, leaving]
+    }
+}

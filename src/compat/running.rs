@@ -1,0 +1,172 @@
+//! The released functions and types that perform a plan. They take a `Plan`, which has no requirements.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::mem;
+use std::time::Duration;
+
+use crate::apply::environment::{Environment, run_plan};
+use crate::apply::live::{Access, ApplyOverrides, Operator, run_live};
+use crate::apply::run::{self, Observed};
+use crate::apply::{Event, Look, Next, RunOptions};
+use crate::base::finding::Finding;
+use crate::cluster::action::Action;
+use crate::cluster::member::Name;
+use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::Observation;
+use crate::cluster::survey::Disk;
+use crate::plan::job::Job;
+use crate::plan::progress::{Progress, stale};
+use crate::plan::{Plan, Step};
+
+/// A run's interface to the outside world.
+pub trait World {
+    /// Looks at the cluster and its machines, and checks that this run still holds the lock.
+    fn look(&mut self) -> impl Future<Output = Look>;
+
+    /// Lets the operator hold the run before an action. `Ok(true)`: it was held, so the look is out of date.
+    fn pause(&mut self, _before: &Action) -> impl Future<Output = Result<bool, Finding>> {
+        async { Ok(false) }
+    }
+
+    /// Performs an action, which is safe to repeat. Only the next look shows the outcome: after *not yet* the
+    /// action may still take effect; after any other error it will not, even if retried.
+    fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Finding>>;
+
+    /// Reports an event to the operator and the journal. The entry is on disk when this returns.
+    fn note(&mut self, event: Event<'_>) -> Result<(), Finding>;
+
+    /// Sleeps, returning early on an interrupt.
+    fn rest(&mut self, span: Duration) -> impl Future<Output = ()>;
+
+    /// Time since some fixed moment.
+    fn now(&self) -> Duration;
+}
+
+/// A world has no evidence, and no way to prepare a step.
+impl<W: World> Environment for W {
+    async fn observe(&mut self) -> Observed {
+        self.look().await.into()
+    }
+
+    fn pause(&mut self, before: &Action) -> impl Future<Output = Result<bool, Finding>> {
+        World::pause(self, before)
+    }
+
+    async fn prepare(&mut self, _before: &Action) -> Result<bool, Finding> {
+        Ok(false)
+    }
+
+    fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Finding>> {
+        World::act(self, action)
+    }
+
+    fn note(&mut self, event: Event<'_>) -> Result<(), Finding> {
+        World::note(self, event)
+    }
+
+    fn rest(&mut self, span: Duration) -> impl Future<Output = ()> {
+        World::rest(self, span)
+    }
+
+    fn now(&self) -> Duration {
+        World::now(self)
+    }
+}
+
+/// Performs a plan, or the rest of it. `Err` says why it stopped; running it again continues.
+pub async fn apply(
+    plan: &Plan,
+    options: RunOptions,
+    world: &mut impl World,
+) -> Result<(), Vec<Finding>> {
+    run_plan(&plan.clone().into(), options, world).await
+}
+
+/// Performs a plan on real servers. `Err` says why it stopped; running it again continues.
+pub async fn perform(
+    plan: &Plan,
+    options: RunOptions,
+    access: Access,
+    operator: &mut (impl Operator + Send),
+) -> Result<(), Vec<Finding>> {
+    run_live(&plan.clone().into(), options, access, &ApplyOverrides::default(), operator).await
+}
+
+/// A run of a plan. Each look shows its position, so it stores only what a look cannot show.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Run<'p>(run::Run<'p>);
+
+impl<'p> Run<'p> {
+    /// A run that has not looked yet.
+    pub fn new(plan: &'p Plan, options: RunOptions) -> Self {
+        Self(run::Run::new(Cow::Owned(plan.clone().into()), options))
+    }
+
+    /// How many steps are done.
+    pub fn done(&self) -> usize {
+        self.0.done()
+    }
+
+    /// Decides what to do after a look. `elapsed` is the time since the last look or answer.
+    pub fn next(&mut self, look: &Look, elapsed: Duration) -> Next {
+        self.0.next(&look.clone().into(), elapsed)
+    }
+
+    /// Records the answer to an action, and how long the action took.
+    pub fn record_answer(&mut self, action: Action, answer: Result<(), Finding>, took: Duration) {
+        self.0.record_answer(action, answer, took);
+    }
+}
+
+/// What a run knows of its cluster.
+#[derive(Clone, Debug)]
+pub struct Known<'p> {
+    /// The plan that is performed.
+    pub plan: &'p Plan,
+    /// What etcd showed when it last answered.
+    pub seen: Observation,
+    /// What this run has done on machines, and its backup.
+    pub done: Vec<Action>,
+}
+
+impl Known<'_> {
+    /// Records a look. Getting no answer is expected if the plan has left too few voters running.
+    pub fn take(
+        &mut self,
+        look: Result<Observation, Vec<Finding>>,
+    ) -> Result<ClusterModel, Vec<Finding>> {
+        self.with_progress(|progress| progress.observe(look))
+    }
+
+    /// Refuses a plan that predates the last apply and would undo it, unless all its steps are done.
+    pub fn check_age(&mut self, cluster: ClusterModel) -> Result<ClusterModel, Finding> {
+        self.with_progress(|progress| progress.check_age(cluster))
+    }
+
+    /// Whether etcd would show that this action is done. If not, the driver or operator must confirm it.
+    pub fn shows(&self, act: &Action) -> bool {
+        self.clone().with_progress(|progress| progress.shows(act))
+    }
+
+    fn with_progress<T>(&mut self, ask: impl FnOnce(&mut Progress<'_>) -> T) -> T {
+        let plan = self.plan.clone().into();
+        let mut progress = Progress::new(&plan, mem::take(&mut self.seen));
+        progress.done = mem::take(&mut self.done);
+        let answer = ask(&mut progress);
+        (self.seen, self.done) = (progress.seen, progress.done);
+        answer
+    }
+}
+
+/// Refuses a plan if a disk has reappeared since it was made, or is ahead of the disk that it starts from.
+pub fn check_disks(plan: &Plan, disks: BTreeMap<Name, Option<Disk>>) -> Result<(), Finding> {
+    stale::disks::check_disks(&plan.clone().into(), disks)
+}
+
+impl Job {
+    /// The job for a step, given the last look at the cluster. `None`: the step uses etcd's API.
+    pub fn new(plan: &Plan, step: &Step, live: &Observation) -> Option<Self> {
+        Self::for_step(&plan.clone().into(), step, live)
+    }
+}

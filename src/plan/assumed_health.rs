@@ -1,0 +1,128 @@
+//! Where the planner or a run gives a member another health than the one that was observed, and why.
+//!
+//! The rule book judges by health alone. These functions are the only ones that put further knowledge into it.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::member::{Health, MemberId, Name, Role};
+use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::hosts::{DataState, Owner};
+use crate::evidence::recording::Recording;
+use crate::plan::diff::pair::fits;
+use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+use crate::topology::{DataPolicy, Topology};
+
+/// A dead member that the file moves with its data counts as stopped, once that data was seen on its host. The
+/// data of a dead member may be gone, so it could not be moved otherwise.
+pub(super) fn stopped_if_data_was_seen(seen: &Recording, topology: &Topology) -> Observation {
+    let mut live = seen.live.clone();
+    for dead in dead_members_to_move(&seen.live, topology) {
+        let site = seen.evidence.hosts.as_ref().and_then(|hosts| hosts.of_member(dead.id));
+        let own = Owner { member: dead.id, cluster: live.cluster_id };
+        let data = site.and_then(|site| site.facts().ok()).map(|facts| &facts.data);
+        if data.is_some_and(|data| data.state == DataState::Whole && data.owner == Some(own)) {
+            set(&mut live, &[dead.id].into(), Health::Stopped);
+        }
+    }
+    live
+}
+
+/// The dead members that the file moves with their data, while the others have a quorum.
+pub(crate) fn dead_members_to_move<'a>(
+    live: &'a Observation,
+    topology: &'a Topology,
+) -> impl Iterator<Item = &'a LiveMember> {
+    let copied = topology.members.iter().filter(|entry| entry.data == DataPolicy::Copy);
+    live.members.iter().filter(move |member| {
+        let is_moved = copied
+            .clone()
+            .any(|entry| fits(entry, member) && !entry.peer_urls.shares_host(&member.peer_urls));
+        is_moved && member.health == Health::Dead && live.standing().has_quorum()
+    })
+}
+
+/// A member that lags counts as healthy in a plan, because the run waits until it has caught up.
+pub(super) fn caught_up(cluster: &mut ClusterModel) {
+    let behind = cluster.members.values_mut().filter(|member| member.health == Health::Behind);
+    behind.for_each(|member| member.health = Health::Healthy);
+}
+
+/// The cluster that a roll-back ends counts as one without a quorum, so the rules of a recovery apply to it.
+pub(super) fn without_quorum(cluster: &mut ClusterModel) {
+    cluster.leader = None;
+    cluster.disturbances.clear();
+    let members = cluster.members.values_mut();
+    let serving =
+        members.filter(|member| member.health.may_run() && member.health != Health::Unknown);
+    serving.for_each(|member| member.health = Health::Leaderless);
+}
+
+/// A unit or a kubelet starts etcd again, also on an empty directory. So these members count as dead instead of
+/// stopped, and a restore stops them first.
+pub(super) fn dead_if_supervised(lost: &mut Observation, supervised: &BTreeSet<MemberId>) {
+    set(lost, supervised, Health::Dead);
+}
+
+/// The health of one of a plan's members today. A member that has been removed since counts as stopped, so that
+/// its host does not have to answer.
+pub(super) fn stopped_if_removed(id: MemberId, now: &Observation) -> Health {
+    now.member(id).map_or(Health::Stopped, |member| member.health)
+}
+
+/// What a run assumes until the cluster first answers. The hosts have shown that the members in `down` serve nobody.
+pub(crate) fn before_first_answer(plan: &Document, down: &BTreeSet<Name>) -> Observation {
+    let mut seen = plan.base.clone();
+    for member in seen.members.iter_mut().filter(|member| member.health.may_run()) {
+        if down.contains(&plan.name(member)) {
+            member.health = Health::Dead;
+        } else if plan.purpose() == Purpose::RollBack {
+            // An earlier run may have ended the quorum, so the run must not wait for the lock.
+            member.health = Health::Unknown;
+        }
+    }
+    seen
+}
+
+/// The last observation of a run, when nobody answers any more.
+pub(super) fn after_silence(seen: &mut Observation) {
+    seen.leader = None;
+    for member in seen.members.iter_mut().filter(|member| member.health.may_run()) {
+        (member.health, member.endpoint, member.connected) = (Health::Unknown, None, false);
+    }
+}
+
+/// A member that a recovery has given up stays lost, unless there is a sign that it runs.
+pub(super) fn still_lost(plan: &Document, member: &LiveMember, observed: Health) -> Health {
+    let is_silent = matches!(observed, Health::Unknown | Health::Dead) && !member.connected;
+    let planned = plan.base.member(member.id).map(|lost| lost.health);
+    planned
+        .filter(|planned| plan.is_recovery() && is_silent && !planned.may_run())
+        .unwrap_or(observed)
+}
+
+/// Since 3.5, a new process does not answer until there is a leader. So a member that the run has started counts as
+/// waiting for one. A member without data cannot start at all.
+pub(super) fn started_without_leader(observed: Health) -> Health {
+    if matches!(observed, Health::Healthy | Health::Wiped) { observed } else { Health::Leaderless }
+}
+
+impl Recording {
+    /// This cluster, once its hosts have shown that no voter runs.
+    #[must_use]
+    pub fn with_voters_down(mut self) -> Self {
+        self.live.leader = None;
+        for member in &mut self.live.members {
+            let is_voter = member.role == Role::Voter;
+            member.health = if is_voter { Health::Dead } else { Health::Unknown };
+            (member.endpoint, member.connected) = (None, false);
+        }
+        self
+    }
+}
+
+fn set(live: &mut Observation, ids: &BTreeSet<MemberId>, health: Health) {
+    let members = live.members.iter_mut().filter(|member| ids.contains(&member.id));
+    members.for_each(|member| member.health = health);
+}

@@ -1,0 +1,119 @@
+//! A plan while it is made. It has no id until it is sealed, and nothing changes it afterwards.
+
+use std::ops::{Deref, DerefMut};
+
+use crate::base::finding::{Finding, permit};
+use crate::cluster::observation::Observation;
+use crate::cluster::op::{Channel, Op};
+use crate::evidence::secret;
+use crate::plan::document::{Document, Requirements};
+use crate::plan::purpose::Purpose;
+use crate::plan::request::{Request, Task};
+use crate::plan::{Plan, Step, warnings};
+use crate::safety::{Limits, NamedEvidence, missed_floor};
+use crate::topology::Topology;
+
+/// The only form in which a plan can be edited.
+#[derive(Debug)]
+pub(crate) struct Draft(Document);
+
+/// What the planner of one kind of plan proposes.
+#[derive(Debug, Default)]
+pub(super) struct Proposal {
+    pub steps: Vec<Step>,
+    /// They are added only if the rule book allows the steps.
+    pub warnings: Vec<Finding>,
+}
+
+impl Draft {
+    /// A plan without steps for this cluster.
+    pub(super) fn new(topology: &Topology, base: &Observation, request: &Request) -> Self {
+        let plan = Plan {
+            source: request.source.clone(),
+            topology: topology.clone(),
+            base: base.clone(),
+            limits: Limits { allow_outage: request.allow_outage, ..Limits::from(&topology.policy) },
+            findings: request.warnings.clone(),
+            ..Plan::default()
+        };
+        let bootstrap = matches!(request.task, Task::Bootstrap);
+        Self(Document::new(plan, Requirements { bootstrap, ..Requirements::default() }, None))
+    }
+
+    /// A saved plan without its findings, so that it can be judged again.
+    pub(super) fn reopen(saved: &Document) -> Self {
+        let mut draft = Self(saved.clone());
+        draft.plan.findings.clear();
+        draft
+    }
+
+    /// Sets the steps, and judges each against the cluster that precedes it.
+    pub(super) fn follow(&mut self, steps: Vec<Step>) -> Result<(), Vec<Finding>> {
+        self.begin_with(&steps);
+        let evidence = NamedEvidence::from(self.planned_trust());
+        for step in steps {
+            self.plan.push_judged(step, &evidence)?;
+        }
+        self.derive_fields();
+        // Upkeep ends with the members that it began with.
+        let floor = missed_floor(&self.first_stage(), self.goal(), &self.limits)
+            .filter(|_| self.purpose() != Purpose::Upkeep);
+        let quotas =
+            self.changes.iter().filter_map(|change| warnings::quota_is_small(self, change));
+        let warnings = permit(floor.into_iter().chain(quotas).collect())?;
+        self.warn(warnings);
+        Ok(())
+    }
+
+    /// Drops all steps, and puts the reasons first.
+    pub(super) fn refuse(&mut self, refusals: Vec<Finding>) {
+        self.begin_with(&[]);
+        self.plan.findings.splice(0..0, refusals);
+    }
+
+    /// Adds findings. A refusal among them blocks `apply`, and the steps stay for people to read.
+    pub(super) fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
+        self.plan.findings.extend(findings);
+    }
+
+    /// Adds the warnings that the plan does not have yet.
+    pub(super) fn warn(&mut self, warnings: Vec<Finding>) {
+        self.plan.merge_warnings(warnings);
+    }
+
+    /// Fills in what follows from the steps and findings, and gives the plan its id.
+    pub(super) fn seal(mut self) -> Document {
+        self.derive_fields();
+        let is_new_maintenance =
+            |op: Op<'_>| op.channel() == Channel::Maintenance && !matches!(op, Op::Backup { .. });
+        self.requires = Requirements {
+            maintenance: self.steps.iter().map(Step::op).any(is_new_maintenance),
+            force_new_cluster: self.survivor().is_some(),
+            roll_back: self.purpose() == Purpose::RollBack,
+            withheld_values: secret::first_withheld(&self.topology).is_some(),
+            ..self.requires.clone()
+        };
+        self.0.with_id()
+    }
+
+    /// Empties the list of steps. The steps to come decide the purpose, on which the first stage depends.
+    fn begin_with(&mut self, steps: &[Step]) {
+        self.purpose = Purpose::of(&self.base, steps);
+        self.plan.steps.clear();
+        self.plan.stages = vec![self.first_stage()];
+    }
+}
+
+impl Deref for Draft {
+    type Target = Document;
+
+    fn deref(&self) -> &Document {
+        &self.0
+    }
+}
+
+impl DerefMut for Draft {
+    fn deref_mut(&mut self) -> &mut Document {
+        &mut self.0
+    }
+}

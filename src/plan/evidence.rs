@@ -1,0 +1,49 @@
+//! How the evidence of an observation reaches the rule book, for the planner and for the run.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::Finding;
+use crate::evidence::recording::Recording;
+use crate::plan::document::Document;
+use crate::safety::{NamedEvidence, judge};
+
+impl Document {
+    /// A recording as the rules see it, with the names that this plan gives to members.
+    pub(crate) fn named_evidence(&self, seen: &Recording) -> NamedEvidence {
+        let mut live = seen.live.clone();
+        // A busy member does not report its quota in every observation.
+        for member in &mut live.members {
+            member.quota = member.quota.or_else(|| self.base.member(member.id)?.quota);
+        }
+        NamedEvidence {
+            names: live.members.iter().map(|member| (member.id, self.name(member))).collect(),
+            trust: self.trust_now(&seen.evidence.data, &live),
+            certificates: seen.evidence.certificates.clone(),
+            features: seen.evidence.features,
+            databases: Some(seen.evidence.databases.clone()),
+            wanted_version: self.topology.cluster.version,
+            probes_hosts: self.topology.driver.capabilities().probes_hosts,
+            live,
+        }
+    }
+
+    /// Judges in advance the steps that are left, by the evidence of a recording. Returns the first refusal of each
+    /// kind or, if there is none, the kinds of warning that the plan does not have yet.
+    pub(crate) fn judge_remaining_steps(&self, seen: &Recording) -> Vec<Finding> {
+        let mut evidence = NamedEvidence { databases: None, ..self.named_evidence(seen) };
+        let rest = self.rest(&seen.live);
+        let (mut warnings, mut refusals) = (Vec::new(), Vec::new());
+        for (step, before) in rest.steps.iter().zip(&rest.stages) {
+            match judge(before, &step.action, &evidence, &self.limits) {
+                Ok(found) => warnings.extend(found),
+                Err(found) => refusals.extend(found),
+            }
+            evidence.forget_after(&step.action);
+        }
+        warnings.retain(|found| self.findings.iter().all(|known| known.code != found.code));
+        let mut findings = if refusals.is_empty() { warnings } else { refusals };
+        let mut codes = BTreeSet::new();
+        findings.retain(|finding| codes.insert(finding.code.clone()));
+        findings
+    }
+}

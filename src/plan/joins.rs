@@ -1,0 +1,54 @@
+//! How the other members of the file join the first one of a new cluster.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::Finding;
+use crate::cluster::member::{Health, MemberId, Role};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::plan::draft::Draft;
+use crate::plan::request::{ChangeRequest, Request};
+use crate::plan::{Dependency, Step, change};
+use crate::topology::{MemberSpec, Topology};
+
+/// The steps of an ordinary change that grows a cluster of `first` alone to match the file. In the whole plan,
+/// `behind` steps come before them.
+pub(super) fn joins(
+    topology: &Topology,
+    first: &MemberSpec,
+    id: MemberId,
+    behind: usize,
+) -> Result<Vec<Step>, Vec<Finding>> {
+    let mut topology = topology.clone();
+    // There is nothing to save but the data that was put aside.
+    topology.policy.backup_dir = None;
+    let is_first = |spec: &&mut MemberSpec| spec.name == first.name;
+    topology.members.iter_mut().filter(is_first).for_each(|spec| spec.role = Role::Voter);
+    let alone = LiveMember {
+        id,
+        name: Some(first.name.clone()),
+        peer_urls: first.peer_urls.clone(),
+        client_urls: first.client_urls.clone(),
+        health: Health::Healthy,
+        ..LiveMember::default()
+    };
+    let cluster = Observation { leader: Some(id), members: vec![alone], ..Observation::default() };
+    let mut draft = Draft::new(&topology, &cluster, &Request::default());
+    let mut steps =
+        change::propose(&mut draft, &cluster.into(), &ChangeRequest::default(), &BTreeSet::new())?
+            .steps;
+    draft.follow(steps.clone())?;
+    let dependencies = steps.iter_mut().flat_map(|step| &mut step.depends_on);
+    dependencies.for_each(|dependency| dependency.step += behind);
+    Ok(steps)
+}
+
+/// Makes each step wait for the one before, unless it waits for another.
+pub(super) fn one_by_one(steps: impl IntoIterator<Item = Step>) -> Vec<Step> {
+    let chained = steps.into_iter().enumerate().map(|(before, mut step)| {
+        if before > 0 && step.depends_on.is_empty() {
+            step.depends_on.push(Dependency { step: before, reason: "one step at a time".into() });
+        }
+        step
+    });
+    chained.collect()
+}

@@ -1,0 +1,61 @@
+//! The one way from a topology file and evidence to a plan, for every kind of plan.
+//!
+//! `cli/gather.rs` collects the evidence into a [`Recording`]. From there on nothing does I/O or reads a clock, so
+//! the same inputs give the same plan, byte for byte. Each stage adds to a [`Draft`], which is sealed once.
+
+use crate::base::finding::Finding;
+use crate::evidence::recording::Recording;
+use crate::plan::document::Document;
+use crate::plan::draft::{Draft, Proposal};
+use crate::plan::host_settings::sync::SettingsSync;
+use crate::plan::progress::resume::{self, Resumption};
+use crate::plan::request::{Request, Task};
+use crate::plan::{
+    bootstrap, change, divergence, failed_joins, preflight, recovery, target, upgrade, upkeep,
+    warnings,
+};
+use crate::topology::Topology;
+
+/// Makes a plan. If no safe plan exists, its findings say why.
+pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Document {
+    let sync = SettingsSync::new(topology, seen, request);
+    let Resumption { mut draft, notice } =
+        resume::interrupted_or_new(seen, request, |seen, request| {
+            let mut draft = Draft::new(topology, &seen.live, request);
+            if let Err(refusals) = find_steps(&mut draft, seen, request, &sync) {
+                draft.refuse(refusals);
+            }
+            draft
+        });
+    draft.warn(warnings::of_plan(&draft, seen.evidence.hosts.is_some()));
+    failed_joins::require_removal(&mut draft, request);
+    draft.add(notice);
+    draft.add(seen.evidence.certificates.warnings(&seen.live));
+    draft.add(draft.judge_remaining_steps(seen));
+    draft.add(upgrade::findings(&draft, seen.evidence.features));
+    draft.add(bootstrap::ports_in_use(&seen.evidence.listening));
+    preflight::check_hosts(&mut draft, seen, &sync);
+    draft.add(seen.evidence.checks.clone());
+    draft.seal()
+}
+
+/// The stages that decide the steps. A refusal in any of them leaves the plan without steps.
+fn find_steps(
+    draft: &mut Draft,
+    seen: &Recording,
+    request: &Request,
+    sync: &SettingsSync,
+) -> Result<(), Vec<Finding>> {
+    divergence::choose_trusted_data(draft, &seen.evidence.data, request)?;
+    target::check(draft, &request.task)?;
+    let Proposal { steps, warnings } = match &request.task {
+        Task::Change(asked) => change::propose(draft, seen, asked, &sync.restarts)?,
+        Task::Upkeep(asked) => upkeep::propose(draft, &seen.evidence, asked)?,
+        Task::Bootstrap => bootstrap::propose(draft)?,
+        Task::Recover { in_place } => recovery::propose(draft, &seen.evidence.remains, *in_place)?,
+    };
+    draft.follow(steps)?;
+    draft.add(warnings);
+    draft.add(divergence::warning(draft));
+    Ok(())
+}

@@ -1,0 +1,136 @@
+//! Work that a run does before some steps. It changes no member, but it can take long, so the plan mentions it.
+
+use std::collections::BTreeSet;
+
+use crate::base::version::Version;
+use crate::cluster::action::Action;
+use crate::cluster::member::{Health, MemberId, Name};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
+use crate::evidence::features::Features;
+use crate::evidence::v2::V2Keys;
+use crate::plan::{Plan, Step};
+
+/// One such piece of work.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Preparation {
+    /// Copies a member's data to its new host while it still serves, so that it is down only for the changes.
+    CopyAhead { member: Name, host: String },
+    /// Makes these members write a raft snapshot, so that the newer etcd replays none of their old log. The newer
+    /// etcd is installed by then, and a member that crashes would start with it too. So all are prepared at once.
+    ForceSnapshots { members: Vec<LiveMember>, version: Version },
+    /// Compares hashes before the data of a healthy member is first discarded.
+    VerifyHashes,
+}
+
+/// The preparations that a run has done.
+#[derive(Debug, Default)]
+pub(crate) struct Prepared {
+    copied: BTreeSet<Name>,
+    snapshotted: BTreeSet<MemberId>,
+    is_verified: bool,
+}
+
+impl Prepared {
+    /// `skips_hashes` is `--no-verify`.
+    pub(crate) fn new(skips_hashes: bool) -> Self {
+        Self { is_verified: skips_hashes, ..Self::default() }
+    }
+
+    /// The next preparation that is due before an action. It then counts as done: if it fails, the run ends.
+    pub(crate) fn take_next(
+        &mut self,
+        plan: &Plan,
+        action: &Action,
+        live: &Observation,
+        features: Features,
+    ) -> Option<Preparation> {
+        self.copy_ahead(plan, action, live)
+            .or_else(|| self.force_snapshots(plan, action, live, features))
+            .or_else(|| self.verify_hashes(plan, action, live))
+    }
+
+    fn copy_ahead(
+        &mut self,
+        plan: &Plan,
+        action: &Action,
+        live: &Observation,
+    ) -> Option<Preparation> {
+        let host = plan.copy_ahead_to(action, live)?.to_owned();
+        let member = action.member.clone();
+        self.copied.insert(member.clone()).then_some(Preparation::CopyAhead { member, host })
+    }
+
+    fn force_snapshots(
+        &mut self,
+        plan: &Plan,
+        action: &Action,
+        live: &Observation,
+        features: Features,
+    ) -> Option<Preparation> {
+        let version = action.op().started_version(plan.topology.cluster.version)?;
+        plan.upgrade()?;
+        let is_due = |member: &&LiveMember| {
+            matches!(member.health, Health::Healthy | Health::Behind | Health::Isolated)
+                && member.version.is_some_and(|from| from.is_minor_before(version))
+                && !self.snapshotted.contains(&member.id)
+        };
+        let members: Vec<_> = live.members.iter().filter(is_due).cloned().collect();
+        let oldest = members.iter().filter_map(|member| member.version).min()?;
+        if !features.need_raft_snapshots(oldest, version) {
+            return None;
+        }
+        self.snapshotted.extend(members.iter().map(|member| member.id));
+        Some(Preparation::ForceSnapshots { members, version })
+    }
+
+    fn verify_hashes(
+        &mut self,
+        plan: &Plan,
+        action: &Action,
+        live: &Observation,
+    ) -> Option<Preparation> {
+        if self.is_verified || !matches!(action.op(), Op::Remove | Op::Wipe { .. }) {
+            return None;
+        }
+        // A member that is no longer listed counts with the health that it had.
+        let mut members = live.members.iter().chain(&plan.base.members);
+        let member = members.find(|member| plan.name(member) == action.member)?;
+        self.is_verified = member.health == Health::Healthy;
+        self.is_verified.then_some(Preparation::VerifyHashes)
+    }
+}
+
+impl Plan {
+    /// The preparations that a run may do if the cluster stays as planned, each with the step that it precedes.
+    pub(crate) fn preparations(&self) -> Vec<(&Step, Preparation)> {
+        // A plan does not record whether members serve the v2 API, so this assumes the case with more work.
+        let features = Features { v2_keys: V2Keys::Absent, ..Features::default() };
+        let (mut prepared, mut all) = (Prepared::default(), Vec::new());
+        for step in &self.steps {
+            while let Some(next) = prepared.take_next(self, &step.action, &self.base, features) {
+                all.push((step, next));
+            }
+        }
+        all
+    }
+
+    /// The step that moves a member's data, if the data streams through etcdplan.
+    pub(crate) fn streamed_move(&self, member: &Name) -> Option<&Step> {
+        if !self.topology.driver.capabilities().streams_data {
+            return None;
+        }
+        let mut own = self.steps.iter().filter(|step| step.action.member == *member);
+        own.find(|step| matches!(step.op(), Op::MoveData { .. }))
+    }
+
+    /// The new host of a member, if this action leads up to its streamed move and the member still serves. The copy
+    /// waits until leadership has moved, so a change of leader does not count.
+    fn copy_ahead_to(&self, action: &Action, live: &Observation) -> Option<&str> {
+        let moved = self.streamed_move(&action.member).filter(|_| !action.op().is_upkeep())?;
+        let Op::MoveData { to, .. } = moved.op() else { return None };
+        let comes_first = self.steps.iter().take(moved.id - 1).any(|step| step.action == *action);
+        let health = live.member(moved.member_id?)?.health;
+        (comes_first && health.may_run() && health != Health::Unknown).then_some(&to.host)
+    }
+}

@@ -1,0 +1,102 @@
+//! How an interrupted move is recognized, and on which host its member is.
+//!
+//! A member that was stopped for a move looks dead, and the member list does not show where its data is. So this
+//! file reads other signs:
+//!
+//! | sign | meaning |
+//! |---|---|
+//! | the member publishes its new client URLs | its data has moved, and it has started there |
+//! | it has the peer URLs that the plan sets after the copy | its data has moved |
+//! | the recorded intent moves it, and it has its old client URLs | its data may still be on the old host |
+//! | nobody answers, and the new host has a record of this plan | the only voter is down for its move |
+//!
+//! Without any of these, `diff/move_or_replace.rs` refuses to move a member that is down.
+
+use crate::cluster::action::Action;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
+use crate::evidence::intent::Restarted;
+use crate::evidence::recording::{Evidence, Recording};
+use crate::plan::document::Document;
+use crate::plan::{Plan, assumed_health};
+use crate::topology::Topology;
+
+/// Whether a member's data must be at its new location: its process has published its URLs from there, or
+/// it has the peer URLs that the plan sets only after the move.
+pub(crate) fn has_moved(plan: &Plan, live: &LiveMember) -> bool {
+    let name = plan.name(live);
+    let has_stage = |moved: bool| {
+        let mut members = plan.stages.iter().filter_map(|stage| stage.members.get(&name));
+        members.any(|planned| planned.data_moved == moved && planned.peer_urls == live.peer_urls)
+    };
+    let new = plan.topology.member(&name).map(|entry| &entry.client_urls);
+    let old = plan.base.member(live.id).map(|before| &before.client_urls);
+    // A process publishes its client URLs when it starts. If the plan changes them, they show its host.
+    let is_at_new = new != old && new == Some(&live.client_urls);
+    let is_at_old = new != old && !is_at_new && live.endpoint.is_some();
+    has_stage(true) && !is_at_old && (is_at_new || !has_stage(false))
+}
+
+/// Whether the member of the next step has its new peer URLs, and has yet to start on its new host. `done` is the
+/// number of steps that are done.
+pub(super) fn is_between_hosts(plan: &Plan, done: usize) -> bool {
+    let Some(next) = plan.steps.get(done) else { return false };
+    let own = || plan.steps_of(&next.action.member);
+    own().any(|step| matches!(step.op(), Op::MoveData { .. }))
+        && own().any(|step| step.id <= done && matches!(step.op(), Op::UpdatePeerUrls { .. }))
+}
+
+/// The members whose hosts a plan may work on, each at the address where its data is. This includes those that an
+/// unfinished apply has removed, because their hosts may not be cleaned up yet.
+pub(crate) fn members_on_hosts(now: &Recording) -> Observation {
+    let earlier = now.evidence.intent.iter().flat_map(|intent| &intent.base.members);
+    let removed = earlier.filter(|old| now.live.member(old.id).is_none()).map(|old| LiveMember {
+        health: assumed_health::stopped_if_removed(old.id, &now.live),
+        ..old.clone()
+    });
+    let listed = now.live.members.iter().map(|live| match before_move(now, live) {
+        Some(old) => LiveMember { peer_urls: old.peer_urls.clone(), ..live.clone() },
+        None => live.clone(),
+    });
+    Observation { members: removed.chain(listed).collect(), ..now.live.clone() }
+}
+
+/// Whether the file moves a dead member that no unfinished apply has stopped. Only its host can then show that its
+/// data is there.
+pub(crate) fn needs_hosts(now: &Recording, topology: &Topology) -> bool {
+    assumed_health::dead_members_to_move(&now.live, topology)
+        .any(|dead| before_move(now, dead).is_none())
+}
+
+/// A member as it was, if an unfinished apply moves it and it has not started on its new host.
+fn before_move<'a>(now: &'a Recording, live: &LiveMember) -> Option<&'a LiveMember> {
+    let intent = now.evidence.intent.as_ref()?;
+    let moves_it = |step: &Action| {
+        matches!(step.op(), Op::MoveData { .. }) && live.name.as_ref() == Some(&step.member)
+    };
+    let old = intent.base.member(live.id).filter(|old| old.client_urls == live.client_urls);
+    old.filter(|_| intent.steps.iter().any(moves_it))
+}
+
+/// Whether the plan streams the data of the only voter. While that is down, nobody can read the cluster's intent.
+pub(crate) fn moves_only_voter(plan: &Plan) -> bool {
+    plan.steps.iter().zip(&plan.stages).any(|(step, before)| {
+        matches!(step.op(), Op::MoveData { .. })
+            && before.voters().map(|(name, _)| name).eq([&step.action.member])
+            && plan.streamed_move(&step.action.member).is_some()
+    })
+}
+
+/// What the new host of the only voter keeps for the next run: the last observation, and the intent.
+pub(crate) fn outage_record(plan: &Document, seen: &Observation) -> Recording {
+    let intent = Some(plan.intent(Restarted::default()));
+    let live = Observation { last_apply: None, ..seen.clone() };
+    Recording { live, evidence: Evidence { intent, ..Evidence::default() } }
+}
+
+/// Whether such a record was written for the steps and the cluster of this plan.
+pub(crate) fn is_outage_of(plan: &Plan, record: &Recording) -> bool {
+    let steps = || plan.steps.iter().map(|step| &step.action);
+    record.evidence.intent.as_ref().is_some_and(|intent| intent.steps.iter().eq(steps()))
+        && record.live.cluster_id == plan.base.cluster_id
+}

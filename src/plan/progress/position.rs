@@ -1,0 +1,56 @@
+//! At which step a run continues. A run keeps no position of its own, so resuming is the same as starting again.
+
+use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
+use crate::plan::document::Document;
+use crate::plan::{Plan, Step, assumed_health};
+
+impl Plan {
+    /// The index of the first step that is not done; `None` if the cluster matches no stage of this plan.
+    ///
+    /// A run passes a model that also has what it has done on hosts, which etcd does not show.
+    pub fn position(&self, live: &ClusterModel) -> Option<usize> {
+        // Leadership can change at any time. The run moves it whenever a step requires that.
+        let is_done = |step: &&Step| {
+            matches!(step.op(), Op::MoveLeader { .. }) || live.satisfies(&step.action)
+        };
+        let stage = self.stages.iter().position(|stage| stage.same_members(live))?;
+        Some(stage + self.steps.iter().skip(stage).take_while(is_done).count())
+    }
+}
+
+impl Document {
+    /// The rest of the plan, from the last change of members that the cluster shows. Hosts and certificates are
+    /// checked against this. In the whole plan, a new member's own data would be in its way, and the host of a
+    /// removed member would have to answer.
+    ///
+    /// The rest has a purpose of its own: once the first member of a bootstrap runs, the others simply join it.
+    pub(crate) fn rest(&self, now: &Observation) -> Self {
+        let mut cluster = self.observed(now);
+        let done = self.stages.iter().position(|stage| {
+            // The member list does not show where data is.
+            for (name, member) in &mut cluster.members {
+                member.data_moved =
+                    stage.members.get(name).is_some_and(|planned| planned.data_moved);
+            }
+            stage.same_members(&cluster)
+        });
+        let Some(done) = done.filter(|_| now.cluster_id == self.base.cluster_id) else {
+            return self.clone();
+        };
+        let mut rest = self.plan.clone();
+        for member in &mut rest.base.members {
+            member.health = assumed_health::stopped_if_removed(member.id, now);
+        }
+        let joined = || now.members.iter().filter(|member| self.base.member(member.id).is_none());
+        rest.base.members.extend(joined().cloned());
+        let steps = (1..).zip(self.steps.iter().skip(done)).map(|(id, step)| {
+            let new = joined().find(|member| self.name(member) == step.action.member);
+            Step { id, member_id: step.member_id.or(new.map(|member| member.id)), ..step.clone() }
+        });
+        rest.steps = steps.collect();
+        rest.stages.drain(..done);
+        Self::new(rest, self.requires.clone(), self.hosts.clone())
+    }
+}

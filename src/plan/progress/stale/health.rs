@@ -1,0 +1,76 @@
+//! A plan is stale if a member's health differs from what the operator has approved.
+
+use crate::base::finding::{Finding, code};
+use crate::cluster::action::Action;
+use crate::cluster::member::{Health, Name};
+use crate::cluster::model::{ClusterModel, Member};
+use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
+use crate::plan::diff::ChangeKind;
+use crate::plan::{Plan, Step};
+
+/// Refuses a step that would leave fewer voters to spare than the plan has shown.
+pub(crate) fn check_margin(
+    step: &Step,
+    action: &Action,
+    cluster: &ClusterModel,
+) -> Result<(), Finding> {
+    let lowest = cluster.lowest(action, &cluster.after(action)?);
+    // If the operator approved an outage, there is no quorum to protect.
+    let is_less = step.lowest.has_quorum() && lowest.can_lose() < step.lowest.can_lose();
+    if action.op().takes_down() && is_less {
+        return Err(Finding::not_yet("E0424", format!("{action} is less safe than planned"))
+            .detail(format!("now: {lowest}"))
+            .detail(format!("planned: {}", step.lowest))
+            .help("bring every member back, or plan again"));
+    }
+    Ok(())
+}
+
+/// A new cluster may start only while the lost members are still gone, or two clusters would serve. `done` is the
+/// number of steps that are done.
+pub(crate) fn check_lost_members(
+    plan: &Plan,
+    done: usize,
+    cluster: &ClusterModel,
+) -> Result<(), Finding> {
+    let planned = plan.stages.get(done).filter(|stage| stage.id != plan.goal().id);
+    let was = |name: &Name| Some(planned?.members.get(name)?.health);
+    let is_better = |(name, voter): &(&Name, &Member)| {
+        was(name).is_some_and(|was| {
+            voter.health.may_run() && (voter.health == Health::Healthy || !was.may_run())
+        })
+    };
+    let Some((name, voter)) = cluster.voters().find(is_better) else { return Ok(()) };
+    let message = format!("there may be a quorum: `{name}` is {}", voter.health);
+    let lost = plan.base.cluster_id;
+    Err(Finding::refusal(code::MAY_HAVE_QUORUM, message)
+        .help("look again: `etcdplan recover`")
+        .help(format!(
+            "where data was put aside: move `member` away, and rename `member.{lost}` to `member`"
+        )))
+}
+
+/// A dead member that is to start with new settings may come back with its old ones. Starting it would
+/// then do nothing.
+pub(crate) fn check_starts(plan: &Plan, seen: &Observation) -> Result<(), Finding> {
+    for change in &plan.changes {
+        let live = change.member_id.and_then(|id| seen.member(id));
+        let (Some(live), Some(entry)) = (live, plan.wanted(change)) else { continue };
+        let is_start = |step: &Step| matches!(step.op(), Op::Start { .. });
+        let gets_settings =
+            matches!(change.kind, ChangeKind::Readdress | ChangeKind::Rename | ChangeKind::Upgrade)
+                && plan.steps_of(&change.member).any(is_start);
+        let versions = live.version.zip(plan.topology.cluster.version);
+        let has_them = live.name.as_ref() == Some(&entry.name)
+            && live.client_urls == entry.client_urls
+            && versions.is_none_or(|(runs, wanted)| runs == wanted);
+        if gets_settings && live.health == Health::Healthy && !has_them {
+            let message = format!("{live} runs again, but not as the file says");
+            return Err(Finding::refusal(code::STALE_PLAN, message)
+                .detail("its name, its client URLs or its etcd version differ")
+                .help("plan again"));
+        }
+    }
+    Ok(())
+}

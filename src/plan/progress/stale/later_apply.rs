@@ -1,0 +1,58 @@
+//! A plan is stale if another apply has changed the cluster since it was made: it could undo that apply.
+
+use crate::base::finding::{Finding, code};
+use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::{LastApply, Observation};
+use crate::cluster::op::Op;
+use crate::plan::Step;
+use crate::plan::progress::Progress;
+use crate::plan::progress::done::restarts::Restarts;
+
+impl Progress<'_> {
+    /// Refuses a plan that is older than the last apply, unless all its steps are done.
+    ///
+    /// That apply is assumed to have done the steps that etcd does not show. Restarts and upkeep leave no lasting
+    /// trace at all, so they count as done only if that apply had this plan.
+    pub(crate) fn check_age(&mut self, cluster: ClusterModel) -> Result<ClusterModel, Finding> {
+        let plan = self.plan;
+        let Some(stale) = self.seen.apply_since(&plan.base, &plan.plan_id) else {
+            return Ok(cluster);
+        };
+        let was_applied =
+            self.seen.last_apply.iter().any(|last| last.plan_id.as_str() == plan.plan_id);
+        let is_assumed = |step: &&Step| {
+            let leaves_no_trace = matches!(
+                step.op(),
+                Op::Restart { .. } | Op::Compact { .. } | Op::Defragment { .. }
+            );
+            if leaves_no_trace { was_applied } else { !self.shows(&step.action) }
+        };
+        self.done = plan.steps.iter().filter(is_assumed).map(|step| step.action.clone()).collect();
+        // What this run has asked for says nothing about the processes that the other apply has left.
+        let cluster = Self { restarts: Restarts::default(), ..self.clone() }.cluster();
+        // The model does not show a defragmentation.
+        let is_left = |step: &Step| matches!(step.op(), Op::Defragment { .. }) && !was_applied;
+        let is_done =
+            plan.position(&cluster) == Some(plan.steps.len()) && !plan.steps.iter().any(is_left);
+        if is_done { Ok(cluster) } else { Err(stale) }
+    }
+}
+
+impl Observation {
+    /// A refusal if another apply has changed the cluster since the `planned` observation.
+    pub fn apply_since(&self, planned: &Self, plan_id: &str) -> Option<Finding> {
+        let is_continued = |last: &&LastApply| !last.finished && last.plan_id.as_str() == plan_id;
+        let last = self.last_apply.as_ref().filter(|last| !is_continued(last))?;
+        // A restore resets the raft index, and a cluster without a leader may have reported too low an index.
+        let is_restored = self.raft_index < Some(last.raft_index);
+        let index = planned.leader.and(planned.raft_index).filter(|_| !is_restored)?;
+        (index < last.raft_index).then(|| {
+            Finding::refusal(
+                code::STALE_PLAN,
+                "the cluster has been changed since this plan was made",
+            )
+            .detail(format!("{} applied plan {}", last.by.as_str(), last.plan_id.as_str()))
+            .help("plan again")
+        })
+    }
+}

@@ -1,0 +1,183 @@
+//! A recovery that makes a new cluster: one member restores the remaining data, and the others join it.
+
+use crate::base::finding::Finding;
+use crate::cluster::action::Origin;
+use crate::cluster::member::{ClusterId, Name, Role, first_member};
+use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
+use crate::cluster::survey::DiskState;
+use crate::evidence::remains::{Remains, Revisions};
+use crate::plan::diff::ChangeKind;
+use crate::plan::draft::{Draft, Proposal};
+use crate::plan::joins::{joins, one_by_one};
+use crate::plan::recovery::blockers::{RESTORE, a_disk_is_unseen, check};
+use crate::plan::recovery::roster::{Roster, RosterEntry};
+use crate::plan::recovery::survivor::{self, Survivor};
+use crate::plan::recovery::warnings::{v2_keys_are_lost, what_may_be_lost};
+use crate::plan::recovery::{Beginning, changes, force_new_cluster, roll_back, step, stop};
+use crate::plan::{Step, assumed_health};
+use crate::topology::{MemberSpec, MinCanLose, Topology};
+
+/// By how much a new cluster raises its revisions, so that no watcher goes back in time.
+const REVISIONS: u64 = 1_000_000_000;
+
+/// Plans a new cluster: one member restores the remaining data, and the others join as new members. `serving`
+/// is the cluster that a roll-back gives up.
+pub(super) fn propose(
+    draft: &mut Draft,
+    roster: &Roster<'_>,
+    serving: Option<&Observation>,
+    remains: &Remains,
+    in_place: bool,
+) -> Result<Proposal, Vec<Finding>> {
+    check(if serving.is_some() { &[a_disk_is_unseen] } else { RESTORE }, roster)?;
+    let Survivor { member: seed, spec, from } = survivor::choose(roster, in_place)?;
+    let plan = &mut draft.plan;
+    plan.base = roster.observation(true);
+    let may_return = |old: &RosterEntry<'_>| {
+        old.listed.is_some()
+            && !old.health().may_run()
+            && roster.hosts.supervised.contains(&old.name)
+    };
+    // A `putAside` step names the lost cluster. After a total loss, no disk records its id.
+    if plan.base.cluster_id.known().is_none() && roster.members.iter().any(may_return) {
+        plan.base.cluster_id = ClusterId::of_lost_cluster(roster.topology.cluster.id);
+    }
+    let returning = roster.members.iter().filter(|old| may_return(old));
+    let ids = returning.filter_map(|old| Some(old.listed.as_ref()?.id));
+    assumed_health::dead_if_supervised(&mut plan.base, &ids.collect());
+    if let Some(live) = serving {
+        plan.base = roll_back::as_it_serves(plan.base.clone(), live);
+    }
+    let mut wanted = plan.topology.clone();
+    let left_out = leave_out(&mut wanted, roster, &seed.name);
+    plan.changes = changes(roster, |old| match (wanted.member(&old.name), &old.listed) {
+        _ if old.name == seed.name => (ChangeKind::Restart, "the new cluster begins with it"),
+        (None, _) if old.spec.is_some() => (ChangeKind::Remove, "it cannot join now"),
+        (None, _) => (ChangeKind::Remove, "not in the file"),
+        (Some(_), None) => (ChangeKind::Add, "not in the cluster"),
+        _ => (ChangeKind::Replace, "it joins the new cluster as a new member"),
+    });
+
+    let stops = roster.members.iter().filter(|old| old.runs() || may_return(old)).filter_map(stop);
+    let leaving = roster.members.iter().filter(|old| !in_place || old.name != seed.name);
+    let asides = leaving.filter_map(|old| {
+        let disk = old.disk.filter(|disk| disk.state != DiskState::PutAside);
+        let cluster =
+            disk.map(|it| it.cluster).or(may_return(old).then_some(plan.base.cluster_id))?;
+        Some(step(old, Op::PutAside { at: &old.spec?.place(), cluster }, "nothing old is deleted"))
+    });
+    let Beginning { restore, new_member, warning } = if in_place {
+        force_new_cluster::beginning(seed, spec)?
+    } else {
+        new_cluster(&plan.base, spec, &from, remains.revisions)
+    };
+    let start = Op::Start { at: &spec.place() };
+    let begin = [restore, start.on(&seed.name)]
+        .map(|action| Step::new(action, "the new cluster begins with it"));
+    let begin: Vec<_> = stops.chain(asides).chain(begin).collect();
+    let joins = joins(&wanted, spec, new_member, begin.len())?;
+    let steps = one_by_one(begin.into_iter().chain(joins));
+
+    let mut warnings = what_may_be_lost(roster);
+    if let Some(lacks) = warnings.first_mut().filter(|_| serving.is_some()) {
+        *lacks = roll_back::warning(remains.revisions);
+    }
+    warnings.extend(left_out);
+    if !in_place {
+        warnings.extend(v2_keys_are_lost(roster, seed, &remains.v2_keys));
+    }
+    if spec.role == Role::Learner {
+        let message = format!("`{}` will vote in the new cluster", seed.name);
+        let help = "to make it a learner again, when the cluster is back: `etcdplan plan -f FILE`";
+        warnings.push(Finding::warning("W0485", message).help(help));
+    }
+    warnings.push(warning);
+    Ok(Proposal { steps, warnings })
+}
+
+fn new_cluster(
+    lost: &Observation,
+    spec: &MemberSpec,
+    from: &Origin,
+    revisions: Option<Revisions>,
+) -> Beginning {
+    // etcd makes the ids from a token that is used once.
+    let time = lost.observed_at.replace(['-', ':'], "");
+    let token = format!("{}-{time}", lost.cluster_id);
+    let (new_member, cluster) = first_member(&spec.peer_urls, &token);
+    let raise_revisions = REVISIONS + revisions.map_or(0, Revisions::given_up);
+    let (at, peer_urls, token) = (&spec.place(), &spec.peer_urls, &token);
+    let restore = Op::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions }
+        .on(&spec.name);
+    let message = format!("the new cluster will have another id: {cluster}");
+    let help = format!("when it is back, set `cluster.id` in the file to `{cluster}`");
+    Beginning { restore, new_member, warning: Finding::warning("W0484", message).help(help) }
+}
+
+/// Takes those entries out of the file that cannot join now, since the cluster must not wait for them. Returns a
+/// warning for each.
+fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<Finding> {
+    let (mut warnings, mut has_learner) = (Vec::new(), false);
+    topology.members.retain(|MemberSpec { name, role, .. }| {
+        let because = |why| Finding::warning("W0487", format!("`{name}` does not join: {why}"));
+        if name == first {
+            return true;
+        } else if roster.hosts.unreachable.contains(name) {
+            let help =
+                "when it is back, or the file has another in its place: `etcdplan plan -f FILE`";
+            warnings.push(because("its host cannot be reached").help(help));
+        } else if *role == Role::Learner && has_learner {
+            let help =
+                "if `--max-learners` allows it, add it by hand: `etcdctl member add --learner`";
+            warnings.push(because("etcdplan adds no learner beside another one").help(help));
+        } else {
+            has_learner |= *role == Role::Learner;
+            return true;
+        }
+        false
+    });
+    if !warnings.is_empty() {
+        topology.policy.min_can_lose = MinCanLose::Auto;
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::base::json;
+    use crate::cluster::member::ClusterId;
+    use crate::cluster::observation::Observation;
+    use crate::cluster::survey::{Backup, ListedMember};
+    use crate::cluster::survey::{HostStates, Survey};
+    use crate::evidence::recording::Recording;
+    use crate::evidence::remains::Remains;
+    use crate::plan::document::Document;
+    use crate::plan::make::make;
+    use crate::plan::request::{Request, Task};
+    use crate::topology::Topology;
+
+    #[test]
+    fn a_backup_is_restored_where_units_are_enabled_and_no_data_is_left() {
+        let lost: Observation = "voters=(m1 m2 m3)".parse().unwrap();
+        let members = lost.members.iter().map(ListedMember::from).collect();
+        let names = ["m1", "m2", "m3"].map(Into::into);
+        let survey = Survey {
+            disks: names.clone().map(|name| (name, None)).into(),
+            backup: Some(Backup { members, ..Backup::default() }),
+            lost: names.clone().into(),
+            ..Survey::default()
+        };
+        let hosts = HostStates { supervised: names.into(), ..HostStates::default() };
+        let mut seen = Recording::default();
+        seen.evidence.remains = Remains { survey, hosts, ..Remains::default() };
+        let request = Request { task: Task::Recover { in_place: false }, ..Request::default() };
+        for id in [None, Some(ClusterId(7))] {
+            let mut topology: Topology = "m1 m2 m3".parse().unwrap();
+            topology.cluster.id = id;
+            let plan = make(&topology, &seen, &request);
+            assert_eq!(plan.steps[3].action.to_string(), "putAside m1");
+            assert_eq!(Document::from_json(&json::write(&plan)), Ok(plan));
+        }
+    }
+}

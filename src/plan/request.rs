@@ -1,0 +1,75 @@
+//! What the operator asks of the planner, besides the topology file.
+
+use crate::base::finding::Finding;
+use crate::cluster::member::Name;
+use crate::plan::Source;
+use crate::plan::diff::Requests;
+
+/// The command line of `plan`, `apply -f` or `recover`.
+#[derive(Clone, Debug, Default)]
+pub struct Request {
+    /// The kind of plan, with its flags.
+    pub task: Task,
+    /// The topology file, and its digest.
+    pub source: Source,
+    /// Warnings about that file.
+    pub warnings: Vec<Finding>,
+    /// `--allow-outage`.
+    pub allow_outage: bool,
+    /// `policy.onFailedJoin: remove`, for which a topology has no field.
+    pub removes_failed_joins: bool,
+}
+
+/// Which planner proposes the steps.
+#[derive(Clone, Debug)]
+pub enum Task {
+    /// Makes the members match the file.
+    Change(ChangeRequest),
+    /// Frees space, and changes no member.
+    Upkeep(UpkeepRequest),
+    /// Creates the cluster of the file, at whose URLs nothing answers.
+    Bootstrap,
+    /// Brings back a cluster that has lost its quorum, or rolls one back to a backup.
+    Recover {
+        /// `--in-place`.
+        in_place: bool,
+    },
+}
+
+/// The flags that ask for more than the file says.
+#[derive(Clone, Debug, Default)]
+pub struct ChangeRequest {
+    /// `--restart` and `--replace`.
+    pub members: Requests,
+    /// `--trust`.
+    pub trust: Option<String>,
+    /// `--sync-settings`.
+    pub sync_settings: bool,
+    /// The plan must do without a `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member
+    /// then disarms its alarm.
+    pub omits_disarm: bool,
+}
+
+/// `--defragment` or `--free-space`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum UpkeepRequest {
+    /// `--defragment NAME`.
+    Defragment(Vec<Name>),
+    /// `--defragment all`.
+    DefragmentAll,
+    /// `--free-space`.
+    FreeSpace,
+}
+
+impl Default for Task {
+    fn default() -> Self {
+        Self::Change(ChangeRequest::default())
+    }
+}
+
+impl Request {
+    /// The flags of a change of members, if that is the task.
+    pub(crate) const fn change(&self) -> Option<&ChangeRequest> {
+        if let Task::Change(change) = &self.task { Some(change) } else { None }
+    }
+}

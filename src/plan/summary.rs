@@ -1,0 +1,85 @@
+//! The fields of a plan that follow from its steps: member ids, performers and the summary.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::cluster::member::Name;
+use crate::cluster::op::Op;
+use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+use crate::plan::{Performer, Plan, Summary};
+use crate::topology::Cluster;
+
+/// The members that a plan touches.
+#[derive(Debug, Default)]
+pub(crate) struct Turnover<'p> {
+    pub joining: BTreeSet<&'p Name>,
+    pub changing: BTreeSet<&'p Name>,
+    pub leaving: BTreeSet<&'p Name>,
+}
+
+impl Document {
+    /// Saved plans are compared with these fields, so what they mean never changes.
+    pub(super) fn derive_fields(&mut self) {
+        let plan = &mut self.plan;
+        plan.created_at.clone_from(&plan.base.observed_at);
+        let id = plan.base.cluster_id.known();
+        plan.cluster = Cluster { id, version: plan.base.version, ..plan.topology.cluster.clone() };
+        let ids = plan
+            .changes
+            .iter()
+            .filter_map(|change| Some((change.member.clone(), change.member_id?)));
+        let mut ids: BTreeMap<_, _> = ids.collect();
+        for step in &mut plan.steps {
+            // Every member gets a new id in a restored cluster.
+            if let Op::Restore { new_member, .. }
+            | Op::ForceNewCluster { survivor: new_member, .. } = step.op()
+            {
+                ids = [(step.action.member.clone(), new_member)].into();
+            }
+            step.member_id = ids.get(&step.action.member).copied();
+            step.by = match step.action.host_task() {
+                Some(task) if plan.topology.driver.is_by_hand(task) => Performer::Hand,
+                Some(_) => Performer::Driver,
+                None => Performer::Api,
+            };
+        }
+        self.plan.applyable = !self.is_refused();
+        self.plan.summary = self.summarized();
+    }
+
+    pub(crate) fn turnover(&self) -> Turnover<'_> {
+        Turnover::of(self, self.purpose)
+    }
+
+    fn summarized(&self) -> Summary {
+        let lowest = self.steps.iter().map(|step| step.lowest.can_lose()).min();
+        let Turnover { joining, changing, leaving } = self.turnover();
+        Summary {
+            add: joining.len(),
+            change: changing.len(),
+            destroy: leaving.len(),
+            steps: self.steps.len(),
+            manual_steps: self.steps.iter().filter(|step| step.by == Performer::Hand).count(),
+            min_can_lose: lowest.unwrap_or_else(|| self.base.standing().can_lose()),
+        }
+    }
+}
+
+impl<'p> Turnover<'p> {
+    pub(crate) fn of(plan: &'p Plan, purpose: Purpose) -> Self {
+        let Self { mut joining, mut changing, mut leaving } = Self::default();
+        for (step, stages) in plan.steps.iter().zip(plan.stages.windows(2)) {
+            let [before, after] = stages else { continue };
+            joining.extend(after.members.keys().filter(|name| !before.members.contains_key(*name)));
+            leaving.extend(before.members.keys().filter(|name| !after.members.contains_key(*name)));
+            if !step.op().is_upkeep() || step.op().interrupts() {
+                changing.insert(&step.action.member);
+            }
+        }
+        if purpose == Purpose::Bootstrap {
+            joining.extend(plan.steps.first().map(|start| &start.action.member));
+        }
+        changing.retain(|name| !joining.contains(name) && !leaving.contains(name));
+        Self { joining, changing, leaving }
+    }
+}

@@ -1,0 +1,91 @@
+//! A member is not restarted if certificates would keep it from coming back.
+//!
+//! Members check certificates only when they connect, so a cluster works long after they have expired. A restarted
+//! member needs new connections to and from every other member. etcd reads its certificate and key at each
+//! handshake (`GetCertificate` in `transport/listener.go`), so a handshake shows the files as they are now.
+//!
+//! A driver that probes hosts also checks the files that a member will start with: `plan/preflight/checks/`.
+
+use std::collections::BTreeSet;
+
+use crate::base::amount::{date, seconds};
+use crate::base::finding::Finding;
+use crate::cluster::observation::LiveMember;
+use crate::evidence::certificates::{AFTER_THE_CA, Certificates, NextStart, Validity};
+use crate::safety::{Case, NamedEvidence, when};
+
+/// Refuses to start a running member again if it, or a member that it must connect to, has an invalid certificate.
+pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
+    let NamedEvidence { live, names, certificates, probes_hosts, .. } = case.evidence;
+    // Without a quorum, a restart can make nothing worse.
+    when(case.op.starts() && live.has_tls_peers() && live.standing().has_quorum())?;
+    let member = case.evidence.member(case.member).filter(|member| member.health.may_run())?;
+    let now = seconds(&live.observed_at)?;
+    let is_listed = |id| names.get(&id).is_some_and(|name| case.cluster.members.contains_key(name));
+    let others: Vec<_> =
+        live.members.iter().filter(|other| other.id != member.id && is_listed(other.id)).collect();
+
+    // The checks of the hosts read the CA files that the members really use.
+    if let Some(ca) = certificates.expired_peer_ca(now)
+        && !others.is_empty()
+        && !probes_hosts
+    {
+        return Some(ca_has_expired(member, ca));
+    }
+    let shown = |member: &LiveMember| fault_in_handshake(certificates, member, now);
+    let own = match certificates.at_next_start.get(case.member) {
+        Some(NextStart::Unusable(why)) => Some(why.as_str().to_owned()),
+        // etcd exits at its start if it cannot load its files, and no check of a host reads a key.
+        None if certificates.unusable.contains_key(&member.id) => shown(member),
+        _ if others.is_empty() => None,
+        Some(NextStart::Certificate(next)) => {
+            next.fault(now).map(|fault| format!("`{}` {fault}", next.source.as_str()))
+        }
+        // Its new settings may name other files than it uses now. The checks of its host read those files.
+        None if *probes_hosts => None,
+        None => shown(member).filter(|_| case.op.restarts()),
+    };
+    let mut faults: Vec<_> =
+        others.into_iter().filter_map(|other| Some((other, shown(other)?))).collect();
+    faults.extend(own.map(|own| (member, own)));
+    if faults.is_empty() {
+        unchecked(certificates).filter(|_| !probes_hosts)
+    } else {
+        Some(refusal(member, faults))
+    }
+}
+
+/// What is wrong with the certificate that a member shows to its peers.
+fn fault_in_handshake(seen: &Certificates, member: &LiveMember, now: i64) -> Option<String> {
+    if let Some(url) = seen.unusable.get(&member.id) {
+        return Some(format!("`{url}` shows none"));
+    }
+    seen.of_peer(member.id).find_map(|shown| {
+        Some(format!("the one at `{}` {}", shown.source.as_str(), shown.fault(now)?))
+    })
+}
+
+fn unchecked(seen: &Certificates) -> Option<Finding> {
+    let hidden = seen.unreached.iter().map(|url| format!("there was no handshake with `{url}`"));
+    let message = "the peer certificates were not checked, and a restart needs valid ones";
+    (!seen.unreached.is_empty()).then(|| Finding::warning("W0363", message).details(hidden))
+}
+
+fn refusal(member: &LiveMember, faults: Vec<(&LiveMember, String)>) -> Finding {
+    let faults = faults.into_iter().map(|(owner, fault)| format!("{owner}: {fault}"));
+    let message = format!("{member} could not come back: a peer certificate is not valid");
+    Finding::refusal("E0360", message)
+        .details(faults.collect::<BTreeSet<_>>())
+        .help("renew it at the same path: etcd reads it at each handshake")
+}
+
+fn ca_has_expired(member: &LiveMember, ca: &Validity) -> Finding {
+    let Validity { source, subject, expires, .. } = ca;
+    Finding::refusal(
+        "E0360",
+        format!("{member} could not come back: the CA of its peers has expired"),
+    )
+    .detail(format!("`{}`: {}, until {}", source.as_str(), subject.as_str(), date(*expires)))
+    .help(AFTER_THE_CA)
+    .help("if the members have a renewed CA already, name that one: `--cacert`")
+}

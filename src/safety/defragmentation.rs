@@ -1,0 +1,92 @@
+//! What a defragmentation does to the quorum, and what else it needs.
+//!
+//! A member serves nothing while it defragments, so it counts as down (`Op::interrupts`). The rules for the quorum
+//! and the leader then judge the step as they judge a restart: leadership moves first, and enough other voters must
+//! be healthy. Unlike a restart, it ends by itself, so `--allow-outage` lets it suspend the quorum of any cluster.
+
+use crate::base::finding::Finding;
+use crate::cluster::member::{Health, Role};
+use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
+use crate::safety::{Case, when};
+
+/// A learner refuses the call (`isRPCSupportedForLearner` in etcd's `v3rpc/util.go`).
+pub(super) fn only_healthy_voters_are_defragmented(case: &Case<'_>) -> Option<Finding> {
+    when(matches!(case.op, Op::Defragment { .. }))?;
+    let (name, member) = (case.member, case.target()?);
+    if member.role == Role::Learner {
+        return Finding::refusal("E0381", format!("cannot defragment {name}: it is a learner"))
+            .help(format!("defragment the voters, then let it copy their data: `--replace {name}`"))
+            .into();
+    }
+    when(member.health != Health::Healthy)?;
+    Finding::not_yet("E0381", format!("cannot defragment {name}: it is {}", member.health))
+        .help(format!("bring back {name}"))
+        .into()
+}
+
+/// A voter that answers without serving reads may be about to receive a snapshot, or be defragmenting.
+pub(super) fn voters_catch_up_first(case: &Case<'_>) -> Option<Finding> {
+    when(
+        matches!(case.op, Op::Defragment { .. })
+            && case.before.has_quorum()
+            && !case.limits.allow_outage,
+    )?;
+    let (name, _) = case
+        .other_voters()
+        .find(|(_, voter)| matches!(voter.health, Health::Behind | Health::Leaderless))?;
+    let message = format!("{} must wait: {name} may be catching up", case.action.doing());
+    Finding::not_yet("E0382", message).help("if it stays cut off: `--allow-outage`").into()
+}
+
+/// Before 3.4.38, 3.5.23 and 3.6.5, a member that applies a snapshot while it defragments corrupts its data.
+pub(super) fn no_snapshot_is_under_way(case: &Case<'_>) -> Option<Finding> {
+    when(matches!(case.op, Op::Defragment { .. }))?;
+    let databases = case.evidence.databases.as_ref()?;
+    let is_busy = |member: &&LiveMember| {
+        databases.get(member).is_some_and(|database| database.transfers_snapshot)
+    };
+    let member = case.evidence.live.members.iter().find(is_busy)?;
+    let message =
+        format!("{} must wait: {member} sends or receives a snapshot", case.action.doing());
+    Some(Finding::not_yet("E0382", message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::amount::Size;
+    use crate::cluster::observation::Observation;
+    use crate::evidence::databases::{Database, Databases};
+    use crate::safety::{Limits, NamedEvidence, judge};
+
+    #[test]
+    fn nobody_defragments_during_a_snapshot() {
+        let live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+        let defragment = Op::Defragment { expected_size: None }.on(&"m2".into());
+        let waits = |transfers_snapshot| {
+            let database = Database {
+                revision: 1,
+                compacted: None,
+                keys: None,
+                in_use: Size(0),
+                transfers_snapshot,
+            };
+            let databases =
+                Databases(live.leader.map(|leader| (leader, database)).into_iter().collect());
+            let evidence = NamedEvidence {
+                live: live.clone(),
+                databases: Some(databases),
+                ..NamedEvidence::default()
+            };
+            judge(
+                &"voters=(m1* m2 m3)".parse().unwrap(),
+                &defragment,
+                &evidence,
+                &Limits::default(),
+            )
+            .is_err()
+        };
+        assert!(waits(true) && !waits(false));
+    }
+}
