@@ -33,7 +33,8 @@ pub(crate) use place::{Place, Syntax};
 pub(crate) use pod::Pod;
 pub(crate) use pod::mount::Mount;
 pub(crate) use removed_flags::Removed;
-pub(crate) use systemd::service::{Manager, Service};
+pub(crate) use systemd::manager::Manager;
+pub(crate) use systemd::service::Service;
 
 /// The most changes that one write may take. Each removes at most one of a setting's definitions.
 const MOST_STEPS: usize = 16;

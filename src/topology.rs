@@ -13,6 +13,7 @@ mod older_keys;
 mod pasted;
 mod places;
 mod policy;
+mod reserved_variables;
 mod source;
 
 use std::collections::BTreeSet;
@@ -27,13 +28,13 @@ use crate::cluster::action::DataLocation;
 use crate::cluster::member::{ClusterId, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 
-pub use check::identity;
 pub use driver::{Driver, DriverKind, Exec, Process, Ssh};
 pub use load::{Loaded, load};
 pub(crate) use load::{TopologyFile, load_file, load_values};
 pub use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPolicy};
 pub(crate) use older_keys::ExtraPolicy;
 pub use policy::{MinCanLose, Policy, ZoneSpread};
+pub use reserved_variables::identity;
 
 /// Which members an etcd cluster should have.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -3,50 +3,15 @@
 //! etcd turns the YAML into JSON and decodes that, so a value of another type is fatal, and a key that it does
 //! not know is ignored without a word. `cert-file` at the top level is such a key.
 
+pub(super) mod keys;
+
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
+use crate::config::config_file::keys::{PATHS, path_of, typed};
 use crate::config::disk::Disk;
 use crate::config::kind::{self, Kind};
 use crate::config::text::yaml::{self, Content, Document, Node};
 use crate::config::{File, FileEdit, Key, NotUnderstood, Place, Setting, Stored, Syntax, Write};
-
-/// The flags whose key is not their name.
-const PATHS: [(&str, &str); 25] = [
-    ("auto-tls", "client-transport-security auto-tls"),
-    ("cert-file", "client-transport-security cert-file"),
-    ("client-cert-allowed-hostname", "client-transport-security allowed-hostname"),
-    ("client-cert-auth", "client-transport-security client-cert-auth"),
-    ("client-cert-file", "client-transport-security client-cert-file"),
-    ("client-key-file", "client-transport-security client-key-file"),
-    ("key-file", "client-transport-security key-file"),
-    ("trusted-ca-file", "client-transport-security trusted-ca-file"),
-    ("peer-auto-tls", "peer-transport-security auto-tls"),
-    ("peer-cert-allowed-cn", "peer-transport-security allowed-cn"),
-    ("peer-cert-allowed-hostname", "peer-transport-security allowed-hostname"),
-    ("peer-cert-file", "peer-transport-security cert-file"),
-    ("peer-client-cert-auth", "peer-transport-security client-cert-auth"),
-    ("peer-client-cert-file", "peer-transport-security client-cert-file"),
-    ("peer-client-key-file", "peer-transport-security client-key-file"),
-    ("peer-key-file", "peer-transport-security key-file"),
-    ("peer-skip-client-san-verification", "peer-transport-security skip-client-san-verification"),
-    ("peer-trusted-ca-file", "peer-transport-security trusted-ca-file"),
-    ("socket-reuse-address", "socket-options reuse-address"),
-    ("socket-reuse-port", "socket-options reuse-port"),
-    ("discovery-token", "discovery-config token"),
-    ("discovery-endpoints", "discovery-config client endpoints"),
-    ("discovery-dial-timeout", "discovery-config client dial-timeout"),
-    ("discovery-request-timeout", "discovery-config client request-timeout"),
-    ("experimental-snapshot-catchup-entries", "experimental-snapshot-catch-up-entries"),
-];
-
-/// The flags that have no key, or one that is not known here.
-const WITHOUT_KEY: &str = "client-crl-file config-file discovery-cacert discovery-cert \
-    discovery-insecure-skip-tls-verify discovery-insecure-transport discovery-keepalive-time \
-    discovery-keepalive-timeout discovery-key discovery-password discovery-user \
-    experimental-peer-skip-client-san-verification peer-crl-file raft-read-timeout \
-    raft-write-timeout";
 
 pub(super) struct ConfigFile {
     pub place: Place,
@@ -135,26 +100,6 @@ impl ConfigFile {
     }
 }
 
-/// A setting on one line, with the keys above it.
-pub(super) fn line(key: &Key, value: &str) -> String {
-    let flag = key.flag().unwrap_or_else(|| key.to_string());
-    let path = path_of(&flag).unwrap_or_else(|| vec![&flag]);
-    let value = match typed(key, value).unwrap_or_else(|| value.into()) {
-        // A comma would end a plain scalar in braces.
-        Value::String(text) if path.len() == 1 || !text.contains(',') => yaml::string(&text),
-        other => yaml::inline(&other),
-    };
-    let mut names = path.into_iter().rev();
-    let inner = format!("{}: {value}", names.next().unwrap_or_default());
-    names.fold(inner, |inner, name| format!("{name}: {{ {inner} }}"))
-}
-
-fn path_of(flag: &str) -> Option<Vec<&str>> {
-    let path = PATHS.iter().find(|(name, _)| *name == flag).map_or(flag, |(_, path)| path);
-    let has_key = !flag.is_empty() && !WITHOUT_KEY.split(' ').any(|name| name == flag);
-    has_key.then(|| path.split(' ').collect())
-}
-
 /// The value as its flag would have it. `None`: it has another type.
 fn value_of(node: &Node, kind: Option<Kind>) -> Option<String> {
     match (&node.content, kind) {
@@ -168,19 +113,6 @@ fn value_of(node: &Node, kind: Option<Kind>) -> Option<String> {
         (_, Some(Kind::Duration)) => node.integer().map(kind::duration),
         (_, Some(Kind::Urls | Kind::Directory | Kind::Text)) => node.string().map(str::to_owned),
         (_, None) => node.text().map(str::to_owned),
-    }
-}
-
-/// The value of a flag as the file has it. `None`: the flag would refuse it too.
-fn typed(key: &Key, value: &str) -> Option<Value> {
-    match key.kind().unwrap_or_else(|| Kind::guessed(value)) {
-        Kind::Boolean => kind::boolean(value).map(Value::Bool),
-        Kind::Number => serde_json::Number::from_i128(kind::number(value)?).map(Value::Number),
-        Kind::Duration => {
-            serde_json::Number::from_i128(kind::nanoseconds(value)?).map(Value::Number)
-        }
-        Kind::List => Some(value.split(',').collect()),
-        Kind::Urls | Kind::Directory | Kind::Text => Some(value.into()),
     }
 }
 

@@ -3,9 +3,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::config::Key;
+use crate::config::config_file::keys;
 use crate::config::text::quoting::{Quote, Quoting};
 use crate::config::text::yaml;
-use crate::config::{Key, config_file};
 
 /// Where a setting is written.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -76,7 +77,7 @@ impl Syntax {
                 let flags = format!("... {flag}={}", Quoting::SplitWord.word(Quote::None, value));
                 syntax.line(&Key::from_variable(name), &flags)
             }
-            Self::ConfigFile => config_file::line(key, value),
+            Self::ConfigFile => keys::line(key, value),
             Self::Manifest if *key == Key::IMAGE => format!("image: {}", yaml::string(value)),
             Self::Manifest if *key == Key::STARTUP_FAILURES => {
                 format!("startupProbe: {{ failureThreshold: {value} }}")

@@ -3,6 +3,7 @@
 pub(super) mod environment;
 pub(super) mod environment_file;
 pub(super) mod exec_start;
+pub(super) mod manager;
 pub(super) mod service;
 pub(super) mod shell;
 pub(super) mod specifiers;

@@ -5,8 +5,8 @@
 use schemars::Schema;
 use serde_json::{Value, json};
 
-use crate::topology::check::identity;
 use crate::topology::findings::Findings;
+use crate::topology::identity;
 use crate::topology::places::escaped;
 
 const BACKUP: [&str; 2] = ["none", "before-apply"];

@@ -3,7 +3,7 @@
 mod edit;
 mod start;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::config::disk::Disk;
 use crate::config::program::{self, Program};
@@ -11,16 +11,7 @@ use crate::config::systemd::environment::Environment;
 use crate::config::systemd::exec_start::find_program;
 use crate::config::systemd::service::start::Start;
 use crate::config::systemd::unit::Unit;
-use crate::config::{File, FileEdit, Files, NotUnderstood, Stored, Write};
-
-/// What systemd itself adds to the text of a unit.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Manager {
-    pub host_name: String,
-    pub machine_id: String,
-    /// `systemctl show-environment`.
-    pub environment: BTreeMap<String, String>,
-}
+use crate::config::{File, FileEdit, Files, Manager, NotUnderstood, Stored, Write};
 
 /// A unit with its drop-ins, read from the disk: systemd may not have loaded them yet.
 #[derive(Clone, Debug)]
