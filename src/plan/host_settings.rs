@@ -1,6 +1,7 @@
-//! The settings that a member is to start with, and how they differ from those that its host has.
+//! The settings that a member will start with, and how they differ from those stored on its host.
 //!
-//! The topology file decides first, then the host's own settings, and for a new member then a peer's.
+//! A value in the topology file has the highest precedence, followed by the host's own settings. A new member
+//! inherits the remaining settings from a peer.
 
 mod inheritance;
 mod listeners;
@@ -20,24 +21,25 @@ pub(crate) use inheritance::ModelPeer;
 pub(crate) use listeners::{LISTENERS, urls};
 use renaming::Renaming;
 
-/// etcd reads these only at a member's first start, unlike `ETCD_INITIAL_ELECTION_TICK_ADVANCE`.
+/// The settings that etcd reads only at a member's first start. `ETCD_INITIAL_ELECTION_TICK_ADVANCE` has the
+/// same prefix, but is read at every start.
 pub(crate) const FIRST_START: [&str; 3] =
     ["ETCD_INITIAL_ADVERTISE_PEER_URLS", "ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER_STATE"];
 
 pub(crate) const CLUSTER_STATE: Key = Key::named("ETCD_INITIAL_CLUSTER_STATE");
 
-/// A learner is never ready, so kubeadm's startup probe would kill it after 24 failures. At one probe in 10
-/// seconds, this is a day.
+/// The `failureThreshold` of a new member's startup probe: one day, at one probe every 10 seconds. A learner
+/// never reports ready, so kubeadm's default would kill it after 24 failures.
 const STARTUP_FAILURES: u32 = 8640;
 
-/// What a start asks of the settings. An empty value removes a setting.
+/// The settings that a member needs for a start. An empty value removes a setting.
 #[derive(Clone, Debug)]
 pub(crate) struct Wanted {
     pub values: Values,
-    /// Those that `host.env` has.
+    /// The settings that `host.env` sets.
     pub asked: BTreeSet<Key>,
-    /// The syntax of the peer that a new member takes after.
-    like: Option<Syntax>,
+    /// The syntax in which the peer of a new member stores its settings. New settings use it too, if possible.
+    peer_syntax: Option<Syntax>,
 }
 
 impl Wanted {
@@ -46,13 +48,13 @@ impl Wanted {
         let mut values: Values =
             settings.map(|(name, value)| (Key::from_variable(&name), value)).collect();
         if job.begins_a_cluster() || (job.is_restored() && !has_had_peers(&values, facts)) {
-            // If it loses its data, it must not begin an empty cluster.
+            // With `existing`, a member that loses its data cannot bootstrap an empty cluster.
             values.insert(CLUSTER_STATE, "existing".to_owned());
         } else if !job.is_new() {
             values.retain(|key, _| !FIRST_START.contains(&key.as_str()));
         }
         secret::withhold(&mut values);
-        place_directories(&mut values, facts);
+        translate_directories(&mut values, facts);
         let model = model.filter(|_| job.is_new() || job.is_restored());
         let inherited =
             model.map_or_else(|| facts.defaults.clone(), |model| model.inherited(facts));
@@ -61,7 +63,7 @@ impl Wanted {
             values.entry(key).or_insert(value);
         }
         let asked = job.entry.iter().flat_map(variables).map(|(key, _)| key).collect();
-        let mut wanted = Self { values, asked, like: model.and_then(ModelPeer::syntax) };
+        let mut wanted = Self { values, asked, peer_syntax: model.and_then(ModelPeer::syntax) };
         if matches!(facts.supervisor, Supervisor::Kubelet(_)) {
             wanted.add_pod_settings(job, facts);
         }
@@ -70,11 +72,13 @@ impl Wanted {
 
     /// The settings of a start that writes these changes.
     pub(crate) fn planned(changes: &[SettingChange]) -> Self {
-        let values = changes.iter().map(|it| (it.key.clone(), it.to.clone().unwrap_or_default()));
-        Self { values: values.collect(), asked: BTreeSet::new(), like: None }
+        let values = changes
+            .iter()
+            .map(|change| (change.key.clone(), change.to.clone().unwrap_or_default()));
+        Self { values: values.collect(), asked: BTreeSet::new(), peer_syntax: None }
     }
 
-    /// All that etcd then starts with.
+    /// All settings that etcd will start with: those of the host, overridden by these.
     pub(crate) fn effective(&self, facts: &HostFacts) -> Values {
         let mut values = facts.settings().unwrap_or_default();
         values.extend(self.values.clone());
@@ -82,7 +86,7 @@ impl Wanted {
         values
     }
 
-    /// What has to be written. Nothing, if the stored settings cannot be read.
+    /// The changes that must be written to the host. Empty if its stored settings cannot be read.
     pub(crate) fn changes(&self, facts: &HostFacts) -> Vec<SettingChange> {
         let Some(stored) = &facts.stored else { return Vec::new() };
         let differing =
@@ -91,19 +95,20 @@ impl Wanted {
             key: key.clone(),
             from: stored.get(key).map(str::to_owned),
             to: Some(value.clone()).filter(|value| !value.is_empty()),
-            place: stored.place_of(key, self.like.as_ref()).clone(),
+            place: stored.place_of(key, self.peer_syntax.as_ref()).clone(),
         });
         changes.collect()
     }
 
     fn add_pod_settings(&mut self, job: &Job, facts: &HostFacts) {
-        let now = self.effective(facts);
-        let failures = now.get(&Key::STARTUP_FAILURES).and_then(|it| it.parse::<u32>().ok());
+        let effective = self.effective(facts);
+        let failures =
+            effective.get(&Key::STARTUP_FAILURES).and_then(|value| value.parse::<u32>().ok());
         if job.is_new() && failures.is_some_and(|failures| failures < STARTUP_FAILURES) {
             self.values.insert(Key::STARTUP_FAILURES, STARTUP_FAILURES.to_string());
         }
         let (Op::Restart { version: Some(version), .. }, Some(image)) =
-            (job.op(), now.get(&Key::IMAGE))
+            (job.op(), effective.get(&Key::IMAGE))
         else {
             return;
         };
@@ -115,7 +120,8 @@ impl Wanted {
     }
 }
 
-/// Whether a host is set up for a member at these peer URLs, which could not begin a cluster by itself.
+/// Whether the host is already configured for a member at these peer URLs, in a way that cannot bootstrap a new
+/// cluster with that member alone.
 fn has_had_peers(values: &Values, facts: &HostFacts) -> bool {
     let own = facts.settings().unwrap_or_default();
     let is_same = |name| {
@@ -126,19 +132,22 @@ fn has_had_peers(values: &Values, facts: &HostFacts) -> bool {
     is_same("ETCD_INITIAL_ADVERTISE_PEER_URLS") && (joins || !is_same("ETCD_INITIAL_CLUSTER"))
 }
 
-/// The data directory on the host that these settings lead to. `None`: it is in no volume of its pod.
+/// The host path of the data directory that these settings select. `None`: the directory is in no volume of the
+/// pod.
 pub(crate) fn data_dir(values: &Values, supervisor: &Supervisor) -> Option<String> {
     let default = || format!("{}.etcd", values.get(&Key::NAME).map_or("default", String::as_str));
     supervisor.host_path(&values.get(&Key::DATA_DIR).cloned().unwrap_or_else(default))
 }
 
-/// The same for a WAL directory of its own.
+/// Like [`data_dir`], for a separate WAL directory.
 pub(crate) fn wal_dir(values: &Values, supervisor: &Supervisor) -> Option<String> {
     supervisor.host_path(values.get(&Key::WAL_DIR)?)
 }
 
-/// The topology file has the host's paths. They may be spelt otherwise there, or be a container's.
-fn place_directories(values: &mut Values, facts: &HostFacts) {
+/// Converts the data and WAL directories into the paths that etcd must be given. The topology file has host
+/// paths, but the stored settings may spell the same path differently, and a pod needs the path inside its
+/// container.
+fn translate_directories(values: &mut Values, facts: &HostFacts) {
     let stored = facts.settings().unwrap_or_default();
     if data_dir(&stored, &facts.supervisor).as_ref() == Some(&facts.data.path)
         && let Some((path, own)) = values.get_mut(&Key::DATA_DIR).zip(stored.get(&Key::DATA_DIR))
@@ -147,7 +156,8 @@ fn place_directories(values: &mut Values, facts: &HostFacts) {
     }
     let Supervisor::Kubelet(kubelet) = &facts.supervisor else { return };
     for key in [Key::DATA_DIR, Key::WAL_DIR] {
-        let Some(path) = values.get_mut(&key).filter(|it| Some(&**it) != stored.get(&key)) else {
+        let Some(path) = values.get_mut(&key).filter(|value| Some(&**value) != stored.get(&key))
+        else {
             continue;
         };
         if let Some(inside) = Mount::in_container(&kubelet.mounts, path) {
@@ -156,7 +166,8 @@ fn place_directories(values: &mut Values, facts: &HostFacts) {
     }
 }
 
-/// The image of another version: one that the host has, else the one with a tag of the same form.
+/// The name of `image` at another version. Prefers a tag that is already on the host, and otherwise builds a
+/// tag of the same form as the current one.
 fn image_for(image: &str, version: Version, present: &[String]) -> String {
     let name = image.split('@').next().unwrap_or(image);
     let (repository, tag) =
@@ -172,7 +183,8 @@ fn image_for(image: &str, version: Version, present: &[String]) -> String {
     format!("{repository}:{}", found.map_or_else(alike, str::to_owned))
 }
 
-/// Whether a runtime's name for an image is a manifest's, which may lack the registry or have a digest.
+/// Whether an image that the container runtime lists is the image that a manifest names. The manifest may omit
+/// the registry, or pin a digest.
 pub(crate) fn is_same_image(listed: &str, named: &str) -> bool {
     if let Some((_, digest)) = named.split_once('@') {
         return listed.ends_with(digest);
@@ -182,7 +194,7 @@ pub(crate) fn is_same_image(listed: &str, named: &str) -> bool {
         .is_some_and(|registry| ["", "docker.io/", "docker.io/library/"].contains(&registry))
 }
 
-/// The files that etcd reads at its start, by their paths on the host. One that is part of an image has none.
+/// The files that etcd reads at its start, with their host paths. Files inside a container image are omitted.
 pub(crate) fn files<'a>(
     values: &'a Values,
     supervisor: &'a Supervisor,
@@ -196,7 +208,7 @@ pub(crate) fn names_a_file(key: &Key) -> bool {
     key.flag().is_some() && endings.iter().any(|ending| key.as_str().ends_with(ending))
 }
 
-/// Whether etcd gets a setting as a flag. It exits on one that it does not know, and ignores such a variable.
+/// Whether etcd receives the setting as a flag. etcd exits on an unknown flag, but ignores an unknown variable.
 pub(crate) const fn is_flag(syntax: &Syntax) -> bool {
     use Syntax::{Assignment, ConfigFile, Environment, EnvironmentFile, ManifestVariable};
     match syntax {

@@ -1,4 +1,4 @@
-//! The peer that a new member takes after.
+//! Which peer a new member inherits its settings from, and how they are rewritten for the new host.
 
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
@@ -10,7 +10,7 @@ use crate::plan::diff::pair::fits;
 use crate::plan::host_settings::{LISTENERS, Renaming, urls};
 use crate::topology::{MemberSpec, Topology, identity};
 
-/// A member whose settings an entry inherits.
+/// The member whose settings an entry of the topology file inherits.
 #[derive(Clone, Debug)]
 pub(crate) struct ModelPeer<'a> {
     pub member: LiveMember,
@@ -22,8 +22,9 @@ pub(crate) struct ModelPeer<'a> {
 }
 
 impl<'a> ModelPeer<'a> {
-    /// The member that the entry replaces, else one that leaves, else the leader, else any. The choice does
-    /// not depend on the plan, so that a probe can look for the files that the entry will need.
+    /// Chooses the peer, in this order of preference: the member that the entry replaces, a member that leaves,
+    /// the leader, any other member. The choice does not depend on the plan, so that a probe can already look
+    /// for the files that the entry will need.
     pub(crate) fn choose(
         entry: &'a MemberSpec,
         topology: &Topology,
@@ -31,19 +32,19 @@ impl<'a> ModelPeer<'a> {
         hosts: &'a Hosts,
     ) -> Option<Self> {
         let peer = |member: LiveMember, site: Option<&'a Site>| {
-            let facts = site?.facts().ok().filter(|facts| is_prepared(facts))?;
+            let facts = site?.facts().ok().filter(|facts| is_configured(facts))?;
             Some(Self { member, host: &site?.host, facts, entry, others: Vec::new() })
         };
         let named = live.members.iter().filter(|member| member.name.is_some());
         let mut peers: Vec<_> =
-            named.filter_map(|it| peer(it.clone(), hosts.of_member(it.id))).collect();
-        // A new cluster has no members, but some of its hosts may be set up.
-        let is_new =
-            !live.standing().has_quorum() || live.members.iter().all(|it| it.name.is_none());
+            named.filter_map(|member| peer(member.clone(), hosts.of_member(member.id))).collect();
+        // A new cluster has no members yet, but some of its hosts may already be configured.
+        let is_new = !live.standing().has_quorum()
+            || live.members.iter().all(|member| member.name.is_none());
         if peers.is_empty() && is_new {
             let entries = topology.members.iter().zip(1..);
-            peers.extend(entries.filter_map(|(it, id)| {
-                peer(as_member(it, MemberId(id)), hosts.of_entry(&it.name))
+            peers.extend(entries.filter_map(|(spec, id)| {
+                peer(as_member(spec, MemberId(id)), hosts.of_entry(&spec.name))
             }));
         }
         let chosen = peers.iter().max_by_key(|peer| {
@@ -56,7 +57,7 @@ impl<'a> ModelPeer<'a> {
         Some(Self { others, ..chosen.clone() })
     }
 
-    /// The settings that a host takes from this peer, rewritten for it.
+    /// The settings that a host inherits from this peer, rewritten for that host.
     pub(super) fn inherited(&self, facts: &HostFacts) -> Values {
         let is_here = |owner: Owner| owner.member == self.member.id;
         if facts.machine == self.facts.machine && facts.data.owner.is_some_and(is_here) {
@@ -67,18 +68,19 @@ impl<'a> ModelPeer<'a> {
         values
     }
 
-    /// This peer's settings, except those that make it this member, as the entry's host would have them.
+    /// This peer's settings, rewritten for the entry's host. Settings that identify the peer are left out.
     pub(crate) fn rewritten(&self, facts: &HostFacts) -> Values {
         let renaming = self.renaming(&facts.machine);
         let mut values = self.facts.settings().unwrap_or_default();
         values.retain(|key, value| {
-            is_shared(key) && ![secret::WITHHELD, secret::OTHER].contains(&&**value)
+            is_inheritable(key) && ![secret::WITHHELD, secret::OTHER].contains(&&**value)
         });
         let has_same_supervisor = std::mem::discriminant(&facts.supervisor)
             == std::mem::discriminant(&self.facts.supervisor);
         values.retain(|key, _| has_same_supervisor || key.flag().is_some());
         for (key, value) in &mut values {
-            // What another peer has too holds no name, even if a member is called `etcd` or `data`.
+            // A value that another peer shares cannot contain this peer's name, even if the peer is called
+            // `etcd` or `data`. Such a value is copied unchanged.
             if self.others.iter().all(|other| other.get(key) != Some(value)) && *key != Key::IMAGE {
                 *value = renaming.apply(value);
             }
@@ -99,7 +101,8 @@ impl<'a> ModelPeer<'a> {
         let from = &self.facts.machine;
         let short = |name: &'_ str| name.split('.').next().unwrap_or(name).to_owned();
         let mut renaming = Renaming::default();
-        // A file is more likely named for its host, if that and the member have one name.
+        // The first pair for a word wins. If host and member have the same name, a file with that name is more
+        // likely named after the host.
         renaming.add(&from.name, &to.name);
         renaming.add(&short(&from.name), &short(&to.name));
         renaming.add(&self.member.to_string(), &self.entry.name);
@@ -122,7 +125,7 @@ impl<'a> ModelPeer<'a> {
         Some(setting.place.syntax.clone())
     }
 
-    /// A listener on the peer's own port gets the entry's.
+    /// If a listener uses one of the peer's advertised ports, replaces that port with the entry's.
     fn with_own_port(&self, url: &Url) -> Url {
         let sides = [
             (&self.member.client_urls, &self.entry.client_urls),
@@ -142,25 +145,26 @@ fn as_member(entry: &MemberSpec, id: MemberId) -> LiveMember {
     LiveMember { id, name: Some(name), peer_urls, client_urls, ..LiveMember::default() }
 }
 
-/// Whether the settings were made for a member of a cluster. A package's defaults only name localhost.
-fn is_prepared(facts: &HostFacts) -> bool {
+/// Whether the host was configured for a member of a cluster. The defaults of a package only use localhost.
+fn is_configured(facts: &HostFacts) -> bool {
     let values = facts.settings().unwrap_or_default();
     let mut keys = LISTENERS.into_iter().chain([Key::ADVERTISE_CLIENT_URLS]);
     keys.any(|key| urls(&values, &key).iter().any(|url| !url.is_localhost()))
 }
 
-/// What somebody has set on the host stays. What a package has set gives way.
+/// Whether the host keeps its own value instead of inheriting one. A value that an operator has set is kept,
+/// and a default from a package is overridden.
 fn keeps_own(key: &Key, facts: &HostFacts) -> bool {
     let Some(own) = facts.stored.as_ref().and_then(|stored| stored.settings.get(key)) else {
         return false;
     };
     let has_default = [Key::DATA_DIR, Key::WAL_DIR].contains(key) || LISTENERS.contains(key);
-    own.file == own.place.file && (!has_default || is_prepared(facts))
+    own.file == own.place.file && (!has_default || is_configured(facts))
 }
 
-fn is_shared(key: &Key) -> bool {
-    let is_place = [Key::DATA_DIR, Key::WAL_DIR].contains(key) || LISTENERS.contains(key);
+fn is_inheritable(key: &Key) -> bool {
+    let is_location = [Key::DATA_DIR, Key::WAL_DIR].contains(key) || LISTENERS.contains(key);
     let is_for_etcd =
         key.as_str().starts_with("ETCD_") || [Key::IMAGE, Key::STARTUP_FAILURES].contains(key);
-    is_for_etcd && (is_place || identity(key.as_str()).is_none())
+    is_for_etcd && (is_location || identity(key.as_str()).is_none())
 }

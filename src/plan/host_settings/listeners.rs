@@ -1,4 +1,5 @@
-//! The URLs that a member listens on: those of the topology file, and the further ones that it or its peer has.
+//! The URLs that a member listens on: those of the topology file, merged with the additional URLs that the
+//! member already has or inherits from its peer.
 
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::Health;
@@ -23,7 +24,7 @@ pub(crate) fn urls(values: &Values, key: &Key) -> Urls {
     list.filter(|url| !url.is_empty()).map(Url::observed).collect()
 }
 
-/// The peer and client listeners of a job's member.
+/// The peer and client listen URLs that the member of a job will start with.
 pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values {
     let Some(entry) = &job.entry else { return Values::new() };
     let (own, live) =
@@ -47,7 +48,8 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
         let is_default = entry.own_listeners().all(|(key, _)| key != side.key.as_str());
         let values = if inherited.contains_key(&side.key) { inherited } else { &own };
         let present = urls(values, &side.key);
-        // Whatever a member listens on has served its URLs so far, also behind NAT.
+        // If a healthy member keeps its advertised URLs, its current listeners are proven to serve them, even
+        // behind NAT.
         let works = is_default
             && side.before == Some(side.advertised)
             && live.is_some_and(|live| live.health == Health::Healthy);
@@ -68,15 +70,15 @@ struct Side<'a> {
 
 impl Side<'_> {
     fn merge(&self, present: &Urls, is_default: bool, machine: &HostIdentity) -> Urls {
-        let is_given_up = |url: &Url| {
+        let is_dropped = |url: &Url| {
             self.before.is_some_and(|before| before.contains(url)) && !self.wanted.contains(url)
         };
         let usable = present.iter().filter(|url| machine.has_address(url.host()));
-        let mut kept: Vec<Url> = usable.filter(|url| !is_given_up(url)).cloned().collect();
+        let mut kept: Vec<Url> = usable.filter(|url| !is_dropped(url)).cloned().collect();
         kept.retain(|url| is_default || !has_other_scheme(url, self.wanted));
         let mut added = Vec::new();
         for wanted in self.wanted {
-            // For a name or an address behind NAT, the default is only a guess.
+            // If the advertised URL has a host name or is behind NAT, the default listen URL is only a guess.
             let is_guess =
                 is_default && (wanted.is_wildcard() || !machine.has_address(wanted.host()));
             let serves = |url: &Url| {

@@ -1,6 +1,6 @@
-//! Replaces one host's names and addresses by another's, as whole words.
+//! Replaces the names and addresses of one host with those of another. Only whole words are replaced.
 
-/// Words that are in every path of etcd, so that they say nothing about a member of that name.
+/// Words that occur in the settings of every etcd. They are never replaced, even if a member has such a name.
 const COMMON: [&str; 4] = ["etcd", "default", "localhost", "127.0.0.1"];
 
 /// Pairs of an old and a new word, the longest old word first.
@@ -8,7 +8,7 @@ const COMMON: [&str; 4] = ["etcd", "default", "localhost", "127.0.0.1"];
 pub(crate) struct Renaming(Vec<(String, String)>);
 
 impl Renaming {
-    /// Adds a pair, unless the old word has one.
+    /// Adds a pair, unless the old word already has a replacement.
     pub(super) fn add(&mut self, old: &str, new: &str) {
         let is_known = self.0.iter().any(|(known, _)| known == old);
         if !is_known && old.len() > 1 && !new.is_empty() && !COMMON.contains(&old) {
@@ -36,10 +36,11 @@ impl Renaming {
         renamed
     }
 
-    /// A manifest for the other host. Only paths, URLs and the hosts of probes can name one.
+    /// Rewrites a manifest for the other host. Only lines with a path, a URL or the host of a probe are
+    /// changed, because no other line can name a host.
     pub(crate) fn apply_to_manifest(&self, text: &str) -> String {
         let names_host =
-            |line: &str| ["path", "Path", "host", "://"].iter().any(|it| line.contains(it));
+            |line: &str| ["path", "Path", "host", "://"].iter().any(|word| line.contains(word));
         let lines = text.split_inclusive('\n');
         lines
             .map(|line| if names_host(line) { self.apply(line) } else { line.to_owned() })

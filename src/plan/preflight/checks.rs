@@ -1,4 +1,5 @@
-//! Whether etcd can start on a host: one function for each cause, on the facts alone.
+//! Whether etcd can start on a host. Each cause of failure has one function, which reads only the collected
+//! facts.
 
 mod certificates;
 mod data;
@@ -22,7 +23,7 @@ pub(crate) use settings::{changes_warning, forced, unlike_its_peer};
 pub(crate) use supervisor::stays_down;
 pub(crate) use trust::{Peer, peers_accept};
 
-/// A start or restart, on its host as the earlier steps leave it.
+/// A start or restart to check, with its host in the state that the earlier steps leave behind.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Start<'a> {
     pub topology: &'a Topology,
@@ -30,33 +31,33 @@ pub(crate) struct Start<'a> {
     pub members: &'a [LiveMember],
     pub job: &'a Job,
     pub facts: &'a HostFacts,
-    /// All that etcd will start with.
+    /// All settings that etcd will start with.
     pub values: &'a Values,
-    /// What is written for that.
+    /// The changes that are written to the host before the start.
     pub changes: &'a [SettingChange],
-    /// The hosts of the live members.
+    /// What was found on the hosts of the live members.
     pub peers: &'a [&'a Readiness],
 }
 
 type Check = fn(&Start<'_>) -> Vec<Finding>;
 
-/// Without these, the other checks would only repeat the cause in other words.
-const FIRST: [Check; 2] = [supervisor::can_start, settings::are_understood];
+/// If one of these checks fails, the others are skipped: they would only report the same cause in other words.
+const PREREQUISITES: [Check; 2] = [supervisor::can_start, settings::are_understood];
 
 const INSTALLATION: [Check; 13] = [
     settings::allow_a_start,
     settings::timers_fit,
     settings::may_be_written,
-    data::is_where_etcd_looks,
-    data::is_the_members,
+    data::directory_matches_settings,
+    data::belongs_to_member,
     data::is_accessible,
-    program::image_is_there,
-    program::takes_its_flags,
-    program::has_its_settings,
+    program::image_is_present,
+    program::accepts_flags,
+    program::has_no_removed_settings,
     certificates::are_configured,
     certificates::are_mounted,
     network::can_listen,
-    network::answers_its_probes,
+    network::serves_kubelet_probes,
 ];
 
 const READINESS: [Check; 6] = [
@@ -65,28 +66,28 @@ const READINESS: [Check; 6] = [
     certificates::are_readable,
     certificates::are_valid,
     network::members_reach_each_other,
-    what_was_not_checked,
+    warn_about_skipped_checks,
 ];
 
 impl Start<'_> {
-    /// All that stands against this start.
+    /// Runs all checks of this start.
     pub(crate) fn check(&self) -> Vec<Finding> {
-        let mut findings = self.run(&FIRST);
-        if findings.iter().all(|it| it.severity == Severity::Warning) {
+        let mut findings = self.run(&PREREQUISITES);
+        if findings.iter().all(|finding| finding.severity == Severity::Warning) {
             findings.extend(self.run(&INSTALLATION));
             findings.extend(self.check_readiness());
         }
         findings
     }
 
-    /// The checks that need to know nothing about the supervisor.
+    /// Runs only the checks that do not depend on the supervisor.
     pub(crate) fn check_readiness(&self) -> Vec<Finding> {
         self.run(&READINESS)
     }
 
-    /// What would keep a member that runs from coming back after a reboot.
+    /// Finds what would keep a running member from starting again after a reboot.
     pub(crate) fn check_return(&self) -> Vec<Finding> {
-        self.run(&[supervisor::can_start, data::is_the_members, certificates::are_readable])
+        self.run(&[supervisor::can_start, data::belongs_to_member, certificates::are_readable])
     }
 
     fn run(&self, checks: &[Check]) -> Vec<Finding> {
@@ -106,8 +107,8 @@ impl Start<'_> {
     }
 }
 
-/// The other checks pass if they lack their facts, so the operator must learn of that.
-fn what_was_not_checked(start: &Start<'_>) -> Vec<Finding> {
+/// Warns about missing facts. A check passes when its facts are missing, so the operator must be told.
+fn warn_about_skipped_checks(start: &Start<'_>) -> Vec<Finding> {
     let mut gaps = program::gaps(start);
     gaps.extend(certificates::gaps(start));
     if start.job.is_new() && start.peers.is_empty() {

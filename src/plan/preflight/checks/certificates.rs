@@ -11,10 +11,10 @@ use crate::plan::preflight::checks::Start;
 
 const PEER: &str = "ETCD_PEER_CERT_FILE";
 const SERVER: &str = "ETCD_CERT_FILE";
-/// What a member shows to its peers as their client. Without it, that is its peer certificate.
+/// The certificate that a member presents when it connects to a peer. The default is its peer certificate.
 const PEER_CLIENT: &str = "ETCD_PEER_CLIENT_CERT_FILE";
 
-/// etcd exits if it is to listen on https without a certificate.
+/// etcd exits if it must listen on https and has no certificate.
 pub(super) fn are_configured(start: &Start<'_>) -> Vec<Finding> {
     let sides = [
         ("ETCD_LISTEN_PEER_URLS", PEER, "ETCD_PEER_AUTO_TLS"),
@@ -37,13 +37,13 @@ pub(super) fn are_configured(start: &Start<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-/// An image of etcd has no certificates of its own, so a new path must lead into a volume.
+/// An etcd image contains no certificates, so a new certificate path must be inside a volume.
 pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
     let files = start
         .changes
         .iter()
         .filter(|change| names_a_file(&change.key))
-        .filter_map(|it| it.to.as_ref());
+        .filter_map(|change| change.to.as_ref());
     let outside: BTreeSet<_> =
         files.filter(|path| start.facts.supervisor.host_path(path).is_none()).collect();
     let findings = outside.into_iter().map(|path| {
@@ -58,7 +58,7 @@ pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
 }
 
 pub(super) fn are_readable(start: &Start<'_>) -> Vec<Finding> {
-    let (user, mut told, mut findings) =
+    let (user, mut reported, mut findings) =
         (start.facts.supervisor.user(), BTreeSet::new(), Vec::new());
     for (key, path) in files(start.values, &start.facts.supervisor) {
         let problem = match start.facts.readiness.files.get(&path) {
@@ -68,7 +68,7 @@ pub(super) fn are_readable(start: &Start<'_>) -> Vec<Finding> {
             Some(FileState::Readable) if is_certificate(key) => "has no certificate".to_owned(),
             Some(FileState::Readable | FileState::Certificate(_)) | None => continue,
         };
-        if told.insert(path.clone()) {
+        if reported.insert(path.clone()) {
             let finding = start
                 .refusal(format!("`{path}` {problem}"))
                 .detail(format!("it is the `{key}` of {}", start.job.member));
@@ -86,36 +86,38 @@ pub(super) fn are_valid(start: &Start<'_>) -> Vec<Finding> {
     let Some(entry) = &start.job.entry else { return Vec::new() };
     let mut findings = Vec::new();
     for (key, _) in files(start.values, &start.facts.supervisor) {
-        // A bundle may well begin with a CA that has expired.
+        // Only the member's own certificates are checked: a CA bundle may begin with an expired CA and still
+        // work.
         let is_own = [PEER, SERVER, PEER_CLIENT].contains(&key.as_str());
-        findings.extend(is_own.then(|| is_in_time(start, key.as_str())).flatten());
+        findings.extend(is_own.then(|| check_dates(start, key.as_str())).flatten());
     }
-    findings.extend(is_for(start, PEER, &entry.peer_urls));
-    // Clients may reach a member by another name than it advertises.
+    findings.extend(check_host_name(start, PEER, &entry.peer_urls));
+    // Clients may use a name that the member does not advertise. So if the member already serves these URLs, a
+    // mismatch is only a warning.
     let has_served =
         start.job.live.as_ref().is_some_and(|live| live.client_urls == entry.client_urls);
     let own = entry.client_urls.without(&start.topology.services());
-    findings.extend(is_for(start, SERVER, &own).map(|finding| {
+    findings.extend(check_host_name(start, SERVER, &own).map(|finding| {
         if has_served {
             Finding { severity: Severity::Warning, code: "W0519".into(), ..finding }
         } else {
             finding
         }
     }));
-    findings.extend(is_for_clients(start));
-    let mut told = BTreeSet::new();
-    findings.retain(|finding| told.insert(finding.message.clone()));
+    findings.extend(check_client_usage(start));
+    let mut reported = BTreeSet::new();
+    findings.retain(|finding| reported.insert(finding.message.clone()));
     findings
 }
 
 pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
     let paths = files(start.values, &start.facts.supervisor).map(|(_, path)| path);
     let unseen: BTreeSet<_> =
-        paths.filter(|it| !start.facts.readiness.files.contains_key(it)).collect();
+        paths.filter(|path| !start.facts.readiness.files.contains_key(path)).collect();
     unseen.into_iter().map(|path| format!("the file `{path}`: it was not read")).collect()
 }
 
-fn is_in_time(start: &Start<'_>, setting: &str) -> Option<Finding> {
+fn check_dates(start: &Start<'_>, setting: &str) -> Option<Finding> {
     let ((path, certificate), now) = (certificate(start, setting)?, start.facts.readiness.time);
     let problem = if certificate.expires < now { "has expired" } else { "is not valid yet" };
     (!(certificate.begins..=certificate.expires).contains(&now)).then(|| {
@@ -125,7 +127,7 @@ fn is_in_time(start: &Start<'_>, setting: &str) -> Option<Finding> {
     })
 }
 
-fn is_for(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Finding> {
+fn check_host_name(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Finding> {
     let (path, certificate) = certificate(start, setting)?;
     let host = urls.iter().find(|url| is_https(url))?.host();
     (!certificate.is_for(host)).then(|| {
@@ -137,10 +139,11 @@ fn is_for(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Finding> {
     })
 }
 
-fn is_for_clients(start: &Start<'_>) -> Option<Finding> {
+fn check_client_usage(start: &Start<'_>) -> Option<Finding> {
     let setting = if start.get(PEER_CLIENT).is_some() { PEER_CLIENT } else { PEER };
     let (path, certificate) = certificate(start, setting)?;
-    // Peers that ask for no certificate accept any: a member that has run shows that.
+    // Peers that do not ask for a client certificate accept any. If the member has run without such a setting,
+    // its peers evidently do not ask.
     let is_asked_for = start.job.is_new()
         || start.get("ETCD_PEER_TRUSTED_CA_FILE").is_some()
         || start.get("ETCD_PEER_CLIENT_CERT_AUTH").is_some_and(Key::is_true);

@@ -1,4 +1,4 @@
-//! Whether a member finds its data, or an empty place for it.
+//! Whether a member will find its data at its start, or a new member an empty directory.
 
 use crate::base::finding::Finding;
 use crate::cluster::aside::aside;
@@ -11,13 +11,14 @@ use crate::plan::job::Job;
 use crate::plan::preflight::checks::Start;
 use crate::plan::progress::stale::disks::another_recovery;
 
-/// The other checks, and the script's guards, are about the directory that was probed.
-pub(super) fn is_where_etcd_looks(start: &Start<'_>) -> Vec<Finding> {
+/// Checks that etcd will use the directory that was probed. The other checks and the guards of the scripts
+/// cover only that directory.
+pub(super) fn directory_matches_settings(start: &Start<'_>) -> Vec<Finding> {
     let (data, member) = (&start.facts.data, &start.job.member);
     if start.facts.stored.is_none() {
         return Vec::new();
     }
-    let is_it = |next: &str, path: &str| Key::DATA_DIR.is_same(Some(next), Some(path));
+    let is_same_path = |next: &str, path: &str| Key::DATA_DIR.is_same(Some(next), Some(path));
     let is_arriving = start.job.is_new() || start.job.recovery.is_some();
     let is_at_root =
         |next: &str| !start.values.contains_key(&Key::DATA_DIR) && next.rfind('/') == Some(0);
@@ -28,7 +29,9 @@ pub(super) fn is_where_etcd_looks(start: &Start<'_>) -> Vec<Finding> {
             ))
             .help("write one into the file: `host.dataDir`")
             .into(),
-        Some(next) if is_it(&next, &data.path) || is_it(&next, &data.real_path) => Vec::new(),
+        Some(next) if is_same_path(&next, &data.path) || is_same_path(&next, &data.real_path) => {
+            Vec::new()
+        }
         Some(next) => start
             .refusal(format!("{member} would start on `{next}`, and not on `{}`", data.path))
             .help(format!("write the right one into the file: `dataDir: {}`", data.path))
@@ -42,8 +45,9 @@ pub(super) fn is_where_etcd_looks(start: &Start<'_>) -> Vec<Finding> {
     }
 }
 
-/// A new member may start without data. Any other would have forgotten its votes.
-pub(super) fn is_the_members(start: &Start<'_>) -> Vec<Finding> {
+/// Checks that the data belongs to this member. Only a new member may start without data: any other member
+/// would have forgotten its votes.
+pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
     let (job, data) = (start.job, &start.facts.data);
     let (member, path) = (&job.member, &data.path);
     let own = job
@@ -51,7 +55,7 @@ pub(super) fn is_the_members(start: &Start<'_>) -> Vec<Finding> {
         .as_ref()
         .zip(job.cluster)
         .map(|(live, cluster)| Owner { member: live.id, cluster });
-    // A recovery that goes on finds the members that have joined, whose ids its plan cannot know.
+    // A resumed recovery finds the data of members that have already joined. Its plan cannot know their ids.
     let has_joined = |owner: &Owner| {
         job.is_new()
             && job.recovery.is_some_and(|(_, restored)| owner.cluster == restored)
@@ -103,7 +107,7 @@ pub(super) fn is_the_members(start: &Start<'_>) -> Vec<Finding> {
 
 pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
     let (readiness, user) = (&start.facts.readiness, start.facts.supervisor.user());
-    // If etcd once ran as root, it left files of root, and would exit when it needs them.
+    // If etcd once ran as root, it left files that root owns, and it would exit when it needs one of them.
     let foreign = readiness.foreign_file.iter().map(|file| {
         let chown =
             shell_words::join(["chown", "-R", user, &format!("{}/member", start.facts.data.path)]);
@@ -129,7 +133,8 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
 pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
     let readiness = &start.facts.readiness;
     let largest = start.peers.iter().map(|peer| peer.used_kib).max().unwrap_or_default();
-    // A member that has run has its next segment of the log already, but nothing starts on a full disk.
+    // A member that has run before has preallocated its next WAL segment. It still needs a little room, because
+    // nothing starts on a full disk.
     let needed =
         if start.job.is_new() { (2 * largest).saturating_sub(readiness.used_kib) } else { 1024 };
     let Some(free) = readiness.free_kib.filter(|free| *free < needed) else { return Vec::new() };
@@ -139,7 +144,8 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
         .into()
 }
 
-/// A cluster that was recovered in place has kept its id, which is the name of what is put aside.
+/// Refuses to rename the data if the new name is taken. That name contains the cluster id, and a cluster that
+/// was recovered in place keeps its id, so a second recovery would use the same name.
 pub(crate) fn can_be_put_aside(job: &Job, facts: &HostFacts) -> Option<Finding> {
     let Op::PutAside { cluster, .. } = job.op() else { return None };
     let own = job.live.as_ref().map(|live| Owner { member: live.id, cluster });

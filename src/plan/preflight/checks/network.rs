@@ -11,9 +11,10 @@ use crate::plan::host_settings::{LISTENERS, urls};
 use crate::plan::preflight::checks::Start;
 
 pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
-    let (facts, mut told, mut findings) = (start.facts, BTreeSet::new(), Vec::new());
+    let (facts, mut reported, mut findings) = (start.facts, BTreeSet::new(), Vec::new());
     let own = facts.process.as_ref().map(|process| process.pid);
-    // A container that etcdplan does not understand may have a network of its own.
+    // If the stored settings were not understood, etcd may run in a container with its own network. The
+    // addresses and ports of the host then prove nothing.
     for key in LISTENERS.iter().filter(|_| facts.stored.is_some()) {
         for url in &urls(start.values, key) {
             if !facts.machine.has_address(url.host()) {
@@ -21,10 +22,15 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
                 let help = "write where it listens: `host.listenPeerURLs`, `host.listenClientURLs`";
                 findings.push(start.refusal(problem).help(help));
             }
-            let others =
-                facts.readiness.listeners.iter().filter(|it| own.is_none() || it.pid != own);
-            for Listener { program, port, .. } in others.filter(|it| is_in_the_way(it, url)) {
-                if told.insert(port) {
+            let others = facts
+                .readiness
+                .listeners
+                .iter()
+                .filter(|listener| own.is_none() || listener.pid != own);
+            for Listener { program, port, .. } in
+                others.filter(|listener| occupies_port(listener, url))
+            {
+                if reported.insert(port) {
                     let problem = format!("`{program}` listens on port {port}");
                     findings.push(start.refusal(problem).help("stop it, or choose another port"));
                 }
@@ -34,8 +40,9 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
     findings
 }
 
-/// The kubelet kills an etcd that does not answer its probes, minutes after a start that looked fine.
-pub(super) fn answers_its_probes(start: &Start<'_>) -> Vec<Finding> {
+/// The kubelet kills an etcd that does not answer its probes. That happens minutes after a start that looked
+/// successful.
+pub(super) fn serves_kubelet_probes(start: &Start<'_>) -> Vec<Finding> {
     let Supervisor::Kubelet(kubelet) = &start.facts.supervisor else { return Vec::new() };
     let listeners: Vec<_> =
         LISTENERS.iter().flat_map(|key| urls(start.values, key).to_vec()).collect();
@@ -52,7 +59,7 @@ pub(super) fn answers_its_probes(start: &Start<'_>) -> Vec<Finding> {
     let lost = kubelet
         .probes
         .iter()
-        .filter(|probe| is_changed && !listeners.iter().any(|it| serves(it, probe)));
+        .filter(|probe| is_changed && !listeners.iter().any(|listener| serves(listener, probe)));
     let findings = lost.map(|probe| {
         start
             .refusal(format!(
@@ -65,7 +72,7 @@ pub(super) fn answers_its_probes(start: &Start<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-fn is_in_the_way(listener: &Listener, url: &Url) -> bool {
+fn occupies_port(listener: &Listener, url: &Url) -> bool {
     let address = canonical_host(&listener.address);
     url.port() == Some(listener.port)
         && (["*", "0.0.0.0", "::"].contains(&address.as_str())
@@ -74,21 +81,27 @@ fn is_in_the_way(listener: &Listener, url: &Url) -> bool {
             || (url.host() == "localhost" && address == "127.0.0.1"))
 }
 
-/// A refused connection is fine where nobody runs yet. Dead members need not be reachable, and a restart may be
-/// what brings back a member that is cut off.
+/// Checks the peer connections in both directions. A refused connection is expected where no member runs yet.
+/// Dead members need not be reachable. For a restart only healthy members must be, because the restart may be
+/// what reconnects an isolated member.
 pub(super) fn members_reach_each_other(start: &Start<'_>) -> Vec<Finding> {
     let is_at = |urls: &Urls, to: &str| urls.iter().any(|url| url.authority() == to);
     let must_answer = |member: &LiveMember| {
         if start.job.is_new() { member.health.may_run() } else { member.health == Health::Healthy }
     };
-    // A recovery stops the members that it began with, and other plans may have removed one by now.
+    // Only members that still run at this step count. A recovery has stopped its original members by then, and
+    // any other plan may have removed one.
     let is_listed = |to: &str| {
         start.job.recovery.is_none() && start.job.members.iter().any(|(_, urls)| is_at(urls, to))
     };
     let runs = |to: &str| {
-        is_listed(to) && start.members.iter().any(|it| must_answer(it) && is_at(&it.peer_urls, to))
+        is_listed(to)
+            && start
+                .members
+                .iter()
+                .any(|member| must_answer(member) && is_at(&member.peer_urls, to))
     };
-    let is_own = |to: &str| start.job.entry.iter().any(|it| is_at(&it.peer_urls, to));
+    let is_own = |to: &str| start.job.entry.iter().any(|entry| is_at(&entry.peer_urls, to));
     let outward = start
         .facts
         .readiness

@@ -1,4 +1,4 @@
-//! Whether the program that will start is there, has the right version, and takes its flags.
+//! Whether the etcd binary or image that will start exists, has the right version, and accepts its flags.
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::version::Version;
@@ -8,10 +8,12 @@ use crate::evidence::hosts::image_version;
 use crate::plan::host_settings::{is_flag, is_same_image};
 use crate::plan::preflight::checks::Start;
 
-/// The kubelet stops the old etcd before it finds out that it cannot get the new image.
-pub(super) fn image_is_there(start: &Start<'_>) -> Vec<Finding> {
+/// The image must already be on the host: the kubelet stops the old etcd before it finds out that it cannot
+/// pull the new image.
+pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
     let Some(image) = start.values.get(&Key::IMAGE) else { return Vec::new() };
-    let is_replaced = start.changes.iter().any(|it| it.key == Key::IMAGE && it.from.is_some());
+    let is_replaced =
+        start.changes.iter().any(|change| change.key == Key::IMAGE && change.from.is_some());
     let is_upgrade = !start.job.is_new() && is_replaced;
     match &start.facts.readiness.images {
         Some(images) if images.iter().any(|listed| is_same_image(listed, image)) => Vec::new(),
@@ -28,17 +30,18 @@ pub(super) fn image_is_there(start: &Start<'_>) -> Vec<Finding> {
     }
 }
 
-/// A flag that etcd does not know is fatal. A variable or a key that it does not know is ignored.
-pub(super) fn takes_its_flags(start: &Start<'_>) -> Vec<Finding> {
-    let Some(words) = &start.facts.readiness.rejection else { return Vec::new() };
+/// etcd exits on an unknown flag, but ignores an unknown variable or an unknown key in its configuration file.
+pub(super) fn accepts_flags(start: &Start<'_>) -> Vec<Finding> {
+    let Some(rejection) = &start.facts.readiness.rejection else { return Vec::new() };
     let refusal = start
         .refusal(format!("etcd rejects a setting of {}", start.job.member))
-        .detail(words)
+        .detail(rejection)
         .help("correct it in `host.env`; an empty value there removes a setting");
-    let unknown = words.strip_prefix("flag provided but not defined: -").map(Key::from_flag);
-    // The program of a pod's old image knows nothing about the flags of the new one.
-    let is_told = |key: &Key| is_other_image(start) || removed(start, key).is_some();
-    if unknown.as_ref().is_some_and(is_told) {
+    let unknown = rejection.strip_prefix("flag provided but not defined: -").map(Key::from_flag);
+    // Two cases are not reported here. The etcd of a pod's old image cannot judge the flags of the new image,
+    // and a removed flag has a finding of its own.
+    let is_exempt = |key: &Key| is_other_image(start) || removed(start, key).is_some();
+    if unknown.as_ref().is_some_and(is_exempt) {
         return Vec::new();
     }
     if unknown.and_then(|key| is_passed_as_flag(start, &key)) == Some(false) {
@@ -55,8 +58,8 @@ pub(super) fn takes_its_flags(start: &Start<'_>) -> Vec<Finding> {
     refusal.into()
 }
 
-/// Finds all settings that the version to come has removed, wherever they are stored.
-pub(super) fn has_its_settings(start: &Start<'_>) -> Vec<Finding> {
+/// Finds all settings that the next version has removed, wherever they are stored.
+pub(super) fn has_no_removed_settings(start: &Start<'_>) -> Vec<Finding> {
     let owner = format!("`{}`: {}", start.host(), start.job.member);
     let runs = start.job.live.as_ref().and_then(|live| live.version);
     let findings = start.values.keys().filter_map(|key| {
@@ -74,28 +77,30 @@ pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
     let needed = planned.or_else(|| newest().filter(|_| start.job.is_new()));
     if let Some(needed) = needed.filter(|needed| installed < *needed) {
         let problem = format!("its etcd is {installed}, and {needed} is needed");
-        return install(start, &problem, needed).into();
+        return needs_install(start, &problem, needed).into();
     }
     let runs = start.members.iter().filter_map(|member| member.version).min();
     if let Some(planned) = planned.filter(|planned| installed != *planned) {
         let problem = format!("{member} is to run etcd {planned}, and {installed} is installed");
-        let mut refusal = install(start, &problem, planned);
+        let mut refusal = needs_install(start, &problem, planned);
         if runs.is_none_or(|runs| runs.is_beside(installed)) {
             refusal =
                 refusal.help(format!("to plan that upgrade: `cluster.version: \"{installed}\"`"));
         }
         return refusal.into();
     }
-    // Any other start takes what is installed, which must not skip a minor version or pass the file's.
-    let pinned = start.topology.cluster.version.filter(|it| it.is_minor_before(installed));
-    let Some(needed) = pinned.or(runs.filter(|it| !it.is_beside(installed))) else {
+    // Any other start runs whatever is installed. That version must not skip a minor version, nor be a later
+    // minor version than `cluster.version`.
+    let pinned =
+        start.topology.cluster.version.filter(|version| version.is_minor_before(installed));
+    let Some(needed) = pinned.or(runs.filter(|version| !version.is_beside(installed))) else {
         return unplanned_upgrade(start, installed).into_iter().collect();
     };
     let problem = format!("{member} is to run etcd {needed}, and {installed} is installed");
-    install(start, &problem, needed).into()
+    needs_install(start, &problem, needed).into()
 }
 
-/// Only a plan that knows of an upgrade checks and prepares it.
+/// Warns if a new member would upgrade the cluster by accident. Only a planned upgrade is checked and prepared.
 fn unplanned_upgrade(start: &Start<'_>, installed: Version) -> Option<Finding> {
     let runs = start.members.iter().filter_map(|member| member.version).max()?;
     let is_unplanned = start.topology.cluster.version.is_none() && runs.is_minor_before(installed);
@@ -111,7 +116,7 @@ fn unplanned_upgrade(start: &Start<'_>, installed: Version) -> Option<Finding> {
     })
 }
 
-fn install(start: &Start<'_>, problem: &str, version: Version) -> Finding {
+fn needs_install(start: &Start<'_>, problem: &str, version: Version) -> Finding {
     let refusal = start.refusal(problem).help(format!("install etcd {version} there"));
     if start.job.is_new() || start.values.contains_key(&Key::IMAGE) {
         return refusal;
@@ -123,7 +128,7 @@ fn install(start: &Start<'_>, problem: &str, version: Version) -> Finding {
 pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
     let mut gaps = Vec::new();
     let no_peer_shows =
-        !start.peers.is_empty() && start.peers.iter().all(|it| it.version.is_none());
+        !start.peers.is_empty() && start.peers.iter().all(|peer| peer.version.is_none());
     if installed_version(start).is_none()
         && (start.job.is_new() || planned_version(start).is_some())
     {
@@ -144,7 +149,7 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
     gaps.into_iter().map(str::to_owned).collect()
 }
 
-/// Whether the program that was asked has another minor version than the one that will start.
+/// Whether the etcd binary that was probed has a different minor version than the one that will start.
 fn is_other_image(start: &Start<'_>) -> bool {
     let versions = installed_version(start).zip(start.facts.readiness.version);
     versions.is_some_and(|(next, tried)| next.minor != tried.minor)
@@ -154,9 +159,10 @@ fn removed(start: &Start<'_>, key: &Key) -> Option<Removed> {
     Removed::find(key, start.values.get(key)?, planned_version(start).or(installed_version(start))?)
 }
 
-/// `None`: the stored settings were not read.
+/// `None` if the stored settings were not read.
 fn is_passed_as_flag(start: &Start<'_>, key: &Key) -> Option<bool> {
-    let written = start.changes.iter().find(|change| change.key == *key).map(|it| &it.place);
+    let written =
+        start.changes.iter().find(|change| change.key == *key).map(|change| &change.place);
     let place = written.or_else(|| Some(start.facts.stored.as_ref()?.place_of(key, None)))?;
     Some(is_flag(&place.syntax))
 }

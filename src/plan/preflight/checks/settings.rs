@@ -1,4 +1,4 @@
-//! Whether a member's settings can be read and written, and let it start.
+//! Whether a member's settings can be read and written, and whether etcd starts with them.
 
 use crate::base::finding::Finding;
 use crate::config::Key;
@@ -7,11 +7,13 @@ use crate::plan::host_settings::{LISTENERS, ModelPeer};
 use crate::plan::preflight::checks::Start;
 use crate::topology::SettingsPolicy;
 
-/// Beside `initial-cluster`, each of these is fatal: "multiple discovery or bootstrap flags are set".
+/// Together with `initial-cluster`, each of these makes etcd exit: "multiple discovery or bootstrap flags are
+/// set".
 const DISCOVERY: [&str; 4] =
     ["ETCD_DISCOVERY", "ETCD_DISCOVERY_SRV", "ETCD_DISCOVERY_TOKEN", "ETCD_DISCOVERY_ENDPOINTS"];
 
-/// What etcdplan does not understand, it does not write. With `settings: check`, only the process can tell.
+/// etcdplan refuses to write settings that it cannot read. With `settings: check` it writes nothing, so it only
+/// warns, and lists the settings that the running process lacks.
 pub(super) fn are_understood(start: &Start<'_>) -> Vec<Finding> {
     let Some(why) = &start.facts.not_understood else { return Vec::new() };
     let (host, member) = (start.host(), &start.job.member);
@@ -27,7 +29,7 @@ pub(super) fn are_understood(start: &Start<'_>) -> Vec<Finding> {
     }
     let running = start.facts.running();
     let lacking = start.values.iter().filter(|(key, value)| {
-        !key.is_same(running.and_then(|it| it.get(*key)).map(String::as_str), Some(value))
+        !key.is_same(running.and_then(|values| values.get(*key)).map(String::as_str), Some(value))
     });
     Finding::warning("W0514", format!("the settings of {member} on `{host}` were not checked"))
         .detail(format!("`{}`: {}", why.file, why.why))
@@ -56,7 +58,8 @@ pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {
     findings
 }
 
-/// `etcd --version` tries each value alone. These two are often tuned, and must fit each other.
+/// The probe with `etcd --version` validates each value separately. The heartbeat and the election timeout are
+/// often tuned, and etcd also requires that they fit each other.
 pub(super) fn timers_fit(start: &Start<'_>) -> Vec<Finding> {
     let get =
         |name, default| start.get(name).map_or(Some(default), |value| value.parse::<u64>().ok());
@@ -72,7 +75,7 @@ pub(super) fn timers_fit(start: &Start<'_>) -> Vec<Finding> {
         .into()
 }
 
-/// With `force-new-cluster`, etcd drops all other members and goes on alone.
+/// Refuses a stored `force-new-cluster`: with it, etcd drops all other members and continues alone.
 pub(crate) fn forced(host: &str, member: &str, facts: &HostFacts) -> Option<Finding> {
     let message = format!("`{host}`: force-new-cluster is set in `{}`", facts.forced_in.as_ref()?);
     let help = format!("remove it there: with it, {member} would start as a cluster of its own");
@@ -83,7 +86,7 @@ pub(super) fn may_be_written(start: &Start<'_>) -> Vec<Finding> {
     if start.topology.host.settings == SettingsPolicy::Write {
         return Vec::new();
     }
-    // A pod starts without a longer startup probe, too.
+    // A pod can start without the longer startup probe, so that change is not required.
     let needed = start.changes.iter().filter(|change| change.key != Key::STARTUP_FAILURES);
     let needed: Vec<_> = needed.cloned().collect();
     let files = SettingChange::by_file(&needed).into_iter().map(|(file, changes)| {
@@ -95,13 +98,14 @@ pub(super) fn may_be_written(start: &Start<'_>) -> Vec<Finding> {
     files.collect()
 }
 
-/// The diff of one file, for a plan that does not show it.
+/// A warning with the diff of one file, for a plan that does not show the diff itself.
 pub(crate) fn changes_warning(host: &str, file: &str, changes: &[&SettingChange]) -> Finding {
     Finding::warning("W0511", format!("the settings of etcd on `{host}` change in `{file}`"))
         .details(changes.iter().flat_map(|change| change.diff()))
 }
 
-/// A new member keeps what its host has set. Paths and listeners may well differ between hosts.
+/// Warns where a new member keeps a value of its host that differs from its peer's. Paths and listeners are not
+/// compared, because they often differ between hosts.
 pub(crate) fn unlike_its_peer(start: &Start<'_>, model: &ModelPeer<'_>) -> Option<Finding> {
     let asked = start.job.entry.as_ref().map(|entry| &entry.host.env)?;
     let peers = model.rewritten(start.facts);

@@ -31,10 +31,10 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
         let problem = format!("{} also starts etcd on `{}`", other.name(), start.facts.data.path);
         findings.push(start.refusal(problem).help(other.how_to_disable()));
     }
-    let is_own_data =
-        start.facts.data.owner.map(|it| it.member) == start.job.live.as_ref().map(|it| it.id);
+    let is_own_data = start.facts.data.owner.map(|owner| owner.member)
+        == start.job.live.as_ref().map(|live| live.id);
     if let Some(process) =
-        start.facts.process.as_ref().filter(|it| !it.is_supervised && is_own_data)
+        start.facts.process.as_ref().filter(|process| !process.is_supervised && is_own_data)
     {
         let pid = process.pid;
         let problem = format!("{member} runs outside of `{supervisor}`, as process {pid}");
@@ -74,14 +74,15 @@ fn kubelet_problems(start: &Start<'_>, kubelet: &Kubelet) -> Vec<Finding> {
     down.into_iter().chain(copies).collect()
 }
 
-/// An etcd that is started without its data can begin an empty cluster at the same address. So whatever may
-/// start a stopped member again is a refusal if the job takes its data away, and else a warning.
+/// Reports anything that may start a stopped member again. That is a refusal if the job takes the member's data
+/// away, because an etcd without its data can bootstrap an empty cluster at the same address. Otherwise it is a
+/// warning.
 pub(crate) fn stays_down(job: &Job, facts: &HostFacts) -> Option<Finding> {
     let (host, member, data) = (&job.origin().host, &job.member, &facts.data);
     if data.owner.zip(job.live.as_ref()).is_some_and(|(owner, live)| owner.member != live.id) {
         return None;
     }
-    // An earlier run has moved the data, and the confirmation with it.
+    // An earlier run has already moved the data, and the operator's confirmation file moved with it.
     if data.owner.is_none() && matches!(job.op(), Op::MoveData { .. }) {
         return None;
     }

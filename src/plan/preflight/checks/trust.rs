@@ -1,7 +1,7 @@
-//! Whether a member that starts and the members that run accept each other's peer certificates.
+//! Whether a starting member and the running members accept each other's peer certificates.
 //!
-//! Issuers are compared by name and key id. That finds a step of a CA's rotation that comes too early; it does not
-//! verify a signature.
+//! Issuers are compared by name and key id, and no signature is verified. That is enough to find a step of a CA
+//! rotation that comes too early.
 
 use crate::base::finding::Finding;
 use crate::base::url::Scheme;
@@ -25,15 +25,15 @@ pub(crate) struct Peer<'a> {
 }
 
 /// Why a connection fails.
-struct Fault {
+struct HandshakeFailure {
     line: String,
-    /// A trusted CA has expired, which no rolling restart mends.
-    is_of_ca: bool,
+    /// A trusted CA has expired. A rolling restart cannot repair that.
+    is_ca_expired: bool,
 }
 
-impl From<String> for Fault {
+impl From<String> for HandshakeFailure {
     fn from(line: String) -> Self {
-        Self { line, is_of_ca: false }
+        Self { line, is_ca_expired: false }
     }
 }
 
@@ -43,18 +43,18 @@ pub(crate) fn peers_accept(start: &Start<'_>, others: &[Peer<'_>]) -> Option<Fin
     let own = Peer { name, facts: start.facts, values: start.values.clone() };
     let faults: Vec<_> = others
         .iter()
-        .flat_map(|other| [connect(&own, other), connect(other, &own)])
+        .flat_map(|other| [handshake_failure(&own, other), handshake_failure(other, &own)])
         .flatten()
         .collect();
     let message = format!("{} and its peers would not accept each other's certificates", own.name);
     let mut lines = Vec::new();
-    for Fault { line, .. } in &faults {
+    for HandshakeFailure { line, .. } in &faults {
         if !lines.contains(&line) {
             lines.push(line);
         }
     }
     let refusal = Finding::refusal("E0522", message).details(lines);
-    if faults.iter().any(|fault| fault.is_of_ca) {
+    if faults.iter().any(|fault| fault.is_ca_expired) {
         return Some(refusal.help(AFTER_THE_CA));
     }
     (!faults.is_empty()).then(|| {
@@ -63,7 +63,7 @@ pub(crate) fn peers_accept(start: &Start<'_>, others: &[Peer<'_>]) -> Option<Fin
 }
 
 /// Why a connection from `client` to `server` fails.
-fn connect(client: &Peer<'_>, server: &Peer<'_>) -> Option<Fault> {
+fn handshake_failure(client: &Peer<'_>, server: &Peer<'_>) -> Option<HandshakeFailure> {
     let listeners = urls(&server.values, &Key::named("ETCD_LISTEN_PEER_URLS"));
     if !listeners.iter().all(|url| url.scheme() == Some(Scheme::Https)) || listeners.is_empty() {
         return None;
@@ -78,29 +78,31 @@ fn connect(client: &Peer<'_>, server: &Peer<'_>) -> Option<Fault> {
     rejects(client, server, CERTIFICATE).or(of_client)
 }
 
-/// Why `judge` rejects the certificate in a `setting` of `owner`.
-fn rejects(judge: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<Fault> {
-    let ((path, shown), (ca_path, trusted)) = (owner.file(setting)?, judge.file(CA)?);
-    let now = judge.facts.readiness.time;
+/// Why `verifier` rejects the certificate that `setting` names on the host of `owner`.
+fn rejects(verifier: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<HandshakeFailure> {
+    let ((path, shown), (ca_path, trusted)) = (owner.file(setting)?, verifier.file(CA)?);
+    let now = verifier.facts.readiness.time;
     if shown.expires < now {
         return Some(format!("`{path}` of {} has expired", owner.name).into());
     }
     let is_anchor = |ca: &&Certificate| {
-        shown.all().any(|it| it.issuer.may_be(&ca.subject)) || shown.subject == ca.subject
+        shown.all().any(|certificate| certificate.issuer.may_be(&ca.subject))
+            || shown.subject == ca.subject
     };
-    let (judge, owner, issuer) = (&judge.name, &owner.name, &shown.issuer.name);
+    let (verifier, owner, issuer) = (&verifier.name, &owner.name, &shown.issuer.name);
     let Some(end) = trusted.all().filter(is_anchor).map(|ca| ca.expires).max() else {
         return Some(
-            format!("`{ca_path}` of {judge} lacks `{issuer}`, which signed that of {owner}").into(),
+            format!("`{ca_path}` of {verifier} lacks `{issuer}`, which signed that of {owner}")
+                .into(),
         );
     };
     if end < now {
-        let line = format!("`{issuer}` in `{ca_path}` of {judge} has expired");
-        return Some(Fault { line, is_of_ca: true });
+        let line = format!("`{issuer}` in `{ca_path}` of {verifier} has expired");
+        return Some(HandshakeFailure { line, is_ca_expired: true });
     }
     let issuers =
-        shown.following.iter().chain(trusted.all()).filter(|it| shown.issuer.may_be(&it.subject));
-    let end = issuers.map(|it| it.expires).max()?;
+        shown.following.iter().chain(trusted.all()).filter(|ca| shown.issuer.may_be(&ca.subject));
+    let end = issuers.map(|ca| ca.expires).max()?;
     (end < now).then(|| format!("`{issuer}` in `{path}` of {owner} has expired").into())
 }
 
