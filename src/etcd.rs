@@ -1,9 +1,9 @@
 //! A live etcd cluster.
 //!
-//! [`Cluster::look`] queries all members concurrently, and one pure function evaluates the answers.
-//! [`Cluster::call`] sends a membership call to a member that can serve it. Its effect is taken from the next
-//! look, not from the response. A [`Lock`] prevents concurrent runs, and [`Cluster::backup`] saves the
-//! database.
+//! [`Cluster::look`] queries all members concurrently, and one pure function builds an observation from the
+//! answers. [`Cluster::call`] sends a membership call to a member that can serve it. The next observation, not
+//! the response, shows whether the call took effect. A [`Lock`] prevents concurrent runs, and
+//! [`Cluster::backup`] saves the database.
 
 mod alarms;
 mod answers;
@@ -60,21 +60,21 @@ pub use settings::{Password, Settings};
 pub struct Cluster {
     settings: Settings,
     connector: Connector,
-    known: Mutex<Known>,
+    state: Mutex<ClientState>,
 }
 
-/// What earlier looks and calls have found out.
+/// The connections, and what earlier observations and calls have found out.
 #[derive(Default)]
-struct Known {
+struct ClientState {
     clients: BTreeMap<Url, (Client, Option<Arc<Login>>)>,
     /// The cached metrics pages, and when each was read.
     pages: BTreeMap<Url, (Instant, Metrics)>,
-    /// The member endpoints from the last look: first the leader, which renews a lease without forwarding the
-    /// request, then the healthy members.
+    /// The member endpoints from the last observation. The leader comes first, because it renews a lease
+    /// without forwarding the request. The healthy members follow.
     endpoints: Vec<Url>,
-    /// The members of the last look.
+    /// The members of the last observation.
     members: Vec<PbMember>,
-    /// What the members said about their databases in the last look.
+    /// What the members reported about their databases in the last observation.
     databases: Databases,
     /// Members that we removed, and their endpoints. A removed member panics if it gets a status request
     /// before its process exits (`IsLocalMemberLearner` in etcd's `membership/cluster.go`).
@@ -88,7 +88,7 @@ impl Cluster {
     /// Checks the settings, and reads the certificates.
     pub fn new(settings: Settings) -> Result<Self, Finding> {
         Login::new(&settings)?;
-        Ok(Self { connector: Connector::new(&settings)?, known: Mutex::default(), settings })
+        Ok(Self { connector: Connector::new(&settings)?, state: Mutex::default(), settings })
     }
 
     /// Sends a call to one member. If the login has expired, logs in again and retries. That is safe: etcd
@@ -103,17 +103,17 @@ impl Cluster {
         F: Future<Output = Result<T, Error>>,
     {
         let (client, login) = self.client(endpoint).await?;
-        let Some(login) = login else { return within(limit, call(client)).await };
+        let Some(login) = login else { return with_timeout(limit, call(client)).await };
         let began = Instant::now();
         if login.is_logged_out() {
             // Do not retry an unanswered login immediately: each attempt takes seconds.
             let recently = began.checked_sub(timeouts::LOGIN).unwrap_or(began);
             self.log_in(&login, recently, endpoint).await?;
         }
-        match within(limit, call(client.clone())).await {
+        match with_timeout(limit, call(client.clone())).await {
             Err(error) if login::has_expired(&error) && !login.is_logged_out() => {
                 self.log_in(&login, began, endpoint).await?;
-                within(limit, call(client)).await
+                with_timeout(limit, call(client)).await
             }
             answer => answer,
         }
@@ -121,30 +121,31 @@ impl Cluster {
 
     async fn log_in(&self, login: &Login, since: Instant, endpoint: &Url) -> Result<(), Error> {
         let endpoints = [endpoint.clone()].into_iter().chain(self.endpoints());
-        let members = join_all(endpoints.map(async |it| self.client(&it).await)).await;
+        let members = join_all(endpoints.map(async |url| self.client(&url).await)).await;
         let members = members.into_iter().flatten().map(|(client, _)| client).collect();
         login.renew(since, members).await.map_err(Error::GRpcStatus)
     }
 
     /// Whether a user is configured but is not logged in at this endpoint.
     fn is_logged_out(&self, endpoint: &Url) -> bool {
-        let known = self.known();
-        let login = known.clients.get(endpoint).and_then(|(_, login)| login.as_ref());
+        let state = self.state();
+        let login = state.clients.get(endpoint).and_then(|(_, login)| login.as_ref());
         login.is_some_and(|login| login.is_logged_out())
     }
 
-    /// Sends a call to one member after the other until it succeeds. Otherwise, what etcd has said counts more
-    /// than a member that is down.
+    /// Sends a call to one member after the other until it succeeds. If all fail, an error from etcd itself is
+    /// preferred to a connection error.
     async fn ask_any<T, F>(&self, limit: Duration, call: impl Fn(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let mut answer = Err(Error::EndpointError("no member is known".to_owned()));
         for endpoint in self.endpoints() {
-            let is_etcds = |error: &Error| words(error).starts_with("etcdserver: ");
+            let is_from_etcd = |error: &Error| error_message(error).starts_with("etcdserver: ");
             match self.ask(&endpoint, limit, &call).await {
                 Ok(answer) => return Ok(answer),
-                Err(error) if !is_etcds(&error) && answer.as_ref().is_err_and(is_etcds) => {}
+                Err(error) if !is_from_etcd(&error) && answer.as_ref().is_err_and(is_from_etcd) => {
+                }
                 Err(error) => answer = Err(error),
             }
         }
@@ -152,48 +153,52 @@ impl Cluster {
     }
 
     async fn client(&self, endpoint: &Url) -> Result<(Client, Option<Arc<Login>>), Error> {
-        if let Some(known) = self.known().clients.get(endpoint) {
-            return Ok(known.clone());
+        if let Some(cached) = self.state().clients.get(endpoint) {
+            return Ok(cached.clone());
         }
         let login = Login::new(&self.settings).ok().flatten().map(Arc::new);
         let client = self.connector.client(endpoint, login.clone()).await?;
-        Ok(self.known().clients.entry(endpoint.clone()).or_insert((client, login)).clone())
+        Ok(self.state().clients.entry(endpoint.clone()).or_insert((client, login)).clone())
     }
 
-    /// The member endpoints from the last look, or the configured endpoints before the first look.
+    /// The member endpoints from the last observation, or the configured endpoints before the first one.
     fn endpoints(&self) -> Vec<Url> {
-        let known = self.known().endpoints.clone();
-        if known.is_empty() { self.settings.endpoints.iter().cloned().collect() } else { known }
+        let observed = self.state().endpoints.clone();
+        if observed.is_empty() {
+            self.settings.endpoints.iter().cloned().collect()
+        } else {
+            observed
+        }
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, ClientState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Puts a timeout on a call. The futures of `etcd_client` are large, so the result is boxed.
-fn within<T>(
+fn with_timeout<T>(
     limit: Duration,
     answer: impl Future<Output = Result<T, Error>>,
 ) -> Pin<Box<impl Future<Output = Result<T, Error>>>> {
     Box::pin(async move {
         timeout(limit, answer).await.unwrap_or_else(|_| {
-            let words = format!("no answer within {}", TimeSpan(limit));
-            Err(Error::GRpcStatus(Status::deadline_exceeded(words)))
+            let message = format!("no answer within {}", TimeSpan(limit));
+            Err(Error::GRpcStatus(Status::deadline_exceeded(message)))
         })
     })
 }
 
 /// etcd's error message, unchanged so that operators can search for it.
-fn words(error: &Error) -> String {
+fn error_message(error: &Error) -> String {
     if let Error::GRpcStatus(status) = error {
         return status.message().to_owned();
     }
     error.to_string()
 }
 
-impl fmt::Debug for Known {
+impl fmt::Debug for ClientState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Known").field("endpoints", &self.endpoints).finish_non_exhaustive()
+        f.debug_struct("ClientState").field("endpoints", &self.endpoints).finish_non_exhaustive()
     }
 }

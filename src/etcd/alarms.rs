@@ -1,4 +1,4 @@
-//! The member that each alarm names. An observation has that only in words.
+//! Finds the member that each alarm names. An observation has that information only as text.
 
 use std::collections::BTreeSet;
 
@@ -14,12 +14,12 @@ use crate::cluster::observation::{Disturbance, Observation};
 pub(crate) struct Alarm {
     /// `NoSpace` or `Corrupt`.
     pub kind: Disturbance,
-    /// `None`: it names no listed member, or etcd did not say which.
+    /// `None` if the alarm names no listed member, or if etcd did not say which.
     pub member: Option<MemberId>,
 }
 
 impl Cluster {
-    /// The alarms that a look has found.
+    /// The alarms that an observation has found.
     pub(crate) async fn alarms(&self, live: &Observation) -> Vec<Alarm> {
         let mut alarms = Vec::new();
         for disturbance in live.disturbances.keys() {
@@ -28,26 +28,30 @@ impl Cluster {
                 Disturbance::Corrupt | Disturbance::Inconsistent => Disturbance::Corrupt,
                 _ => continue,
             };
-            let status =
-                self.ask_any(timeouts::ANSWER, async |mut it: Client| it.status().await).await;
+            let status = self
+                .ask_any(timeouts::ANSWER, async |mut client: Client| client.status().await)
+                .await;
             let errors = status.iter().flat_map(|status| &status.0.errors);
             let raised = errors.filter(|error| error.contains(&kind.to_string()));
-            let named: Vec<_> = raised.filter_map(|it| live.member(named_member(it)?)).collect();
+            let named: Vec<_> =
+                raised.filter_map(|error| live.member(named_member(error)?)).collect();
             alarms.extend(named.iter().map(|member| Alarm { kind, member: Some(member.id) }));
             alarms.extend(named.is_empty().then_some(Alarm { kind, member: None }));
         }
         alarms
     }
 
-    /// The members that have left, and still have a CORRUPT alarm.
+    /// The removed members that still have a CORRUPT alarm.
     pub(crate) async fn removed_corrupt(&self, live: &Observation) -> BTreeSet<MemberId> {
         if !live.disturbances.contains_key(&Disturbance::Corrupt) {
             return BTreeSet::new();
         }
-        let status = self.ask_any(timeouts::ANSWER, async |mut it: Client| it.status().await).await;
+        let status =
+            self.ask_any(timeouts::ANSWER, async |mut client: Client| client.status().await).await;
         let errors = status.iter().flat_map(|status| &status.0.errors);
-        let named =
-            errors.filter(|error| error.contains("CORRUPT")).filter_map(|it| named_member(it));
+        let named = errors
+            .filter(|error| error.contains("CORRUPT"))
+            .filter_map(|error| named_member(error));
         named.filter(|id| live.member(*id).is_none()).collect()
     }
 }

@@ -1,16 +1,16 @@
-//! What the members have answered in one look, before it is judged.
+//! The raw answers of the members, from which one observation is built.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_client::proto::{PbMember, PbResponseHeader, PbStatusResponse};
 
 use super::metrics::Metrics;
-use super::obstacle::Obstacle;
+use super::obstacle::EndpointError;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::LastApply;
 
-/// All answers collected in one look.
+/// All answers collected for one observation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Answers {
     /// The id of the target cluster, if known.
@@ -18,10 +18,10 @@ pub(super) struct Answers {
     /// The configured endpoints. They identify the target cluster if its id is unknown.
     pub(super) endpoints: Urls,
     /// What each client URL answered.
-    pub(super) clients: BTreeMap<Url, Result<Answer, Obstacle>>,
+    pub(super) clients: BTreeMap<Url, Result<Answer, EndpointError>>,
     /// The peer URLs that accept connections. Only members that need more evidence are probed.
     pub(super) open_ports: BTreeSet<Url>,
-    /// The members of the last look, for names that no list has any more.
+    /// The members of the last observation. They supply names that no current member list has.
     pub(super) earlier: Vec<PbMember>,
 }
 

@@ -12,8 +12,8 @@ use tokio::fs::File;
 use tokio::io::{AsyncWriteExt as _, BufWriter};
 use tokio::task::spawn_blocking;
 
-use super::login::is_about_users;
-use super::{Cluster, within, words};
+use super::login::is_auth_error;
+use super::{Cluster, error_message, with_timeout};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::Health;
@@ -35,11 +35,13 @@ impl Cluster {
         })
     }
 
-    /// A member's revision. A backup that it sends afterwards has at least this one.
+    /// A member's current revision. A backup that the member sends afterwards has at least this revision.
     pub(crate) async fn revision(&self, endpoint: &Url) -> Result<i64, Finding> {
         match self.ask(endpoint, SILENCE, async |mut client: Client| client.status().await).await {
             Ok(status) => Ok(status.0.header.unwrap_or_default().revision),
-            Err(error) => Err(failed(&format!("cannot back up `{endpoint}`"), &words(&error))),
+            Err(error) => {
+                Err(failed(&format!("cannot back up `{endpoint}`"), &error_message(&error)))
+            }
         }
     }
 
@@ -76,8 +78,8 @@ impl Cluster {
         Ok(file.flush().await?)
     }
 
-    /// Writes the database to a pipe, and returns its size in bytes. After an error, what was written is no
-    /// valid backup.
+    /// Writes the database to a pipe, and returns its size in bytes. After an error, the output is not a valid
+    /// backup.
     pub(crate) async fn stream_backup(
         &self,
         live: &Observation,
@@ -105,26 +107,27 @@ impl Cluster {
 
     async fn snapshot(&self, endpoint: &Url) -> Result<SnapshotStreaming> {
         let snapshot = async |mut client: Client| client.snapshot().await;
-        Ok(self.ask(endpoint, SILENCE, snapshot).await.map_err(|error| words(&error))?)
+        Ok(self.ask(endpoint, SILENCE, snapshot).await.map_err(|error| error_message(&error))?)
     }
 }
 
 async fn next(snapshot: &mut SnapshotStreaming) -> Result<Option<SnapshotResponse>> {
-    Ok(within(SILENCE, snapshot.message()).await.map_err(|error| words(&error))?)
+    Ok(with_timeout(SILENCE, snapshot.message()).await.map_err(|error| error_message(&error))?)
 }
 
-/// The end of a stream, which is passed on only once the digest matches.
+/// The last bytes of a backup stream, which are written only once the digest matches.
 #[derive(Default)]
 struct HeldBack {
     bytes: Vec<u8>,
-    /// Of what was passed on.
+    /// The digest of the bytes that were passed on.
     digest: Sha256,
-    /// Of the whole stream so far.
+    /// The size of the whole stream so far.
     size: u64,
 }
 
 impl HeldBack {
-    /// The digest, and as much of the database: that alone could be restored, as what `salvage` writes is.
+    /// The 32 bytes of the digest, and the last 32 bytes of the database. Holding back only the digest would
+    /// not be enough: a database without a digest can still be restored, as the output of `salvage` is.
     const LENGTH: usize = 64;
 
     /// Takes the next bytes, and returns those that can be written.
@@ -137,14 +140,14 @@ impl HeldBack {
     }
 
     fn verified(self) -> Option<Vec<u8>> {
-        let (content, told) = self.bytes.split_last_chunk::<32>()?;
-        (*self.digest.chain_update(content).finalize() == *told).then_some(self.bytes)
+        let (content, expected) = self.bytes.split_last_chunk::<32>()?;
+        (*self.digest.chain_update(content).finalize() == *expected).then_some(self.bytes)
     }
 }
 
 fn failed(what: &str, reason: &str) -> Finding {
     let finding = Finding::error("E0473", format!("{what}: {reason}"));
-    if is_about_users(reason) {
+    if is_auth_error(reason) {
         return finding.help("log in as a user with the role `root`");
     }
     finding
@@ -172,7 +175,7 @@ mod tests {
         let mut whole = [database.as_slice(), &Sha256::digest(&database)].concat();
         let written = |stream: &[u8], size| {
             let mut end = HeldBack::default();
-            let passed: Vec<u8> = stream.chunks(size).flat_map(|it| end.pass(it)).collect();
+            let passed: Vec<u8> = stream.chunks(size).flat_map(|chunk| end.pass(chunk)).collect();
             [passed, end.verified().unwrap_or_default()].concat()
         };
         for size in [1, 50, 1024, 2000] {

@@ -1,4 +1,4 @@
-//! Membership calls. Each is sent once, to one member. Only the next look shows whether it took effect.
+//! Membership calls. Each is sent once, to one member. Only the next observation shows whether it took effect.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +6,9 @@ use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, Error, MemberAdd
 use tokio::time::Instant;
 use tonic::Code;
 
-use super::login::is_about_users;
+use super::login::is_auth_error;
 use super::timeouts;
-use super::{Cluster, words};
+use super::{Cluster, error_message};
 use crate::base::finding::Finding;
 use crate::cluster::action::MemberCall;
 use crate::cluster::member::{Health, MemberId, Name};
@@ -35,13 +35,14 @@ impl Cluster {
         call: &MemberCall,
         name: impl Fn(&LiveMember) -> Name,
     ) -> Result<(), Finding> {
-        let find = |wanted: &Name| live.members.iter().find(|it| name(it) == *wanted);
+        let find = |wanted: &Name| live.members.iter().find(|listed| name(listed) == *wanted);
         let target = find(member);
         let (id, urls) =
             arguments(call, target, find).map_err(|problem| refused(call, member, &problem))?;
-        let via = server(live, call, target, &self.known().refusals);
+        let via = choose_server(live, call, target, &self.state().refusals);
         let endpoint = via.and_then(|via| via.endpoint.as_ref());
-        let endpoint = endpoint.ok_or_else(|| unclear("no member that could serve it answers"))?;
+        let endpoint =
+            endpoint.ok_or_else(|| not_done_yet("no member that could serve it answers"))?;
         if let MemberCall::UpdatePeerUrls { .. } = call {
             self.forget_pages();
         }
@@ -57,49 +58,51 @@ impl Cluster {
             }
             MemberCall::Remove => {
                 client.member_remove(id).await?;
-                // A removed member's alarms stay active and block writes. The next look shows any left over.
+                // A removed member's alarms stay active and block writes, so deactivate them. If that fails,
+                // the next observation shows the alarm.
                 let alarms = [AlarmType::Nospace, AlarmType::Corrupt].into_iter();
                 for alarm in alarms.filter(|_| !live.disturbances.is_empty()) {
-                    let mut its = AlarmOptions::new();
-                    its.with_member(id);
-                    let _ = client.alarm(AlarmAction::Deactivate, alarm, Some(its)).await;
+                    let mut options = AlarmOptions::new();
+                    options.with_member(id);
+                    let _ = client.alarm(AlarmAction::Deactivate, alarm, Some(options)).await;
                 }
                 Ok(())
             }
         });
         let sent = sent.await;
-        let is_refused = matches!(&sent, Err(error) if words(error).starts_with("etcdserver: "));
+        let is_refused =
+            matches!(&sent, Err(error) if error_message(error).starts_with("etcdserver: "));
         if let Some(removed) = target.filter(|_| *call == MemberCall::Remove && !is_refused) {
             let place = removed.endpoint.clone().map(|endpoint| (removed.id, endpoint));
-            self.known().removed.extend(place);
+            self.state().removed.extend(place);
         }
         sent.map_err(|error| {
             let is_unanswered =
-                matches!(&error, Error::GRpcStatus(it) if it.code() == Code::DeadlineExceeded);
-            let words = words(&error);
-            if words.ends_with("unhealthy cluster") {
-                self.known().refusals.extend(via.map(|via| (via.id, Instant::now())));
+                matches!(&error, Error::GRpcStatus(status) if status.code() == Code::DeadlineExceeded);
+            let message = error_message(&error);
+            if message.ends_with("unhealthy cluster") {
+                self.state().refusals.extend(via.map(|via| (via.id, Instant::now())));
             }
             // Logins fail while there is no leader. That is temporary, so it is not a refusal.
-            if is_about_users(&words) && !self.is_logged_out(endpoint) {
-                refused(call, member, &words).help("log in as a user with the role `root`")
-            } else if REFUSALS.iter().any(|refusal| words.ends_with(refusal)) {
-                refused(call, member, &words)
+            if is_auth_error(&message) && !self.is_logged_out(endpoint) {
+                refused(call, member, &message).help("log in as a user with the role `root`")
+            } else if REFUSALS.iter().any(|refusal| message.ends_with(refusal)) {
+                refused(call, member, &message)
             } else if let (MemberCall::MoveLeader { to }, true) = (call, is_unanswered) {
-                not_elected(member, to).detail(words)
-            } else if words.ends_with("unhealthy cluster") {
+                not_elected(member, to).detail(message)
+            } else if message.ends_with("unhealthy cluster") {
                 Finding::not_yet("E0427", "etcd wants its members to be connected for 5 s first")
                     .help("if this lasts (`etcdserver: unhealthy cluster`), restart the voter that has lost a peer: `--restart NAME`")
             } else {
-                unclear(&words)
+                not_done_yet(&message)
             }
         })
     }
 }
 
-fn refused(call: &MemberCall, member: &Name, words: &str) -> Finding {
+fn refused(call: &MemberCall, member: &Name, message: &str) -> Finding {
     let call: &str = call.into();
-    Finding::refusal("E0425", format!("etcd refuses {call} {member}: {words}"))
+    Finding::refusal("E0425", format!("etcd refuses {call} {member}: {message}"))
 }
 
 /// A failed leadership transfer is not retried: each attempt can block writes for 1 to 2 s while the old
@@ -110,8 +113,8 @@ fn not_elected(leader: &Name, to: &Name) -> Finding {
         .help("or let another member lead, and run it again: `etcdctl move-leader ID`")
 }
 
-fn unclear(words: &str) -> Finding {
-    Finding::not_yet("E0427", format!("etcd has not done this yet: {words}"))
+fn not_done_yet(message: &str) -> Finding {
+    Finding::not_yet("E0427", format!("etcd has not done this yet: {message}"))
 }
 
 /// The member and the peer URLs that a call is sent with.
@@ -131,7 +134,7 @@ fn arguments<'a>(
 }
 
 /// Chooses the member to send a call to.
-fn server<'a>(
+fn choose_server<'a>(
     live: &'a Observation,
     call: &MemberCall,
     target: Option<&LiveMember>,
@@ -148,7 +151,8 @@ fn server<'a>(
     // (`isConnectedFullySince` in `etcdserver/cluster_util.go`).
     let healthy = live.voters().filter(|voter| voter.health == Health::Healthy);
     healthy.min_by_key(|voter| {
-        let leaves = *call == MemberCall::Remove && target.is_some_and(|it| it.id == voter.id);
+        let leaves =
+            *call == MemberCall::Remove && target.is_some_and(|target| target.id == voter.id);
         // Rotate among the voters that refused: a member that has just started refuses only for 5 s.
         let refused_at = refusals.get(&voter.id);
         (leaves, refused_at, !live.leads(voter), voter.started_at.unwrap_or(u64::MAX), voter.id)
@@ -167,7 +171,7 @@ mod tests {
         }
         let served_by = |call: &MemberCall, target: usize, refused: &[u64]| {
             let refusals = refused.iter().map(|id| (MemberId(*id), Instant::now())).collect();
-            server(&live, call, live.members.get(target), &refusals).unwrap().to_string()
+            choose_server(&live, call, live.members.get(target), &refusals).unwrap().to_string()
         };
         assert_eq!(served_by(&MemberCall::Remove, 0, &[]), "m2");
         assert_eq!(served_by(&MemberCall::Remove, 1, &[]), "m1");

@@ -1,7 +1,7 @@
 //! Collects the certificates that handshakes and local files show.
 //!
-//! The handshakes of a look have shown those of the client URLs. Each peer URL gets a handshake of its own, which
-//! ends as soon as the certificate has arrived.
+//! The handshakes of an observation have already shown the certificates of the client URLs. Each peer URL gets
+//! a separate handshake, which ends as soon as the certificate has arrived.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,7 +19,7 @@ use tokio_rustls::TlsConnector;
 use super::Cluster;
 use super::settings::is_https;
 use super::timeouts;
-use super::tls::{Shown, UNSUPPORTED_KEY, identity, parsed};
+use super::tls::{HandshakeResult, UNSUPPORTED_KEY, identity, parsed};
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -27,15 +27,17 @@ use crate::evidence::certificates::{Certificates, Kind, NextStart, Validity};
 use crate::evidence::hosts::variables;
 use crate::topology::Topology;
 
-/// The least and the most time that a port gets to accept a connection. A firewall often hides the peer ports.
+/// The minimum and maximum time to wait for a port to accept a connection. A firewall often hides the peer
+/// ports.
 const WAIT: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(300));
 
-/// How long a handshake counts. etcd logs each one that is not completed, and `status --watch` looks often.
+/// How long the result of a handshake is reused. etcd logs every incomplete handshake, and `status --watch`
+/// observes the cluster often.
 const MAX_AGE: Duration = Duration::from_secs(60);
 
 impl Cluster {
-    /// The certificates of a cluster whose look `took` so long. That was five round trips or more, and a
-    /// connection needs one.
+    /// Collects the certificates of a cluster. `took` is the duration of the last observation, and sets the
+    /// connection timeout: an observation takes at least five round trips, and a connection needs one.
     pub(crate) async fn certificates(
         &self,
         live: &Observation,
@@ -44,28 +46,28 @@ impl Cluster {
     ) -> Certificates {
         let (tls, wait) = (&self.connector.tls, (took / 3).clamp(WAIT.0, WAIT.1));
         tls.handshakes.keep_younger_than(MAX_AGE);
-        // A member that does not answer would make this wait for it again.
+        // Members that did not answer are skipped, to avoid waiting for them a second time.
         let answering = live.members.iter().filter(|member| member.endpoint.is_some());
-        let urls = answering.flat_map(|it| it.peer_urls.iter().chain(&it.endpoint));
+        let urls = answering.flat_map(|member| member.peer_urls.iter().chain(&member.endpoint));
         let unseen = urls.filter(|url| is_https(url) && tls.handshakes.get(url).is_none());
         join_all(unseen.map(|url| self.fetch(url, wait))).await;
 
         let mut found = Certificates::default();
         let ca_file = path(self.settings.ca_file.as_ref());
-        let named: Vec<_> = tls.authorities().into_iter().map(|it| (it, &*ca_file)).collect();
+        let named: Vec<_> = tls.authorities().into_iter().map(|ca| (ca, &*ca_file)).collect();
         for member in &live.members {
             for (kind, url) in ports(member) {
                 match tls.handshakes.get(url) {
-                    Some(Shown::Chain(chain)) => {
+                    Some(HandshakeResult::Chain(chain)) => {
                         found.add(kind, Some(member.id), url.as_str(), &parsed(&chain), &named);
                     }
-                    Some(Shown::InternalError) if kind == Kind::Peer => {
+                    Some(HandshakeResult::InternalError) if kind == Kind::Peer => {
                         found.unusable.insert(member.id, url.clone());
                     }
                     None if kind == Kind::Peer && is_https(url) && member.endpoint.is_some() => {
                         found.unreached.insert(url.clone());
                     }
-                    Some(Shown::InternalError) | None => {}
+                    Some(HandshakeResult::InternalError) | None => {}
                 }
             }
         }
@@ -74,7 +76,8 @@ impl Cluster {
         found
     }
 
-    /// [`certificates`](Self::certificates) for a decision to restart: from new handshakes, with more patience.
+    /// Like [`certificates`](Self::certificates), but with new handshakes and the longest timeout. A decision
+    /// to restart a member uses this.
     pub(crate) async fn certificates_now(
         &self,
         live: &Observation,
@@ -85,13 +88,14 @@ impl Cluster {
         self.certificates(live, Some(topology), Duration::MAX).await
     }
 
-    /// Has a server show its certificate. `None`: there was no handshake.
+    /// Starts a handshake in order to record the server's certificate. `None`: there was no handshake.
     async fn fetch(&self, url: &Url, wait: Duration) -> Option<()> {
         let tls = &self.connector.tls;
         let name = ServerName::try_from(url.host().to_owned()).ok()?;
         let addresses =
             timeout(timeouts::ANSWER, lookup_host((url.host(), url.port()?))).await.ok()?.ok()?;
-        let attempts: Vec<_> = addresses.map(|it| Box::pin(TcpStream::connect(it))).collect();
+        let attempts: Vec<_> =
+            addresses.map(|address| Box::pin(TcpStream::connect(address))).collect();
         let attempts = Some(attempts).filter(|attempts| !attempts.is_empty())?;
         let (stream, _) = timeout(wait, select_ok(attempts)).await.ok()?.ok()?;
         let handshake = TlsConnector::from(Arc::new(tls.for_fetching(url))).connect(name, stream);
@@ -99,7 +103,7 @@ impl Cluster {
         if let rustls::Error::AlertReceived(AlertDescription::InternalError) =
             end.get_ref()?.downcast_ref()?
         {
-            tls.handshakes.insert(url, Shown::InternalError);
+            tls.handshakes.insert(url, HandshakeResult::InternalError);
         }
         Some(())
     }
@@ -117,14 +121,14 @@ fn at_next_start(topology: &Topology) -> BTreeMap<Name, NextStart> {
     let local = topology.members.iter().filter(|_| topology.driver.capabilities().runs_locally);
     let found = local.filter_map(|entry| {
         let values = variables(entry);
-        let file = |key: &str| values.get(key).map(Path::new).filter(|it| it.is_absolute());
+        let file = |key: &str| values.get(key).map(Path::new).filter(|path| path.is_absolute());
         let (certificate, key) = (file("ETCD_PEER_CERT_FILE")?, file("ETCD_PEER_KEY_FILE")?);
         let next = match identity(certificate, key) {
             Ok(found) => {
                 let source = certificate.display().to_string();
                 NextStart::Certificate(Validity::new(parsed(&found.cert).first()?, &source))
             }
-            // etcd takes more kinds of key than we do.
+            // etcd supports more key types than etcdplan does.
             Err(why) if why.code == UNSUPPORTED_KEY => return None,
             Err(why) => NextStart::Unusable(why.message),
         };

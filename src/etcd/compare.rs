@@ -1,8 +1,8 @@
 //! Collects what is needed to compare the members' data, without writing to the cluster.
 //!
-//! Revisions are cheap, and show writes that a member lacks. A hash also shows other content at the same
-//! revision, but the member reads its whole database for it and applies no write meanwhile. So a large
-//! database is hashed only to confirm a suspicion or to verify, and then on one member at a time.
+//! Revisions are cheap to read, and reveal writes that a member lacks. A hash also reveals different content at
+//! the same revision, but the member reads its whole database to compute it, and applies no write meanwhile. So
+//! a large database is hashed only to confirm a suspicion or on request, and then on one member at a time.
 
 mod witness;
 
@@ -13,33 +13,34 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::connect::Encoding;
-use super::login::is_about_users;
+use super::login::is_auth_error;
 use super::metrics::Metrics;
 use super::timeouts;
-use super::{Cluster, words};
+use super::{Cluster, error_message};
 use crate::base::amount::Size;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::comparison::{Comparison, DataGroup, Verification};
 use witness::{
-    FEWEST_SAMPLES, Hash, Sample, Witness, agreement, are_hashed, are_level, groups, suspects,
+    FEWEST_SAMPLES, Hash, Replica, Sample, agreement, are_hashed, are_level, groups, suspects,
 };
 
 /// Up to this size a database is always hashed.
 const SMALL: Size = Size(16 << 20);
 
-/// How long a hash may take: etcd's largest advised database on a slow disk.
+/// How long a hash may take: enough for the largest database that etcd recommends, on a slow disk.
 const HASH_LIMIT: Duration = Duration::from_secs(120);
 
-/// Under write load, members are sampled at most this often, and for this long.
+/// Under write load, the sampling of members ends after this many rounds or this much time.
 const MOST_SAMPLES: usize = 30;
 const SAMPLING: Duration = Duration::from_millis(500);
 
-/// A difference counts if a second attempt finds it too: members finish a compaction at different times.
+/// A difference counts only if a second attempt finds it too, because members finish a compaction at different
+/// times.
 const ATTEMPTS: usize = 3;
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// A compaction between two members' hashes spoils an attempt to verify.
+/// Verification gets more attempts, because a compaction between the hashes of two members spoils an attempt.
 const ATTEMPTS_TO_VERIFY: usize = 6;
 
 /// When hashes are asked for.
@@ -50,7 +51,7 @@ enum Hashing {
 }
 
 impl Cluster {
-    /// Compares the data of the members that answered in a look, at little cost to them.
+    /// Compares the data of the members that answered in an observation, at little cost to them.
     pub(crate) async fn compare(&self, live: &Observation) -> Comparison {
         self.compare_until_sure(live, Hashing::IfCheapOrSuspect).await.comparison
     }
@@ -76,8 +77,8 @@ impl Cluster {
                 return last;
             }
         }
-        let once = |it: DataGroup| {
-            format!("seen once, and not confirmed: {}", it.evidence.as_str()).into()
+        let once = |group: DataGroup| {
+            format!("seen once, and not confirmed: {}", group.evidence.as_str()).into()
         };
         let Comparison { groups, unchecked, .. } = &mut last.comparison;
         unchecked.extend(groups.drain(..).map(once));
@@ -85,86 +86,88 @@ impl Cluster {
     }
 
     async fn compare_once(&self, live: &Observation, hashing: Hashing) -> Verification {
-        let follows = |it: &&LiveMember| {
-            matches!(it.health, Health::Healthy | Health::Isolated | Health::Behind)
+        let follows = |member: &&LiveMember| {
+            matches!(member.health, Health::Healthy | Health::Isolated | Health::Behind)
                 // An alarm may name the wrong members.
-                || (it.health == Health::Corrupt && hashing == Hashing::Always)
+                || (member.health == Health::Corrupt && hashing == Hashing::Always)
         };
-        let mut witnesses: Vec<_> =
-            live.members.iter().filter(follows).filter_map(Witness::new).collect();
-        if witnesses.len() < 2 {
+        let mut replicas: Vec<_> =
+            live.members.iter().filter(follows).filter_map(Replica::new).collect();
+        if replicas.len() < 2 {
             return Verification::default();
         }
-        self.sample_all(&mut witnesses).await;
+        self.sample_all(&mut replicas).await;
         let is_small = live.db_size() <= Some(SMALL);
         let is_suspect =
-            suspects(&witnesses).any(|pair| pair.iter().all(|it| it.role == Role::Voter));
+            suspects(&replicas).any(|pair| pair.iter().all(|member| member.role == Role::Voter));
         if is_small || is_suspect || hashing == Hashing::Always {
             let at_once = is_small && hashing != Hashing::Always;
-            Box::pin(self.hash_all(&mut witnesses, is_small, at_once)).await;
+            Box::pin(self.hash_all(&mut replicas, is_small, at_once)).await;
         }
-        let groups = groups(&witnesses);
-        let mut unchecked: Vec<_> = witnesses.iter().filter_map(Witness::failure).collect();
+        let groups = groups(&replicas);
+        let mut unchecked: Vec<_> = replicas.iter().filter_map(Replica::failure).collect();
         if groups.is_empty()
-            && let Some([one, other]) = suspects(&witnesses).next()
+            && let Some([one, other]) = suspects(&replicas).next()
         {
             let doubt =
                 format!("the revisions of {one} and {other} do not fit, and no hash decides it");
             unchecked.push(doubt.into());
         }
         Verification {
-            agreement: agreement(&witnesses).filter(|_| groups.is_empty()),
-            is_denied: witnesses.iter().any(|witness| witness.is_denied),
-            comparison: Comparison { groups, unchecked, by_revision_only: !are_hashed(&witnesses) },
+            agreement: agreement(&replicas).filter(|_| groups.is_empty()),
+            is_denied: replicas.iter().any(|replica| replica.is_denied),
+            comparison: Comparison { groups, unchecked, by_revision_only: !are_hashed(&replicas) },
         }
     }
 
-    async fn sample_all(&self, witnesses: &mut [Witness<'_>]) {
+    async fn sample_all(&self, replicas: &mut [Replica<'_>]) {
         let began = Instant::now();
         for round in 1..=MOST_SAMPLES {
-            let answering = witnesses.iter_mut().filter(|it| it.error.is_none());
-            join_all(answering.map(async |witness| match self.sample(witness).await {
-                Ok(sample) => witness.samples.push(sample),
-                Err(error) => witness.error = Some(error),
+            let answering = replicas.iter_mut().filter(|replica| replica.error.is_none());
+            join_all(answering.map(async |replica| match self.sample(replica).await {
+                Ok(sample) => replica.samples.push(sample),
+                Err(error) => replica.error = Some(error),
             }))
             .await;
             let is_late = round >= FEWEST_SAMPLES && began.elapsed() > SAMPLING;
-            if is_late || are_level(witnesses) {
+            if is_late || are_level(replicas) {
                 break;
             }
         }
     }
 
-    async fn sample(&self, witness: &Witness<'_>) -> Result<Sample, String> {
-        let (status, is_from_metrics) = match self.status(witness.endpoint).await {
+    async fn sample(&self, replica: &Replica<'_>) -> Result<Sample, String> {
+        let (status, is_from_metrics) = match self.status(replica.endpoint).await {
             Ok(status) => (status, false),
-            Err(error) if is_about_users(&words(&error)) => {
-                let page = self.connector.page(witness.endpoint, "/metrics", Encoding::Gzip).await;
+            Err(error) if is_auth_error(&error_message(&error)) => {
+                let page = self.connector.page(replica.endpoint, "/metrics", Encoding::Gzip).await;
                 let status = page.ok().and_then(|page| Metrics::read(&page)?.status());
-                (status.ok_or_else(|| words(&error))?, true)
+                (status.ok_or_else(|| error_message(&error))?, true)
             }
-            Err(error) => return Err(words(&error)),
+            Err(error) => return Err(error_message(&error)),
         };
         Ok(Sample {
-            revision: witness.revision_in(status.header)?,
+            revision: replica.revision_in(status.header)?,
             applied: status.raft_applied_index,
             committed: status.raft_index.max(status.raft_applied_index),
             is_from_metrics,
         })
     }
 
-    async fn hash_all(&self, witnesses: &mut [Witness<'_>], is_small: bool, at_once: bool) {
-        // The newest revision, since members that differ may share their older history.
-        let newest = witnesses.iter().filter_map(|it| Some(it.samples.last()?.revision)).max();
+    async fn hash_all(&self, replicas: &mut [Replica<'_>], is_small: bool, at_once: bool) {
+        // Hash at the newest revision, because members that differ may share their older history.
+        let newest =
+            replicas.iter().filter_map(|replica| Some(replica.samples.last()?.revision)).max();
         // A learner serves no hash.
-        let voters =
-            witnesses.iter_mut().filter(|it| it.member.role == Role::Voter && it.error.is_none());
-        let hashes = voters.map(async |witness| {
-            match self.hash(witness, newest.unwrap_or_default(), is_small).await {
-                Ok(hash) => witness.hash = Some(hash),
+        let voters = replicas
+            .iter_mut()
+            .filter(|replica| replica.member.role == Role::Voter && replica.error.is_none());
+        let hashes = voters.map(async |replica| {
+            match self.hash(replica, newest.unwrap_or_default(), is_small).await {
+                Ok(hash) => replica.hash = Some(hash),
                 // Only the role `root` may ask. For other users, the revisions decide.
-                Err(error) if is_about_users(&error) => witness.is_denied = true,
-                Err(error) => witness.error = Some(error),
+                Err(error) if is_auth_error(&error) => replica.is_denied = true,
+                Err(error) => replica.error = Some(error),
             }
         });
         if at_once {
@@ -176,22 +179,28 @@ impl Cluster {
         }
     }
 
-    /// The member's hash at this revision or, if it has no later one, at its own.
+    /// The member's hash at this revision, or at its current revision if that is not later.
     async fn hash(
         &self,
-        witness: &Witness<'_>,
+        replica: &Replica<'_>,
         revision: u64,
         is_small: bool,
     ) -> Result<Hash, String> {
-        // After a linearizable read, a sound member has every revision that another one had before.
-        self.read(witness.endpoint, true).await;
-        // 0 means the current revision. By its number, etcd refuses that one once it is compacted.
-        let is_past = self.sample(witness).await?.revision > revision;
+        // After a linearizable read, a correct member has every revision that another member had before the
+        // read.
+        self.read(replica.endpoint, true).await;
+        // Revision 0 requests the current revision. If that revision is requested by number, etcd refuses once
+        // it is compacted.
+        let is_past = self.sample(replica).await?.revision > revision;
         let limit = if is_small { 3 * timeouts::ANSWER } else { HASH_LIMIT };
         let at = async |asked: u64| {
             let ask = async |mut client: Client| client.hash_kv(asked.cast_signed()).await;
-            let answer = self.ask(witness.endpoint, limit, ask).await.map_err(|it| words(&it))?.0;
-            let current = witness.revision_in(answer.header)?;
+            let answer = self
+                .ask(replica.endpoint, limit, ask)
+                .await
+                .map_err(|error| error_message(&error))?
+                .0;
+            let current = replica.revision_in(answer.header)?;
             let revision = if asked == 0 { current } else { asked };
             Ok::<_, String>(Hash {
                 revision,

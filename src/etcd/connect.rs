@@ -1,4 +1,4 @@
-//! Connections: one TLS configuration for gRPC and for pages like `/metrics`.
+//! Opens connections to members. gRPC and HTTP pages such as `/metrics` share one TLS configuration.
 
 use std::io::Read as _;
 use std::sync::Arc;
@@ -87,7 +87,7 @@ impl Connector {
         timeout(timeouts::ANSWER, self.read_page(endpoint, path, encoding)).await?
     }
 
-    /// A header of a page.
+    /// The value of one response header of a page.
     pub(super) async fn header(&self, url: &Url, path: &str, name: &str) -> Option<String> {
         let request = Request::get(format!("{}{path}", url.as_str().trim_end_matches('/')));
         let page = timeout(timeouts::ANSWER, self.pages.request(request.body(Empty::new()).ok()?))
@@ -107,7 +107,8 @@ impl Connector {
         let url = format!("{}{path}", endpoint.as_str().trim_end_matches('/'));
         let request = Request::get(url).header(ACCEPT_ENCODING, encoding.as_ref());
         let page = self.pages.request(request.body(Empty::new())?).await?;
-        let is_compressed = page.headers().get(CONTENT_ENCODING).is_some_and(|it| it == "gzip");
+        let is_compressed =
+            page.headers().get(CONTENT_ENCODING).is_some_and(|encoding| encoding == "gzip");
         let sent = Limited::new(page.into_body(), PAGE_LIMIT).collect().await?.to_bytes();
         let mut text = Vec::new();
         if is_compressed {

@@ -25,70 +25,72 @@ use which_cluster::{cluster, no_members};
 
 pub(super) fn judge(answers: &Answers) -> Result<Observation, Vec<Finding>> {
     let cluster_id = cluster(answers)?;
-    let evidence = Evidence::new(answers, cluster_id).ok_or_else(|| no_members(answers))?;
-    let members: Vec<_> = evidence.listed.iter().map(|listed| evidence.member(listed)).collect();
-    // If the leader has only just died or was removed, the reads on its followers may still have succeeded.
-    let may_lead = |id| members.iter().any(|it| it.id == id && it.health != Health::Dead);
-    let notes = evidence.by_member.values().filter_map(|answer| answer.last_apply.clone());
+    let view = ClusterView::new(answers, cluster_id).ok_or_else(|| no_members(answers))?;
+    let members: Vec<_> = view.listed.iter().map(|listed| view.member(listed)).collect();
+    // The leader must not be dead. Reads on its followers may still have succeeded if it died or was removed a
+    // moment ago.
+    let may_lead =
+        |id| members.iter().any(|member| member.id == id && member.health != Health::Dead);
+    let records = view.by_member.values().filter_map(|answer| answer.last_apply.clone());
     let seen = Observation {
         format_version: FORMAT_VERSION.to_owned(),
         cluster_id,
-        version: evidence.cluster_version(),
-        leader: evidence.leader.filter(|leader| may_lead(*leader)),
-        raft_index: evidence.raft_index(),
-        last_apply: notes.max_by_key(|last| last.raft_index),
-        strangers: evidence.strangers(),
+        version: view.cluster_version(),
+        leader: view.leader.filter(|leader| may_lead(*leader)),
+        raft_index: view.raft_index(),
+        last_apply: records.max_by_key(|last| last.raft_index),
+        strangers: view.strangers(),
         members,
         ..Observation::default()
     };
-    Ok(Observation { disturbances: evidence.disturbances(&seen), ..seen })
+    Ok(Observation { disturbances: view.disturbances(&seen), ..seen })
 }
 
-/// The members whose health needs more evidence: those that have started and not answered, and
-/// learners, which must be reachable before they may vote.
+/// The members whose health needs more evidence: those that have started but did not answer, and learners,
+/// which must be reachable before they may vote.
 pub(super) fn undecided(answers: &Answers) -> Vec<PbMember> {
-    let evidence = cluster(answers).ok().and_then(|cluster| Evidence::new(answers, cluster));
-    let Some(evidence) = evidence else { return Vec::new() };
-    let is_open = |member: &&&PbMember| {
-        let has_answered = evidence.by_member.contains_key(&MemberId(member.id));
+    let view = cluster(answers).ok().and_then(|cluster| ClusterView::new(answers, cluster));
+    let Some(view) = view else { return Vec::new() };
+    let is_undecided = |member: &&&PbMember| {
+        let has_answered = view.by_member.contains_key(&MemberId(member.id));
         !member.name.is_empty() && (member.is_learner || !has_answered)
     };
-    evidence.listed.iter().filter(is_open).map(|member| (*member).clone()).collect()
+    view.listed.iter().filter(is_undecided).map(|member| (*member).clone()).collect()
 }
 
 /// How many members have no name in any list.
 pub(super) fn nameless(answers: &Answers) -> usize {
-    let evidence = cluster(answers).ok().and_then(|cluster| Evidence::new(answers, cluster));
-    evidence.iter().flat_map(|it| &it.listed).filter(|member| member.name.is_empty()).count()
+    let view = cluster(answers).ok().and_then(|cluster| ClusterView::new(answers, cluster));
+    view.iter().flat_map(|view| &view.listed).filter(|member| member.name.is_empty()).count()
 }
 
 fn answered(answers: &Answers) -> impl Iterator<Item = (&Url, &Answer)> {
     answers.clients.iter().filter_map(|(url, answer)| Some((url, answer.as_ref().ok()?)))
 }
 
-/// Whom a member follows.
+/// The leader that a member follows, and in which term.
 struct Following {
     member: MemberId,
     leader: MemberId,
     term: u64,
 }
 
-/// The answers of a cluster's members.
-struct Evidence<'a> {
+/// The answers of one cluster's members.
+struct ClusterView<'a> {
     answers: &'a Answers,
     /// The members, sorted by id, as listed by the most up-to-date member.
     listed: Vec<&'a PbMember>,
-    /// The answer of each of them.
+    /// The answer of each listed member.
     by_member: BTreeMap<MemberId, &'a Answer>,
-    /// Where each of them answered.
+    /// The URL at which each listed member answered.
     endpoints: BTreeMap<MemberId, &'a Url>,
     /// The leader, if all members that serve reads agree on it.
     leader: Option<MemberId>,
 }
 
-impl<'a> Evidence<'a> {
+impl<'a> ClusterView<'a> {
     fn new(answers: &'a Answers, cluster: ClusterId) -> Option<Self> {
-        let is_ours = |it: &Answer| !it.cluster().is_other_than(cluster);
+        let is_ours = |answer: &Answer| !answer.cluster().is_other_than(cluster);
         let ours = || answered(answers).filter(|(_, answer)| is_ours(answer));
         // Applied entries are committed, so the highest applied index has the latest member list. The term is
         // no guide, because any member raises it by starting an election.
@@ -97,25 +99,27 @@ impl<'a> Evidence<'a> {
             lists.max_by_key(|(_, answer)| (answer.reads, answer.status.raft_applied_index))?;
         let all: Vec<_> = ours().map(|(_, answer)| answer).collect();
         let listed = by_id(&best.members).into_iter();
-        let listed: Vec<_> = listed.map(|it| as_published(it, &all, &answers.earlier)).collect();
+        let listed: Vec<_> =
+            listed.map(|member| as_published(member, &all, &answers.earlier)).collect();
         // Ignore answers from removed members.
-        let is_listed = |it: &Answer| listed.iter().any(|member| member.id == it.from.member_id);
-        let mut answered: Vec<_> = ours().filter(|(_, it)| is_listed(it)).collect();
+        let is_listed =
+            |answer: &Answer| listed.iter().any(|member| member.id == answer.from.member_id);
+        let mut answered: Vec<_> = ours().filter(|(_, answer)| is_listed(answer)).collect();
         // Prefer a URL that exactly one member advertises. Any other may reach a different member next time.
         answered.sort_by_key(|(url, _)| {
             listed.iter().filter(|member| advertises(member, url)).count() == 1
         });
         let id = |answer: &Answer| MemberId(answer.from.member_id);
-        let mut evidence = Self {
+        let mut view = Self {
             answers,
             by_member: answered.iter().map(|(_, answer)| (id(answer), *answer)).collect(),
             endpoints: answered.iter().map(|(url, answer)| (id(answer), *url)).collect(),
             listed,
             leader: None,
         };
-        let leaders: BTreeSet<_> = evidence.followed().map(|it| it.leader).collect();
-        evidence.leader = leaders.first().filter(|_| leaders.len() == 1).copied();
-        Some(evidence)
+        let leaders: BTreeSet<_> = view.followed().map(|following| following.leader).collect();
+        view.leader = leaders.first().filter(|_| leaders.len() == 1).copied();
+        Some(view)
     }
 
     /// URLs where the answering process is not a member, or not the member that advertises the URL. The
@@ -130,8 +134,8 @@ impl<'a> Evidence<'a> {
         };
         let is_advertised = |url| self.listed.iter().any(|member| advertises(member, url));
         let strangers = self.answers.clients.iter().filter_map(|(url, answer)| match answer {
-            Ok(it) if !is_expected(url, &it.from) => Some((url, it.cluster())),
-            Err(it) if it.presence == Presence::Answers && !is_advertised(url) => {
+            Ok(answer) if !is_expected(url, &answer.from) => Some((url, answer.cluster())),
+            Err(error) if error.presence == Presence::Answers && !is_advertised(url) => {
                 Some((url, ClusterId::unknown()))
             }
             _ => None,
@@ -142,11 +146,12 @@ impl<'a> Evidence<'a> {
     /// Members that serve reads, with the leader and the term that they follow.
     fn followed(&self) -> impl Iterator<Item = Following> {
         // If we lack permission for `Status`, followers report no leader. The leader still reports itself.
-        let telling = self.by_member.iter().filter(|(_, it)| it.reads && it.status.leader != 0);
-        telling.map(|(id, it)| Following {
+        let reporting =
+            self.by_member.iter().filter(|(_, answer)| answer.reads && answer.status.leader != 0);
+        reporting.map(|(id, answer)| Following {
             member: *id,
-            leader: MemberId(it.status.leader),
-            term: it.from.raft_term,
+            leader: MemberId(answer.status.leader),
+            term: answer.from.raft_term,
         })
     }
 
@@ -163,19 +168,19 @@ impl<'a> Evidence<'a> {
             health,
             connected: answer.is_none() && self.is_heard_of(listed),
             reason: self.reason(listed, health),
-            version: answer.and_then(|it| it.status.version.parse().ok()),
+            version: answer.and_then(|answer| answer.status.version.parse().ok()),
             endpoint: self.endpoints.get(&id).map(|url| (*url).clone()),
             lag: self.lag(id),
-            db_size: answer.map(|it| Size(it.status.db_size.cast_unsigned())),
+            db_size: answer.map(|answer| Size(answer.status.db_size.cast_unsigned())),
             quota: answer.copied().and_then(quota),
-            started_at: answer.and_then(|it| it.metrics.as_ref()?.started_at()),
+            started_at: answer.and_then(|answer| answer.metrics.as_ref()?.started_at()),
         }
     }
 
     /// The leader's raft index or, without a leader, the highest one reported.
     fn raft_index(&self) -> Option<u64> {
         let leader = self.leader.and_then(|leader| self.by_member.get(&leader));
-        let most = || self.by_member.values().map(|it| it.status.raft_index).max();
+        let most = || self.by_member.values().map(|answer| answer.status.raft_index).max();
         leader.map(|leader| leader.status.raft_index).or_else(most)
     }
 
@@ -187,17 +192,19 @@ impl<'a> Evidence<'a> {
     /// The lowest minor version of all members, as etcd defines it. A new cluster reports 3.0 for a few
     /// seconds, which would mislead a plan, so the reported value is used only if a member does not answer.
     fn cluster_version(&self) -> Option<Version> {
-        let versions = self.by_member.values().filter_map(|it| it.status.version.parse().ok());
+        let versions =
+            self.by_member.values().filter_map(|answer| answer.status.version.parse().ok());
         let least = versions.min().map(|least: Version| Version::new(least.major, least.minor, 0));
-        let metrics = self.by_member.values().filter_map(|it| it.metrics.as_ref());
+        let metrics = self.by_member.values().filter_map(|answer| answer.metrics.as_ref());
         let reported = metrics.filter_map(Metrics::cluster_version).min();
-        let is_silent =
-            |it: &&PbMember| !it.name.is_empty() && !self.by_member.contains_key(&MemberId(it.id));
+        let is_silent = |member: &&PbMember| {
+            !member.name.is_empty() && !self.by_member.contains_key(&MemberId(member.id))
+        };
         if self.listed.iter().any(is_silent) { reported.or(least) } else { least }
     }
 }
 
-/// `Status` has it since 3.6.
+/// The member's database quota. `Status` reports it only from 3.6 on, so the metrics are preferred.
 fn quota(answer: &Answer) -> Option<Size> {
     let in_status = u64::try_from(answer.status.db_size_quota).ok().filter(|bytes| *bytes > 0);
     answer.metrics.as_ref().map_or(in_status.map(Size), Metrics::quota)
@@ -205,20 +212,24 @@ fn quota(answer: &Answer) -> Option<Size> {
 
 /// A member with the name and client URLs that it has published.
 ///
-/// 3.6 reads the members from the database, where 3.5 has not always written these. Until a member starts with
-/// 3.6 too, others may list it with none, or with old ones. Its own list is right.
+/// etcd 3.6 reads the members from the database, to which 3.5 did not always write names and client URLs. Until
+/// a member has started with 3.6 too, other members may list it without them, or with outdated ones. The
+/// member's own list is correct, and is therefore preferred.
 fn as_published<'a>(
     member: &'a PbMember,
     answers: &[&'a Answer],
     earlier: &'a [PbMember],
 ) -> &'a PbMember {
-    let own = answers.iter().filter(|it| it.reads && it.from.member_id == member.id);
-    let others = answers.iter().flat_map(|it| &it.members);
-    let mut entries = own.flat_map(|it| &it.members).chain([member]).chain(others).chain(earlier);
-    entries.find(|it| membership(it) == membership(member) && !it.name.is_empty()).unwrap_or(member)
+    let own = answers.iter().filter(|answer| answer.reads && answer.from.member_id == member.id);
+    let others = answers.iter().flat_map(|answer| &answer.members);
+    let mut entries =
+        own.flat_map(|answer| &answer.members).chain([member]).chain(others).chain(earlier);
+    entries
+        .find(|entry| membership(entry) == membership(member) && !entry.name.is_empty())
+        .unwrap_or(member)
 }
 
-/// What raft has agreed on about a member.
+/// The part of a member that raft has agreed on: its id, its peer URLs and its role.
 fn membership(member: &PbMember) -> (u64, &[String], bool) {
     (member.id, &member.peer_ur_ls, member.is_learner)
 }
@@ -229,8 +240,9 @@ fn advertises(member: &PbMember, url: &Url) -> bool {
 
 /// The members' names, or their ids if they have no name.
 fn names(members: &[&PbMember]) -> String {
-    let id = |it: &PbMember| MemberId(it.id).to_string();
-    let name = |it: &&PbMember| if it.name.is_empty() { id(it) } else { it.name.clone() };
+    let id = |member: &PbMember| MemberId(member.id).to_string();
+    let name =
+        |member: &&PbMember| if member.name.is_empty() { id(member) } else { member.name.clone() };
     members.iter().map(name).collect::<Vec<_>>().join(" ")
 }
 

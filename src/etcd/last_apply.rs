@@ -5,15 +5,16 @@ use serde::{Deserialize, Serialize};
 
 use super::lock::unavailable;
 use super::timeouts;
-use super::{Cluster, words};
+use super::{Cluster, error_message};
 use crate::base::finding::Finding;
 use crate::cluster::observation::{LastApply, Observation};
 use crate::evidence::intent::Intent;
 
-/// Every look reads it.
+/// The key of the record. Every observation reads it.
 pub(super) const KEY: &str = "etcdplan/last-apply";
 
-/// One value holds both, so a release that knows no intent drops it with its own first write.
+/// The apply and its intent share one value. An earlier release that knows no intents therefore drops the
+/// intent with its first write, and never leaves a stale one.
 #[derive(Serialize, Deserialize)]
 struct Record {
     #[serde(flatten)]
@@ -40,7 +41,7 @@ impl Cluster {
         finished: bool,
     ) -> Result<(), Finding> {
         let last = seen.last_apply.as_ref();
-        let is_begun = last.is_some_and(|it| !it.finished && it.plan_id.as_str() == plan_id);
+        let is_begun = last.is_some_and(|last| !last.finished && last.plan_id.as_str() == plan_id);
         if is_begun != finished || seen.leader.is_none() {
             return Ok(());
         }
@@ -48,7 +49,7 @@ impl Cluster {
         self.record_apply(holder, plan_id, seen, state).await
     }
 
-    /// Writes the record, whatever it was before.
+    /// Writes the record, and overwrites any earlier one.
     pub(crate) async fn record_apply(
         &self,
         holder: &str,
@@ -68,7 +69,8 @@ impl Cluster {
         self.ask_any(timeouts::KEY, put).await.map(drop).map_err(|error| unavailable(&error))
     }
 
-    /// The intent of the unfinished apply that a look has found. One in an unknown form is no evidence.
+    /// The intent of the unfinished apply that an observation has found. An intent in an unknown format is
+    /// ignored.
     pub(crate) async fn intent(&self, seen: &Observation) -> Result<Option<Intent>, Finding> {
         if seen.last_apply.as_ref().is_none_or(|last| last.finished) {
             return Ok(None);
@@ -77,12 +79,15 @@ impl Cluster {
         let get = async |mut client: Client| client.get(KEY, local.clone()).await;
         let found = self.ask_any(timeouts::KEY, get).await.map_err(|error| {
             Finding::not_yet("E0443", "cannot read what the unfinished apply set out to do")
-                .detail(words(&error))
+                .detail(error_message(&error))
                 .help("run the same command again")
         })?;
         let record =
-            found.kvs().first().and_then(|it| serde_json::from_slice::<Record>(it.value()).ok());
-        // A restored cluster has the record of the one that was backed up.
-        Ok(record.and_then(|it| it.intent).filter(|it| it.base.cluster_id == seen.cluster_id))
+            found.kvs().first().and_then(|key| serde_json::from_slice::<Record>(key.value()).ok());
+        // A restored cluster still has the record of the cluster that was backed up, so compare the cluster
+        // ids.
+        Ok(record
+            .and_then(|record| record.intent)
+            .filter(|intent| intent.base.cluster_id == seen.cluster_id))
     }
 }

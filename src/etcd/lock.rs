@@ -15,9 +15,9 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
-use super::login::is_about_users;
+use super::login::is_auth_error;
 use super::timeouts;
-use super::{Cluster, words};
+use super::{Cluster, error_message};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::ClusterId;
@@ -49,7 +49,7 @@ pub(crate) enum Attempt {
     Taken(Lock),
     /// Another run holds it. The finding names that run.
     Held(Finding),
-    /// An alarm keeps etcd from writing any key. The finding is a warning.
+    /// An alarm prevents etcd from writing any key. The finding is a warning.
     BlockedByAlarm(Finding),
 }
 
@@ -80,7 +80,7 @@ impl Lock {
         discover_members(cluster).await?;
         match Self::try_take(cluster, holder).await {
             Ok(attempt) => Ok(attempt),
-            Err(error) if is_alarm(&words(&error)) => {
+            Err(error) if is_alarm(&error_message(&error)) => {
                 Ok(Attempt::BlockedByAlarm(unavailable(&error)))
             }
             Err(error) => Err(unavailable(&error)),
@@ -120,7 +120,7 @@ impl Lock {
             async |mut client: Client| client.lease_grant(TTL.as_secs().cast_signed(), None).await;
         let lease = cluster.ask_any(timeouts::KEY, grant).await?.id();
         let (renew, renewed) = watch::channel(sent);
-        let keeper = tokio::spawn(keep(Arc::clone(cluster), lease, renew)).abort_handle();
+        let keeper = tokio::spawn(keep_alive(Arc::clone(cluster), lease, renew)).abort_handle();
         let lock = Self { cluster: Arc::clone(cluster), lease, renewed, keeper };
         let not_taken = match lock.write(holder).await {
             Ok(Some(found)) if found.lease == lease => return Ok(Attempt::Taken(lock)),
@@ -153,7 +153,7 @@ impl Drop for Lock {
 }
 
 /// Renews the lease, and confirms that the key is still there and ours.
-async fn keep(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Instant>) {
+async fn keep_alive(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Instant>) {
     let mut pause = RENEWAL;
     loop {
         sleep(pause).await;
@@ -171,9 +171,10 @@ async fn keep(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Instant>) 
     }
 }
 
-/// A given endpoint may be down, or another host's `127.0.0.1`.
+/// Finds the members' endpoints, if they are not known yet. A configured endpoint may be down, or may be the
+/// `127.0.0.1` of another host.
 async fn discover_members(cluster: &Cluster) -> Result<(), Finding> {
-    if !cluster.known().endpoints.is_empty() {
+    if !cluster.state().endpoints.is_empty() {
         return Ok(());
     }
     cluster.look().await.err().into_iter().flatten().next().map_or(Ok(()), Err)
@@ -217,12 +218,12 @@ fn held(holder: &str) -> Finding {
 }
 
 pub(super) fn unavailable(error: &Error) -> Finding {
-    let words = words(error);
-    let finding = if is_about_users(&words) {
+    let message = error_message(error);
+    let finding = if is_auth_error(&message) {
         Finding::error("E0442", "the user may not take the lock")
             .help("log in as a user with the role `root`, who may also change members")
             .help("grant its role the keys: `etcdctl role grant-permission ROLE readwrite etcdplan/ --prefix`")
-    } else if is_alarm(&words) {
+    } else if is_alarm(&message) {
         Finding::warning(
             "W0441",
             "an alarm is active, so the lock only stops other applies on this machine",
@@ -230,10 +231,10 @@ pub(super) fn unavailable(error: &Error) -> Finding {
     } else {
         Finding::not_yet("E0441", "the lock cannot be taken")
     };
-    finding.detail(words).help("to apply without the lock: `--lock none`")
+    finding.detail(message).help("to apply without the lock: `--lock none`")
 }
 
 /// Whether etcd refuses a write because of NOSPACE or CORRUPT.
-fn is_alarm(words: &str) -> bool {
-    words.contains("space exceeded") || words.contains("corrupt cluster")
+fn is_alarm(message: &str) -> bool {
+    message.contains("space exceeded") || message.contains("corrupt cluster")
 }

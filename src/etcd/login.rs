@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 use tonic::codegen::http::{HeaderValue, Request};
 
+use super::error_message;
 use super::settings::{Password, Settings};
 use super::timeouts;
-use super::words;
 use crate::base::finding::Finding;
 
 /// How long to wait for an endpoint's token before also trying the other endpoints.
@@ -94,7 +94,8 @@ impl Login {
         Ok(())
     }
 
-    /// The inner result holds for the whole cluster. The outer error concerns only this member.
+    /// Logs in through one member. The inner result applies to the whole cluster. The outer error concerns only
+    /// this member.
     async fn authenticate(&self, member: Client) -> Result<Result<Session, Status>, Error> {
         let mut member = member.auth_client();
         let answer = member.authenticate(self.user.clone(), self.password.0.clone()).await;
@@ -107,8 +108,8 @@ impl Login {
             Err(error) => return Err(error),
         };
         match status.message() {
-            words if words.contains("authentication is not enabled") => Ok(Ok(Session::Open)),
-            words if words.contains("authentication failed") => Ok(Err(status)),
+            message if message.contains("authentication is not enabled") => Ok(Ok(Session::Open)),
+            message if message.contains("authentication failed") => Ok(Err(status)),
             _ => Err(Error::GRpcStatus(status)),
         }
     }
@@ -116,12 +117,12 @@ impl Login {
 
 /// Whether a call was refused because it had no valid token. Such a call changed nothing.
 pub(super) fn has_expired(error: &Error) -> bool {
-    let words = words(error);
+    let message = error_message(error);
     let reasons = ["invalid auth token", "user name is empty", "revision of auth store is old"];
-    reasons.iter().any(|reason| words.contains(reason))
+    reasons.iter().any(|reason| message.contains(reason))
 }
 
 /// Whether etcd refused a call because of the user or its rights.
-pub(super) fn is_about_users(words: &str) -> bool {
-    ["permission denied", "user name", "auth token"].iter().any(|about| words.contains(about))
+pub(super) fn is_auth_error(message: &str) -> bool {
+    ["permission denied", "user name", "auth token"].iter().any(|about| message.contains(about))
 }

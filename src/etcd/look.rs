@@ -1,4 +1,4 @@
-//! One look at a cluster: queries all members concurrently.
+//! Observes a cluster once: queries all members concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,11 +11,11 @@ use tokio::time::timeout;
 
 use super::answers::{Answer, Answers};
 use super::connect::Encoding;
-use super::login::is_about_users;
+use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
-use super::obstacle::{Obstacle, answers, not_etcd};
+use super::obstacle::{EndpointError, not_etcd, rejected};
 use super::timeouts;
-use super::{Cluster, Settings, judge, last_apply, within, words};
+use super::{Cluster, Settings, error_message, judge, last_apply, with_timeout};
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
@@ -29,42 +29,44 @@ use crate::evidence::databases::{Database, Databases};
 const NEAR: Duration = Duration::from_millis(10);
 
 /// The outcome of reading the record of the last apply from one member.
-pub(super) struct Read {
-    /// The member served it through its leader.
+pub(super) struct ReadOutcome {
+    /// The member served the read through its leader.
     is_linearizable: bool,
     last_apply: Option<LastApply>,
 }
 
-/// What only a voter answers.
+/// The answers that only a voter gives.
 struct VoterAnswer {
-    read: Read,
+    read: ReadOutcome,
     list: Result<MemberListResponse, Error>,
 }
 
 impl Cluster {
     /// Observes the whole cluster once, without writing to it.
     ///
-    /// A look takes milliseconds, or about a second if a member does not answer. Another look may show more
-    /// after a [`Disturbance::Election`](crate::cluster::observation::Disturbance::Election) or a *not yet* error.
+    /// An observation takes milliseconds, or about a second if a member does not answer. A second observation
+    /// may show more after a [`Disturbance::Election`](crate::cluster::observation::Disturbance::Election) or a
+    /// *not yet* error.
     pub async fn look(&self) -> Result<Observation, Vec<Finding>> {
         let observed_at = now();
         let Settings { endpoints, members, cluster, .. } = &self.settings;
-        let mut places: BTreeSet<Url> = self.endpoints().into_iter().collect();
-        places.extend(endpoints.iter().chain(members).cloned());
-        places.retain(|url| !self.known().removed.values().any(|removed| removed == url));
+        let mut urls: BTreeSet<Url> = self.endpoints().into_iter().collect();
+        urls.extend(endpoints.iter().chain(members).cloned());
+        urls.retain(|url| !self.state().removed.values().any(|removed| removed == url));
         let connections = self.leader_connections();
-        let mut clients = self.ask_all(places.clone()).await;
+        let mut clients = self.ask_all(urls.clone()).await;
         if connections.is_some() && connections != self.leader_connections() {
             // The cached pages of the other members are out of date as well.
             self.forget_pages();
-            clients = self.ask_all(places).await;
+            clients = self.ask_all(urls).await;
         }
         let (cluster, endpoints) = (*cluster, endpoints.clone());
-        let earlier = self.known().members.clone();
+        let earlier = self.state().members.clone();
         let mut answers = Answers { cluster, endpoints, clients, earlier, ..Answers::default() };
         let nameless = judge::nameless(&answers);
         self.ask_undecided(&mut answers).await;
-        // Their lists may have the name and client URLs that the first ones lacked.
+        // The new answers may have supplied a name and client URLs that the first member lists lacked. Ask
+        // those URLs too.
         if judge::nameless(&answers) < nameless {
             self.ask_undecided(&mut answers).await;
         }
@@ -73,14 +75,14 @@ impl Cluster {
         seen.map(|seen| Observation { observed_at, ..seen })
     }
 
-    /// Asks a newly started member for its status, which etcd holds back until it is ready. Otherwise the
-    /// next look could query its peers before they have connected to it.
+    /// Asks a newly started member for its status, which etcd holds back until it is ready. Otherwise the next
+    /// observation could query its peers before they have connected to it.
     pub async fn wait_for_start(&self, client_urls: &Urls) {
         join_all(client_urls.iter().map(|url| self.status(url))).await;
         self.forget_pages();
     }
 
-    /// The cluster of the process at a peer URL. `None`: nothing answers, or it wants a peer's certificate.
+    /// The cluster id of the process at a peer URL. `None`: nothing answers, or it requires a peer certificate.
     pub(crate) async fn cluster_at_peer_url(&self, url: &Url) -> Option<ClusterId> {
         self.connector.header(url, "/members", "x-etcd-cluster-id").await?.parse().ok()
     }
@@ -100,34 +102,40 @@ impl Cluster {
 
     /// The members that need more evidence, except removed ones, which a lagging member may still list.
     fn undecided(&self, answers: &Answers) -> Vec<PbMember> {
-        let known = self.known();
+        let state = self.state();
         let mut members = judge::undecided(answers);
-        members.retain(|member| !known.removed.contains_key(&MemberId(member.id)));
+        members.retain(|member| !state.removed.contains_key(&MemberId(member.id)));
         members
     }
 
     fn remember(&self, answers: &Answers, seen: Option<&Observation>) {
         let answered = |url: &Url| answers.clients.get(url).is_some_and(Result::is_ok);
-        let mut known = self.known();
-        let is_well = |it: &LiveMember| matches!(it.health, Health::Healthy | Health::Unstarted);
-        if !seen.is_some_and(|seen| seen.members.iter().all(is_well)) {
-            known.pages.clear();
+        let mut state = self.state();
+        let is_in_order =
+            |member: &LiveMember| matches!(member.health, Health::Healthy | Health::Unstarted);
+        if !seen.is_some_and(|seen| seen.members.iter().all(is_in_order)) {
+            state.pages.clear();
         }
         // Reconnect to endpoints that did not answer: a broken connection can hang forever.
-        known.clients.retain(|url, _| answered(url));
-        known.removed.retain(|_, url| !answered(url));
-        known.databases = seen.map(|seen| databases(answers, seen)).unwrap_or_default();
+        state.clients.retain(|url, _| answered(url));
+        state.removed.retain(|_, url| !answered(url));
+        state.databases = seen.map(|seen| databases(answers, seen)).unwrap_or_default();
         if let Some(seen) = seen {
             let mut members: Vec<_> = seen.members.iter().collect();
-            members.sort_by_key(|it| (Some(it.id) != seen.leader, it.health != Health::Healthy));
-            known.members = seen.members.iter().map(listed).collect();
-            known.endpoints = members.into_iter().flat_map(endpoints).collect();
-            // A removal that was not answered has not happened if the cluster still lists the member.
-            known.removed.retain(|id, _| seen.leader.is_none() || seen.member(*id).is_none());
+            members.sort_by_key(|member| {
+                (Some(member.id) != seen.leader, member.health != Health::Healthy)
+            });
+            state.members = seen.members.iter().map(listed).collect();
+            state.endpoints = members.into_iter().flat_map(endpoints).collect();
+            // If the cluster still lists a member, then its unanswered removal did not take effect.
+            state.removed.retain(|id, _| seen.leader.is_none() || seen.member(*id).is_none());
         }
     }
 
-    async fn ask_all(&self, endpoints: BTreeSet<Url>) -> BTreeMap<Url, Result<Answer, Obstacle>> {
+    async fn ask_all(
+        &self,
+        endpoints: BTreeSet<Url>,
+    ) -> BTreeMap<Url, Result<Answer, EndpointError>> {
         let questions = endpoints.into_iter().map(async |endpoint| {
             let answer = self.ask_member(&endpoint).await;
             (endpoint, answer)
@@ -135,31 +143,35 @@ impl Cluster {
         join_all(questions).await.into_iter().collect()
     }
 
-    async fn ask_member(&self, endpoint: &Url) -> Result<Answer, Obstacle> {
+    async fn ask_member(&self, endpoint: &Url) -> Result<Answer, EndpointError> {
         let mut status = Box::pin(self.status(endpoint));
         let early = timeout(NEAR, &mut status).await.ok();
         let encoding = if early.is_some() { Encoding::Identity } else { Encoding::Gzip };
-        let told = async {
+        let queried = async {
             let status = if let Some(early) = early { early? } else { status.await? };
             Ok((self.ask_voter(endpoint, &status).await, status))
         };
         // Fetch the metrics concurrently: they take longer than all other requests together.
-        let (mut metrics, told) = join(self.metrics(endpoint, encoding), told).await;
-        if metrics.is_none() && told.as_ref().is_err_and(|error| is_about_users(&words(error))) {
-            // The page can stand in for the status. If it is only late, no permission is lacking.
-            let again =
-                within(timeouts::ANSWER, async { Ok(self.read_metrics(endpoint, encoding).await) });
+        let (mut metrics, queried) = join(self.metrics(endpoint, encoding), queried).await;
+        if metrics.is_none()
+            && queried.as_ref().is_err_and(|error| is_auth_error(&error_message(error)))
+        {
+            // The metrics page can replace the status, so try it once more. If the page is merely slow, report
+            // the timeout and not a missing permission.
+            let again = with_timeout(timeouts::ANSWER, async {
+                Ok(self.read_metrics(endpoint, encoding).await)
+            });
             match again.await {
                 Ok(page) => metrics = page,
                 Err(late) => return Err(self.explain(endpoint, &late).await),
             }
         }
-        let (told, status) = match told {
-            Ok(told) => told,
+        let (queried, status) = match queried {
+            Ok(queried) => queried,
             Err(error) => match self.public_status(endpoint, metrics.as_ref(), &error).await {
                 Some(status) => {
                     // The page is now the only source of this member's raft index, so do not cache it.
-                    self.known().pages.remove(endpoint);
+                    self.state().pages.remove(endpoint);
                     self.ask_by_page(endpoint, status).await
                 }
                 None => return Err(self.explain(endpoint, &error).await),
@@ -168,8 +180,8 @@ impl Cluster {
         let from = status.header.unwrap_or_default();
         // Behind a load balancer, the page may come from a different member.
         let owner = |page: &Metrics| page.status()?.header.map(|owner| owner.member_id);
-        let is_its = |page: &Metrics, id| owner(page).is_none_or(|owner| owner == id);
-        let metrics = metrics.filter(|page| is_its(page, from.member_id));
+        let is_page_of = |page: &Metrics, id| owner(page).is_none_or(|owner| owner == id);
+        let metrics = metrics.filter(|page| is_page_of(page, from.member_id));
         let mut answer = Answer { from, status, metrics, ..Answer::default() };
         let past = &self.settings.lost;
         let is_lost = past.member(MemberId(from.member_id)).is_some();
@@ -178,17 +190,18 @@ impl Cluster {
             answer.from.cluster_id = from.cluster_id.max(past.cluster_id.0);
             answer.members = past.members.iter().map(listed).collect();
         }
-        let Some(VoterAnswer { read, list }) = told else { return Ok(answer) };
+        let Some(VoterAnswer { read, list }) = queried else { return Ok(answer) };
         answer.reads = read.is_linearizable;
         answer.last_apply = read.last_apply;
         match list {
             // No member has id 0. A gRPC proxy lists itself with that id.
-            Ok(list) if list.0.members.iter().any(|member| member.id == 0) => Err(answers(
+            Ok(list) if list.0.members.iter().any(|member| member.id == 0) => Err(rejected(
                 not_etcd(endpoint).detail("it is a gRPC proxy in front of the members"),
             )),
             Ok(list) => {
                 answer.from = list.0.header.unwrap_or_default();
-                answer.metrics = answer.metrics.filter(|page| is_its(page, answer.from.member_id));
+                answer.metrics =
+                    answer.metrics.filter(|page| is_page_of(page, answer.from.member_id));
                 answer.members = list.0.members;
                 Ok(answer)
             }
@@ -203,32 +216,32 @@ impl Cluster {
         Ok(self.ask(endpoint, timeouts::ANSWER, status).await?.0)
     }
 
-    /// A read and then the member list. A learner serves neither.
+    /// Sends a read, and then asks for the member list. A learner serves neither.
     async fn ask_voter(&self, endpoint: &Url, status: &PbStatusResponse) -> Option<VoterAnswer> {
         if status.is_learner {
             return None;
         }
-        // Without a leader a read would fail, after seconds.
+        // Without a leader, a linearizable read would take seconds and then fail.
         let has_leader = !status.errors.iter().any(|error| error.contains(NO_LEADER));
         let read = self.read(endpoint, has_leader).await;
         let list = async |mut client: Client| client.member_list().await;
         Some(VoterAnswer { read, list: self.ask(endpoint, timeouts::ANSWER, list).await })
     }
 
-    /// [`Self::ask_voter`], for a status from the metrics. Before 3.6 they miss a change of role that came with a
-    /// snapshot, so the member's answer decides.
+    /// Like [`Self::ask_voter`], for a status that was built from the metrics. Before 3.6 the metrics miss a
+    /// change of role that arrived in a snapshot, so the member's response decides whether it is a learner.
     async fn ask_by_page(
         &self,
         endpoint: &Url,
         mut status: PbStatusResponse,
     ) -> (Option<VoterAnswer>, PbStatusResponse) {
         status.is_learner &=
-            status.version.parse().is_ok_and(|it: Version| it >= Version::new(3, 6, 0));
-        let mut told = self.ask_voter(endpoint, &status).await;
-        let is_refused = |error: &Error| words(error).contains("not supported for learner");
-        told.take_if(|told| told.list.as_ref().is_err_and(is_refused));
-        status.is_learner = told.is_none();
-        (told, status)
+            status.version.parse().is_ok_and(|version: Version| version >= Version::new(3, 6, 0));
+        let mut voter_answer = self.ask_voter(endpoint, &status).await;
+        let is_refused = |error: &Error| error_message(error).contains("not supported for learner");
+        voter_answer.take_if(|voter_answer| voter_answer.list.as_ref().is_err_and(is_refused));
+        status.is_learner = voter_answer.is_none();
+        (voter_answer, status)
     }
 
     /// Builds a status from the pages that need no login, if the user lacks permission for `Status`.
@@ -238,7 +251,7 @@ impl Cluster {
         metrics: Option<&Metrics>,
         refusal: &Error,
     ) -> Option<PbStatusResponse> {
-        let mut status = metrics?.status().filter(|_| is_about_users(&words(refusal)))?;
+        let mut status = metrics?.status().filter(|_| is_auth_error(&error_message(refusal)))?;
         // `{"health":"false","reason":"ALARM NOSPACE"}`
         let health =
             self.connector.page(endpoint, "/health", Encoding::Identity).await.unwrap_or_default();
@@ -248,17 +261,17 @@ impl Cluster {
     }
 
     /// Reads the record of the last apply: through the leader, or without one from the member's own data.
-    pub(super) async fn read(&self, endpoint: &Url, has_leader: bool) -> Read {
+    pub(super) async fn read(&self, endpoint: &Url, has_leader: bool) -> ReadOutcome {
         let own = (!has_leader).then(|| GetOptions::new().with_serializable());
         let read = async |mut client: Client| client.get(last_apply::KEY, own.clone()).await;
         match self.ask(endpoint, timeouts::ANSWER, read).await {
             Ok(found) => {
                 let note = found.kvs().first().map(|note| serde_json::from_slice(note.value()));
-                Read { is_linearizable: has_leader, last_apply: note.and_then(Result::ok) }
+                ReadOutcome { is_linearizable: has_leader, last_apply: note.and_then(Result::ok) }
             }
             // etcd checks permissions after linearizing the read, so a denial also proves a quorum.
-            Err(error) => Read {
-                is_linearizable: has_leader && is_about_users(&words(&error)),
+            Err(error) => ReadOutcome {
+                is_linearizable: has_leader && is_auth_error(&error_message(&error)),
                 last_apply: None,
             },
         }

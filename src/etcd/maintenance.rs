@@ -1,4 +1,4 @@
-//! Compacting, defragmenting and disarming. etcd does all three while it refuses writes.
+//! Compaction, defragmentation and disarming of alarms. etcd serves all three even while it refuses writes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use futures_util::future::join_all;
 use tonic::Code;
 
 use super::connect::Encoding;
-use super::login::is_about_users;
+use super::login::is_auth_error;
 use super::metrics::Metrics;
 use super::timeouts;
-use super::{Cluster, words};
+use super::{Cluster, error_message};
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId};
@@ -22,12 +22,13 @@ use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::databases::Databases;
 
 impl Cluster {
-    /// What the members said about their databases in the last look.
+    /// What the members reported about their databases in the last observation.
     pub(crate) fn databases(&self) -> Databases {
-        self.known().databases.clone()
+        self.state().databases.clone()
     }
 
-    /// Whether a member is defragmenting. It then answers little else.
+    /// Whether any member is defragmenting. Such a member answers few other requests, so this reads the
+    /// metrics.
     pub(crate) async fn is_defragmenting(&self) -> bool {
         self.forget_pages();
         let urls: BTreeSet<_> =
@@ -36,8 +37,9 @@ impl Cluster {
         pages.iter().flatten().any(Metrics::is_defragmenting)
     }
 
-    /// Compacts, and waits until each healthy voter has deleted the history: a defragmentation would copy what
-    /// is left. The call waits only for the member that serves it, but it does so when it is repeated, too.
+    /// Compacts, and waits until every healthy voter has deleted the history, because a defragmentation would
+    /// copy whatever is left. The call waits only for the member that serves it, but also does so when it is
+    /// repeated. It is therefore sent to each voter.
     pub(crate) async fn compact(
         &self,
         live: &Observation,
@@ -53,7 +55,7 @@ impl Cluster {
         let healthy = live.voters().filter(|voter| voter.health == Health::Healthy);
         for endpoint in healthy.filter_map(|voter| voter.endpoint.as_ref()) {
             match self.ask(endpoint, limit, compact).await {
-                Err(error) if !words(&error).ends_with("has been compacted") => {
+                Err(error) if !error_message(&error).ends_with("has been compacted") => {
                     return Err(failure(action, &error));
                 }
                 _ => {}
@@ -62,7 +64,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Defragments a member. It goes on with that if the caller stops waiting.
+    /// Defragments a member. The member continues even if the caller stops waiting.
     pub(crate) async fn defragment(
         &self,
         member: Option<&LiveMember>,
@@ -76,7 +78,8 @@ impl Cluster {
         answer.map(drop).map_err(|error| failure(action, &error))
     }
 
-    /// Ends an alarm for every member that it names, but CORRUPT for none that is still listed.
+    /// Deactivates an alarm for every member that it names. CORRUPT stays active for members that are still
+    /// listed.
     pub(crate) async fn disarm(
         &self,
         live: &Observation,
@@ -89,15 +92,15 @@ impl Cluster {
         };
         let disarmed = self.ask_any(timeouts::CHANGE, async |mut client: Client| {
             let active = client.alarm(AlarmAction::Get, kind, None).await?;
-            let named = active.alarms().iter().filter(|it| it.alarm() == kind);
+            let named = active.alarms().iter().filter(|entry| entry.alarm() == kind);
             let stays =
                 |id: &u64| alarm == AlarmKind::Corrupt && live.member(MemberId(*id)).is_some();
             let (staying, ending): (Vec<_>, Vec<_>) =
                 named.map(AlarmMember::member_id).partition(stays);
             for id in ending {
-                let mut its = AlarmOptions::new();
-                its.with_member(id);
-                client.alarm(AlarmAction::Deactivate, kind, Some(its)).await?;
+                let mut options = AlarmOptions::new();
+                options.with_member(id);
+                client.alarm(AlarmAction::Deactivate, kind, Some(options)).await?;
             }
             Ok(staying.is_empty())
         });
@@ -106,26 +109,27 @@ impl Cluster {
     }
 }
 
-/// A call that was cut off is sent again. One that failed, as on a full disk, or has used up its time is not.
+/// The finding for a failed call. An interrupted call gets a *not yet*, and is sent again. A call that failed,
+/// for example on a full disk, or that used up its time is not repeated.
 fn failure(action: &Action, error: &Error) -> Finding {
-    let words = words(error);
+    let message = error_message(error);
     let code = if let Error::GRpcStatus(status) = error { status.code() } else { Code::Unknown };
     if code == Code::DeadlineExceeded
         && (matches!(action.op(), Op::Compact { .. })
             || matches!(action.op(), Op::Defragment { .. }))
     {
-        return Finding::error("E0427", format!("{action} is not done yet: {words}"))
+        return Finding::error("E0427", format!("{action} is not done yet: {message}"))
             .detail("etcd goes on with it; `--step-timeout` sets how long a run waits");
     }
     let is_cut_off = matches!(code, Code::DeadlineExceeded | Code::Unavailable | Code::Cancelled);
-    if is_cut_off || words.contains("transport error") {
-        return Finding::not_yet("E0427", format!("etcd has not done this yet: {words}"));
+    if is_cut_off || message.contains("transport error") {
+        return Finding::not_yet("E0427", format!("etcd has not done this yet: {message}"));
     }
-    let refusal = Finding::refusal("E0425", format!("etcd refuses {action}: {words}"));
-    if is_about_users(&words) {
+    let refusal = Finding::refusal("E0425", format!("etcd refuses {action}: {message}"));
+    if is_auth_error(&message) {
         refusal.help("log in as a user with the role `root`")
     } else if matches!(action.op(), Op::Defragment { .. })
-        && words.contains("no space left on device")
+        && message.contains("no space left on device")
     {
         refusal.detail("its disk needs room for a second copy of the data in use")
     } else {

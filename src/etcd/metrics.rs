@@ -35,10 +35,12 @@ const WANTED: [&str; 11] = [
 /// The error that `Status` lists when the member has no leader.
 pub(super) const NO_LEADER: &str = "etcdserver: no leader";
 
-/// How long a page is cached while all members are healthy. It costs a member more than all other requests.
+/// How long a page is cached while all members are healthy. Serving it costs a member more than all other
+/// requests.
 const MAX_AGE: Duration = Duration::from_millis(250);
 
-/// The same for the leader's page. The two looks before a promotion are this far apart, so each reads it.
+/// How long the leader's page is cached. The two observations before a promotion are this far apart, so each
+/// reads a fresh page.
 const LEADER_MAX_AGE: Duration = Duration::from_millis(100);
 
 /// The wanted values by their series: `etcd_network_active_peers{Local="8e9e05c52164694d",Remote="91bc3c398fb3c146"}`.
@@ -48,34 +50,34 @@ pub(super) struct Metrics(BTreeMap<String, f64>);
 impl Cluster {
     /// A member's metrics, from the cache if they are recent.
     pub(super) async fn metrics(&self, endpoint: &Url, encoding: Encoding) -> Option<Metrics> {
-        let leads = self.known().endpoints.first() == Some(endpoint);
+        let leads = self.state().endpoints.first() == Some(endpoint);
         let max_age = if leads { LEADER_MAX_AGE } else { MAX_AGE };
-        let cached = self.known().pages.get(endpoint).cloned();
+        let cached = self.state().pages.get(endpoint).cloned();
         if let Some((_, metrics)) = cached.filter(|(read_at, _)| read_at.elapsed() < max_age) {
             return Some(metrics);
         }
         timeout(timeouts::ANSWER, self.read_metrics(endpoint, encoding)).await.ok()?
     }
 
-    /// Reads a member's metrics, however long that takes.
+    /// Reads a member's metrics, without a timeout.
     pub(super) async fn read_metrics(&self, endpoint: &Url, encoding: Encoding) -> Option<Metrics> {
         let read_at = Instant::now();
         let page = self.connector.read_page(endpoint, "/metrics", encoding).await.ok()?;
         let metrics = Metrics::read(&page)?;
-        self.known().pages.insert(endpoint.clone(), (read_at, metrics.clone()));
+        self.state().pages.insert(endpoint.clone(), (read_at, metrics.clone()));
         Some(metrics)
     }
 
     /// The peers that the leader is connected to, if its page is cached.
     pub(super) fn leader_connections(&self) -> Option<BTreeSet<MemberId>> {
-        let known = self.known();
-        let (_, page) = known.pages.get(known.endpoints.first()?)?;
+        let state = self.state();
+        let (_, page) = state.pages.get(state.endpoints.first()?)?;
         Some(page.active_peers())
     }
 
-    /// Empties the cache, because connections between members change.
+    /// Empties the cache. Call this when the connections between members may have changed.
     pub(super) fn forget_pages(&self) {
-        self.known().pages.clear();
+        self.state().pages.clear();
     }
 }
 
@@ -142,9 +144,8 @@ impl Metrics {
         self.number("etcd_debugging_snap_save_total_duration_seconds_count")
     }
 
-    /// Most fields of `Status`, which needs the role `root` in 3.4 from 3.4.42, in 3.5.28 to 3.5.31, and in
-    /// 3.6.0 to 3.6.11.
-    /// A follower's metrics do not name its leader.
+    /// Most fields of `Status`, for a user who may not call it: it needs the role `root` in 3.4 from 3.4.42, in
+    /// 3.5.28 to 3.5.31, and in 3.6.0 to 3.6.11. A follower's metrics do not name its leader.
     pub(super) fn status(&self) -> Option<PbStatusResponse> {
         let is_set = |name| self.number(name).map(|value| value == 1);
         let id = self.labels("server_id").next()?.parse::<MemberId>().ok()?;

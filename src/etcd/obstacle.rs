@@ -7,15 +7,15 @@ use etcd_client::Error as ClientError;
 use tonic::Code;
 
 use super::connect::Encoding;
-use super::login::is_about_users;
+use super::login::is_auth_error;
 use super::settings::is_https;
-use super::{Cluster, words};
+use super::{Cluster, error_message};
 use crate::base::finding::{Finding, code};
 use crate::base::url::{Scheme, Url};
 
 /// Why an endpoint cannot be used.
 #[derive(Clone, Debug)]
-pub(super) struct Obstacle {
+pub(super) struct EndpointError {
     pub(super) presence: Presence,
     pub(super) finding: Finding,
 }
@@ -36,26 +36,26 @@ pub(super) enum Presence {
 impl Cluster {
     /// Diagnoses a failed request. gRPC hides why a connection failed, so this sends a plain HTTP request and
     /// examines its error.
-    pub(super) async fn explain(&self, endpoint: &Url, error: &ClientError) -> Obstacle {
-        let said = words(error);
-        if said.starts_with("etcdserver: ") || said.starts_with("auth: ") {
-            return answers(self.refusal(endpoint, &said));
+    pub(super) async fn explain(&self, endpoint: &Url, error: &ClientError) -> EndpointError {
+        let message = error_message(error);
+        if message.starts_with("etcdserver: ") || message.starts_with("auth: ") {
+            return rejected(self.refusal(endpoint, &message));
         }
         if matches!(error, ClientError::GRpcStatus(status) if status.code() == Code::DeadlineExceeded)
         {
-            return unreachable(endpoint, &said);
+            return unreachable(endpoint, &message);
         }
         match self.connector.page(endpoint, "/version", Encoding::Identity).await {
-            Ok(page) if page.contains("etcdserver") => answers(
+            Ok(page) if page.contains("etcdserver") => rejected(
                 Finding::error("E0409", format!("`{endpoint}` does not serve gRPC"))
-                    .detail(said)
+                    .detail(message)
                     .help("name the member itself, not a proxy that serves only HTTP/1"),
             ),
-            Ok(_) => answers(not_etcd(endpoint)),
+            Ok(_) => rejected(not_etcd(endpoint)),
             Err(error) if !is_https(endpoint) && self.speaks_tls(endpoint).await => {
                 let https = endpoint.with_scheme(Scheme::Https);
                 let problem = format!("`{endpoint}` speaks https, not plain http");
-                answers(
+                rejected(
                     Finding::error("E0419", problem).detail(error).help(format!("write `{https}`")),
                 )
             }
@@ -64,18 +64,18 @@ impl Cluster {
     }
 
     /// Explains an error that etcd itself returned.
-    fn refusal(&self, endpoint: &Url, words: &str) -> Finding {
+    fn refusal(&self, endpoint: &Url, message: &str) -> Finding {
         let user = self.settings.user.as_deref().unwrap_or_default();
-        let finding = if words.contains("no password user") {
+        let finding = if message.contains("no password user") {
             Finding::error(code::WRONG_PASSWORD, format!("user `{user}` has no password in etcd"))
                 .help(
                     "leave out `--user`: such a user logs in by the name in the client certificate",
                 )
-        } else if words.contains("authentication failed") {
+        } else if message.contains("authentication failed") {
             let problem = format!("`{endpoint}` does not accept user `{user}` with this password");
             Finding::error(code::WRONG_PASSWORD, problem)
                 .help("check `--user` and ETCDPLAN_PASSWORD")
-        } else if !is_about_users(words) {
+        } else if !is_auth_error(message) {
             Finding::not_yet("E0410", format!("`{endpoint}` refuses to answer"))
         } else if self.is_logged_out(endpoint) {
             let problem = format!("`{endpoint}`: cannot verify the password of user `{user}`");
@@ -91,7 +91,7 @@ impl Cluster {
             )
             .help("log in as a user with the role `root`")
         };
-        finding.detail(words)
+        finding.detail(message)
     }
 
     /// Probes with TLS, because etcd silently closes a plaintext connection to its TLS port.
@@ -99,51 +99,51 @@ impl Cluster {
         let https = endpoint.with_scheme(Scheme::Https);
         match self.connector.page(&https, "/version", Encoding::Identity).await {
             Ok(_) => true,
-            Err(error) => {
-                tls_error(&*error).is_some_and(|it| !matches!(it, rustls::Error::InvalidMessage(_)))
-            }
+            Err(error) => tls_error(&*error)
+                .is_some_and(|cause| !matches!(cause, rustls::Error::InvalidMessage(_))),
         }
     }
 
-    fn explain_connection(&self, endpoint: &Url, error: &(dyn Error + 'static)) -> Obstacle {
+    fn explain_connection(&self, endpoint: &Url, error: &(dyn Error + 'static)) -> EndpointError {
         let Some(error) = tls_error(error) else {
-            let words = causes(error).last().map_or_else(String::new, ToString::to_string);
+            let message = causes(error).last().map_or_else(String::new, ToString::to_string);
             // etcd closes a TLS connection to its plain port with an end of file or a reset.
-            let is_closed = words.contains("handshake eof") || words.contains("reset by peer");
+            let is_closed = message.contains("handshake eof") || message.contains("reset by peer");
             return if is_https(endpoint) && is_closed {
-                answers(without_tls(endpoint))
-            } else if words.contains("invalid HTTP") {
-                answers(not_etcd(endpoint).detail(words))
+                rejected(without_tls(endpoint))
+            } else if message.contains("invalid HTTP") {
+                rejected(not_etcd(endpoint).detail(message))
             } else {
-                unreachable(endpoint, &words)
+                unreachable(endpoint, &message)
             };
         };
-        answers(match error {
+        rejected(match error {
             rustls::Error::InvalidMessage(_) => without_tls(endpoint),
             _ => self.connector.tls.explain(endpoint, error),
         })
     }
 }
 
-pub(super) fn answers(finding: Finding) -> Obstacle {
-    Obstacle { presence: Presence::Answers, finding }
+/// The error for a process that answers, but rejects us.
+pub(super) fn rejected(finding: Finding) -> EndpointError {
+    EndpointError { presence: Presence::Answers, finding }
 }
 
-fn unreachable(endpoint: &Url, words: &str) -> Obstacle {
-    let (presence, help) = if words.contains("failed to lookup") {
+fn unreachable(endpoint: &Url, message: &str) -> EndpointError {
+    let (presence, help) = if message.contains("failed to lookup") {
         (Presence::Unasked, "check the host name, and this machine's DNS")
-    } else if words.contains("unsupported scheme") {
+    } else if message.contains("unsupported scheme") {
         (
             Presence::Unasked,
             "https is set (see ETCDCTL_ENDPOINTS too): to use http, name the URL and use no password",
         )
     } else {
         let presence =
-            if words.contains("refused") { Presence::Refused } else { Presence::Unknown };
+            if message.contains("refused") { Presence::Refused } else { Presence::Unknown };
         (presence, "check that etcd runs there, its --listen-client-urls, and firewalls on the way")
     };
-    let problem = format!("cannot reach `{endpoint}`: {words}");
-    Obstacle { presence, finding: Finding::not_yet("E0410", problem).help(help) }
+    let problem = format!("cannot reach `{endpoint}`: {message}");
+    EndpointError { presence, finding: Finding::not_yet("E0410", problem).help(help) }
 }
 
 fn without_tls(endpoint: &Url) -> Finding {

@@ -24,7 +24,7 @@ pub struct Settings {
     pub ca_file: Option<PathBuf>,
     /// The client certificate.
     pub cert_file: Option<PathBuf>,
-    /// Its key.
+    /// The private key of the client certificate.
     pub key_file: Option<PathBuf>,
     /// The etcd user to log in as.
     pub user: Option<String>,

@@ -1,5 +1,5 @@
-//! TLS as etcdctl has it. Go accepts some certificates that rustls does not: see [`verifier`], [`p521`] and
-//! [`files`]. Names, dates and signatures are verified for all of them.
+//! TLS that accepts the same certificates as etcdctl. Go accepts some that rustls does not: see [`verifier`],
+//! [`p521`] and [`files`]. Names, dates and signatures are verified for all of them.
 
 mod files;
 mod p521;
@@ -21,14 +21,14 @@ use crate::base::url::Url;
 use crate::evidence::hosts::Certificate;
 
 pub(super) use files::{UNSUPPORTED_KEY, identity};
-pub(super) use verifier::{Handshakes, Shown};
-use verifier::{Trust, Verifier};
+pub(super) use verifier::{HandshakeResult, Handshakes};
+use verifier::{TrustStore, Verifier};
 
-/// Whom this client trusts, what it shows, and what servers have shown to it.
+/// The CAs that this client trusts, its own certificate, and the certificates that servers have presented.
 #[derive(Clone, Debug)]
 pub(super) struct Tls {
     config: ClientConfig,
-    trust: Arc<Trust>,
+    trust: Arc<TrustStore>,
     /// The client certificate, and the CAs that follow it in its file.
     pub(super) own: Vec<Certificate>,
     pub(super) handshakes: Arc<Handshakes>,
@@ -62,17 +62,18 @@ impl Tls {
         Ok(Self { config, trust, own, handshakes: Arc::default() })
     }
 
-    /// The configuration for connections that speak `protocol`. What the server shows is kept under `url`.
+    /// The configuration for connections that speak `protocol`. The server's certificate is recorded under
+    /// `url`.
     pub(super) fn config(&self, protocol: &[u8], url: Option<&Url>) -> ClientConfig {
         let mut config = self.trusting(&self.trust, url);
         config.alpn_protocols = vec![protocol.to_vec()];
         config
     }
 
-    /// The configuration for a handshake that only fetches a certificate. It trusts nobody, so the handshake
-    /// ends there, and the client certificate is never sent.
+    /// The configuration for a handshake that only fetches a certificate. It trusts no CA, so the handshake
+    /// ends after the server's certificate, and the client certificate is never sent.
     pub(super) fn for_fetching(&self, url: &Url) -> ClientConfig {
-        let mut config = self.trusting(&Arc::new(Trust::nobody()), Some(url));
+        let mut config = self.trusting(&Arc::new(TrustStore::nobody()), Some(url));
         config.resumption = Resumption::disabled();
         config
     }
@@ -82,7 +83,7 @@ impl Tls {
         parsed(&self.trust.named)
     }
 
-    fn trusting(&self, trust: &Arc<Trust>, url: Option<&Url>) -> ClientConfig {
+    fn trusting(&self, trust: &Arc<TrustStore>, url: Option<&Url>) -> ClientConfig {
         let mut config = self.config.clone();
         let log = url.map(|url| (url.clone(), Arc::clone(&self.handshakes)));
         config.dangerous().set_certificate_verifier(Arc::new(Verifier::new(trust, log)));
@@ -94,18 +95,18 @@ pub(super) fn parsed(chain: &[CertificateDer<'_>]) -> Vec<Certificate> {
     chain.iter().filter_map(|der| Certificate::from_der(der)).collect()
 }
 
-fn trust(settings: &Settings) -> Result<Trust, Finding> {
+fn trust(settings: &Settings) -> Result<TrustStore, Finding> {
     let (mut roots, mut named) = (RootCertStore::empty(), Vec::new());
     match &settings.ca_file {
         Some(file) => {
             named = files::certificates_in(file)?;
             roots.add_parsable_certificates(named.iter().cloned());
         }
-        // Load the system's CAs only if needed: that takes longer than a whole look.
+        // Load the system's CAs only if needed: that takes longer than a whole observation.
         None if settings.endpoints.iter().chain(&settings.members).any(is_https) => {
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         }
         None => {}
     }
-    Ok(Trust { roots, named })
+    Ok(TrustStore { roots, named })
 }

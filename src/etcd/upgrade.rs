@@ -1,4 +1,4 @@
-//! What an upgrade asks of the members that still run the old version.
+//! The requests that an upgrade sends to members that still run the old version.
 
 use std::time::Duration;
 
@@ -7,58 +7,63 @@ use futures_util::future::join_all;
 
 use super::connect::Encoding;
 use super::timeouts;
-use super::{Cluster, within, words};
+use super::{Cluster, error_message, with_timeout};
 use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses};
 use crate::evidence::v2::{V2Keys, WITHOUT_V2};
 
-/// How many entries before its snapshot a leader keeps, and sends to a new member: `DefaultSnapshotCatchUpEntries`.
+/// How many entries before its snapshot a leader keeps and sends to a new member:
+/// `DefaultSnapshotCatchUpEntries`.
 const KEPT_ENTRIES: usize = 5000;
 
 /// The largest default of `--snapshot-count`, that of 3.4 and 3.5.
 const DEFAULT_SNAPSHOT_COUNT: usize = 100_000;
 
-/// So many entries are under way at once. They share their writes to disk, and leave room for clients.
+/// How many entries are appended concurrently. They share their disk writes, and leave capacity for clients.
 const AT_ONCE: usize = 100;
 
-/// So many are appended between two reads of the metrics.
+/// How many entries are appended between two reads of the metrics.
 const BETWEEN_READS: usize = 1000;
 
 const LIMIT: Duration = Duration::from_secs(10);
 
 impl Cluster {
-    /// Asks for what an upgrade to this version depends on, and nothing else.
+    /// Finds out whether the cluster uses the features that an upgrade to this version affects. Others are not
+    /// queried.
     pub(crate) async fn features(&self, live: &Observation, to: Version) -> Features {
         let before = |first| {
             let mut old = live.clone();
-            old.members.retain(|it| it.version.is_some_and(|from| crosses(from, to, first)));
+            old.members
+                .retain(|member| member.version.is_some_and(|from| crosses(from, to, first)));
             old
         };
-        let said: Vec<_> = self.v2_keys(&before(WITHOUT_V2)).await;
+        let answers: Vec<_> = self.v2_keys(&before(WITHOUT_V2)).await;
         let mut worst_first = [V2Keys::Present, V2Keys::Absent, V2Keys::NotServed].into_iter();
-        let v2_keys = worst_first.find(|keys| said.iter().any(|it| it.keys == *keys));
+        let v2_keys = worst_first.find(|keys| answers.iter().any(|answer| answer.keys == *keys));
         let is_asked = !before(NEW_AUTHENTICATION).members.is_empty();
         let authentication = if is_asked { self.has_authentication().await } else { None };
         Features { authentication, v2_keys: v2_keys.unwrap_or_default() }
     }
 
-    /// Logs in without a name. `AuthStatus` would crash every member with 3.4.
+    /// Finds out whether authentication is enabled, by logging in with an empty name. `AuthStatus` would crash
+    /// every member that runs 3.4.
     async fn has_authentication(&self) -> Option<bool> {
-        let log_in =
-            async |it: Client| it.auth_client().authenticate(String::new(), String::new()).await;
+        let log_in = async |client: Client| {
+            client.auth_client().authenticate(String::new(), String::new()).await
+        };
         let endpoint = self.endpoints().into_iter().next()?;
-        let said = words(&self.ask(&endpoint, timeouts::LOGIN, log_in).await.err()?);
-        let is_enabled = said.contains("authentication failed");
-        (is_enabled || said.contains("authentication is not enabled")).then_some(is_enabled)
+        let message = error_message(&self.ask(&endpoint, timeouts::LOGIN, log_in).await.err()?);
+        let is_enabled = message.contains("authentication failed");
+        (is_enabled || message.contains("authentication is not enabled")).then_some(is_enabled)
     }
 
-    /// Makes each of these members write a raft snapshot, so that no member replays today's log again. Returns
-    /// how many entries that took.
+    /// Makes each of these members write a raft snapshot, so that no member replays the current log again.
+    /// Returns how many entries were appended for that.
     ///
-    /// etcd has no call for it, and takes a snapshot after `--snapshot-count` entries. So this appends entries
-    /// that change nothing. It may be cut off at any time.
+    /// etcd has no call for this, but takes a snapshot after `--snapshot-count` entries. So this function
+    /// appends entries that change nothing. It is safe to interrupt at any time.
     pub(crate) async fn cause_raft_snapshots(
         &self,
         members: &[LiveMember],
@@ -81,7 +86,7 @@ impl Cluster {
             for (member, before) in std::mem::take(&mut waiting) {
                 let has_one = match before {
                     Some(_) => self.raft_snapshots(member).await > before,
-                    // Without metrics, the default has to do.
+                    // Without metrics, assume that the member uses the default snapshot count.
                     None => appended > KEPT_ENTRIES + DEFAULT_SNAPSHOT_COUNT,
                 };
                 waiting.extend((!has_one).then_some((member, before)));
@@ -90,14 +95,14 @@ impl Cluster {
         Ok(appended)
     }
 
-    /// Appends at least so many entries, and returns their number.
+    /// Appends at least `count` entries, and returns their number.
     async fn append_entries(&self, count: usize) -> Result<usize, Finding> {
         let mut appended = 0;
         while appended < count {
             let answers = join_all((0..AT_ONCE).map(|_| self.append_entry())).await;
             let errors: Vec<_> = answers.into_iter().filter_map(Result::err).collect();
             if let Some(error) = errors.first().filter(|_| errors.len() == AT_ONCE) {
-                return Err(no_snapshot(&words(error)).help("run the same command again"));
+                return Err(no_snapshot(&error_message(error)).help("run the same command again"));
             }
             appended += AT_ONCE - errors.len();
         }
@@ -106,14 +111,15 @@ impl Cluster {
 
     /// Listing the alarms goes through raft. It needs no permission and no space, and raises no revision.
     async fn append_entry(&self) -> Result<(), Error> {
-        let list = async |mut it: Client| it.alarm(AlarmAction::Get, AlarmType::None, None).await;
+        let list =
+            async |mut client: Client| client.alarm(AlarmAction::Get, AlarmType::None, None).await;
         self.ask_any(LIMIT, list).await.map(drop)
     }
 
     /// How many raft snapshots a member's process has written.
     async fn raft_snapshots(&self, member: &LiveMember) -> Option<u64> {
         let page = self.read_metrics(member.endpoint.as_ref()?, Encoding::Gzip);
-        within(LIMIT, async { Ok(page.await) }).await.ok()??.raft_snapshots()
+        with_timeout(LIMIT, async { Ok(page.await) }).await.ok()??.raft_snapshots()
     }
 }
 

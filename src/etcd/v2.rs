@@ -1,4 +1,4 @@
-//! Asks members whether they have keys of the v2 API. They answer that without a quorum.
+//! Asks members whether they have keys of the v2 API. They can answer without a quorum.
 
 use futures_util::future::join_all;
 use serde_json::Value;
@@ -9,7 +9,7 @@ use crate::cluster::observation::Observation;
 use crate::evidence::v2::{V2Keys, WITHOUT_V2, Witness};
 
 impl Cluster {
-    /// What each member says that answered in this look.
+    /// The answer of each member that responded in this observation.
     pub(crate) async fn v2_keys(&self, live: &Observation) -> Vec<Witness> {
         let answers = live.members.iter().map(async |member| {
             let endpoint = member.endpoint.as_ref()?;

@@ -8,8 +8,8 @@
 //! revision 14 at index 20, revision 4 at index 20   the data differs
 //! ```
 //!
-//! But `Status` reads the revision first and the indexes afterwards, while entries are applied. One answer
-//! therefore gives only a suspicion. A proof takes the lower index from the answer before.
+//! However, `Status` reads the revision first and the indexes afterwards, while entries are being applied. One
+//! answer therefore gives only a suspicion. A proof uses the index of the previous answer as its lower bound.
 
 use etcd_client::proto::PbResponseHeader;
 
@@ -19,20 +19,20 @@ use crate::cluster::member::Role;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::comparison::{Agreement, DataGroup};
 
-/// A proof needs a sample before and after the one that it uses, and a suspicion must repeat.
+/// A proof needs one sample before and one after the sample that it uses, and a suspicion must repeat.
 pub(super) const FEWEST_SAMPLES: usize = 3;
 
-/// What one member has said about its data.
+/// What one member has reported about its data.
 #[derive(Debug)]
-pub(super) struct Witness<'a> {
+pub(super) struct Replica<'a> {
     pub member: &'a LiveMember,
     pub endpoint: &'a Url,
-    /// One for each round of questions.
+    /// One sample for each round of requests.
     pub samples: Vec<Sample>,
     pub hash: Option<Hash>,
-    /// It refused the hash to this user.
+    /// The member denied this user the permission to request a hash.
     pub is_denied: bool,
-    /// Why it was not asked any further.
+    /// The error after which the member was not asked again.
     pub error: Option<String>,
 }
 
@@ -42,7 +42,7 @@ pub(super) struct Sample {
     pub revision: u64,
     pub applied: u64,
     pub committed: u64,
-    /// On that page, the indexes may also be older than the revision.
+    /// The sample comes from `/metrics`, where the indexes may also be older than the revision.
     pub is_from_metrics: bool,
 }
 
@@ -63,33 +63,40 @@ struct Reading {
 }
 
 /// Whether all members were last seen idle at the same index and revision.
-pub(super) fn are_level(all: &[Witness<'_>]) -> bool {
-    let mut last =
-        all.iter().filter(|it| it.error.is_none()).filter_map(|it| it.samples.last()).peekable();
+pub(super) fn are_level(all: &[Replica<'_>]) -> bool {
+    let mut last = all
+        .iter()
+        .filter(|replica| replica.error.is_none())
+        .filter_map(|replica| replica.samples.last())
+        .peekable();
     let Some(first) = last.peek().copied() else { return true };
-    last.all(|it| {
-        it.revision == first.revision && it.applied == first.applied && it.committed == it.applied
+    last.all(|sample| {
+        sample.revision == first.revision
+            && sample.applied == first.applied
+            && sample.committed == sample.applied
     })
 }
 
 /// Whether the hashes of all voters cover the same revisions.
-pub(super) fn are_hashed(all: &[Witness<'_>]) -> bool {
-    let mut voters = pairs(all)
-        .filter(|(one, other)| [one, other].iter().all(|it| it.member.role == Role::Voter));
+pub(super) fn are_hashed(all: &[Replica<'_>]) -> bool {
+    let mut voters = pairs(all).filter(|(one, other)| {
+        [one, other].iter().all(|replica| replica.member.role == Role::Voter)
+    });
     voters.all(|(one, other)| one.has_hash_of(other).is_some())
 }
 
-/// The voters, if they are at least two and all have one hash.
-pub(super) fn agreement(all: &[Witness<'_>]) -> Option<Agreement> {
-    let voters: Vec<_> = all.iter().filter(|it| it.member.role == Role::Voter).collect();
+/// The agreement of the voters, if there are at least two and all have the same hash.
+pub(super) fn agreement(all: &[Replica<'_>]) -> Option<Agreement> {
+    let voters: Vec<_> = all.iter().filter(|replica| replica.member.role == Role::Voter).collect();
     let [first, _, ..] = voters[..] else { return None };
-    let members = voters.iter().map(|it| it.member.id).collect();
+    let members = voters.iter().map(|voter| voter.member.id).collect();
     let agreement = Agreement { revision: first.hash?.revision, members };
     voters.iter().all(|other| first.has_hash_of(other) == Some(true)).then_some(agreement)
 }
 
-/// The pairs of members whose revisions do not fit, and that no equal hashes clear.
-pub(super) fn suspects<'a>(all: &[Witness<'a>]) -> impl Iterator<Item = [&'a LiveMember; 2]> {
+/// The pairs of members whose revisions are inconsistent, unless equal hashes prove that their data is the
+/// same.
+pub(super) fn suspects<'a>(all: &[Replica<'a>]) -> impl Iterator<Item = [&'a LiveMember; 2]> {
     let suspects = pairs(all).filter(|(one, other)| {
         one.has_hash_of(other) != Some(true)
             && (one.seems_ahead_of(other) || other.seems_ahead_of(one))
@@ -98,27 +105,29 @@ pub(super) fn suspects<'a>(all: &[Witness<'a>]) -> impl Iterator<Item = [&'a Liv
 }
 
 /// The members grouped by their data, if any two are proven to differ.
-pub(super) fn groups(all: &[Witness<'_>]) -> Vec<DataGroup> {
-    let differ = |one: &Witness<'_>, other: &Witness<'_>| {
+pub(super) fn groups(all: &[Replica<'_>]) -> Vec<DataGroup> {
+    let differ = |one: &Replica<'_>, other: &Replica<'_>| {
         one.has_hash_of(other) == Some(false) || conflict(&one.certain(all), &other.certain(all))
     };
     let Some((one, other)) = pairs(all).find(|(one, other)| differ(one, other)) else {
         return Vec::new();
     };
     let mut groups = vec![vec![one], vec![other]];
-    for next in all.iter().filter(|it| it.member != one.member && it.member != other.member) {
+    for next in
+        all.iter().filter(|replica| replica.member != one.member && replica.member != other.member)
+    {
         let mut fitting =
-            groups.iter_mut().filter(|group| !group.iter().any(|it| differ(it, next)));
+            groups.iter_mut().filter(|group| !group.iter().any(|replica| differ(replica, next)));
         match (fitting.next(), fitting.next()) {
             (None, _) => groups.push(vec![next]),
             (Some(group), None) => group.push(next),
-            // Too little is known of it, so it counts for no side.
+            // The member fits several groups, so too little is known to put it in any of them.
             (Some(_), Some(_)) => {}
         }
     }
-    let described = |group: &Vec<&Witness<'_>>| DataGroup {
-        members: group.iter().map(|it| it.member.id).collect(),
-        evidence: group.iter().find_map(|it| it.evidence()).unwrap_or_default(),
+    let described = |group: &Vec<&Replica<'_>>| DataGroup {
+        members: group.iter().map(|replica| replica.member.id).collect(),
+        evidence: group.iter().find_map(|replica| replica.evidence()).unwrap_or_default(),
     };
     groups.iter().map(described).collect()
 }
@@ -134,13 +143,14 @@ fn conflict(one: &[Reading], other: &[Reading]) -> bool {
 }
 
 impl Reading {
-    /// Whether it is more revisions ahead of the other than entries.
+    /// Whether this reading is ahead of the other by more revisions than log entries, which equal data cannot
+    /// be.
     fn outruns(&self, other: &Self) -> bool {
         self.revision.saturating_sub(other.revision) > self.latest.saturating_sub(other.earliest)
     }
 }
 
-impl<'a> Witness<'a> {
+impl<'a> Replica<'a> {
     pub(super) fn new(member: &'a LiveMember) -> Option<Self> {
         let endpoint = member.endpoint.as_ref()?;
         Some(Self {
@@ -159,7 +169,7 @@ impl<'a> Witness<'a> {
         header: Option<PbResponseHeader>,
     ) -> Result<u64, &'static str> {
         let header = header
-            .filter(|it| it.member_id == self.member.id.0)
+            .filter(|header| header.member_id == self.member.id.0)
             .ok_or("another member answered")?;
         if header.revision > 0 {
             Ok(header.revision.cast_unsigned())
@@ -172,17 +182,19 @@ impl<'a> Witness<'a> {
         Some(format!("{}: {}", self.member, self.error.as_ref()?).into())
     }
 
-    /// `None`: the two hashes do not cover the same revisions.
+    /// Whether both members have the same hash. `None`: the two hashes do not cover the same revisions.
     fn has_hash_of(&self, other: &Self) -> Option<bool> {
         let (own, other) = (self.hash?, other.hash?);
         (own.revision == other.revision && own.compacted == other.compacted)
             .then_some(own.value == other.value)
     }
 
-    /// An answer from the middle of an entry is one revision ahead of its index. That is common, so a
-    /// difference of one must show in half of the samples.
+    /// Whether this member is suspected of having extra revisions. An answer that is read while an entry is
+    /// being applied is one revision ahead of its index. That is common, so a difference of one must appear in
+    /// half of the samples.
     fn seems_ahead_of(&self, other: &Self) -> bool {
-        // One torn answer conflicts with many of the other member's, so count on both sides.
+        // A single inconsistent answer conflicts with many answers of the other member, so count the conflicts
+        // on both sides.
         let conflicts = |slack: u64| {
             let (own, others) = (self.likely(slack), other.likely(slack));
             let ahead = own.iter().filter(|own| others.iter().any(|other| own.outruns(other)));
@@ -192,22 +204,26 @@ impl<'a> Witness<'a> {
         conflicts(1) >= FEWEST_SAMPLES || conflicts(0) >= FEWEST_SAMPLES.max(self.samples.len() / 2)
     }
 
-    /// The samples as if each was read at one moment, with up to `slack` entries being applied.
+    /// The readings under the assumption that each sample was read at one instant, while up to `slack` entries
+    /// were being applied.
     fn likely(&self, slack: u64) -> Vec<Reading> {
-        let samples =
-            self.samples.iter().filter(|it| !it.is_from_metrics || it.applied == it.committed);
-        let reading = |it: &Sample| Reading {
-            revision: it.revision,
-            earliest: it.applied,
-            latest: it.committed.min(it.applied + slack),
+        let samples = self
+            .samples
+            .iter()
+            .filter(|sample| !sample.is_from_metrics || sample.applied == sample.committed);
+        let reading = |sample: &Sample| Reading {
+            revision: sample.revision,
+            earliest: sample.applied,
+            latest: sample.committed.min(sample.applied + slack),
         };
         samples.map(reading).collect()
     }
 
-    /// The samples with bounds that hold however the member was scheduled.
-    fn certain(&self, all: &[Witness<'_>]) -> Vec<Reading> {
-        let committed_in =
-            |round: usize| all.iter().filter_map(|it| Some(it.samples.get(round)?.committed)).max();
+    /// The readings with bounds that hold even if the member was paused in the middle of an answer.
+    fn certain(&self, all: &[Replica<'_>]) -> Vec<Reading> {
+        let committed_in = |round: usize| {
+            all.iter().filter_map(|replica| Some(replica.samples.get(round)?.committed)).max()
+        };
         let rounds = self.samples.iter().zip(self.samples.iter().enumerate().skip(1));
         let readings = rounds.filter_map(|(before, (round, now))| {
             let latest = if now.is_from_metrics { committed_in(round + 1)? } else { now.committed };
@@ -218,7 +234,8 @@ impl<'a> Witness<'a> {
 
     fn evidence(&self) -> Option<Text> {
         let Sample { revision, applied, .. } = self.samples.last()?;
-        let hash = self.hash.map(|it| format!(", hash {} at revision {}", it.value, it.revision));
+        let hash =
+            self.hash.map(|hash| format!(", hash {} at revision {}", hash.value, hash.revision));
         Some(
             format!("revision {revision} at raft index {applied}{}", hash.unwrap_or_default())
                 .into(),
@@ -234,13 +251,15 @@ mod tests {
     /// Each member has samples `revision@index`, and perhaps a hash `#value/compacted`.
     fn grouped(answers: [&str; 3]) -> Vec<Vec<u64>> {
         let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
-        live.members.iter_mut().for_each(|it| it.endpoint = it.client_urls.first().cloned());
-        let mut all: Vec<_> = live.members.iter().filter_map(Witness::new).collect();
-        for (witness, answers) in all.iter_mut().zip(answers) {
+        live.members
+            .iter_mut()
+            .for_each(|member| member.endpoint = member.client_urls.first().cloned());
+        let mut all: Vec<_> = live.members.iter().filter_map(Replica::new).collect();
+        for (replica, answers) in all.iter_mut().zip(answers) {
             for word in answers.split_whitespace() {
                 if let Some((revision, index)) = word.split_once('@') {
                     let (revision, applied) = (revision.parse().unwrap(), index.parse().unwrap());
-                    witness.samples.push(Sample {
+                    replica.samples.push(Sample {
                         revision,
                         applied,
                         committed: applied,
@@ -248,7 +267,7 @@ mod tests {
                     });
                 } else {
                     let (value, compacted) = word.trim_start_matches('#').split_once('/').unwrap();
-                    witness.hash = Some(Hash {
+                    replica.hash = Some(Hash {
                         revision: 4,
                         compacted: compacted.parse().unwrap(),
                         value: value.parse().unwrap(),

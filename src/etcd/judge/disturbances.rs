@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Answer, Evidence, Following, answered, by_id, membership, names};
+use super::{Answer, ClusterView, Following, answered, by_id, membership, names};
 use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, MemberId};
@@ -10,7 +10,7 @@ use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::quorum::Standing;
 use crate::etcd::alarms::named_member;
 
-impl Evidence<'_> {
+impl ClusterView<'_> {
     pub(super) fn disturbances(&self, seen: &Observation) -> BTreeMap<Disturbance, Text> {
         // The CORRUPT alarm names no member if etcd cannot determine which members have the correct data.
         let sound = seen.voters().filter(|voter| voter.health != Health::Corrupt).count();
@@ -37,8 +37,8 @@ impl Evidence<'_> {
 
     /// The members for which an alarm is active. `None` is an alarm that names no member.
     ///
-    /// Every status response lists the alarms: `memberID:10276657743932975437 alarm:NOSPACE`. The `Alarm`
-    /// call would append to the raft log, and a look must not write.
+    /// Every status response lists the alarms: `memberID:10276657743932975437 alarm:NOSPACE`. The `Alarm` call
+    /// would append to the raft log, and an observation must not write.
     pub(super) fn raised_for(&self, alarm: &str) -> BTreeSet<Option<MemberId>> {
         let errors = self.by_member.values().flat_map(|answer| &answer.status.errors);
         errors.filter(|error| error.contains(alarm)).map(|error| named_member(error)).collect()
@@ -54,7 +54,7 @@ impl Evidence<'_> {
 
     /// Detects an election: members disagree on the leader, or some have none although a quorum answers.
     fn election(&self, seen: &Observation) -> Option<String> {
-        let views: BTreeSet<_> = self.followed().map(|it| (it.leader, it.term)).collect();
+        let views: BTreeSet<_> = self.followed().map(|view| (view.leader, view.term)).collect();
         if views.len() > 1 {
             return Some(join(self.followed().map(|Following { member, leader, term }| {
                 format!("{} follows {} in term {term}", name(seen, member), name(seen, leader))
@@ -78,7 +78,7 @@ impl Evidence<'_> {
         if let Some(both) = self.two_processes(seen) {
             return Some((Disturbance::SecondCluster, both));
         }
-        let mut lists: BTreeMap<Vec<_>, Listing> = BTreeMap::new();
+        let mut lists: BTreeMap<Vec<_>, MemberList> = BTreeMap::new();
         for (url, answer) in self.lists(seen) {
             let members = by_id(&answer.members);
             let key = members.iter().copied().map(membership);
@@ -101,7 +101,7 @@ impl Evidence<'_> {
         (lists.len() > 1).then(|| (kind, join(lists.into_values().map(|list| list.text))))
     }
 
-    /// Two processes that claim to be one member: each has a cluster of its own.
+    /// Finds two processes that claim to be the same member. Each of them then has a cluster of its own.
     fn two_processes(&self, seen: &Observation) -> Option<String> {
         let mut processes = BTreeMap::new();
         self.lists(seen).find_map(|(url, answer)| {
@@ -116,14 +116,15 @@ impl Evidence<'_> {
     /// The answers that contain a member list of this cluster, with their URLs.
     fn lists(&self, seen: &Observation) -> impl Iterator<Item = (&Url, &Answer)> {
         let cluster = seen.cluster_id.0;
-        answered(self.answers)
-            .filter(move |(_, it)| it.from.cluster_id == cluster && !it.members.is_empty())
+        answered(self.answers).filter(move |(_, answer)| {
+            answer.from.cluster_id == cluster && !answer.members.is_empty()
+        })
     }
 }
 
 /// A member list, and the members that hold it.
 #[derive(Default)]
-struct Listing {
+struct MemberList {
     text: String,
     holders: BTreeSet<u64>,
     /// The leaders reported by the holders that serve reads. 0: we lack permission to see the leader.
@@ -132,8 +133,10 @@ struct Listing {
 
 /// Whether two answers with the same member id must come from different processes.
 fn are_two_processes(one: &Answer, other: &Answer) -> bool {
-    let started_at = |it: &Answer| it.metrics.as_ref()?.started_at();
-    let own = |it: &Answer| it.members.iter().find(|own| own.id == it.from.member_id).cloned();
+    let started_at = |answer: &Answer| answer.metrics.as_ref()?.started_at();
+    let own = |answer: &Answer| {
+        answer.members.iter().find(|own| own.id == answer.from.member_id).cloned()
+    };
     started_at(one).zip(started_at(other)).is_some_and(|(a, b)| a != b) || own(one) != own(other)
 }
 

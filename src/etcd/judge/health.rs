@@ -1,18 +1,18 @@
-//! How a member is, and why.
+//! Decides the health of a member, and gives the reason.
 //!
 //! A member is dead only if nothing answers at its URLs *and* no peer is connected to it. Anything without
 //! evidence stays unknown.
 
 use etcd_client::proto::PbMember;
 
-use super::Evidence;
+use super::ClusterView;
 use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, MemberId};
 use crate::etcd::metrics::{Metrics, NO_LEADER};
-use crate::etcd::obstacle::{Obstacle, Presence};
+use crate::etcd::obstacle::{EndpointError, Presence};
 
-impl Evidence<'_> {
+impl ClusterView<'_> {
     pub(super) fn health(&self, listed: &PbMember) -> Health {
         match self.by_member.get(&MemberId(listed.id)) {
             // Until a member has published its name, a process at its address does not count as that member.
@@ -30,7 +30,8 @@ impl Evidence<'_> {
         }
     }
 
-    /// Whether etcd would promote a learner, and its peers reach it: etcd checks only the former.
+    /// Whether etcd would promote a learner, and its peers can reach it. etcd itself checks only the first
+    /// condition.
     fn follows_closely(&self, learner: &PbMember) -> bool {
         let id = MemberId(learner.id);
         // `readyPercentThreshold` in etcd's `server.go`. A topology file may ask for more.
@@ -76,31 +77,32 @@ impl Evidence<'_> {
 
     /// Whether all evidence agrees that a member that did not answer is down.
     fn is_down(&self, member: &PbMember) -> bool {
-        // A witness without a leader may itself be partitioned. It counts only if the member's host also
+        // A peer without a leader may itself be partitioned. Its report counts only if the member's host also
         // refuses our connection.
-        let is_refused = self.obstacles(member).any(|it| it.presence == Presence::Refused);
-        let mut witnesses = self.by_member.values().filter(|it| it.metrics.is_some());
-        !self.is_heard_of(member) && witnesses.any(|witness| witness.reads || is_refused)
+        let is_refused =
+            self.endpoint_errors(member).any(|error| error.presence == Presence::Refused);
+        let mut peers = self.by_member.values().filter(|answer| answer.metrics.is_some());
+        !self.is_heard_of(member) && peers.any(|peer| peer.reads || is_refused)
     }
 
     /// Whether a peer is connected to a member that did not answer, or a process listens at its address.
     pub(super) fn is_heard_of(&self, member: &PbMember) -> bool {
-        let metrics = self.by_member.values().filter_map(|witness| witness.metrics.as_ref());
+        let metrics = self.by_member.values().filter_map(|answer| answer.metrics.as_ref());
         self.has_open_port(member)
-            || self.obstacles(member).any(|it| it.presence == Presence::Answers)
+            || self.endpoint_errors(member).any(|error| error.presence == Presence::Answers)
             || metrics.flat_map(Metrics::active_peers).any(|peer| peer == MemberId(member.id))
     }
 
-    /// The obstacles found at a member's client URLs.
-    fn obstacles(&self, member: &PbMember) -> impl Iterator<Item = &Obstacle> {
+    /// The errors from a member's client URLs.
+    fn endpoint_errors(&self, member: &PbMember) -> impl Iterator<Item = &EndpointError> {
         let answers =
             member.client_ur_ls.iter().map(|url| self.answers.clients.get(&Url::observed(url)));
         answers.filter_map(|answer| answer?.as_ref().err())
     }
 
     pub(super) fn reason(&self, listed: &PbMember, health: Health) -> Option<Text> {
-        let obstacles = || {
-            let messages = self.obstacles(listed).map(|it| it.finding.message.as_str());
+        let endpoint_errors = || {
+            let messages = self.endpoint_errors(listed).map(|error| error.finding.message.as_str());
             let messages = messages.collect::<Vec<_>>().join("; ");
             if messages.is_empty() { "another process answers there".into() } else { messages }
         };
@@ -117,12 +119,12 @@ impl Evidence<'_> {
             }
             Health::Corrupt => Some("it has an active CORRUPT alarm".into()),
             Health::Dead => {
-                Some(format!("{}; no other member is connected to it", obstacles()).into())
+                Some(format!("{}; no other member is connected to it", endpoint_errors()).into())
             }
-            Health::Unknown if self.is_heard_of(listed) => {
-                Some((obstacles() + "; it may be running: peers are or can be connected").into())
-            }
-            Health::Unknown => Some(obstacles().into()),
+            Health::Unknown if self.is_heard_of(listed) => Some(
+                (endpoint_errors() + "; it may be running: peers are or can be connected").into(),
+            ),
+            Health::Unknown => Some(endpoint_errors().into()),
             Health::Unstarted => {
                 Some("it has not started, or cannot join: see etcd's log on its machine".into())
             }
@@ -137,8 +139,10 @@ impl Evidence<'_> {
     /// Why a voter serves no read although the cluster has a leader.
     fn why_no_read(&self, listed: &PbMember) -> String {
         let status = self.by_member.get(&MemberId(listed.id)).map(|answer| &answer.status);
-        let unapplied = status.map_or(0, |it| it.raft_index.saturating_sub(it.raft_applied_index));
-        if status.is_some_and(|it| it.errors.iter().any(|error| error.contains(NO_LEADER))) {
+        let unapplied =
+            status.map_or(0, |status| status.raft_index.saturating_sub(status.raft_applied_index));
+        if status.is_some_and(|status| status.errors.iter().any(|error| error.contains(NO_LEADER)))
+        {
             "it has lost contact with the leader: if this lasts, check the network between them"
                 .to_owned()
         } else if unapplied > 0 {

@@ -6,7 +6,7 @@ use super::*;
 use crate::base::text::Text;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Disturbance;
-use crate::etcd::obstacle::Obstacle;
+use crate::etcd::obstacle::EndpointError;
 
 /// Every observation in these tests must also read back equal.
 fn judge(answers: &Answers) -> Result<Observation, Vec<Finding>> {
@@ -99,7 +99,7 @@ fn one(answers: &mut Answers, id: u64) -> &mut Answer {
 /// Makes a member stop answering. The others report `connected` as their active peers.
 fn gone(answers: &mut Answers, id: u64, presence: Presence, connected: &[u64]) {
     let finding = Finding::not_yet("E0410", "no answer");
-    answers.clients.insert(url(id), Err(Obstacle { presence, finding }));
+    answers.clients.insert(url(id), Err(EndpointError { presence, finding }));
     each(answers, |answer| answer.metrics = connected_to(connected));
 }
 
@@ -396,12 +396,13 @@ fn two_clusters_with_one_id() {
 fn who_answers_where_another_member_is_expected() {
     let mut answers = healthy();
     answers.cluster = Some(ClusterId(7));
-    let out = Obstacle { presence: Presence::Answers, finding: Finding::error("E0407", "") };
+    let out = EndpointError { presence: Presence::Answers, finding: Finding::error("E0407", "") };
     answers.clients.insert(url(4), Err(out));
     // A member id derives from the address, so a new cluster at that address has the same member id.
     one(&mut answers, 1).from.cluster_id = 8;
     (one(&mut answers, 2).from.member_id, one(&mut answers, 3).from.member_id) = (3, 2);
-    let strangers = [(1, 8), (2, 7), (3, 7), (4, 0)].map(|(id, it)| (url(id), ClusterId(it)));
+    let strangers =
+        [(1, 8), (2, 7), (3, 7), (4, 0)].map(|(id, cluster)| (url(id), ClusterId(cluster)));
     assert_eq!(judge(&answers).unwrap().strangers, strangers.into());
 }
 
@@ -427,7 +428,10 @@ fn a_member_is_reached_at_the_url_that_is_its_own() {
         answers.clients.insert(Url::observed(shared), Ok(answer));
         assert_eq!(judge(&answers).unwrap().members[0].endpoint, Some(url(1)));
         each(&mut answers, |answer| {
-            answer.members.iter_mut().for_each(|it| it.client_ur_ls.push(shared.to_owned()));
+            answer
+                .members
+                .iter_mut()
+                .for_each(|member| member.client_ur_ls.push(shared.to_owned()));
         });
         assert_eq!(judge(&answers).unwrap().members[0].endpoint, Some(url(1)));
     }
@@ -497,7 +501,7 @@ fn looks_that_show_no_cluster() {
 
     // The other members would require the same login.
     gone(&mut answers, 1, Presence::Refused, &[]);
-    let login = Obstacle { presence: Presence::Answers, finding: Finding::error("E0407", "") };
+    let login = EndpointError { presence: Presence::Answers, finding: Finding::error("E0407", "") };
     answers.clients.insert(url(2), Err(login));
     assert_eq!(judged(&answers), "E0407");
 }

@@ -1,12 +1,12 @@
-//! Which cluster is meant, among those that answer, and what to say if none does.
+//! Selects the target cluster among those that answer, and builds the error if none does.
 
 use std::collections::BTreeMap;
 
-use super::{Evidence, answered, names};
+use super::{ClusterView, answered, names};
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::ClusterId;
 use crate::etcd::answers::Answers;
-use crate::etcd::obstacle::{Obstacle, Presence};
+use crate::etcd::obstacle::{EndpointError, Presence};
 
 /// Selects the target cluster by id, or else by endpoints. Another cluster may run at a new member's URL.
 pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
@@ -28,33 +28,37 @@ pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
     let finding = Finding::error("E0403", "the endpoints belong to different clusters")
         .help("write the id of the right one into the file: `cluster.id`")
         .help("name endpoints of one cluster");
-    let detail = |it: Finding, (id, urls): (&ClusterId, &Vec<&str>)| {
-        let members = Evidence::new(answers, *id).map(|it| names(&it.listed)).unwrap_or_default();
-        it.detail(format!("{id} has {members}: `{}`", urls.join("`, `")))
+    let detail = |finding: Finding, (id, urls): (&ClusterId, &Vec<&str>)| {
+        let members = ClusterView::new(answers, *id)
+            .map(|finding| names(&finding.listed))
+            .unwrap_or_default();
+        finding.detail(format!("{id} has {members}: `{}`", urls.join("`, `")))
     };
     Err(meant.iter().fold(finding, detail).into())
 }
 
 /// The error when no endpoint returned a member list. It is final if every endpoint answers but rejects us.
 pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
-    let is_out = |it: &Obstacle| it.presence == Presence::Answers;
-    let obstacles = answers.clients.iter().filter_map(|(url, answer)| {
+    let rejects_us = |error: &EndpointError| error.presence == Presence::Answers;
+    let endpoint_errors = answers.clients.iter().filter_map(|(url, answer)| {
         // Only the configured endpoints must be reachable. Other URLs are reported only if they reject us.
         let is_other = answers.endpoints.iter().all(|given| given != url);
-        Some((is_other, answer.as_ref().err().filter(|it| !is_other || is_out(it))?))
+        Some((is_other, answer.as_ref().err().filter(|error| !is_other || rejects_us(error))?))
     });
-    let mut obstacles: Vec<_> = obstacles.collect();
-    obstacles.sort_by_key(|(is_other, _)| *is_other);
-    let is_final = obstacles.iter().all(|(_, it)| is_out(it));
+    let mut endpoint_errors: Vec<_> = endpoint_errors.collect();
+    endpoint_errors.sort_by_key(|(is_other, _)| *is_other);
+    let is_final = endpoint_errors.iter().all(|(_, error)| rejects_us(error));
     // A login error is final too: the unreachable members would require the same credentials.
-    let is_login =
-        |it: &Obstacle| [code::WRONG_PASSWORD, code::NOT_PERMITTED].contains(&&*it.finding.code);
-    if let Some((_, first)) = obstacles.iter().find(|(_, it)| is_final || is_login(it)) {
+    let is_login = |error: &EndpointError| {
+        [code::WRONG_PASSWORD, code::NOT_PERMITTED].contains(&&*error.finding.code)
+    };
+    if let Some((_, first)) = endpoint_errors.iter().find(|(_, error)| is_final || is_login(error))
+    {
         return vec![first.finding.clone()];
     }
     let mut finding = Finding::not_yet(code::NO_ANSWER, "no member of the cluster answers");
     let mut voters_may_run = false;
-    let is_silent = obstacles.iter().any(|(_, it)| it.presence == Presence::Unknown);
+    let is_silent = endpoint_errors.iter().any(|(_, error)| error.presence == Presence::Unknown);
     for (url, answer) in answered(answers) {
         finding = finding.detail(format!("`{url}` is a learner, which does not list the members"));
         // A learner keeps reporting its last leader forever, but its peer connections are current.
@@ -63,10 +67,10 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
             finding = finding.detail("other members are connected to it: they may have a quorum");
         }
     }
-    for (_, obstacle) in obstacles {
-        voters_may_run |= is_out(obstacle);
-        finding.details.push(obstacle.finding.message.clone());
-        finding.help.extend(obstacle.finding.help.iter().cloned());
+    for (_, error) in endpoint_errors {
+        voters_may_run |= rejects_us(error);
+        finding.details.push(error.finding.message.clone());
+        finding.help.extend(error.finding.help.iter().cloned());
     }
     if voters_may_run {
         finding.code = code::MAY_HAVE_QUORUM.into();

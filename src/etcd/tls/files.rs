@@ -1,4 +1,4 @@
-//! Reads the files of `--cacert`, `--cert` and `--key`. No message quotes them.
+//! Reads the files of `--cacert`, `--cert` and `--key`. No message quotes their content.
 
 use std::fmt::Display;
 use std::fs;
@@ -30,7 +30,8 @@ pub(super) fn certificates_in(file: &Path) -> Result<Vec<CertificateDer<'static>
     }
 }
 
-/// A certificate with its key. rustls would compare the two by webpki, which reads only X.509 version 3.
+/// Loads a certificate with its key, and checks that they match. rustls would check that with webpki, which
+/// reads only X.509 version 3.
 pub(in crate::etcd) fn identity(certificate: &Path, key: &Path) -> Result<CertifiedKey, Finding> {
     let (chain, secret) = (certificates_in(certificate)?, private_key(key)?);
     let own = chain.first().and_then(|der| parse_x509_certificate(der).ok());
@@ -62,7 +63,7 @@ fn private_key(file: &Path) -> Result<Arc<dyn SigningKey>, Finding> {
     if let Ok(key) = ring::sign::any_supported_type(&der) {
         return Ok(key);
     }
-    let key = p521::Key::from_der(der.secret_der()).ok_or_else(|| {
+    let key = p521::PrivateKey::from_der(der.secret_der()).ok_or_else(|| {
         Finding::error(
             UNSUPPORTED_KEY,
             format!("the key `{path}` is of an unsupported kind or size"),
@@ -76,8 +77,8 @@ fn read(file: &Path) -> Result<Vec<u8>, Finding> {
     fs::read(file).map_err(|error| unusable(file, error))
 }
 
-fn has(text: &[u8], words: &str) -> bool {
-    String::from_utf8_lossy(text).contains(words)
+fn has(text: &[u8], marker: &str) -> bool {
+    String::from_utf8_lossy(text).contains(marker)
 }
 
 fn mixed_up(file: &Path, contents: &str) -> Finding {

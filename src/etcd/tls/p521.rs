@@ -19,12 +19,13 @@ type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
 /// ring's algorithms, and then those of P-521.
 ///
-/// The order matters. TLS 1.3 uses the first algorithm of a scheme. In TLS 1.2 a scheme names only the hash, and
-/// a server takes the first that it can use: that must not be SHA-512, which ring lacks for the other curves.
+/// The order matters. TLS 1.3 uses the first algorithm of a scheme. In TLS 1.2 a scheme names only the hash,
+/// and a server picks the first scheme that it can use. That must not be SHA-512, which ring lacks for the
+/// other curves.
 pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
-    const SHA256: Algorithm = &Verification::Sha256;
-    const SHA384: Algorithm = &Verification::Sha384;
-    const SHA512: Algorithm = &Verification::Sha512;
+    const SHA256: Algorithm = &EcdsaP521::Sha256;
+    const SHA384: Algorithm = &EcdsaP521::Sha384;
+    const SHA512: Algorithm = &EcdsaP521::Sha512;
     let of_ring = ring::default_provider().signature_verification_algorithms;
     let extended = of_ring.mapping.iter().map(|&(scheme, algorithms)| {
         let more: &[Algorithm] = match scheme {
@@ -45,13 +46,13 @@ const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
 
 /// Verifies signatures with this hash. OpenSSL signs certificates with SHA-256 by default, and Go with SHA-512.
 #[derive(Debug)]
-enum Verification {
+enum EcdsaP521 {
     Sha256,
     Sha384,
     Sha512,
 }
 
-impl SignatureVerificationAlgorithm for Verification {
+impl SignatureVerificationAlgorithm for EcdsaP521 {
     fn verify_signature(
         &self,
         key: &[u8],
@@ -83,16 +84,16 @@ impl SignatureVerificationAlgorithm for Verification {
 
 /// A client's private key.
 #[derive(Clone, Debug)]
-pub(super) struct Key(SigningKey);
+pub(super) struct PrivateKey(SigningKey);
 
-impl Key {
-    /// Reads PKCS #8 or SEC 1. `None`: it is no key on this curve.
+impl PrivateKey {
+    /// Reads PKCS #8 or SEC 1. `None`: the data is not a key on this curve.
     pub(super) fn from_der(der: &[u8]) -> Option<Self> {
         SecretKey::from_der(der).ok().map(|key| Self(key.into()))
     }
 }
 
-impl sign::SigningKey for Key {
+impl sign::SigningKey for PrivateKey {
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn sign::Signer>> {
         offered.contains(&SCHEME).then(|| -> Box<dyn sign::Signer> { Box::new(self.clone()) })
     }
@@ -107,7 +108,7 @@ impl sign::SigningKey for Key {
     }
 }
 
-impl sign::Signer for Key {
+impl sign::Signer for PrivateKey {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rustls::Error> {
         let signed: Result<Signature, _> = self.0.try_sign(message);
         let signature = signed.map_err(|error| rustls::Error::General(error.to_string()))?;

@@ -1,4 +1,4 @@
-//! Why a handshake failed: who rejected which certificate, and for what.
+//! Why a handshake failed: which side rejected which certificate, and for what reason.
 
 use rustls::{AlertDescription as Alert, CertificateError as Reason};
 
@@ -32,7 +32,8 @@ impl Tls {
         }
     }
 
-    /// Older servers send one alert for every fault of a client certificate, so look at the certificate.
+    /// Explains why a server rejected the client certificate. Older servers send the same alert for every
+    /// fault, so the cause is derived from the certificate itself.
     fn not_accepted(&self, endpoint: &Url) -> Finding {
         let refusal = |problem: &str| Finding::error("E0417", format!("`{endpoint}` {problem}"));
         let help = "name one that its --trusted-ca-file has signed: `--cert` and `--key`";
@@ -102,7 +103,7 @@ fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
         Reason::NotValidYetContext { not_before, .. } => {
             format!("it is not valid before {}", at(not_before))
         }
-        // These list every supported algorithm, byte by byte.
+        // The text of these errors lists every supported algorithm, byte by byte, so it is replaced.
         Reason::UnsupportedSignatureAlgorithmContext { .. }
         | Reason::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
             "SHA-1 is not supported, nor is SHA-512 with a key on P-256 or P-384".to_owned()

@@ -1,4 +1,4 @@
-//! Verifies a server's certificate, and keeps it for the warnings about dates.
+//! Verifies a server's certificate, and records it for the warnings about its validity period.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,9 +17,9 @@ use x509_parser::time::ASN1Time;
 use super::p521::ALGORITHMS;
 use crate::base::url::Url;
 
-/// Whose certificates are accepted.
+/// The CAs whose certificates are accepted.
 #[derive(Debug)]
-pub(super) struct Trust {
+pub(super) struct TrustStore {
     pub(super) roots: RootCertStore,
     /// The certificates in the CA file.
     pub(super) named: Vec<CertificateDer<'static>>,
@@ -27,35 +27,35 @@ pub(super) struct Trust {
 
 /// The last handshake with each URL.
 #[derive(Debug, Default)]
-pub(in crate::etcd) struct Handshakes(Mutex<BTreeMap<Url, (Instant, Shown)>>);
+pub(in crate::etcd) struct Handshakes(Mutex<BTreeMap<Url, (Instant, HandshakeResult)>>);
 
 /// What a server has sent in a handshake.
 #[derive(Clone, Debug)]
-pub(in crate::etcd) enum Shown {
-    /// Its own certificate, then its CAs. They may have been rejected.
+pub(in crate::etcd) enum HandshakeResult {
+    /// The server's certificate, followed by its CAs. They are recorded even if they were rejected.
     Chain(Vec<CertificateDer<'static>>),
-    /// The alert with which Go says that it cannot load its certificate and key.
+    /// The alert that a Go server sends if it cannot load its certificate and key.
     InternalError,
 }
 
 #[derive(Debug)]
 pub(super) struct Verifier {
-    trust: Arc<Trust>,
+    trust: Arc<TrustStore>,
     log: Option<(Url, Arc<Handshakes>)>,
 }
 
-impl Trust {
+impl TrustStore {
     pub(super) fn nobody() -> Self {
         Self { roots: RootCertStore::empty(), named: Vec::new() }
     }
 }
 
 impl Handshakes {
-    pub(in crate::etcd) fn insert(&self, url: &Url, shown: Shown) {
+    pub(in crate::etcd) fn insert(&self, url: &Url, shown: HandshakeResult) {
         self.all().insert(url.clone(), (Instant::now(), shown));
     }
 
-    pub(in crate::etcd) fn get(&self, url: &Url) -> Option<Shown> {
+    pub(in crate::etcd) fn get(&self, url: &Url) -> Option<HandshakeResult> {
         self.all().get(url).map(|(_, shown)| shown.clone())
     }
 
@@ -67,13 +67,13 @@ impl Handshakes {
         self.all().retain(|_, (at, _)| at.elapsed() < age);
     }
 
-    fn all(&self) -> MutexGuard<'_, BTreeMap<Url, (Instant, Shown)>> {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<Url, (Instant, HandshakeResult)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Verifier {
-    pub(super) fn new(trust: &Arc<Trust>, log: Option<(Url, Arc<Handshakes>)>) -> Self {
+    pub(super) fn new(trust: &Arc<TrustStore>, log: Option<(Url, Arc<Handshakes>)>) -> Self {
         Self { trust: Arc::clone(trust), log }
     }
 }
@@ -88,11 +88,12 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if let Some((url, handshakes)) = &self.log {
-            let chain = [own].into_iter().chain(issuers).map(|it| it.clone().into_owned());
-            handshakes.insert(url, Shown::Chain(chain.collect()));
+            let chain = [own].into_iter().chain(issuers).map(|der| der.clone().into_owned());
+            handshakes.insert(url, HandshakeResult::Chain(chain.collect()));
         }
-        let (parsed, Trust { roots, named }) = (ParsedCertificate::try_from(own)?, &*self.trust);
-        if named.iter().any(|it| it.as_ref() == own.as_ref()) {
+        let (parsed, TrustStore { roots, named }) =
+            (ParsedCertificate::try_from(own)?, &*self.trust);
+        if named.iter().any(|ca| ca.as_ref() == own.as_ref()) {
             verify_without_issuer(own, now)?;
         } else {
             verify_server_cert_signed_by_trust_anchor(
@@ -130,8 +131,9 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// A certificate that is in the CA file, byte for byte, needs no issuer: Go's `Certificate.Verify` has the same
-/// rule. webpki would reject the usual one, from `openssl req -x509`, because it is marked as a CA.
+/// Verifies a certificate that is itself in the CA file, byte for byte. It needs no issuer: Go's
+/// `Certificate.Verify` has the same rule. webpki would reject the usual self-signed certificate, from
+/// `openssl req -x509`, because it is marked as a CA.
 fn verify_without_issuer(der: &[u8], now: UnixTime) -> Result<(), CertificateError> {
     let (_, certificate) = parse_x509_certificate(der).or(Err(CertificateError::BadEncoding))?;
     let time = |time: ASN1Time| {
