@@ -29,8 +29,8 @@ use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log};
 use crate::evidence::hosts::{DataDirectory, Owner};
 use crate::evidence::v2::{Inspection, V2Keys};
 
-use database::Database;
-use members::{Members, Snapshot};
+use database::BoltDatabase;
+use members::{MembersById, RaftSnapshot};
 use wal::Wal;
 
 pub(crate) use backup::ends_with_digest;
@@ -54,7 +54,7 @@ pub(crate) fn inspection(
     Ok(Directories::find(data_dir, wal_dir)?.map(|(_, found)| found))
 }
 
-/// A data directory with what the first bytes of its log show.
+/// Adds the owner and the first request of the WAL to a data directory, from the first bytes of that WAL.
 pub(crate) fn with_log(directory: DataDirectory, head: &[u8]) -> DataDirectory {
     let wal = Wal::read_head(head);
     let owner = wal.owner.map(|(member, cluster)| Owner { member, cluster });
@@ -70,7 +70,8 @@ struct Directories {
 }
 
 impl Directories {
-    /// Prefers the data in place, then the data put aside last. Indexes are not comparable across clusters.
+    /// Finds the member's data. Prefers the data that is in place, and otherwise the data that was renamed
+    /// last. Log indexes cannot decide, because they are not comparable across clusters.
     fn find(
         data_dir: &Path,
         wal_dir: Option<&Path>,
@@ -84,18 +85,18 @@ impl Directories {
 
     fn candidates(data_dir: &Path, wal_dir: Option<&Path>) -> io::Result<Vec<Self>> {
         let within = entries(data_dir)?.into_iter();
-        let within = within.filter_map(|path| Some((ending(&path, "member")?, path)));
+        let within = within.filter_map(|path| Some((suffix(&path, "member")?, path)));
         // The programs of the `exec` driver rename the data directory itself.
         let own = data_dir.file_name().and_then(OsStr::to_str).unwrap_or_default();
         let beside = entries(&data_dir.with_file_name(".")).unwrap_or_default().into_iter();
-        let beside = beside.filter_map(|path| Some((ending(&path, own)?, path.join("member"))));
-        let beside = beside.filter(|(ending, _)| !ending.is_empty());
-        // Without a trailing slash, which would put the ending inside the folder.
+        let beside = beside.filter_map(|path| Some((suffix(&path, own)?, path.join("member"))));
+        let beside = beside.filter(|(suffix, _)| !suffix.is_empty());
+        // Remove a trailing slash, which would turn the suffix into a name inside the folder.
         let wal_dir = wal_dir.map(|wal| wal.components().as_path());
-        let directories = within.chain(beside).map(|(ending, member)| {
-            let wal = wal_dir.map(|wal| PathBuf::from(format!("{}{ending}", wal.display())));
+        let directories = within.chain(beside).map(|(suffix, member)| {
+            let wal = wal_dir.map(|wal| PathBuf::from(format!("{}{suffix}", wal.display())));
             let wal = wal.unwrap_or_else(|| member.join("wal"));
-            Self { snapshots: member.join("snap"), wal, is_aside: !ending.is_empty() }
+            Self { snapshots: member.join("snap"), wal, is_aside: !suffix.is_empty() }
         });
         Ok(directories.collect())
     }
@@ -103,10 +104,11 @@ impl Directories {
     fn read(&self) -> Result<Option<Inspection>, Finding> {
         let path = self.snapshots.join("db");
         let mut wal = Wal::read(&self.wal).map_err(unreadable(&self.wal))?;
-        let database = Database::open(&path).ok();
+        let database = BoltDatabase::open(&path).ok();
         // A member that has not joined yet has an empty database.
         let is_new = database.as_ref().map_or(!path.exists(), |database| database.index() == 0);
-        // An empty folder means a lost log. A missing one may only mean that etcd uses `--wal-dir`.
+        // An empty WAL folder means that the log is lost. A missing folder may only mean that etcd uses
+        // `--wal-dir`.
         let is_lost = || fs::read_dir(&self.wal).is_ok_and(|mut left| left.next().is_none());
         match wal.owner {
             None if is_new && !wal.is_damaged => return Ok(None),
@@ -118,14 +120,15 @@ impl Directories {
             false if self.is_aside => DiskState::PutAside,
             false => DiskState::Stopped,
         };
-        let (begin, Snapshot { members, v2_names }) = self.snapshot(&wal).unwrap_or_default();
+        let (begin, RaftSnapshot { members, v2_names }) = self.snapshot(&wal).unwrap_or_default();
         let is_seen = |flaw: &Flaw| state != DiskState::Runs || *flaw == Flaw::LostData;
-        let whole = database.as_ref().filter(|it| state == DiskState::Runs || it.is_whole());
+        let whole =
+            database.as_ref().filter(|database| state == DiskState::Runs || database.is_whole());
         let flaw = self.flaw(begin, &wal, whole).filter(is_seen);
         let v2_keys = v2_keys(begin, v2_names, &wal, flaw);
         let (member, cluster) = wal.owner.unwrap_or_default();
         let disk = Disk { member, cluster, state, flaw, ..Disk::default() };
-        let index = database.as_ref().map(Database::index).unwrap_or_default();
+        let index = database.as_ref().map(BoltDatabase::index).unwrap_or_default();
         if let Some(database) = database.filter(|_| flaw == Some(Flaw::LostLog)) {
             let terms = [(index, database.term().unwrap_or_default())].into();
             let log = Log { terms, last: index, committed: index, beginning: None };
@@ -141,30 +144,35 @@ impl Directories {
 
     /// The index and content of the newest readable snapshot that the log refers to. Older entries may be
     /// gone from the log.
-    fn snapshot(&self, wal: &Wal) -> Option<(u64, Snapshot)> {
+    fn snapshot(&self, wal: &Wal) -> Option<(u64, RaftSnapshot)> {
         let is_committed = |index| index <= wal.log.committed;
-        let newest_first = wal.snapshots.iter().rev().filter(|it| is_committed(it.index));
-        newest_first.filter(|it| it.index > 0).find_map(|it| {
-            let name = format!("{:016x}-{:016x}.snap", it.term, it.index);
-            Some((it.index, members::in_snapshot(&self.snapshots.join(name))?))
+        let newest_first =
+            wal.snapshots.iter().rev().filter(|snapshot| is_committed(snapshot.index));
+        newest_first.filter(|snapshot| snapshot.index > 0).find_map(|snapshot| {
+            let name = format!("{:016x}-{:016x}.snap", snapshot.term, snapshot.index);
+            Some((snapshot.index, members::in_snapshot(&self.snapshots.join(name))?))
         })
     }
 
     /// Why etcd would not start, or would silently lose entries: since 3.5 it drops everything after a
     /// damaged length field.
-    fn flaw(&self, begin: u64, wal: &Wal, database: Option<&Database>) -> Option<Flaw> {
+    fn flaw(&self, begin: u64, wal: &Wal, database: Option<&BoltDatabase>) -> Option<Flaw> {
         let first = wal.log.terms.keys().next().copied().unwrap_or_default();
-        let has_snapshot = |term| wal.snapshots.iter().any(|it| it.index > 0 && it.term <= term);
+        let has_snapshot =
+            |term| wal.snapshots.iter().any(|snapshot| snapshot.index > 0 && snapshot.term <= term);
         let is_unsaved = !has_snapshot(u64::MAX);
         // A snapshot received from the leader replaces the database when etcd starts.
         let is_sent = || self.snapshots.join(format!("{begin:016x}.snap.db")).exists();
-        let fits = |it: &Database| first <= begin + 1 && (it.index() >= begin || is_sent());
+        let fits = |database: &BoltDatabase| {
+            first <= begin + 1 && (database.index() >= begin || is_sent())
+        };
         match database {
             Some(database) if database.index() > wal.log.last => Some(Flaw::LostLog),
             // etcd was started on an empty directory: no leader has written to it, and its votes are lost.
             _ if wal.log.end().term < 2 && is_unsaved => Some(Flaw::LostData),
             Some(database) if fits(database) => wal.is_damaged.then_some(Flaw::BrokenLog),
-            // The log is complete. A restored cluster's is not: its term 1 snapshot is only in the database.
+            // The log is complete from its first entry. That is never true of a restored cluster, whose
+            // snapshot of term 1 exists only in the database.
             _ if first == 1 && !has_snapshot(1) => {
                 // etcd itself rebuilds a missing database if the log is intact and has no snapshot.
                 let has_database = self.snapshots.join("db").exists();
@@ -184,7 +192,7 @@ impl Directories {
 }
 
 /// The committed member list, and the list after all entries are applied.
-fn lists(begin: u64, mut members: Members, wal: &Wal) -> [Vec<ListedMember>; 2] {
+fn lists(begin: u64, mut members: MembersById, wal: &Wal) -> [Vec<ListedMember>; 2] {
     let mut changes = wal.changes.range(begin + 1..).peekable();
     [wal.log.committed, wal.log.last].map(|end| {
         while let Some((at, change)) = changes.next_if(|(index, _)| **index <= end) {
@@ -206,11 +214,12 @@ fn v2_keys(begin: u64, mut names: v2::TopLevel, wal: &Wal, flaw: Option<Flaw>) -
     }
 }
 
-/// What follows `name` in a file's name: nothing, or the id of the cluster whose data was put aside.
-fn ending(path: &Path, name: &str) -> Option<String> {
-    let ending = path.file_name()?.to_str()?.strip_prefix(name)?;
-    let is_aside = ending.strip_prefix('.').is_some_and(|id| id.parse::<ClusterId>().is_ok());
-    (ending.is_empty() || is_aside).then(|| ending.to_owned())
+/// The suffix after `name` in a file's name: empty, or a dot and the id of the cluster whose data was renamed.
+/// `None`: the file has another name.
+fn suffix(path: &Path, name: &str) -> Option<String> {
+    let suffix = path.file_name()?.to_str()?.strip_prefix(name)?;
+    let is_aside = suffix.strip_prefix('.').is_some_and(|id| id.parse::<ClusterId>().is_ok());
+    (suffix.is_empty() || is_aside).then(|| suffix.to_owned())
 }
 
 /// The paths in a folder. Empty if the folder does not exist.

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use sha2::{Digest as _, Sha256};
 
-use super::database::Database;
+use super::database::BoltDatabase;
 use super::unpacked::Unpacked;
 use super::unreadable;
 use crate::base::finding::{Finding, Severity};
@@ -26,11 +26,11 @@ impl Unpacked {
         let file = File::open(self.path()).map_err(unreadable(path))?;
         let size = file.metadata().map_err(unreadable(path))?.len();
         let digests = Digests::read(&file).map_err(unreadable(path))?;
-        // `etcdctl snapshot save` adds the digest to the pages of a database. `salvage` does not.
+        // `etcdctl snapshot save` appends a digest to the pages of the database. `salvage` does not.
         if size % 512 != 0 && !digests.is_at_end {
             return Err(broken(path, "its digest is wrong"));
         }
-        let database = Database::open(self.path()).map_err(|error| broken(path, error))?;
+        let database = BoltDatabase::open(self.path()).map_err(|error| broken(path, error))?;
         if !database.is_whole() {
             return Err(broken(path, "a page of it is damaged"));
         }
@@ -42,26 +42,28 @@ impl Unpacked {
         })
     }
 
-    /// Like [`read`](Self::read), for a snapshot as etcd sends it: the digest must be there.
+    /// Like [`read`](Self::read), but requires the digest that etcd appends to every snapshot that it sends.
     pub(crate) fn verify_snapshot(&self) -> Result<Backup, Finding> {
         let path = self.source();
         let bad = |code, what| Finding::error(code, format!("`{}` {what}", path.display()));
-        let about = self.path().metadata().map_err(unreadable(path))?;
-        if about.is_file() && about.len() == 0 {
+        let metadata = self.path().metadata().map_err(unreadable(path))?;
+        if metadata.is_file() && metadata.len() == 0 {
             return Err(bad("E0476", "is empty"));
         }
-        if !about.is_file() || !Database::has_magic(self.path()).map_err(unreadable(path))? {
+        if !metadata.is_file() || !BoltDatabase::has_magic(self.path()).map_err(unreadable(path))? {
             return Err(bad("E0479", "is not a backup of etcd"));
         }
-        if about.len() % 512 != 32 {
+        if metadata.len() % 512 != 32 {
             return Err(bad(
                 "E0475",
                 "has no digest at its end: it is cut off, or a bare database",
             ));
         }
-        self.read().map_err(|it| match it.severity {
-            Severity::Refusal => Finding { severity: Severity::Error, code: "E0474".into(), ..it },
-            _ => it,
+        self.read().map_err(|finding| match finding.severity {
+            Severity::Refusal => {
+                Finding { severity: Severity::Error, code: "E0474".into(), ..finding }
+            }
+            _ => finding,
         })
     }
 }
@@ -76,7 +78,7 @@ pub(crate) fn ends_with_digest(file: &File) -> io::Result<bool> {
     Ok(Digests::read(file)?.is_at_end)
 }
 
-/// What one pass over a file shows.
+/// The digests that are computed in one pass over a file.
 struct Digests {
     /// Whether the file ends with the digest of the rest.
     is_at_end: bool,
@@ -86,10 +88,10 @@ struct Digests {
 impl Digests {
     fn read(mut file: &File) -> io::Result<Self> {
         let mut sum = digest(file.take(file.metadata()?.len().saturating_sub(32)))?;
-        let mut told = Vec::new();
-        file.by_ref().take(32).read_to_end(&mut told)?;
-        let is_at_end = *sum.clone().finalize() == *told;
-        sum.update(told);
+        let mut trailer = Vec::new();
+        file.by_ref().take(32).read_to_end(&mut trailer)?;
+        let is_at_end = *sum.clone().finalize() == *trailer;
+        sum.update(trailer);
         let of_all = sum.finalize().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>();
         Ok(Self { is_at_end, of_all: of_all.concat() })
     }

@@ -1,10 +1,10 @@
-//! What a backup holds beside keys, and what follows from that for the restored cluster.
+//! What a backup holds besides keys, and the warnings that follow for the restored cluster.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::backup::broken;
-use super::database::Database;
+use super::database::BoltDatabase;
 use super::message::{number, part};
 use super::unpacked::Unpacked;
 use crate::base::finding::Finding;
@@ -16,38 +16,40 @@ pub(crate) struct Contents {
     pub revision: u64,
     alarms: BTreeSet<u64>,
     has_authentication: bool,
-    /// Users are looked up in it. It stays open, so it outlives an unpacked copy.
-    database: Database,
+    /// The database, in which users are looked up. The file stays open, so it is readable after an unpacked
+    /// copy is deleted.
+    database: BoltDatabase,
 }
 
 /// `AlarmType` in etcd's `rpc.proto`.
 const NOSPACE: u64 = 1;
 const CORRUPT: u64 = 2;
 
-/// Reads a few pages of a backup. A packed one is unpacked first, so pass [`Unpacked::path`] if there is one.
+/// Reads a few pages of a backup. A compressed backup is unpacked first, so pass [`Unpacked::path`] if it is
+/// already unpacked.
 pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
     let file = Unpacked::open(path)?;
-    let database = Database::open(file.path()).map_err(|error| broken(path, error))?;
+    let database = BoltDatabase::open(file.path()).map_err(|error| broken(path, error))?;
     Ok(Contents {
         revision: revision(&database),
         // Each key is an `AlarmMember`.
         alarms: database.keys(b"alarm").iter().map(|alarm| number(alarm, 2)).collect(),
-        has_authentication: database.get(b"auth", b"authEnabled").is_some_and(|it| it == [1]),
+        has_authentication: database.get(b"auth", b"authEnabled").is_some_and(|value| value == [1]),
         database,
     })
 }
 
-/// A compaction removes the last revision if that was a deletion, so it counts too (`restore` in etcd's
-/// `kvstore.go`).
-fn revision(database: &Database) -> u64 {
+/// The current revision of a database. The revision of a compaction counts too, because a compaction removes
+/// the last revision if that was a deletion (`restore` in etcd's `kvstore.go`).
+fn revision(database: &BoltDatabase) -> u64 {
     let compactions = [&b"finishedCompactRev"[..], b"scheduledCompactRev"];
     let compactions = compactions.map(|key| database.get(b"meta", key));
     let revisions = compactions.into_iter().chain([database.last_key(b"key")]).flatten();
-    revisions.filter_map(|it| Some(u64::from_be_bytes(*it.first_chunk()?))).fold(1, u64::max)
+    revisions.filter_map(|bytes| Some(u64::from_be_bytes(*bytes.first_chunk()?))).fold(1, u64::max)
 }
 
 impl Contents {
-    /// What to know before restoring it. `user` and `password` are the operator's login.
+    /// The warnings to show before this backup is restored. `user` and `password` are the operator's login.
     pub(crate) fn warnings(&self, user: Option<&str>, password: Option<&str>) -> Vec<Finding> {
         let alarms = self.alarms.iter().filter_map(|kind| alarm(*kind));
         alarms.chain(self.has_authentication.then(|| self.users(user, password))).collect()
@@ -81,8 +83,8 @@ impl Contents {
     }
 }
 
-/// A restore keeps alarms, although the members that raised them are not in the new cluster. Members can
-/// still join, so the recovery finishes.
+/// The warning for an alarm in a backup. A restore keeps alarms, although the members that raised them are not
+/// in the new cluster. Members can still join, so the recovery finishes.
 fn alarm(kind: u64) -> Option<Finding> {
     let warning = |name| {
         let message =

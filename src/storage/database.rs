@@ -16,14 +16,14 @@ use crate::cluster::survey::ListedMember;
 
 /// A database with a valid meta page.
 #[derive(Debug)]
-pub(super) struct Database {
+pub(super) struct BoltDatabase {
     file: File,
     page_size: u64,
     pages: u64,
     /// The page where the tree of buckets begins.
     root: u64,
     /// The transaction id. The meta page with the higher id is the current one.
-    change: u64,
+    transaction: u64,
 }
 
 /// A page, and where it begins in the file.
@@ -52,7 +52,7 @@ const HEAD: usize = 16;
 /// The first field of a meta page.
 const MAGIC: u32 = 0xed0c_daed;
 
-impl Database {
+impl BoltDatabase {
     /// Whether a file begins like a database.
     pub(super) fn has_magic(path: &Path) -> io::Result<bool> {
         let mut start = Vec::new();
@@ -69,14 +69,14 @@ impl Database {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         // The offset of the second meta page is the page size, which depends on the machine.
         let offsets = [0, 1 << 12, 1 << 13, 1 << 14, 1 << 15, 1 << 16];
-        let found = offsets.map(|offset| Self::begin(File::open(path)?, offset));
+        let found = offsets.map(|offset| Self::read_meta(File::open(path)?, offset));
         let whole = found.into_iter().collect::<io::Result<Vec<_>>>()?.into_iter().flatten();
         let broken = || io::Error::new(io::ErrorKind::InvalidData, "it is truncated or damaged");
-        whole.max_by_key(|database| database.change).ok_or_else(broken)
+        whole.max_by_key(|database| database.transaction).ok_or_else(broken)
     }
 
     /// Reads one of the first two pages (`meta` in bbolt).
-    fn begin(file: File, offset: u64) -> io::Result<Option<Self>> {
+    fn read_meta(file: File, offset: u64) -> io::Result<Option<Self>> {
         let length = file.metadata()?.len();
         let mut bytes = vec![0; HEAD + 64];
         if offset + 80 > length {
@@ -85,7 +85,7 @@ impl Database {
         file.read_exact_at(&mut bytes, offset)?;
         let page = BoltPage { offset, bytes };
         let number = |at, length| page.number(HEAD + at, length).unwrap_or_default();
-        let (page_size, root, pages, change) =
+        let (page_size, root, pages, transaction) =
             (number(8, 4), number(16, 8), number(40, 8), number(48, 8));
         // The checksum is FNV-1a over the preceding fields.
         let sum = page.bytes.iter().skip(HEAD).take(56).fold(0xcbf2_9ce4_8422_2325, |sum, byte| {
@@ -94,7 +94,7 @@ impl Database {
         let is_whole = number(0, 4) == u64::from(MAGIC)
             && number(56, 8) == sum
             && pages.checked_mul(page_size).is_some_and(|end| end <= length);
-        Ok(is_whole.then_some(Self { file, page_size, pages, root, change }))
+        Ok(is_whole.then_some(Self { file, page_size, pages, root, transaction }))
     }
 
     /// Whether every reachable page can be read, and has the expected page id. etcd panics on one that does not.

@@ -1,7 +1,7 @@
 //! Makes a stopped member the only member of its cluster, on its own data directory.
 //!
-//! This is `salvage` without the copy. It needs no room, and keeps the ids and the v2 store. Every part
-//! only appends to the log, so it can be repeated after an interruption.
+//! This is `salvage` without the copy. It needs no extra disk space, and keeps the ids and the v2 store. Every
+//! stage only appends to the log, so the whole procedure can be repeated after an interruption.
 
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -43,10 +43,11 @@ impl Replay<'_> {
 }
 
 impl Directories {
-    /// Commits the whole log. Learners are dealt with here: `--force-new-cluster` never promotes its own
-    /// member, and in some versions overlooks the learners of a snapshot.
+    /// Marks the whole log as committed, and promotes this member or removes other learners.
+    /// `--force-new-cluster` cannot do that: it never promotes its own member, and in some versions overlooks
+    /// the learners of a snapshot.
     fn commit_log(&self, disk: &Disk) -> io::Result<()> {
-        // An etcd that a supervisor starts meanwhile waits for this lock before it writes to the log.
+        // If a supervisor starts etcd meanwhile, that etcd waits for this lock before it writes to the log.
         let database = self.snapshots.join("db");
         let database = File::options().create(true).append(true).open(database)?;
         flock(&database, FlockOperation::NonBlockingLockExclusive)?;
@@ -57,12 +58,12 @@ impl Directories {
         Wal::commit_in_place(&self.wal, changes)
     }
 
-    /// etcd's own user must be able to open the files that were created as root.
+    /// Gives all files to `owner`, because etcd's user must be able to open those that were created as root.
     fn give_to(&self, owner: &Metadata) -> io::Result<()> {
         let give = |file: &Path| {
             let is_theirs = file.symlink_metadata()?.uid() == owner.uid();
             if is_theirs { Ok(()) } else { lchown(file, Some(owner.uid()), Some(owner.gid())) }
         };
-        entries(&self.snapshots)?.iter().chain(&entries(&self.wal)?).try_for_each(|it| give(it))
+        entries(&self.snapshots)?.iter().chain(&entries(&self.wal)?).try_for_each(|file| give(file))
     }
 }

@@ -16,7 +16,7 @@ use crate::cluster::member::{MemberId, Role};
 use crate::cluster::survey::ListedMember;
 
 /// The members by their ids.
-pub(super) type Members = BTreeMap<MemberId, ListedMember>;
+pub(super) type MembersById = BTreeMap<MemberId, ListedMember>;
 
 /// How an entry changes the list.
 #[derive(Clone, Debug)]
@@ -43,14 +43,14 @@ pub(super) struct Attributes {
 
 /// What a raft snapshot holds.
 #[derive(Debug, Default)]
-pub(super) struct Snapshot {
-    pub members: Members,
+pub(super) struct RaftSnapshot {
+    pub members: MembersById,
     pub v2_names: v2::TopLevel,
 }
 
-/// Reads a snapshot file (`snappb.Snapshot` around `raftpb.Snapshot`). None: it cannot be read,
-/// and etcd does not rely on it either.
-pub(super) fn in_snapshot(path: &Path) -> Option<Snapshot> {
+/// Reads a snapshot file (`snappb.Snapshot` around `raftpb.Snapshot`). `None`: the file is unreadable, in which
+/// case etcd does not use it either.
+pub(super) fn in_snapshot(path: &Path) -> Option<RaftSnapshot> {
     let file = fs::read(path).ok()?;
     let snapshot = part(&file, 2);
     if u64::from(crc32c::crc32c(snapshot)) != number(&file, 1) {
@@ -67,19 +67,19 @@ pub(super) fn in_snapshot(path: &Path) -> Option<Snapshot> {
     let list = part(part(snapshot, 2), 1);
     let voters = numbers(list, 1).map(|id| (id, Role::Voter));
     let learners = numbers(list, 2).map(|id| (id, Role::Learner));
-    let mut members = Members::new();
+    let mut members = MembersById::new();
     for (id, role) in voters.chain(learners) {
         ConfChange::List(MemberId(id), role, attributes(id, "raftAttributes")).apply(&mut members);
         ConfChange::Describe(MemberId(id), attributes(id, "attributes")).apply(&mut members);
     }
-    Some(Snapshot { members, v2_names: v2::in_store(&store) })
+    Some(RaftSnapshot { members, v2_names: v2::in_store(&store) })
 }
 
 /// Parses a member stored in the database, where its role may be wrong (etcd issue 19557).
 pub(super) fn in_database(json: &[u8]) -> Option<ListedMember> {
     let attributes: Attributes = serde_json::from_slice(json).ok()?;
     let role = if attributes.is_learner { Role::Learner } else { Role::Voter };
-    let mut members = Members::new();
+    let mut members = MembersById::new();
     ConfChange::List(MemberId(attributes.id), role, attributes).apply(&mut members);
     members.into_values().next()
 }
@@ -88,7 +88,7 @@ impl ConfChange {
     /// The kind of entries that change the list (`raftpb.EntryConfChange`).
     pub(super) const KIND: u64 = 1;
 
-    /// What an entry changes, if it is about members.
+    /// The change that a log entry makes to the member list, if any.
     pub(super) fn read(kind: u64, data: &[u8]) -> Option<Self> {
         if kind != Self::KIND {
             return Self::publication(data);
@@ -104,17 +104,23 @@ impl ConfChange {
         }
     }
 
-    /// Whether etcd rejects this addition when applying it (`ValidateConfigurationChange` in `cluster.go`). A
-    /// repeated `member add` is logged too. A member that published its name was evidently accepted.
-    pub(super) fn is_refused(&self, at: u64, log: &BTreeMap<u64, Self>, members: &Members) -> bool {
+    /// Whether etcd rejects this addition when it applies the entry (`ValidateConfigurationChange` in
+    /// `cluster.go`). The log also contains rejected additions, such as a repeated `member add`. If the member
+    /// later published its name, it was evidently accepted.
+    pub(super) fn is_refused(
+        &self,
+        at: u64,
+        log: &BTreeMap<u64, Self>,
+        members: &MembersById,
+    ) -> bool {
         let Self::List(id, role, Attributes { peer_urls, .. }) = self else { return false };
-        let is_in_the_way = |it: &ListedMember| {
-            let taken = it.peer_urls.to_strings();
+        let is_in_the_way = |member: &ListedMember| {
+            let taken = member.peer_urls.to_strings();
             let mut urls = peer_urls.iter().flat_map(Urls::to_strings);
-            [*role, it.role] == [Role::Learner; 2] || urls.any(|url| taken.contains(&url))
+            [*role, member.role] == [Role::Learner; 2] || urls.any(|url| taken.contains(&url))
         };
-        let joins = |it: &Self| matches!(it, Self::Describe(known, _) if known == id);
-        log.range(..at).any(|(_, it)| matches!(it, Self::Remove(removed) if removed == id))
+        let joins = |change: &Self| matches!(change, Self::Describe(known, _) if known == id);
+        log.range(..at).any(|(_, change)| matches!(change, Self::Remove(removed) if removed == id))
             || (members.values().any(is_in_the_way) && !log.values().any(joins))
     }
 
@@ -145,7 +151,7 @@ impl ConfChange {
         Some(Self::Describe(member, serde_json::from_slice(part(request, 4)).ok()?))
     }
 
-    pub(super) fn apply(&self, members: &mut Members) {
+    pub(super) fn apply(&self, members: &mut MembersById) {
         let (id, attributes) = match self {
             Self::Remove(id) => return drop(members.remove(id)),
             Self::Describe(id, attributes) => (id, attributes),

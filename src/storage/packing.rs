@@ -1,4 +1,4 @@
-//! The compressed files and archives that backups are kept in. They are told by content, not by name.
+//! The compression and archive formats of backups. A format is detected by content, not by file name.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -7,13 +7,13 @@ use std::path::Path;
 use flate2::read::MultiGzDecoder;
 use zip::ZipArchive;
 
-use super::database::Database;
+use super::database::BoltDatabase;
 use crate::base::finding::Finding;
 
 /// A format that is not a plain database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "lowercase")]
-pub(super) enum Packing {
+pub(super) enum ArchiveFormat {
     Gzip,
     Zip,
     Tar,
@@ -24,36 +24,36 @@ pub(super) enum Packing {
 
 /// Why nothing was unpacked.
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(super) enum UnpackError {
     /// The file is damaged, encrypted, or compressed by a method that is not built in.
     Read(io::Error),
     Write(io::Error),
     /// The format is not built in.
-    Unsupported(Packing),
-    /// The files of an archive that has no database, or several, or one with its log.
-    NotOneBackup(Packing, Vec<String>),
+    Unsupported(ArchiveFormat),
+    /// The archive has no database, several databases, or a database with its WAL. The list names its files.
+    NotOneBackup(ArchiveFormat, Vec<String>),
     NoDatabase,
 }
 
-/// What an archive has held so far.
+/// The files that were read from an archive so far.
 #[derive(Default)]
-struct Listing {
+struct ArchiveListing {
     names: Vec<String>,
     databases: usize,
 }
 
-/// How much of a file tells its format: one header of tar.
+/// How many bytes are needed to detect a format: one tar header.
 const HEAD: u64 = 512;
 
-impl Packing {
-    /// `None`: a database, or something unknown.
+impl ArchiveFormat {
+    /// `None`: the content is a plain database, or has an unknown format.
     pub(super) fn detect(content: impl Read) -> io::Result<Option<Self>> {
         Ok(Self::from_head(&head(content)?))
     }
 
     fn from_head(head: &[u8]) -> Option<Self> {
         match head {
-            _ if Database::begins(head) => None,
+            _ if BoltDatabase::begins(head) => None,
             [0x1f, 0x8b, ..] => Some(Self::Gzip),
             [b'P', b'K', 3, 4, ..] | [b'P', b'K', 5, 6, ..] => Some(Self::Zip),
             [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Some(Self::Xz),
@@ -69,11 +69,11 @@ impl Packing {
     }
 
     /// Writes the one database that the file holds.
-    pub(super) fn unpack(self, file: File, out: &mut impl Write) -> Result<(), Failure> {
+    pub(super) fn unpack(self, file: File, out: &mut impl Write) -> Result<(), UnpackError> {
         match self {
             Self::Gzip => gunzip(file, out),
             Self::Zip => unzip(file, out),
-            Self::Tar | Self::Xz | Self::Zstd | Self::Bzip2 => Err(Failure::Unsupported(self)),
+            Self::Tar | Self::Xz | Self::Zstd | Self::Bzip2 => Err(UnpackError::Unsupported(self)),
         }
     }
 
@@ -90,72 +90,71 @@ impl Packing {
         }
     }
 
-    /// The format that unpacks the file in one command: tar takes gzip off by itself.
+    /// The format whose command unpacks the file in one step. For tar inside gzip that is tar, which
+    /// decompresses by itself.
     pub(super) fn innermost(self, file: File) -> Self {
         let inner = || Self::detect(MultiGzDecoder::new(file)).ok().flatten();
         if self == Self::Gzip && inner() == Some(Self::Tar) { Self::Tar } else { self }
     }
 }
 
-impl Failure {
-    /// What people are told about the file at `path`.
-    pub(super) fn finding(self, path: &Path, packing: Packing) -> Finding {
+impl UnpackError {
+    /// The finding for the file at `path`.
+    pub(super) fn finding(self, path: &Path, format: ArchiveFormat) -> Finding {
         let place = path.display();
         match self {
             Self::Read(error) => {
-                Finding::refusal("E0475", format!("`{place}` cannot be unpacked as {packing}"))
+                Finding::refusal("E0475", format!("`{place}` cannot be unpacked as {format}"))
                     .detail(error)
-                    .help(format!("unpack it first: `{}`", packing.command(path)))
+                    .help(format!("unpack it first: `{}`", format.command(path)))
                     .help("take another backup, or copy this one again")
             }
             Self::Write(error) => {
                 Finding::error("E0003", format!("cannot write what `{place}` holds: {error}"))
                     .detail("neither beside it nor in the folder of the journals")
-                    .help(format!("unpack it first: `{}`", packing.command(path)))
+                    .help(format!("unpack it first: `{}`", format.command(path)))
             }
-            Self::Unsupported(packing) => {
-                Finding::refusal("E0493", format!("`{place}` is packed with {packing}"))
-                    .help(format!("unpack it first: `{}`", packing.command(path)))
+            Self::Unsupported(format) => {
+                Finding::refusal("E0493", format!("`{place}` is packed with {format}"))
+                    .help(format!("unpack it first: `{}`", format.command(path)))
             }
-            Self::NotOneBackup(packing, names) => not_one_backup(path, packing, &names),
+            Self::NotOneBackup(format, names) => not_one_backup(path, format, &names),
             Self::NoDatabase => {
                 Finding::refusal("E0479", format!("`{place}` is not a backup of etcd"))
-                    .detail(format!(
-                        "it is packed with {packing}, and what it holds is no database"
-                    ))
-                    .help(format!("unpack it first: `{}`", packing.command(path)))
+                    .detail(format!("it is packed with {format}, and what it holds is no database"))
+                    .help(format!("unpack it first: `{}`", format.command(path)))
             }
         }
     }
 }
 
-fn not_one_backup(path: &Path, packing: Packing, names: &[String]) -> Finding {
+fn not_one_backup(path: &Path, format: ArchiveFormat, names: &[String]) -> Finding {
     const SHOWN: usize = 8;
-    let message = format!("`{}` is a {packing} archive, and not of one backup", path.display());
+    let message = format!("`{}` is a {format} archive, and not of one backup", path.display());
     let more = names.len().saturating_sub(SHOWN);
     let finding = Finding::refusal("E0493", message)
         .details(names.iter().take(SHOWN).map(|name| format!("it has `{name}`")))
         .details((more > 0).then(|| format!("and {more} more")))
-        .help(format!("unpack it first: `{}`", packing.command(path)));
+        .help(format!("unpack it first: `{}`", format.command(path)));
     if names.iter().any(|name| is_log(name)) {
         return finding.help("then make a backup of that data: `etcdplan salvage DIR -o FILE`");
     }
     finding
 }
 
-fn gunzip(file: File, out: &mut impl Write) -> Result<(), Failure> {
+fn gunzip(file: File, out: &mut impl Write) -> Result<(), UnpackError> {
     let mut content = MultiGzDecoder::new(file);
-    let head = head(&mut content).map_err(Failure::Read)?;
+    let head = head(&mut content).map_err(UnpackError::Read)?;
     let mut content = head.as_slice().chain(content);
-    if Database::begins(&head) {
+    if BoltDatabase::begins(&head) {
         return copy(content, out);
     }
-    if Packing::from_head(&head) != Some(Packing::Tar) {
-        return Err(Failure::NoDatabase);
+    if ArchiveFormat::from_head(&head) != Some(ArchiveFormat::Tar) {
+        return Err(UnpackError::NoDatabase);
     }
-    let mut listing = Listing::default();
-    for entry in tar::Archive::new(&mut content).entries().map_err(Failure::Read)? {
-        let entry = entry.map_err(Failure::Read)?;
+    let mut listing = ArchiveListing::default();
+    for entry in tar::Archive::new(&mut content).entries().map_err(UnpackError::Read)? {
+        let entry = entry.map_err(UnpackError::Read)?;
         if !entry.header().entry_type().is_dir() {
             let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
             listing.take(name, entry, out)?;
@@ -163,45 +162,47 @@ fn gunzip(file: File, out: &mut impl Write) -> Result<(), Failure> {
     }
     // gzip's checksum comes after the end of the archive.
     copy(content, &mut io::sink())?;
-    listing.end(Packing::Tar)
+    listing.end(ArchiveFormat::Tar)
 }
 
-fn unzip(file: File, out: &mut impl Write) -> Result<(), Failure> {
-    let unread = |error| Failure::Read(io::Error::other(error));
+fn unzip(file: File, out: &mut impl Write) -> Result<(), UnpackError> {
+    let unread = |error| UnpackError::Read(io::Error::other(error));
     let mut archive = ZipArchive::new(file).map_err(unread)?;
-    let mut listing = Listing::default();
+    let mut listing = ArchiveListing::default();
     for index in 0..archive.len() {
         let entry = archive.by_index(index).map_err(unread)?;
         if !entry.is_dir() {
             listing.take(entry.name().to_owned(), entry, out)?;
         }
     }
-    listing.end(Packing::Zip)
+    listing.end(ArchiveFormat::Zip)
 }
 
-impl Listing {
-    /// Writes the first database. Other files may lie beside it: RKE adds the state of its cluster.
+impl ArchiveListing {
+    /// Records a file, and writes it to `out` if it is the first database. An archive may contain other files:
+    /// RKE adds the state of its cluster.
     fn take(
         &mut self,
         name: String,
         mut content: impl Read,
         out: &mut impl Write,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), UnpackError> {
         self.names.push(name);
-        let head = head(&mut content).map_err(Failure::Read)?;
-        if !Database::begins(&head) {
+        let head = head(&mut content).map_err(UnpackError::Read)?;
+        if !BoltDatabase::begins(&head) {
             return Ok(());
         }
         self.databases += 1;
         if self.databases == 1 { copy(head.as_slice().chain(content), out) } else { Ok(()) }
     }
 
-    /// The database of a data directory is no backup: the last writes are only in its log.
-    fn end(self, packing: Packing) -> Result<(), Failure> {
+    /// Checks that the archive held exactly one backup. The database of a data directory does not count,
+    /// because the latest writes are only in its WAL.
+    fn end(self, format: ArchiveFormat) -> Result<(), UnpackError> {
         if self.databases == 1 && !self.names.iter().any(|name| is_log(name)) {
             return Ok(());
         }
-        Err(Failure::NotOneBackup(packing, self.names))
+        Err(UnpackError::NotOneBackup(format, self.names))
     }
 }
 
@@ -215,14 +216,15 @@ fn head(content: impl Read) -> io::Result<Vec<u8>> {
     Ok(head)
 }
 
-/// Unlike `io::copy`, tells a damaged file from a full disk.
-fn copy(mut content: impl Read, out: &mut impl Write) -> Result<(), Failure> {
+/// Like `io::copy`, but distinguishes a damaged file from a full disk.
+fn copy(mut content: impl Read, out: &mut impl Write) -> Result<(), UnpackError> {
     let mut buffer = vec![0; 1 << 18];
     loop {
-        match content.read(&mut buffer).map_err(Failure::Read)? {
+        match content.read(&mut buffer).map_err(UnpackError::Read)? {
             0 => return Ok(()),
             read => {
-                out.write_all(buffer.get(..read).unwrap_or_default()).map_err(Failure::Write)?;
+                out.write_all(buffer.get(..read).unwrap_or_default())
+                    .map_err(UnpackError::Write)?;
             }
         }
     }

@@ -16,7 +16,7 @@ use tokio::process::Command;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::database::Database;
+use super::database::BoltDatabase;
 use super::wal::Wal;
 use super::{Directories, entries};
 use crate::base::finding::Finding;
@@ -28,17 +28,18 @@ use crate::evidence::v2::Inspection;
 const UNTIL_CLOSED: &str = r#"exec 3<&0; "$@" & etcd=$!; { cat <&3; kill $etcd; } & wait $etcd"#;
 
 /// Flags for a single-member cluster on ephemeral ports, where no client or peer finds it.
-const ALONE: [&str; 3] = [
+const SINGLE_MEMBER_FLAGS: [&str; 3] = [
     "--force-new-cluster",
     "--listen-peer-urls=http://127.0.0.1:0",
     "--listen-client-urls=http://127.0.0.1:0",
 ];
 
-/// Alone, there is no leader to wait for. With the defaults, etcd waits for one for up to two seconds.
-const HURRY: [&str; 2] = ["--heartbeat-interval=10", "--election-timeout=50"];
+/// Short timers, because a single member has no leader to wait for. With the defaults, etcd waits for up to two
+/// seconds.
+const SHORT_TIMERS: [&str; 2] = ["--heartbeat-interval=10", "--election-timeout=50"];
 
-/// What etcd needs of our environment. The rest may hold settings that conflict with the flags.
-const PASSED_ON: [&str; 2] = ["PATH", "ETCD_UNSUPPORTED_ARCH"];
+/// The variables that etcd inherits from etcdplan. Any others may be settings that conflict with the flags.
+const INHERITED_VARIABLES: [&str; 2] = ["PATH", "ETCD_UNSUPPORTED_ARCH"];
 
 /// A data directory, and the etcd that replays its log.
 #[derive(Clone, Copy, Debug)]
@@ -48,7 +49,8 @@ pub(crate) struct Replay<'a> {
     pub etcd: &'a Path,
     /// The size limit of the database, in bytes.
     pub quota: Option<u64>,
-    /// Whether the new file is only read, so that it may be a link to a database that lacks nothing.
+    /// Whether the output file will only be read. It may then be a symbolic link to a database that is already
+    /// complete.
     pub may_link: bool,
 }
 
@@ -66,7 +68,7 @@ pub async fn salvage(
     replay.to_file(file).await.map(|found| found.disk)
 }
 
-/// Reads a data directory that no etcd uses, and of which something can be saved.
+/// Reads a data directory. Refuses if etcd runs on it, or if nothing can be salvaged from it.
 pub(super) fn stopped(
     data_dir: &Path,
     wal_dir: Option<&Path>,
@@ -104,9 +106,9 @@ impl Replay<'_> {
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
         let work = TempDir::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritten)?;
         let copy = directories.copy(work.path(), disk.flaw).map_err(unwritten)?;
-        // The disk writes the copy while the log is prepared and etcd starts.
+        // Start to sync the copy now, so that the disk works while the log is prepared and etcd starts.
         let database = copy.snapshots.join("db");
-        let early = File::open(&database).map(|it| spawn_blocking(move || it.sync_all()));
+        let early = File::open(&database).map(|opened| spawn_blocking(move || opened.sync_all()));
         // Skip the replay for a removed member: it could not elect itself leader.
         let own = disk.lists.iter().flatten().rfind(|member| member.id == disk.member);
         if let Some(own) = own.filter(|_| disk.flaw != Some(Flaw::LostLog)) {
@@ -114,20 +116,21 @@ impl Replay<'_> {
             Wal::commit_all(&directories.wal, &copy.wal, learner).map_err(unwritten)?;
             Replay { data_dir: work.path(), wal_dir: None, ..self }.apply_log(own).await?;
         }
-        // A failed write may be reported only once.
+        // Check the early sync too, because the kernel may report a failed write only once.
         if let Ok(early) = early {
             early.await.map_err(io::Error::other).and_then(|synced| synced).map_err(unwritten)?;
         }
-        Database::clear_alarms(&database).map_err(unwritten)?;
-        File::open(&database).and_then(|it| it.sync_all()).map_err(unwritten)?;
+        BoltDatabase::clear_alarms(&database).map_err(unwritten)?;
+        File::open(&database).and_then(|opened| opened.sync_all()).map_err(unwritten)?;
         fs::rename(&database, file).map_err(unwritten)?;
         Ok(found)
     }
 
-    /// Has etcd apply the log of a data directory to its database.
+    /// Runs etcd to apply the log of a data directory to its database.
     ///
-    /// The last entries reach the file only when etcd shuts down in order. It says that it serves a moment
-    /// before it handles signals, so it may die instead. The next run then applies them again.
+    /// The last entries reach the file only if etcd shuts down cleanly. etcd logs that it is ready a moment
+    /// before it installs its signal handler, so the signal may kill it instead. The next attempt then applies
+    /// the entries again, and waits longer.
     pub(super) async fn apply_log(&self, own: &ListedMember) -> Result<(), Finding> {
         for pause in [0, 200, 2000].map(Duration::from_millis) {
             if self.run_etcd(own, pause).await? {
@@ -140,7 +143,7 @@ impl Replay<'_> {
             .help("name the etcd that wrote the data: `--etcd PROGRAM`"))
     }
 
-    /// Runs etcd until it serves, stops it after a pause, and returns whether it has shut down in order.
+    /// Runs etcd until it is ready, stops it after a pause, and returns whether it shut down cleanly.
     async fn run_etcd(&self, own: &ListedMember, pause: Duration) -> Result<bool, Finding> {
         let Self { etcd, data_dir, .. } = self;
         let failed = |error: io::Error| {
@@ -151,14 +154,16 @@ impl Replay<'_> {
         let mut shell = Command::new("sh")
             .args(["-c", UNTIL_CLOSED, "sh"])
             .arg(etcd)
-            .args(ALONE)
-            .args(HURRY)
+            .args(SINGLE_MEMBER_FLAGS)
+            .args(SHORT_TIMERS)
             .args(self.flags(own))
             .args(self.wal_dir.into_iter().flat_map(|dir| [Path::new("--wal-dir"), dir]))
             .arg("--data-dir")
             .arg(data_dir)
             .env_clear()
-            .envs(PASSED_ON.iter().filter_map(|name| Some((name, std::env::var_os(name)?))))
+            .envs(
+                INHERITED_VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?))),
+            )
             // From 3.6 on, a log with more learners is fatal. Earlier versions ignore the variable.
             .env("ETCD_MAX_LEARNERS", "100")
             .stdin(Stdio::piped())
@@ -168,15 +173,16 @@ impl Replay<'_> {
             .map_err(failed)?;
         let input = shell.stdin.take();
         loop {
-            let said = fs::read(&log).map_err(failed)?;
-            let said = String::from_utf8_lossy(&said);
-            if said.contains("ready to serve client requests") {
+            let logged = fs::read(&log).map_err(failed)?;
+            let logged = String::from_utf8_lossy(&logged);
+            if logged.contains("ready to serve client requests") {
                 break;
             }
             if let Some(status) = shell.try_wait().map_err(failed)? {
-                let is_cause =
-                    |line: &&str| ["panic", "fatal", " C | "].iter().any(|it| line.contains(it));
-                let cause = said.lines().find(is_cause).or_else(|| said.lines().last());
+                let is_cause = |line: &&str| {
+                    ["panic", "fatal", " C | "].iter().any(|marker| line.contains(marker))
+                };
+                let cause = logged.lines().find(is_cause).or_else(|| logged.lines().last());
                 let message = format!("`{}` could not apply the log: {status}", etcd.display());
                 return Err(Finding::error("E0491", message)
                     .detail(cause.unwrap_or_default())
@@ -186,14 +192,15 @@ impl Replay<'_> {
         }
         sleep(pause).await;
         drop(input);
-        // etcd logs the signal before its last commit, and after that ends itself with the same signal.
+        // etcd logs the signal before its last commit, and afterwards terminates itself with the same signal.
+        // So both the message and the exit status are needed.
         let status = shell.wait().await.map_err(failed)?;
-        let said = fs::read(&log).map_err(failed)?;
+        let logged = fs::read(&log).map_err(failed)?;
         Ok(matches!(status.code(), Some(0 | 143))
-            && String::from_utf8_lossy(&said).contains("shutting down"))
+            && String::from_utf8_lossy(&logged).contains("shutting down"))
     }
 
-    /// etcd writes its name and client URLs into the member list, so it gets the member's own.
+    /// etcd writes its name and client URLs into the member list, so it must be given those of the member.
     fn flags(&self, own: &ListedMember) -> [String; 3] {
         let urls = Some(own.client_urls.to_string()).filter(|urls| !urls.is_empty());
         [
@@ -207,10 +214,11 @@ impl Replay<'_> {
 impl Directories {
     /// The database, if it has applied the whole log and has no alarm to clear.
     ///
-    /// That of etcd 3.4 names no term, and never counts: its restore would keep the old member list in it.
+    /// A database of etcd 3.4 records no term, and never qualifies: restoring it would keep its old member
+    /// list.
     fn finished_database(&self, disk: &Disk) -> Option<PathBuf> {
         let path = fs::canonicalize(self.snapshots.join("db")).ok()?;
-        let database = Database::open(&path).ok()?;
+        let database = BoltDatabase::open(&path).ok()?;
         let applied = LogPosition { term: database.term()?, index: database.index() };
         let lacks_nothing = disk.flaw.is_none() && applied == disk.log.end();
         (lacks_nothing && database.keys(b"alarm").is_empty()).then_some(path)

@@ -1,4 +1,4 @@
-//! A backup as a plain database file, whatever it is kept in.
+//! A backup as a plain database file. A compressed or archived backup is unpacked into a temporary file.
 
 use std::fs::{self, File};
 use std::io;
@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use tempfile::NamedTempFile;
 
-use super::packing::{Failure, Packing};
+use super::packing::{ArchiveFormat, UnpackError};
 use super::unreadable;
 use crate::base::finding::Finding;
 use crate::base::state_folder::state_folder;
@@ -17,7 +17,7 @@ use crate::base::state_folder::state_folder;
 #[derive(Debug)]
 pub(crate) struct Unpacked {
     source: PathBuf,
-    copy: Option<(Packing, Temporary)>,
+    copy: Option<(ArchiveFormat, Temporary)>,
 }
 
 /// A file that only its owner can read, and that does not outlive this process.
@@ -29,21 +29,21 @@ struct Temporary {
 }
 
 impl Unpacked {
-    /// Unpacks gzip, zip and tar in gzip, and refuses other formats that it knows. Any other file is taken
-    /// as it is. Blocks for as long as that takes.
+    /// Unpacks gzip, zip and tar in gzip, and refuses the other known formats. Any other file is used as it is.
+    /// Blocks until the file is unpacked.
     pub(crate) fn open(path: &Path) -> Result<Self, Finding> {
         let source = path.to_owned();
-        let Some(packing) = packing(path)? else { return Ok(Self { source, copy: None }) };
-        // `/tmp` is often in memory. The backup's own disk is the one most likely to have room.
+        let Some(format) = detect_format(path)? else { return Ok(Self { source, copy: None }) };
+        // Unpack beside the backup, whose disk is the most likely to have room. `/tmp` is often in memory.
         let whole = absolute(path).map_err(unreadable(path))?;
-        let mut copy = unpack(path, packing, whole.parent().unwrap_or(&whole));
-        if matches!(copy, Err(Failure::Write(_)))
+        let mut copy = unpack(path, format, whole.parent().unwrap_or(&whole));
+        if matches!(copy, Err(UnpackError::Write(_)))
             && let Some(folder) = state_folder()
         {
-            copy = unpack(path, packing, &folder);
+            copy = unpack(path, format, &folder);
         }
-        let copy = copy.map_err(|failure| failure.finding(path, packing))?;
-        Ok(Self { source, copy: Some((packing, copy)) })
+        let copy = copy.map_err(|error| error.finding(path, format))?;
+        Ok(Self { source, copy: Some((format, copy)) })
     }
 
     /// The database: the file itself if it is not packed.
@@ -51,41 +51,41 @@ impl Unpacked {
         self.copy.as_ref().map_or(&self.source, |(_, copy)| copy.file.path())
     }
 
-    /// The file as it was named.
+    /// The file that the user named.
     pub(crate) fn source(&self) -> &Path {
         &self.source
     }
 
     /// The format that it was packed with.
     pub(crate) fn format(&self) -> Option<String> {
-        self.copy.as_ref().map(|(packing, _)| packing.to_string())
+        self.copy.as_ref().map(|(format, _)| format.to_string())
     }
 
-    /// Refuses a packed file, for a script that a person runs.
+    /// Refuses a packed file. A restore script that the operator runs manually needs a plain database.
     pub(crate) fn refuse_packed(path: &Path) -> Result<(), Finding> {
-        let Some(packing) = packing(path)? else { return Ok(()) };
-        let command = packing.innermost(File::open(path).map_err(unreadable(path))?).command(path);
-        Err(Finding::refusal("E0493", format!("`{}` is packed with {packing}", path.display()))
+        let Some(format) = detect_format(path)? else { return Ok(()) };
+        let command = format.innermost(File::open(path).map_err(unreadable(path))?).command(path);
+        Err(Finding::refusal("E0493", format!("`{}` is packed with {format}", path.display()))
             .detail("with this driver it is restored by hand, by a script that takes a database")
             .help(format!("unpack it first: `{command}`")))
     }
 }
 
-/// A pipe can be read only once, so only regular files are looked into.
-fn packing(path: &Path) -> Result<Option<Packing>, Finding> {
+/// Detects the format of a regular file. Other files are not examined, because a pipe can be read only once.
+fn detect_format(path: &Path) -> Result<Option<ArchiveFormat>, Finding> {
     if !path.is_file() {
         return Ok(None);
     }
-    File::open(path).and_then(Packing::detect).map_err(unreadable(path))
+    File::open(path).and_then(ArchiveFormat::detect).map_err(unreadable(path))
 }
 
-fn unpack(path: &Path, packing: Packing, folder: &Path) -> Result<Temporary, Failure> {
-    let file = File::open(path).map_err(Failure::Read)?;
-    if !packing.is_built_in() {
-        return Err(Failure::Unsupported(packing));
+fn unpack(path: &Path, format: ArchiveFormat, folder: &Path) -> Result<Temporary, UnpackError> {
+    let file = File::open(path).map_err(UnpackError::Read)?;
+    if !format.is_built_in() {
+        return Err(UnpackError::Unsupported(format));
     }
-    let mut copy = Temporary::new(folder).map_err(Failure::Write)?;
-    packing.unpack(file, copy.file.as_file_mut())?;
+    let mut copy = Temporary::new(folder).map_err(UnpackError::Write)?;
+    format.unpack(file, copy.file.as_file_mut())?;
     Ok(copy)
 }
 
@@ -95,7 +95,7 @@ impl Temporary {
         let file = tempfile::Builder::new().prefix(".etcdplan-").tempfile_in(folder)?;
         let mut remover = Command::new("sh");
         remover.args(["-c", r#"trap '' TERM HUP; read -r _; rm -f "$1""#, "sh"]).arg(file.path());
-        // In a group of its own, Ctrl-C does not reach it.
+        // The remover gets its own process group, so that Ctrl-C does not reach it.
         remover.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         Ok(Self { file, remover: remover.spawn().ok() })
     }
@@ -103,7 +103,7 @@ impl Temporary {
 
 impl Drop for Temporary {
     fn drop(&mut self) {
-        // Waiting closes its input. If it fails, the file still deletes itself.
+        // `wait` closes the remover's input. If the remover fails, `NamedTempFile` still deletes the file.
         drop(self.remover.as_mut().map(Child::wait));
     }
 }

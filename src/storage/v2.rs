@@ -9,7 +9,8 @@ use super::message::{number, part};
 /// The names at the top level of the clients' keys. Those of directories end in a slash.
 pub(super) type TopLevel = BTreeSet<String>;
 
-/// How a log entry changes the top level. In doubt, a write has succeeded and a deletion has not.
+/// How a log entry changes the top level. If the outcome is uncertain, a write is assumed to have succeeded and
+/// a deletion to have failed.
 #[derive(Debug)]
 pub(super) enum V2Write {
     Set(String),

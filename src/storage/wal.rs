@@ -29,7 +29,7 @@ pub(super) struct Wal {
     pub(super) changes: BTreeMap<u64, ConfChange>,
     pub(super) v2_writes: BTreeMap<u64, V2Write>,
     pub(super) is_damaged: bool,
-    /// The term of the vote, which may be later than that of the last entry.
+    /// The term of the vote, which may be later than the term of the last entry.
     term: u64,
     vote: u64,
     /// The length of the intact records in the last segment.
@@ -37,10 +37,10 @@ pub(super) struct Wal {
     checksum: u32,
 }
 
-/// Takes the kind and data of a record.
+/// A callback that receives the kind and data of each record.
 type PassOn<'a> = dyn FnMut(u64, &[u8]) -> io::Result<()> + 'a;
 
-/// A segment has 64 MB, so it is read and written in parts.
+/// The buffer size. A segment has 64 MB, so it is read and written in parts.
 const BUFFER: usize = 1 << 16;
 
 /// The kinds of records (`wal.go`).
@@ -56,10 +56,10 @@ impl Wal {
         Self::read_records(dir, &mut |_, _| Ok(()))
     }
 
-    /// Reads as much of a log as its first bytes have.
+    /// Reads the records that fit into the first bytes of a log.
     pub(super) fn read_head(head: &[u8]) -> Self {
         let mut wal = Self::default();
-        // Memory can always be read.
+        // Reading from memory cannot fail.
         drop(wal.read_segment(head, head.len(), &mut |_, _| Ok(())));
         wal
     }
@@ -97,7 +97,7 @@ impl Wal {
             if length == 0 {
                 return Ok(true);
             }
-            // etcd from 3.5 on drops whatever follows, as if it had been cut off.
+            // From 3.5 on, etcd drops everything after such a length, as if the log had been truncated there.
             if length > size {
                 return Ok(false);
             }
@@ -117,22 +117,23 @@ impl Wal {
     /// Processes one record (kind, checksum, data). Returns false if the checksum does not match.
     fn take(&mut self, record: &[u8]) -> bool {
         let (kind, data) = (number(record, 1), part(record, 3));
-        let Ok(told) = u32::try_from(number(record, 2)) else { return false };
+        let Ok(recorded) = u32::try_from(number(record, 2)) else { return false };
         if kind == CHECKSUM {
             // A segment begins with the checksum of the one before.
-            let is_next = self.checksum == 0 || self.checksum == told;
-            self.checksum = told;
+            let is_next = self.checksum == 0 || self.checksum == recorded;
+            self.checksum = recorded;
             return is_next;
         }
-        if crc32c::crc32c_append(self.checksum, data) != told {
+        if crc32c::crc32c_append(self.checksum, data) != recorded {
             return false;
         }
-        self.checksum = told;
+        self.checksum = recorded;
         match kind {
             METADATA => self.owner = Some((MemberId(number(data, 1)), ClusterId(number(data, 2)))),
             ENTRY => self.append(data),
             STATE => {
-                [self.term, self.vote, self.log.committed] = [1, 2, 3].map(|it| number(data, it));
+                [self.term, self.vote, self.log.committed] =
+                    [1, 2, 3].map(|field| number(data, field));
             }
             SNAPSHOT => {
                 let (index, term) = (number(data, 1), number(data, 2));
@@ -160,9 +161,9 @@ impl Wal {
         self.log.last = index;
         let (kind, data) = (number(entry, 1), part(entry, 4));
         if self.log.beginning.is_none_or(|(first, _)| index <= first) {
-            let is_it =
+            let is_first_request =
                 kind != ConfChange::KIND && !data.is_empty() && self.log.terms.contains_key(&1);
-            self.log.beginning = is_it.then(|| (index, crc32c::crc32c(data)));
+            self.log.beginning = is_first_request.then(|| (index, crc32c::crc32c(data)));
         }
         self.v2_writes.split_off(&index);
         self.v2_writes.extend(V2Write::read(data).map(|write| (index, write)));

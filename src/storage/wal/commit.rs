@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::{BUFFER, CHECKSUM, ENTRY, SNAPSHOT, STATE, Wal, segments};
 use crate::cluster::member::MemberId;
-use crate::storage::database::Database;
+use crate::storage::database::BoltDatabase;
 use crate::storage::members::ConfChange;
 use crate::storage::message::{encode, number, part, parts};
 
@@ -24,7 +24,8 @@ impl Wal {
     ) -> io::Result<()> {
         let database = new.with_file_name("snap").join("db");
         let has_database = database.exists();
-        let applied = Database::open(&database).map(|it| it.index()).unwrap_or_default();
+        let applied =
+            BoltDatabase::open(&database).map(|opened| opened.index()).unwrap_or_default();
         let copy = File::create(new.join("0000000000000000-0000000000000000.wal"))?;
         let (mut copy, mut checksum) = (BufWriter::with_capacity(BUFFER, copy), 0);
         copy.write_all(&record(&mut checksum, CHECKSUM, &[]))?;
@@ -49,7 +50,7 @@ impl Wal {
         let last = segments(dir)?.pop().filter(|_| !wal.is_damaged);
         let mut file =
             File::options().append(true).open(last.ok_or(io::ErrorKind::InvalidData)?)?;
-        // What follows is preallocated space, or a torn write.
+        // After the last intact record comes preallocated space or a torn write. Cut it off.
         file.set_len(wal.end.try_into().map_err(io::Error::other)?)?;
         file.write_all(&wal.commit_records(wal.checksum, changes))?;
         file.sync_all()
@@ -72,10 +73,11 @@ impl Wal {
     }
 }
 
-/// A stand-in for an entry that writes v3 keys, if the database already has that write.
+/// A short replacement for an entry that writes v3 keys, if the database already has that write.
 ///
-/// etcd skips such an entry (`applyEntryNormal`), but first reads all of them into memory, and they can be as
-/// large as the database. The stand-in is a read: at each empty entry, a leader would renew all leases.
+/// etcd skips such entries (`applyEntryNormal`), but first reads all of them into memory, and together they can
+/// be as large as the database. The replacement is a read and not an empty entry, because a leader renews all
+/// leases at each empty entry.
 fn shortened(entry: &[u8], applied: u64) -> Option<Vec<u8>> {
     // The fields of `InternalRaftRequest`. A request of the v2 API has no header.
     const PUT: u32 = 4;
