@@ -1,7 +1,7 @@
 //! The desired state: the topology file.
 //!
-//! These types are the format. `serde_yaml` reads a file into them, the schema for editors is
-//! generated from them, and the rest of the program uses them as they are.
+//! These types define the format. `serde_yaml` reads a file into them, the schema for editors is generated from
+//! them, and the rest of the program uses them unchanged.
 
 mod check;
 mod deserialize;
@@ -120,7 +120,7 @@ impl Topology {
 }
 
 impl Cluster {
-    /// Refuses any other cluster than `id` names.
+    /// Refuses a live cluster whose id differs from `cluster.id`.
     pub(crate) fn check_id(&self, live: &Observation) -> Result<(), Finding> {
         let Some(wanted) = self.id.filter(|id| *id != live.cluster_id) else { return Ok(()) };
         Err(Finding::refusal("E0201", "this is not the cluster in the file")

@@ -20,7 +20,7 @@ pub(super) fn no_nul(at: &str, value: &Value, out: &mut Findings) {
         Value::String(text) if text.contains('\0') => {
             let field = at.trim_start_matches('/').replace('/', ".");
             let message = format!("`{field}` contains a NUL character");
-            out.tell("E0104", [at], message, "delete the `\\0` from the value");
+            out.report("E0104", [at], message, "delete the `\\0` from the value");
             out.refuse(at);
         }
         Value::Array(items) => {
@@ -41,16 +41,16 @@ pub(super) fn no_nul(at: &str, value: &Value, out: &mut Findings) {
 pub(super) fn parts(file: &Topology, out: &mut Findings) {
     if file.members.len() > MEMBER_LIMIT {
         let message = format!("no cluster has more than {MEMBER_LIMIT} members");
-        return out.tell("E0211", ["/members#"], message, "write each cluster into its own file");
+        return out.report("E0211", ["/members#"], message, "write each cluster into its own file");
     }
     if file.api_version != "etcdplan/v1" {
         let message = format!("unknown version `{}` of the format", file.api_version);
         let help = "write `apiVersion: etcdplan/v1`";
-        out.tell("E0123", ["/apiVersion"], message, help);
+        out.report("E0123", ["/apiVersion"], message, help);
     }
     if file.cluster.name.trim().is_empty() || file.cluster.name.contains(char::is_control) {
         let help = "write a name for the cluster: `name: prod-eu`";
-        out.tell("E0115", ["/cluster/name"], "invalid cluster name", help);
+        out.report("E0115", ["/cluster/name"], "invalid cluster name", help);
     }
     driver(file, out);
     urls("/connect/endpoints", &file.connect.endpoints, out);
@@ -59,7 +59,7 @@ pub(super) fn parts(file: &Topology, out: &mut Findings) {
     if user.is_some_and(|user| user.contains(':')) {
         let help =
             "write the name alone, and the password into ETCDPLAN_PASSWORD or `passwordFile`";
-        out.tell(
+        out.report(
             "E0115",
             ["/connect/user"],
             "a user's name cannot have `:` without a `passwordFile`",
@@ -70,7 +70,7 @@ pub(super) fn parts(file: &Topology, out: &mut Findings) {
     for (at, member) in members(file) {
         if let Some(problem) = member.name.problem() {
             let help = "write the value of etcd's --name: `name: infra0`";
-            out.tell("E0115", [&format!("{at}/name")], problem, help);
+            out.report("E0115", [&format!("{at}/name")], problem, help);
         }
         for (field, list) in [("peerURLs", &member.peer_urls), ("clientURLs", &member.client_urls)]
         {
@@ -100,22 +100,22 @@ fn driver(file: &Topology, out: &mut Findings) {
         if is_there && driver.kind != kind {
             let message = format!("`{section}` belongs to another driver");
             let at = format!("/driver/{section}#");
-            out.tell("E0124", ["/driver/kind", &at], message, "delete one of the two");
+            out.report("E0124", ["/driver/kind", &at], message, "delete one of the two");
         }
     }
     if driver.kind == DriverKind::Exec && driver.exec.is_none() {
         let help = "add `exec: { start: [./start.sh], stop: [./stop.sh] }`";
         let message = "the driver `exec` has no programs";
-        out.tell("E0124", ["/driver/kind"], message, help);
+        out.report("E0124", ["/driver/kind"], message, help);
     }
     for (name, program) in driver.exec.iter().flat_map(|exec| exec.programs()) {
         if program.is_some_and(|program| program.first().is_none_or(String::is_empty)) {
             let message = format!("the action `{name}` has no program");
             let help = format!("write a program and its arguments: `{name}: [./{name}.sh]`");
-            out.tell("E0124", [&format!("/driver/exec/{name}/0")], message, help);
+            out.report("E0124", [&format!("/driver/exec/{name}/0")], message, help);
         }
     }
-    // This driver keeps everything below its root.
+    // The driver `process` keeps all data below its root.
     let own =
         members(file).map(|(at, MemberSpec { host, .. })| (at, &host.data_dir, &host.wal_dir));
     let shared = (String::new(), &file.host.data_dir, &file.host.wal_dir);
@@ -124,7 +124,7 @@ fn driver(file: &Topology, out: &mut Findings) {
             if dir.is_some() {
                 let message = format!("the driver `process` has no `{name}`");
                 let help = "delete it: data is kept below `process.root`";
-                out.tell("E0124", [&format!("{at}/host/{name}")], message, help);
+                out.report("E0124", [&format!("{at}/host/{name}")], message, help);
             }
         }
     }
@@ -134,7 +134,7 @@ fn urls(at: &str, urls: &Urls, out: &mut Findings) {
     for (index, problem) in urls.problems() {
         let help = "write scheme, host and port: http://10.0.4.11:2380";
         let at = format!("{at}/{index}");
-        out.tell("E0112", [&at], format!("invalid URL{problem}"), help);
+        out.report("E0112", [&at], format!("invalid URL{problem}"), help);
         out.refuse(&at);
     }
 }
@@ -143,14 +143,14 @@ fn urls(at: &str, urls: &Urls, out: &mut Findings) {
 fn advertised(at: &str, list: &Urls, out: &mut Findings) {
     if list.is_empty() {
         let help = "write at least one URL: [http://10.0.4.11:2380]";
-        out.tell("E0113", [at], "empty list", help);
+        out.report("E0113", [at], "empty list", help);
     }
     urls(at, list, out);
     for (index, url) in list.iter().enumerate().filter(|(_, url)| url.is_wildcard()) {
         let help = "write the address that others use; every interface belongs in \
                     `host.listenPeerURLs` and `host.listenClientURLs`";
         let message = format!("invalid URL `{url}`: others cannot reach it");
-        out.tell("E0112", [&format!("{at}/{index}")], message, help);
+        out.report("E0112", [&format!("{at}/{index}")], message, help);
     }
 }
 
@@ -159,7 +159,7 @@ fn environment(at: &str, env: &BTreeMap<String, String>, file: &Topology, out: &
     if has_v2 && file.cluster.version >= Some(Version::new(3, 6, 0)) {
         let message = "etcd 3.6 has no API v2, and does not start where clients have used it";
         let help = "look into each data directory first: `etcdutl check v2store --data-dir DIR`";
-        out.tell("W0203", [&format!("{at}/env/ETCD_ENABLE_V2#")], message, help);
+        out.report("W0203", [&format!("{at}/env/ETCD_ENABLE_V2#")], message, help);
     }
     for name in env.keys() {
         let help = match identity(name) {
@@ -168,7 +168,7 @@ fn environment(at: &str, env: &BTreeMap<String, String>, file: &Topology, out: &
             None => continue,
         };
         let message = format!("the variable `{name}` cannot be set");
-        out.tell("E0127", [&format!("{at}/env/{}#", escaped(name))], message, help);
+        out.report("E0127", [&format!("{at}/env/{}#", escaped(name))], message, help);
     }
 }
 
@@ -226,7 +226,7 @@ fn once<K: Ord>(
     let mut seen: BTreeMap<K, String> = BTreeMap::new();
     for (value, at, called) in values {
         match seen.get(&value) {
-            Some(first) => out.tell(code, [first, &at], format!("{called} is used twice"), help),
+            Some(first) => out.report(code, [first, &at], format!("{called} is used twice"), help),
             None => drop(seen.insert(value, at)),
         }
     }
@@ -239,18 +239,18 @@ pub(super) fn voters(file: &Topology, out: &mut Findings) {
     let count = voters.len();
     if count == 0 {
         let help = "let at least one member be a voter: that is the default role";
-        out.tell("E0118", ["/members#"], "no member votes", help);
+        out.report("E0118", ["/members#"], "no member votes", help);
     } else if count.is_multiple_of(2) && !file.policy.allow_even_voters {
         let (less, more) = (count - 1, count + 1);
         let message = format!("{count} voters survive no more failures than {less} would");
         let help = format!("use {less} or {more}, or set `policy.allowEvenVoters: true`");
-        out.tell("E0119", ["/members#"], message, help);
+        out.report("E0119", ["/members#"], message, help);
     }
     if let [(first, _), (second, _), ..] = learners.as_slice() {
         let help = "etcd allows one learner at a time, unless --max-learners says more";
         let message = "more than one member stays a learner";
         let (first, second) = (format!("{first}/role"), format!("{second}/role"));
-        out.tell("W0202", [&first, &second], message, help);
+        out.report("W0202", [&first, &second], message, help);
     }
     zones(file, &voters, out);
 }
@@ -268,7 +268,7 @@ fn zones(file: &Topology, voters: &[(String, &MemberSpec)], out: &mut Findings) 
             None if is_required => {
                 let message = format!("`{}` has no zone", member.name);
                 let help = "write `zone:` into every voter, or set `policy.zoneSpread: warn`";
-                out.tell("E0120", [&format!("{at}/name")], message, help);
+                out.report("E0120", [&format!("{at}/name")], message, help);
             }
             None => {}
         }
@@ -286,7 +286,7 @@ fn zones(file: &Topology, voters: &[(String, &MemberSpec)], out: &mut Findings) 
             let message =
                 format!("zone `{zone}` has {count} of {all} voters: losing it loses quorum");
             let help = "use three zones or more, or set `policy.zoneSpread: off`";
-            out.tell(code, [&format!("{first}/zone")], message, help);
+            out.report(code, [&format!("{first}/zone")], message, help);
         }
     }
 }

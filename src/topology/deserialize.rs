@@ -13,22 +13,22 @@ use crate::topology::findings::Findings;
 use crate::topology::places::escaped;
 
 /// The maximum number of attempts, each of which finds one error.
-const MOST: usize = 100;
+const MAX_ATTEMPTS: usize = 100;
 
 /// Returns the topology, and whether it was read without any repairs. `None`: the file has too many errors.
 pub(super) fn read(mut file: Value, findings: &mut Findings) -> Option<(Topology, bool)> {
     let mut is_whole = true;
-    for _ in 0..MOST {
+    for _ in 0..MAX_ATTEMPTS {
         match serde_path_to_error::deserialize::<_, Topology>(&file) {
             Ok(topology) => {
-                passed(&file, &serde_json::to_value(&topology).ok()?, "", findings);
+                reject_lenient_values(&file, &serde_json::to_value(&topology).ok()?, "", findings);
                 return Some((topology, is_whole));
             }
             Err(error) => {
                 let (at, error) = (pointer(error.path()), error.into_inner().to_string());
                 if correct_case(&at, &error, &mut file).is_none() {
                     is_whole = false;
-                    refused(&at, &error, &mut file, findings)?;
+                    report_and_repair(&at, &error, &mut file, findings)?;
                 }
             }
         }
@@ -36,12 +36,16 @@ pub(super) fn read(mut file: Value, findings: &mut Findings) -> Option<(Topology
     None
 }
 
-/// Takes `SSH` for `ssh`: no two values of a field differ only in case.
+/// Corrects the case of an enum value, such as `SSH` for `ssh`. No two values of a field differ only in case.
 fn correct_case(at: &str, error: &str, file: &mut Value) -> Option<()> {
     let (_, expected) = error.strip_prefix("unknown variant")?.rsplit_once(", expected ")?;
     let value = file.pointer_mut(at)?;
     let word = value.as_str()?;
-    let meant = expected.split('`').skip(1).step_by(2).find(|it| it.eq_ignore_ascii_case(word))?;
+    let meant = expected
+        .split('`')
+        .skip(1)
+        .step_by(2)
+        .find(|variant| variant.eq_ignore_ascii_case(word))?;
     *value = meant.into();
     Some(())
 }
@@ -49,7 +53,12 @@ fn correct_case(at: &str, error: &str, file: &mut Value) -> Option<()> {
 /// Reports a serde error, and patches `file` so that the next attempt gets past it.
 ///
 /// `error` has the wording of [`serde::de::Error`]: ``unknown field `a`, expected `b` or `c` ``.
-fn refused(at: &str, error: &str, file: &mut Value, findings: &mut Findings) -> Option<()> {
+fn report_and_repair(
+    at: &str,
+    error: &str,
+    file: &mut Value,
+    findings: &mut Findings,
+) -> Option<()> {
     let (problem, expected) = error.rsplit_once(", expected ").unwrap_or((error, ""));
     let (parent, name) = at.rsplit_once('/').unwrap_or_default();
     let mut quoted = error.split('`').skip(1).step_by(2);
@@ -63,34 +72,34 @@ fn refused(at: &str, error: &str, file: &mut Value, findings: &mut Findings) -> 
     if problem.starts_with("missing field") {
         let (field, example) = (format!("{at}/{word}"), example(word));
         let help = format!("add `{word}: {example}`");
-        findings.tell("E0105", [&field], problem, help);
+        findings.report("E0105", [&field], problem, help);
         findings.refuse(&field);
         let fields = file.pointer_mut(at)?.as_object_mut()?;
         fields.insert(word.to_owned(), serde_yaml::from_str(example).ok()?);
         return Some(());
     }
     if problem.starts_with("unknown field") {
-        findings.tell("E0102", [&format!("{at}#")], problem, hint);
+        findings.report("E0102", [&format!("{at}#")], problem, hint);
         let fields = file.pointer_mut(parent)?.as_object_mut()?;
         let value = fields.remove(word)?;
         if let Some(near) = near {
             // Validate the value as if its key were spelt correctly.
             fields.entry(near).or_insert(value);
-            findings.places.part(parent).rename(name, near);
+            findings.positions.part(parent).rename(name, near);
         }
         return Some(());
     }
 
     if problem.starts_with("unknown variant") {
-        findings.tell("E0104", [at], format!("unknown value `{word}`"), hint);
+        findings.report("E0104", [at], format!("unknown value `{word}`"), hint);
     } else if problem.ends_with(": null") {
         missing(at, findings);
     } else if let (true, Err(decimal)) =
         (name == "id" && problem.contains("integer"), word.parse::<MemberId>())
     {
-        findings.tell("E0116", [at], decimal, "");
+        findings.report("E0116", [at], decimal, "");
     } else if expected.is_empty() {
-        findings.tell(code(name), [at], problem, "");
+        findings.report(code(name), [at], problem, "");
     } else {
         // Do not echo a string value: it may be a password.
         let found = problem.split_once(": ").map_or("a list", |(_, found)| found);
@@ -98,7 +107,7 @@ fn refused(at: &str, error: &str, file: &mut Value, findings: &mut Findings) -> 
         let is_unquoted = expected == "a string" && found.contains('`');
         let help = if is_unquoted { "write it in quotes" } else { "" };
         let message = format!("expected {}, found {found}", plain(expected));
-        findings.tell("E0104", [at], message, help);
+        findings.report("E0104", [at], message, help);
     }
     findings.refuse(at);
     leave_out(file.pointer_mut(parent)?, parent, name)
@@ -120,21 +129,21 @@ fn leave_out(from: &mut Value, parent: &str, name: &str) -> Option<()> {
 
 /// Rejects two things that serde accepts: a key without a value, which it treats as absent, and a list in
 /// place of a struct, which it reads as the fields in order.
-fn passed(file: &Value, read: &Value, at: &str, findings: &mut Findings) {
+fn reject_lenient_values(file: &Value, read: &Value, at: &str, findings: &mut Findings) {
     match (file, read) {
         (Value::Null, _) => missing(at, findings),
         (Value::Array(_), Value::Object(_)) => {
-            findings.tell("E0104", [at], "expected fields, found a list", "");
+            findings.report("E0104", [at], "expected fields, found a list", "");
         }
         (Value::Array(file), Value::Array(read)) => {
             for (index, (file, read)) in file.iter().zip(read).enumerate() {
-                passed(file, read, &format!("{at}/{index}"), findings);
+                reject_lenient_values(file, read, &format!("{at}/{index}"), findings);
             }
         }
         (Value::Object(file), Value::Object(read)) => {
             for (name, file) in file {
                 let read = read.get(name).unwrap_or(&Value::Null);
-                passed(file, read, &format!("{at}/{}", escaped(name)), findings);
+                reject_lenient_values(file, read, &format!("{at}/{}", escaped(name)), findings);
             }
         }
         _ => {}
@@ -143,7 +152,7 @@ fn passed(file: &Value, read: &Value, at: &str, findings: &mut Findings) {
 
 fn missing(at: &str, findings: &mut Findings) {
     let help = "write a value, or delete the key";
-    findings.tell("E0106", [at], "missing value", help);
+    findings.report("E0106", [at], "missing value", help);
 }
 
 /// The path as a JSON pointer.

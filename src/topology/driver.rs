@@ -38,14 +38,15 @@ pub enum DriverKind {
     Process,
 }
 
-/// What a driver can do besides starting and stopping etcd. Code outside the drivers asks this, and never asks which
-/// driver it has.
+/// What a driver can do besides starting and stopping etcd. Code outside the drivers checks these capabilities,
+/// and never the kind of the driver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Capabilities {
-    /// It reads how etcd is installed on each host. Hosts are then checked before the first step, settings are
-    /// compared with the file, and a new member inherits the settings of a peer.
+    /// The driver reads how etcd is installed on each host. Hosts are then checked before the first step,
+    /// settings are compared with the file, and a new member inherits the settings of a peer.
     pub probes_hosts: bool,
-    /// It streams the data of a move through etcdplan, so it can copy most of it while the member still runs.
+    /// The driver streams the data of a move through etcdplan, so it can copy most of the data while the member
+    /// still runs.
     pub streams_data: bool,
     /// etcd runs on this machine, so the files that `host.env` names can be read here.
     pub runs_locally: bool,
@@ -133,7 +134,8 @@ impl Driver {
         }
     }
 
-    /// Refuses an action that this driver cannot perform. Every driver performs them all.
+    /// Refuses an action that this driver cannot perform. Always `None`, because every driver performs every
+    /// action.
     pub fn refusal(&self, _action: &Action) -> Option<Finding> {
         None
     }
@@ -147,7 +149,8 @@ impl Driver {
         }
     }
 
-    /// [`is_by_hand`](Self::is_by_hand) for the restore of a backup, before there is such a task.
+    /// Whether the operator restores a backup manually. Unlike [`is_by_hand`](Self::is_by_hand), this needs no
+    /// task.
     pub(crate) fn restores_by_hand(&self) -> bool {
         let has_program = self.exec.as_ref().is_some_and(|exec| exec.restore.is_some());
         self.kind == DriverKind::Manual || (self.kind == DriverKind::Exec && !has_program)

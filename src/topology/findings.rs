@@ -1,47 +1,47 @@
-//! What is wrong with a file, and where.
+//! Collects the errors and warnings about a topology file, each with its position.
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
-use crate::topology::places::Node;
-use crate::topology::source::Source;
+use crate::topology::places::PositionTree;
+use crate::topology::source::SourceText;
 
 /// Everything that is wrong with a file.
 #[derive(Debug)]
 pub(super) struct Findings {
     /// In the order of the text.
     pub(super) list: Vec<Finding>,
-    source: Source,
-    pub(super) places: Node,
+    source: SourceText,
+    pub(super) positions: PositionTree,
 }
 
 impl Findings {
-    pub(super) fn new(source: Source, places: Node, list: Vec<Finding>) -> Self {
-        Self { list, source, places }
+    pub(super) fn new(source: SourceText, positions: PositionTree, list: Vec<Finding>) -> Self {
+        Self { list, source, positions }
     }
 
     /// Reports a problem at some values, each given as a JSON pointer: `/members/0/name`, or
     /// `/members/0/name#` for the key. Does nothing if one of the values was already refused.
-    pub(super) fn tell<const N: usize>(
+    pub(super) fn report<const N: usize>(
         &mut self,
         code: &'static str,
         at: [&str; N],
         message: impl Into<Text>,
         help: impl AsRef<str>,
     ) {
-        let ranges = at.map(|at| self.places.range(at));
+        let ranges = at.map(|at| self.positions.range(at));
         if ranges.iter().all(Option::is_some) {
             let ranges = ranges.map(Option::unwrap_or_default);
             self.list.push(self.source.finding(code, ranges, message, help.as_ref()));
         }
     }
 
-    /// Whether nothing so far makes the file invalid.
+    /// Whether all findings so far are warnings, so that the file is still valid.
     pub(super) fn are_warnings(&self) -> bool {
         self.list.iter().all(|finding| finding.severity == Severity::Warning)
     }
 
     /// Suppresses further findings about this value and its children.
     pub(super) fn refuse(&mut self, at: &str) {
-        self.places.part(at).is_refused = true;
+        self.positions.part(at).is_refused = true;
     }
 }

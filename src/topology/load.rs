@@ -4,15 +4,15 @@ use serde_json::Value;
 
 use crate::base::finding::{Finding, Severity};
 use crate::topology::findings::Findings;
-use crate::topology::places::Node;
-use crate::topology::source::Source;
+use crate::topology::places::PositionTree;
+use crate::topology::source::SourceText;
 use crate::topology::{ExtraPolicy, Topology, check, deserialize, older_keys, pasted};
 
 /// The maximum size of a topology file.
 const SIZE_LIMIT: usize = 1 << 20;
 
 /// The maximum number of findings that are reported.
-const MOST: usize = 100;
+const MAX_FINDINGS: usize = 100;
 
 /// A valid file.
 #[derive(Debug)]
@@ -46,46 +46,47 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     Ok(Loaded { topology, warnings })
 }
 
-/// [`load`], with all keys.
+/// Like [`load`], but also returns the keys that [`Topology`] has no field for.
 pub(crate) fn load_file(file: &str, bytes: &[u8]) -> Result<TopologyFile, Vec<Finding>> {
     // An untrusted symlink may point to a secret, so never quote a file that is not a topology file.
     if !bytes.windows(10).any(|part| part == b"etcdplan/v") {
         let help = "write `apiVersion: etcdplan/v1`, and what follows it";
-        return Err(Source::new(file, "")
+        return Err(SourceText::new(file, "")
             .finding("E0109", None, format!("`{file}` is not a topology file"), help)
             .help("`etcdplan adopt` writes one from a running cluster")
             .into());
     }
     let text = text(file, bytes)?;
     load_text(file, text).map_err(|findings| {
-        // It is the cause if the findings are other ones without it.
-        let Some((pasted, clean)) = pasted::find(text, &Source::new(file, text)) else {
+        // A pasted character or code fence is the cause if removing it changes the findings.
+        let Some((pasted, clean)) = pasted::find(text, &SourceText::new(file, text)) else {
             return findings;
         };
-        let messages =
-            |list: &[Finding]| list.iter().map(|it| it.message.clone()).collect::<Vec<_>>();
-        let is_innocent =
+        let messages = |list: &[Finding]| {
+            list.iter().map(|finding| finding.message.clone()).collect::<Vec<_>>()
+        };
+        let is_unrelated =
             load_text(file, &clean).is_err_and(|others| messages(&others) == messages(&findings));
-        if is_innocent { findings } else { pasted.into() }
+        if is_unrelated { findings } else { pasted.into() }
     })
 }
 
 fn load_text(file: &str, text: &str) -> Result<TopologyFile, Vec<Finding>> {
-    let source = Source::new(file, text);
-    let (places, traps) = match Node::read(text, &source) {
+    let source = SourceText::new(file, text);
+    let (positions, yaml_findings) = match PositionTree::read(text, &source) {
         Ok(read) => read,
         Err(error) => return lenient(file, text).ok_or_else(|| error.into()),
     };
-    let mut findings = Findings::new(source.clone(), places, traps);
+    let mut findings = Findings::new(source.clone(), positions, yaml_findings);
     match values(text, &source, &mut findings) {
         Some(values) => validated(values, findings),
         None => Err(in_order(findings.list)),
     }
 }
 
-/// Validates values that have no text. Its findings point nowhere.
+/// Validates values that do not come from a file's text. The findings have no location.
 pub(crate) fn load_values(file: &str, values: &Value) -> Result<TopologyFile, Vec<Finding>> {
-    let findings = Findings::new(Source::new(file, ""), Node::default(), Vec::new());
+    let findings = Findings::new(SourceText::new(file, ""), PositionTree::default(), Vec::new());
     let mut read = validated(values.clone(), findings);
     let (Ok(TopologyFile { warnings: list, .. }) | Err(list)) = &mut read;
     for finding in list {
@@ -94,8 +95,8 @@ pub(crate) fn load_values(file: &str, values: &Value) -> Result<TopologyFile, Ve
     read
 }
 
-/// Reads a file that is valid except for syntax that libyaml tolerates, such as `[sh, -]` or `[a]# note`.
-/// The first release had no other parser.
+/// Reads a file that is valid except for syntax that libyaml tolerates, such as `[sh, -]` or `[a]# note`. The
+/// first release parsed only with libyaml, and so accepted such files.
 fn lenient(file: &str, text: &str) -> Option<TopologyFile> {
     // libyaml's time per token grows with the number of open brackets.
     if text.len() > 64 << 10 || text.matches(['[', '{']).count() > 1000 {
@@ -122,13 +123,13 @@ fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, 
 fn in_order(mut list: Vec<Finding>) -> Vec<Finding> {
     let start = |finding: &Finding| finding.at.first().map(|at| at.bytes.start);
     list.sort_by_key(|finding| (finding.severity == Severity::Warning, start(finding)));
-    list.truncate(MOST);
+    list.truncate(MAX_FINDINGS);
     list.sort_by_key(start);
     list
 }
 
 fn text<'t>(file: &str, bytes: &'t [u8]) -> Result<&'t str, Finding> {
-    let source = Source::new(file, &String::from_utf8_lossy(bytes));
+    let source = SourceText::new(file, &String::from_utf8_lossy(bytes));
     if bytes.len() > SIZE_LIMIT {
         let (message, help) = (format!("`{file}` is larger than 1 MiB"), "name the topology file");
         return Err(source.finding("E0110", None, message, help));
@@ -137,7 +138,7 @@ fn text<'t>(file: &str, bytes: &'t [u8]) -> Result<&'t str, Finding> {
         let at = error.valid_up_to();
         source.finding("E0128", Some(at..at), "invalid UTF-8", "save it as UTF-8")
     })?;
-    // These break lines in YAML 1.1 and not in YAML 1.2: the two parsers would differ.
+    // These characters are line breaks in YAML 1.1 but not in YAML 1.2, so the two parsers would disagree.
     match text.find(['\u{85}', '\u{2028}', '\u{2029}']) {
         Some(at) => {
             let (message, help) = ("invalid YAML: unusual line break", "write a plain one");
@@ -147,12 +148,12 @@ fn text<'t>(file: &str, bytes: &'t [u8]) -> Result<&'t str, Finding> {
     }
 }
 
-fn values(text: &str, source: &Source, findings: &mut Findings) -> Option<Value> {
+fn values(text: &str, source: &SourceText, findings: &mut Findings) -> Option<Value> {
     match serde_yaml::from_str(text.trim_start_matches('\u{feff}')) {
         Ok(values @ Value::Object(_)) => Some(values),
         Ok(_) => {
             let help = "write `apiVersion: etcdplan/v1`, and what follows it";
-            findings.tell("E0104", [""], "expected fields", help);
+            findings.report("E0104", [""], "expected fields", help);
             None
         }
         // The cause is an unknown YAML tag, which has already been reported.

@@ -141,14 +141,15 @@ impl MemberSpec {
         }
     }
 
-    /// The listen URLs that the file itself names, each with its setting. The others are only defaults.
+    /// The listen URLs that the file sets explicitly, each with its variable. Lists that only hold the defaults
+    /// are left out.
     pub(crate) fn own_listeners(&self) -> impl Iterator<Item = (&'static str, &Urls)> {
         let sides = [
             ("ETCD_LISTEN_PEER_URLS", &self.host.listen_peer_urls, &self.peer_urls),
             ("ETCD_LISTEN_CLIENT_URLS", &self.host.listen_client_urls, &self.client_urls),
         ];
         sides.into_iter().filter_map(|(setting, listeners, advertised)| {
-            let is_default = |url: &Url| advertised.iter().any(|it| listen_url(it) == *url);
+            let is_default = |url: &Url| advertised.iter().any(|own| listen_url(own) == *url);
             (!listeners.iter().all(is_default)).then_some((setting, listeners))
         })
     }

@@ -1,4 +1,5 @@
-//! What the first release accepted in a topology file, and [`Topology`](super::Topology) has no field for.
+//! Keys that the first release accepted in a topology file, and for which [`Topology`](super::Topology) has no
+//! field.
 //!
 //! These keys are taken out of the file's values, or rewritten, before serde reads the rest.
 
@@ -35,7 +36,7 @@ const ALWAYS_RESERVED: [&str; 11] = [
 pub(crate) struct ExtraPolicy {
     /// `onFailedJoin: remove`.
     pub(crate) removes_failed_joins: bool,
-    /// `backupDir`, also where `backup: none` keeps plans from using it.
+    /// `backupDir`, even if `backup: none` prevents plans from using it.
     pub(crate) backup_dir: Option<String>,
 }
 
@@ -63,7 +64,7 @@ fn unused_programs(file: &mut Value, out: &mut Findings) {
     for name in UNUSED_PROGRAMS {
         if remove(file, "/driver/exec", name).is_some() {
             let message = format!("the program `{name}` is no longer called");
-            out.tell("W0204", [&format!("/driver/exec/{name}#")], message, "delete it");
+            out.report("W0204", [&format!("/driver/exec/{name}#")], message, "delete it");
         }
     }
 }
@@ -75,7 +76,7 @@ fn ignored_variables(file: &mut Value, at: &str, out: &mut Findings) {
         let Some(reason) = reason else { return true };
         let message = format!("the variable `{name}` is not passed to etcd");
         let key = format!("{at}/{}#", escaped(name));
-        out.tell("W0205", [&key], message, format!("delete it: {reason}"));
+        out.report("W0205", [&key], message, format!("delete it: {reason}"));
         false
     });
 }
@@ -87,14 +88,14 @@ fn backup_dir(file: &mut Value, out: &mut Findings) -> Option<String> {
         Some("none") if dir.is_some() => drop(remove(file, "/policy", "backupDir")),
         Some("before-apply") if dir.as_ref().is_none_or(String::is_empty) => {
             let help = "add `backupDir: backups`: a folder, relative to this file";
-            out.tell("E0105", ["/policy/backup"], "missing field `backupDir`", help);
+            out.report("E0105", ["/policy/backup"], "missing field `backupDir`", help);
         }
         _ => {}
     }
     dir
 }
 
-/// Takes out a key of the policy that has one of two values.
+/// Removes a key of the policy that must have one of two values, and returns its value.
 fn policy_word(
     file: &mut Value,
     key: &str,
@@ -105,7 +106,7 @@ fn policy_word(
     let word = words.into_iter().find(|word| value == *word);
     if word.is_none() {
         let help = format!("expected `{one}` or `{other}`");
-        out.tell("E0104", [&format!("/policy/{key}")], format!("invalid value of `{key}`"), help);
+        out.report("E0104", [&format!("/policy/{key}")], format!("invalid value of `{key}`"), help);
     }
     word
 }

@@ -1,10 +1,11 @@
-//! What comes along when YAML is copied from a web page or a chat, and cannot be seen in an error about YAML.
+//! Finds what copying YAML from a web page or a chat can add: code fences and unusual spaces. A YAML error does
+//! not make these visible.
 
 use crate::base::finding::Finding;
-use crate::topology::source::Source;
+use crate::topology::source::SourceText;
 
-/// The first such thing in a text, and the text without any.
-pub(super) fn find(text: &str, source: &Source) -> Option<(Finding, String)> {
+/// The finding for the first code fence or unusual space in a text, and the text with all of them removed.
+pub(super) fn find(text: &str, source: &SourceText) -> Option<(Finding, String)> {
     let (mut first, mut clean, mut start) = (None, String::new(), 0);
     for line in text.split_inclusive('\n') {
         if line.trim_start().starts_with("```") {
@@ -14,7 +15,8 @@ pub(super) fn find(text: &str, source: &Source) -> Option<(Finding, String)> {
             clean.push('\n');
         } else {
             let before_comment = line.split('#').next().unwrap_or_default();
-            if let Some((at, odd)) = before_comment.char_indices().find(|(_, it)| is_odd_space(*it))
+            if let Some((at, odd)) =
+                before_comment.char_indices().find(|(_, character)| is_odd_space(*character))
             {
                 let at = start + at..start + at + odd.len_utf8();
                 let message = format!("invalid YAML: {} (U+{:04X})", name(odd), u32::from(odd));

@@ -8,26 +8,26 @@ use std::ops::Range;
 use granit_parser::{Event, Parser, StrInput};
 
 use crate::base::finding::Finding;
-use crate::topology::source::Source;
+use crate::topology::source::SourceText;
 
 /// The nesting limit. A topology has six levels, and a YAML parser's time per token grows with the depth.
-const DEEPEST: usize = 64;
+const MAX_DEPTH: usize = 64;
 
 /// A YAML value: its byte range, that of its key, and its children by name or index.
 #[derive(Debug, Default)]
-pub(super) struct Node {
+pub(super) struct PositionTree {
     key: Range<usize>,
     value: Range<usize>,
-    parts: BTreeMap<String, Node>,
-    /// Whether it is known to be wrong.
+    parts: BTreeMap<String, PositionTree>,
+    /// Whether an error was already reported for this value.
     pub(super) is_refused: bool,
 }
 
-impl Node {
+impl PositionTree {
     /// Parses a text, and reports its YAML errors.
     pub(super) fn read<'t>(
         text: &'t str,
-        source: &'t Source,
+        source: &'t SourceText,
     ) -> Result<(Self, Vec<Finding>), Finding> {
         let parser = Parser::new_from_str(text);
         let mut reader = Reader { text, source, parser, findings: Vec::new() };
@@ -53,21 +53,21 @@ impl Node {
     /// range of its nearest ancestor. A refused value has none.
     pub(super) fn range(&self, pointer: &str) -> Option<Range<usize>> {
         let path = pointer.strip_suffix('#');
-        let mut place = self;
+        let mut node = self;
         for name in path.unwrap_or(pointer).split('/').skip(1) {
-            match place.parts.get(name) {
-                Some(part) if !place.is_refused => place = part,
+            match node.parts.get(name) {
+                Some(part) if !node.is_refused => node = part,
                 _ => break,
             }
         }
-        let range = if path.is_some() { &place.key } else { &place.value };
-        (!place.is_refused).then(|| range.clone())
+        let range = if path.is_some() { &node.key } else { &node.value };
+        (!node.is_refused).then(|| range.clone())
     }
 
     /// The node at `pointer`, created if it does not exist.
     pub(super) fn part(&mut self, pointer: &str) -> &mut Self {
         let names = pointer.split('/').skip(1);
-        names.fold(self, |place, name| place.parts.entry(name.to_owned()).or_default())
+        names.fold(self, |node, name| node.parts.entry(name.to_owned()).or_default())
     }
 
     /// Renames a child whose key was misspelt.
@@ -80,7 +80,7 @@ impl Node {
 
 struct Reader<'t> {
     text: &'t str,
-    source: &'t Source,
+    source: &'t SourceText,
     parser: Parser<'t, StrInput<'t>>,
     findings: Vec<Finding>,
 }
@@ -100,10 +100,15 @@ impl<'t> Reader<'t> {
         }
     }
 
-    fn node(&mut self, event: &Event, at: Range<usize>, depth: usize) -> Result<Node, Finding> {
-        let mut place = Node { value: at.clone(), ..Node::default() };
-        if depth > DEEPEST {
-            let message = format!("more than {DEEPEST} levels");
+    fn node(
+        &mut self,
+        event: &Event,
+        at: Range<usize>,
+        depth: usize,
+    ) -> Result<PositionTree, Finding> {
+        let mut node = PositionTree { value: at.clone(), ..PositionTree::default() };
+        if depth > MAX_DEPTH {
+            let message = format!("more than {MAX_DEPTH} levels");
             return Err(self.source.finding(
                 "E0101",
                 Some(at),
@@ -117,23 +122,26 @@ impl<'t> Reader<'t> {
             self.findings.push(finding);
         }
         if matches!(event, Event::SequenceStart { .. }) {
-            while let Some((event, at)) = self.part(&mut place)? {
+            while let Some((event, at)) = self.part(&mut node)? {
                 let part = self.node(&event, at, depth + 1)?;
-                place.parts.insert(place.parts.len().to_string(), part);
+                node.parts.insert(node.parts.len().to_string(), part);
             }
         } else if matches!(event, Event::MappingStart { .. }) {
-            while let Some((key, at)) = self.part(&mut place)? {
-                self.field(&key, at, &mut place, depth)?;
+            while let Some((key, at)) = self.part(&mut node)? {
+                self.field(&key, at, &mut node, depth)?;
             }
         }
         // Only the first line of a multi-line value is shown.
-        let first = self.text.get(place.value.clone()).and_then(|text| text.lines().next());
-        place.value.end = place.value.start + first.map_or(0, |line| line.trim_end().len());
-        Ok(place)
+        let first = self.text.get(node.value.clone()).and_then(|text| text.lines().next());
+        node.value.end = node.value.start + first.map_or(0, |line| line.trim_end().len());
+        Ok(node)
     }
 
     /// The next item of a list or mapping, or `None` at its end.
-    fn part(&mut self, whole: &mut Node) -> Result<Option<(Event<'t>, Range<usize>)>, Finding> {
+    fn part(
+        &mut self,
+        whole: &mut PositionTree,
+    ) -> Result<Option<(Event<'t>, Range<usize>)>, Finding> {
         let (event, at) = self.next()?;
         whole.value.end = at.end;
         Ok(event.is_node().then_some((event, at)))
@@ -143,7 +151,7 @@ impl<'t> Reader<'t> {
         &mut self,
         key: &Event,
         at: Range<usize>,
-        map: &mut Node,
+        map: &mut PositionTree,
         depth: usize,
     ) -> Result<(), Finding> {
         let Some((name, _)) = key.scalar().filter(|_| key.tag().is_none()) else {

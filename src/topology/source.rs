@@ -8,12 +8,12 @@ use crate::base::text::Text;
 
 /// The file that findings point into.
 #[derive(Clone, Debug)]
-pub(super) struct Source {
+pub(super) struct SourceText {
     file: Arc<str>,
     text: Arc<str>,
 }
 
-impl Source {
+impl SourceText {
     pub(super) fn new(file: &str, text: &str) -> Self {
         Self { file: file.into(), text: text.into() }
     }
