@@ -1,7 +1,9 @@
-//! etcd's settings on a host: what it gets, from where, and how one of them is changed there.
+//! etcd's settings on a host: which values etcd gets, where they are stored, and how one of them is changed
+//! there.
 //!
 //! Everything here is a pure function of [`Files`], which the probe has fetched. [`Service`] reads a systemd
-//! unit, and [`Pod`] a static pod's manifest. An edit replaces byte ranges, and is read again before it counts.
+//! unit, and [`Pod`] reads the manifest of a static pod. An edit replaces byte ranges, and is accepted only if
+//! reading the result gives the expected settings.
 
 mod config_file;
 mod disk;
@@ -36,21 +38,22 @@ pub(crate) use removed_flags::Removed;
 pub(crate) use systemd::manager::Manager;
 pub(crate) use systemd::service::Service;
 
-/// The most changes that one write may take. Each removes at most one of a setting's definitions.
-const MOST_STEPS: usize = 16;
+/// The maximum number of changes for one write. Each change removes at most one definition of the setting.
+const MAX_STEPS: usize = 16;
 
-/// Settings without their origin. An empty value is no setting, as for etcd.
+/// Settings without their origin. An empty value means that the setting is unset, as it does for etcd.
 pub(crate) type Values = BTreeMap<Key, String>;
 
 /// The settings that etcd gets at its next start.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Stored {
-    /// Each setting that takes effect. One with an empty value only tells where a value must be written.
+    /// Each setting that takes effect. A setting with an empty value only records where a value must be
+    /// written.
     pub settings: BTreeMap<Key, Setting>,
-    /// Where a further setting of etcd can be written. The first place is the usual one on this host.
+    /// Where a new setting of etcd can be written. The first place is the usual one on this host.
     pub for_flags: Vec<Place>,
-    /// Where a further variable without a flag is written, such as `GOGC`.
+    /// Where a new variable that has no flag is written, such as `GOGC`.
     pub for_variables: Place,
 }
 
@@ -60,9 +63,9 @@ pub(crate) struct Stored {
 pub(crate) struct Setting {
     /// The value, as the process gets it.
     pub value: String,
-    /// The file that has it.
+    /// The file that defines it.
     pub file: String,
-    /// Where another value is written. For a file of a package, that is another file.
+    /// Where a new value is written. If a package owns the defining file, this is a different file.
     pub place: Place,
 }
 
@@ -80,13 +83,16 @@ pub(crate) struct Write {
 pub(crate) struct NotUnderstood {
     /// The file.
     pub file: String,
-    /// What it has: "`/opt/run-etcd` is a wrapper script".
+    /// The reason: "`/opt/run-etcd` is a wrapper script".
     pub why: String,
 }
 
 impl Stored {
     pub(crate) fn get(&self, key: &Key) -> Option<&str> {
-        self.settings.get(key).map(|setting| setting.value.as_str()).filter(|it| !it.is_empty())
+        self.settings
+            .get(key)
+            .map(|setting| setting.value.as_str())
+            .filter(|value| !value.is_empty())
     }
 
     pub(crate) fn values(&self) -> Values {
@@ -94,7 +100,7 @@ impl Stored {
         set.map(|(key, setting)| (key.clone(), setting.value.clone())).collect()
     }
 
-    /// Where a setting is written. A new one has the syntax `like`, if this host allows that.
+    /// Where a setting is written. A new setting gets the syntax `like`, if this host allows it.
     pub(crate) fn place_of(&self, key: &Key, like: Option<&Syntax>) -> &Place {
         if let Some(setting) = self.settings.get(key) {
             return &setting.place;
@@ -103,11 +109,13 @@ impl Stored {
         key.flag().and(alike.or(self.for_flags.first())).unwrap_or(&self.for_variables)
     }
 
-    /// The first setting in which `edited` is not this plus the writes.
+    /// The first setting whose value in `edited` is not what applying `writes` to these settings should give.
     fn unexpected_in(&self, edited: &Self, writes: &[Write], ignored: &[String]) -> Option<Key> {
         let is_expected = |key: &Key| match writes.iter().rfind(|write| write.key == *key) {
             Some(write) => key.is_same(write.value.as_deref(), edited.get(key)),
-            None => self.get(key) == edited.get(key) || ignored.iter().any(|it| it == key.as_str()),
+            None => {
+                self.get(key) == edited.get(key) || ignored.iter().any(|name| name == key.as_str())
+            }
         };
         let written = writes.iter().map(|write| &write.key);
         let mut keys = written.chain(self.settings.keys()).chain(edited.settings.keys());
@@ -136,7 +144,8 @@ impl Write {
         self.value.as_deref().filter(|value| !value.is_empty())
     }
 
-    /// A value that means the same is still written, but need not be read back letter by letter.
+    /// Whether the stored settings have the new value. A value that is only equivalent is still written once.
+    /// After that, an equivalent value counts as done.
     fn is_done(&self, stored: &Stored, steps: usize) -> bool {
         let value = stored.get(&self.key);
         value == self.wanted() || steps > 0 && self.key.is_same(value, self.wanted())
@@ -154,9 +163,10 @@ impl NotUnderstood {
     }
 }
 
-/// Fails if an edit has added a reason for which etcd cannot start.
+/// Fails if an edit has introduced a new reason why etcd cannot start.
 fn verify_faults(before: &[NotUnderstood], after: &[NotUnderstood]) -> Result<(), NotUnderstood> {
-    // An argument's number may change, and its file may become a drop-in.
+    // Compare faults without their digits and their file: an edit may change an argument's number, and may move
+    // it into a drop-in.
     let gist = |fault: &NotUnderstood| fault.why.replace(|c: char| c.is_ascii_digit(), "");
     match after.iter().find(|fault| !before.iter().any(|old| gist(old) == gist(fault))) {
         Some(new) => Err(NotUnderstood::new(&new.file, format!("after the edit, {}", new.why))),

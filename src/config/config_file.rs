@@ -1,34 +1,34 @@
 //! The file of `--config-file`, as etcd's `embed/config.go` reads it.
 //!
-//! etcd turns the YAML into JSON and decodes that, so a value of another type is fatal, and a key that it does
-//! not know is ignored without a word. `cert-file` at the top level is such a key.
+//! etcd converts the YAML into JSON and decodes that. A value of the wrong type is therefore fatal, and an
+//! unknown key is silently ignored. `cert-file` at the top level is such a key.
 
 pub(super) mod keys;
 
 use std::collections::BTreeMap;
 
 use crate::config::config_file::keys::{PATHS, path_of, typed};
-use crate::config::disk::Disk;
-use crate::config::kind::{self, Kind};
-use crate::config::text::yaml::{self, Content, Document, Node};
+use crate::config::disk::DiskOverlay;
+use crate::config::kind::{self, FlagType};
+use crate::config::text::yaml::{self, Content, Node, YamlDocument};
 use crate::config::{File, FileEdit, Key, NotUnderstood, Place, Setting, Stored, Syntax, Write};
 
 pub(super) struct ConfigFile {
     pub place: Place,
-    /// `None`: there is none yet.
+    /// `None` if the file does not exist yet.
     pub file: Option<File>,
     pub settings: BTreeMap<Key, Setting>,
-    /// Why etcd refuses it.
+    /// Why etcd refuses the file.
     pub faults: Vec<NotUnderstood>,
 }
 
 impl ConfigFile {
-    pub(super) fn read(path: &str, disk: &Disk) -> Result<Self, NotUnderstood> {
+    pub(super) fn read(path: &str, disk: &DiskOverlay) -> Result<Self, NotUnderstood> {
         let file = disk.get(path);
         let text = file.as_ref().map_or(Ok(""), File::readable)?.to_owned();
         let place = Place::new(path, Syntax::ConfigFile);
         let mut config = Self { place, file, settings: BTreeMap::new(), faults: Vec::new() };
-        match Document::read(&text) {
+        match YamlDocument::read(&text) {
             Ok(document) => config.add_all(&document.root),
             Err(error @ yaml::Error::Invalid { .. }) => config.add_fault(error.why()),
             Err(error) => return Err(NotUnderstood::new(path, error.why())),
@@ -36,24 +36,25 @@ impl ConfigFile {
         Ok(config)
     }
 
-    /// Puts its settings in place of all that etcd now ignores.
+    /// Replaces the stored flags and their variables with the settings of this file. etcd ignores them if it
+    /// has a configuration file.
     pub(super) fn take_over(&self, stored: &mut Stored) {
         stored.settings.retain(|key, _| key.flag().is_none() || *key == Key::CONFIG_FILE);
         stored.settings.extend(self.settings.clone());
         stored.for_flags = vec![self.place.clone()];
     }
 
-    /// The file after one step towards a write. A key that it has twice takes two steps to remove.
+    /// The file after one step of a write. A key that occurs twice takes two steps to remove.
     pub(super) fn edit(&self, write: &Write) -> Result<FileEdit, NotUnderstood> {
         let key = &write.key;
         let refusal = |why: String| NotUnderstood::new(&self.place.file, why);
         let text = self.file.as_ref().map_or(Ok(""), File::readable)?;
-        let document = Document::read(text).map_err(|error| refusal(error.why()))?;
+        let document = YamlDocument::read(text).map_err(|error| refusal(error.why()))?;
         let flag = key.flag().unwrap_or_default();
         let path = path_of(&flag)
             .ok_or_else(|| refusal(format!("`{key}` cannot be set in a configuration file")))?;
         let text = if let Some(value) = write.wanted() {
-            let wrong = || format!("the value of `{key}` must be {}", described(key.kind()));
+            let wrong = || format!("the value of `{key}` must be {}", described(key.flag_type()));
             let value = typed(key, value).ok_or_else(|| refusal(wrong()))?;
             document.set(&document.root, &path, &value)
         } else {
@@ -68,19 +69,21 @@ impl ConfigFile {
         if !matches!(root.content, Content::Mapping { .. } | Content::Null) {
             self.add_fault("it is not a YAML mapping".to_owned());
         }
-        let is_parent = |name: &str| PATHS.iter().any(|(_, it)| it.split(' ').next() == Some(name));
+        let is_parent =
+            |name: &str| PATHS.iter().any(|(_, path)| path.split(' ').next() == Some(name));
         let names = root.fields().iter().map(yaml::Field::name).filter(|name| !is_parent(name));
         for flag in names.chain(PATHS.iter().map(|(flag, _)| *flag)) {
             let key = Key::from_flag(flag);
             let path = path_of(flag).filter(|_| key.flag().as_deref() == Some(flag));
             let Some(node) = path.as_ref().and_then(|path| root.at(path)) else { continue };
-            match value_of(node, key.kind()) {
+            match value_of(node, key.flag_type()) {
                 Some(value) => self.add(key, value),
-                None if key.kind().is_none() => {}
+                None if key.flag_type().is_none() => {}
                 None => {
                     let name = path.unwrap_or_default().join(": ");
-                    self.add_fault(format!("`{name}` must be {}", described(key.kind())));
-                    // What was meant is still of use, such as the name of a member.
+                    self.add_fault(format!("`{name}` must be {}", described(key.flag_type())));
+                    // Keep the text anyway: the intended value is still useful, for example as the name of a
+                    // member.
                     self.add(key, node.text().unwrap_or_default().to_owned());
                 }
             }
@@ -101,27 +104,29 @@ impl ConfigFile {
 }
 
 /// The value as its flag would have it. `None`: it has another type.
-fn value_of(node: &Node, kind: Option<Kind>) -> Option<String> {
+fn value_of(node: &Node, kind: Option<FlagType>) -> Option<String> {
     match (&node.content, kind) {
         (Content::Null, _) => Some(String::new()),
-        (Content::List { items, .. }, Some(Kind::List) | None) => {
+        (Content::List { items, .. }, Some(FlagType::List) | None) => {
             Some(items.iter().map(Node::string).collect::<Option<Vec<_>>>()?.join(","))
         }
-        (_, Some(Kind::List)) => None,
-        (_, Some(Kind::Boolean)) => node.boolean().map(|value| value.to_string()),
-        (_, Some(Kind::Number)) => node.integer().map(|value| value.to_string()),
-        (_, Some(Kind::Duration)) => node.integer().map(kind::duration),
-        (_, Some(Kind::Urls | Kind::Directory | Kind::Text)) => node.string().map(str::to_owned),
+        (_, Some(FlagType::List)) => None,
+        (_, Some(FlagType::Boolean)) => node.boolean().map(|value| value.to_string()),
+        (_, Some(FlagType::Number)) => node.integer().map(|value| value.to_string()),
+        (_, Some(FlagType::Duration)) => node.integer().map(kind::duration),
+        (_, Some(FlagType::Urls | FlagType::Directory | FlagType::Text)) => {
+            node.string().map(str::to_owned)
+        }
         (_, None) => node.text().map(str::to_owned),
     }
 }
 
-fn described(kind: Option<Kind>) -> &'static str {
+fn described(kind: Option<FlagType>) -> &'static str {
     match kind {
-        Some(Kind::Boolean) => "`true` or `false`, without quotes",
-        Some(Kind::Number) => "an integer, without quotes",
-        Some(Kind::Duration) => "a duration, which the file has as a number of nanoseconds",
-        Some(Kind::List) => "a list of strings",
+        Some(FlagType::Boolean) => "`true` or `false`, without quotes",
+        Some(FlagType::Number) => "an integer, without quotes",
+        Some(FlagType::Duration) => "a duration, which the file has as a number of nanoseconds",
+        Some(FlagType::List) => "a list of strings",
         _ => "a string, in quotes if it looks like a number",
     }
 }

@@ -1,18 +1,18 @@
-//! The files of a host as they will be after some edits.
+//! A view of a host's files with some edits applied.
 
 use std::collections::BTreeMap;
 
 use crate::config::{File, FileEdit, Files, NotUnderstood};
 
-pub(super) struct Disk<'a> {
+pub(super) struct DiskOverlay<'a> {
     files: &'a Files,
-    /// The edited files by their real path, so that a link shows the edit too.
+    /// The edited files by their real path, so that an edit is also visible through a symbolic link.
     edited: BTreeMap<String, FileEdit>,
     /// The edited files that did not exist.
     created: Vec<String>,
 }
 
-impl<'a> Disk<'a> {
+impl<'a> DiskOverlay<'a> {
     pub(super) fn new(files: &'a Files) -> Self {
         Self { files, edited: BTreeMap::new(), created: Vec::new() }
     }
@@ -66,13 +66,15 @@ impl File {
     }
 }
 
-/// Whether an edit would last. An upgrade replaces the files of a package, and a boot those of `/run`.
+/// Whether an edit would persist. An upgrade replaces the files of a package, and a reboot clears `/run`.
 pub(super) fn may_edit(real_path: &str) -> bool {
     real_path.starts_with("/usr/local/")
-        || !["/usr/", "/lib/", "/run/", "/dev/", "/nix/"].iter().any(|it| real_path.starts_with(it))
+        || !["/usr/", "/lib/", "/run/", "/dev/", "/nix/"]
+            .iter()
+            .any(|folder| real_path.starts_with(folder))
 }
 
-/// A path as a process in `directory` understands it.
+/// Resolves a path as a process in `directory` would.
 pub(super) fn absolute(directory: &str, path: &str) -> String {
     if path.starts_with('/') {
         return path.to_owned();
@@ -84,7 +86,7 @@ pub(super) fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
 
-/// Whether a pattern of the shell matches a path. Classes in brackets match nothing.
+/// Whether a shell pattern matches a path. Character classes in brackets match nothing.
 pub(super) fn matches(pattern: &str, path: &str) -> bool {
     let (mut pattern_rest, mut path_rest) = (pattern.chars(), path.chars());
     match (pattern_rest.next(), path_rest.next()) {

@@ -1,7 +1,8 @@
-//! The files of a host, as far as they were fetched.
+//! The files that were fetched from a host so far.
 //!
-//! Which files matter is known only from those that were read. So a reader asks for whatever it needs, and the
-//! probe fetches what was lacking and lets it read again, until nothing is lacking.
+//! Which files matter is known only after others have been read. So a reader asks for whatever it needs, and
+//! the requests that cannot be answered are recorded. The probe fetches those files and runs the reader again,
+//! until nothing is missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
@@ -10,7 +11,7 @@ use std::{fmt, mem};
 /// What was fetched from one host. It may hold secrets, so it is never serialized or printed.
 #[derive(Default)]
 pub(crate) struct Files {
-    /// The regular files that each pattern matches, in the order of their bytes.
+    /// The regular files that each pattern matches, sorted bytewise by path.
     matches: BTreeMap<String, Vec<File>>,
     lacking: Mutex<BTreeSet<String>>,
 }
@@ -19,9 +20,10 @@ pub(crate) struct Files {
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct File {
     pub path: String,
-    /// The path without links. It is `/dev/null` for a masked unit or drop-in, whose text is empty.
+    /// The path with symbolic links resolved. It is `/dev/null` for a masked unit or drop-in, whose text is
+    /// empty.
     pub real_path: String,
-    /// `None`: it is a binary, very large, or holds a private key.
+    /// `None` if the file is binary, is very large, or holds a private key.
     pub text: Option<String>,
     /// When it last changed, in milliseconds since 1970.
     pub modified: i64,
@@ -62,7 +64,7 @@ impl Files {
         path.chars().flat_map(escaped).collect()
     }
 
-    /// The patterns that were asked for in vain since the last call.
+    /// The patterns that were requested since the last call, and have not been fetched.
     pub(crate) fn take_lacking(&mut self) -> BTreeSet<String> {
         mem::take(self.lacking.get_mut().unwrap_or_else(PoisonError::into_inner))
     }

@@ -65,7 +65,8 @@ impl Host {
             trips += 1;
             for pattern in lacking {
                 let paths = self.texts.keys().chain(self.links.keys());
-                let found = paths.filter(|path| matches(&pattern, path)).map(|it| self.file(it));
+                let found =
+                    paths.filter(|path| matches(&pattern, path)).map(|path| self.file(path));
                 files.insert(pattern.clone(), found.collect());
             }
         }

@@ -1,13 +1,13 @@
-//! etcd's command line, by the rules of Go's `flag` package, and how it ranks against variables.
+//! etcd's command line, parsed by the rules of Go's `flag` package, and the precedence of flags and variables.
 
 use std::collections::BTreeMap;
 
-use crate::config::kind::Kind;
+use crate::config::kind::FlagType;
 use crate::config::{Key, Values};
 
 /// The arguments after the program.
 pub(super) struct Flags {
-    /// In their order. The last one of a key wins.
+    /// The flags in their order. If a setting occurs twice, the last flag wins.
     pub all: Vec<Flag>,
     /// Why etcd refuses these arguments.
     pub faults: Vec<String>,
@@ -16,7 +16,7 @@ pub(super) struct Flags {
 pub(super) struct Flag {
     pub key: Key,
     pub value: String,
-    /// The argument that has its name.
+    /// The index of the argument that has the flag's name.
     pub index: usize,
     pub form: Form,
 }
@@ -41,27 +41,27 @@ impl Flags {
             }
             let flag = argument.strip_prefix("--").or(argument.strip_prefix('-')).unwrap_or("");
             let (name, joined) = flag.split_once('=').map_or((flag, None), |(n, v)| (n, Some(v)));
-            // etcd stops here. The flags after it still tell what was meant.
+            // etcd stops parsing here. The later flags are still read, because they show what was intended.
             if !is_flag_name(name) {
                 flags.faults.push(format!("argument {} of etcd is not a flag", index + 1));
                 continue;
             }
-            let kind = Kind::of_flag(name);
-            // A flag of a later release is taken as a boolean if no value follows it.
+            let kind = FlagType::of_flag(name);
+            // An unknown flag may belong to a later release. It counts as a boolean if no value follows it.
             let is_value = |(_, next): &(usize, &String)| match kind {
-                Some(kind) => kind != Kind::Boolean,
+                Some(kind) => kind != FlagType::Boolean,
                 None => !next.starts_with('-'),
             };
             let (value, form) = if let Some(value) = joined {
                 (value, Form::Joined)
             } else if let Some((_, value)) = rest.next_if(is_value) {
                 (value.as_str(), Form::Separate)
-            } else if kind.is_none_or(|kind| kind == Kind::Boolean) {
+            } else if kind.is_none_or(|kind| kind == FlagType::Boolean) {
                 ("true", Form::Bare)
             } else {
                 ("", Form::Bare)
             };
-            if value.is_empty() && (form == Form::Bare || kind.is_some_and(Kind::needs_value)) {
+            if value.is_empty() && (form == Form::Bare || kind.is_some_and(FlagType::needs_value)) {
                 flags.faults.push(format!("the flag `--{name}` has no value"));
             }
             flags.all.push(Flag { key: Key::from_flag(name), value: value.into(), index, form });
@@ -79,7 +79,8 @@ impl Flags {
         flag.into_iter().chain(variable).find(|path| !path.is_empty())
     }
 
-    /// One fault for each flag whose variable is set too, even to nothing. That is fatal since etcd 3.4.
+    /// One fault for each flag whose variable is also set, even to an empty value. That is fatal since etcd
+    /// 3.4.
     pub(super) fn conflicts(&self, is_set: impl Fn(&Key) -> bool) -> BTreeMap<Key, String> {
         let conflict = |flag: &Flag| {
             let (key, name) = (flag.key.clone(), flag.key.flag()?);
@@ -89,11 +90,13 @@ impl Flags {
         self.all.iter().filter_map(conflict).collect()
     }
 
-    /// The arguments for a further flag, in the form of the last one that has a value.
+    /// The arguments for a new flag, in the same form as the last flag that has a value.
     pub(super) fn arguments_for(&self, flag: &str, value: &str) -> Vec<String> {
-        let may_be_separate = |kind: Option<Kind>| kind.is_some_and(|kind| kind != Kind::Boolean);
-        let last = self.all.iter().rfind(|flag| may_be_separate(flag.key.kind()));
-        if last.is_some_and(|it| it.form == Form::Separate) && may_be_separate(Kind::of_flag(flag))
+        let may_be_separate =
+            |kind: Option<FlagType>| kind.is_some_and(|kind| kind != FlagType::Boolean);
+        let last = self.all.iter().rfind(|flag| may_be_separate(flag.key.flag_type()));
+        if last.is_some_and(|flag| flag.form == Form::Separate)
+            && may_be_separate(FlagType::of_flag(flag))
         {
             return vec![format!("--{flag}"), value.to_owned()];
         }
@@ -102,14 +105,14 @@ impl Flags {
 }
 
 impl Flag {
-    /// The argument that has its value.
+    /// The index of the argument that has the flag's value.
     pub(super) fn last_index(&self) -> usize {
         self.index + usize::from(self.form == Form::Separate)
     }
 }
 
-/// The settings of a process, from its command line (with the program) and its environment. They are `ETCD_*`
-/// only, and every other variable for which `is_wanted` holds. A configuration file is not read.
+/// The settings of a process, from its command line (including the program) and its environment. Only `ETCD_*`
+/// variables count, and other variables for which `is_wanted` is true. A configuration file is not read.
 pub(crate) fn of_process(
     arguments: &[String],
     environment: &BTreeMap<String, String>,

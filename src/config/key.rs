@@ -1,4 +1,4 @@
-//! The name of a setting, and when two of its values mean the same.
+//! The name of a setting, and when two of its values are equivalent.
 
 use std::borrow::{Borrow, Cow};
 use std::collections::BTreeSet;
@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::url::Url;
-use crate::config::kind::{self, Kind};
+use crate::config::kind::{self, FlagType};
 
 /// Variables that etcd reads although it has no flag for them. It ignores `ETCD_VERSION`.
 const WITHOUT_FLAG: [&str; 4] =
@@ -48,7 +48,7 @@ impl Key {
         &self.0
     }
 
-    /// The flag without its dashes. `None`: this can only be a variable.
+    /// The flag without its dashes. `None`: the setting can only be a variable.
     pub(crate) fn flag(&self) -> Option<String> {
         let name = self.0.strip_prefix("ETCD_")?;
         let has_flag = name.starts_with(|c: char| c.is_ascii_uppercase())
@@ -57,22 +57,22 @@ impl Key {
         has_flag.then(|| name.to_lowercase().replace('_', "-"))
     }
 
-    /// Whether etcd does the same with both values. `None` is a setting that is absent.
+    /// Whether etcd behaves the same with both values. `None` stands for an absent setting.
     pub(crate) fn is_same(&self, one: Option<&str>, other: Option<&str>) -> bool {
         let (one, other) = (one.unwrap_or_default(), other.unwrap_or_default());
         if one == other || one.is_empty() || other.is_empty() {
             return one == other;
         }
-        match self.kind() {
-            Some(Kind::Boolean) => means_same(one, other, kind::boolean),
-            Some(Kind::Number) => means_same(one, other, kind::number),
-            Some(Kind::Duration) => means_same(one, other, kind::nanoseconds),
-            Some(Kind::Directory) => one.trim_end_matches('/') == other.trim_end_matches('/'),
-            Some(Kind::Urls) => urls(one) == urls(other),
+        match self.flag_type() {
+            Some(FlagType::Boolean) => means_same(one, other, kind::boolean),
+            Some(FlagType::Number) => means_same(one, other, kind::number),
+            Some(FlagType::Duration) => means_same(one, other, kind::nanoseconds),
+            Some(FlagType::Directory) => one.trim_end_matches('/') == other.trim_end_matches('/'),
+            Some(FlagType::Urls) => urls(one) == urls(other),
             _ if self.as_str() == "ETCD_INITIAL_CLUSTER" => means_same(one, other, peers),
-            // The configuration file has a duration as a number.
+            // The configuration file stores a duration as a number of nanoseconds.
             None if self.flag().is_some() => {
-                means_same(one, other, |it| kind::nanoseconds(it).or(it.parse().ok()))
+                means_same(one, other, |text| kind::nanoseconds(text).or(text.parse().ok()))
                     && kind::nanoseconds(one).or(kind::nanoseconds(other)).is_some()
             }
             _ => false,
@@ -86,12 +86,12 @@ impl Key {
 
     /// Whether a release of etcd has this flag.
     pub(crate) fn is_known(&self) -> bool {
-        *self == Self::CONFIG_FILE || self.kind().is_some()
+        *self == Self::CONFIG_FILE || self.flag_type().is_some()
     }
 
     /// `None`: no known release of etcd has this flag.
-    pub(super) fn kind(&self) -> Option<Kind> {
-        Kind::of_flag(&self.flag()?)
+    pub(super) fn flag_type(&self) -> Option<FlagType> {
+        FlagType::of_flag(&self.flag()?)
     }
 }
 

@@ -2,22 +2,23 @@
 
 /// The type of a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum FlagType {
     Boolean,
     Number,
     Duration,
-    /// Words with commas between them, and a list in the configuration file.
+    /// Comma-separated words. The configuration file has them as a list.
     List,
-    /// URLs with commas between them, also in the configuration file.
+    /// Comma-separated URLs. The configuration file has them as one string too.
     Urls,
     Directory,
     Text,
 }
 
-/// The flags of each type. `experimental-` is left out, since a flag keeps its type when it loses that.
-const FLAGS: [(Kind, &str); 7] = [
+/// The flags of each type. The prefix `experimental-` is omitted, because a flag keeps its type when it loses
+/// the prefix.
+const FLAGS: [(FlagType, &str); 7] = [
     (
-        Kind::Boolean,
+        FlagType::Boolean,
         "auto-tls client-cert-auth compact-hash-check-enabled debug \
          discovery-insecure-skip-tls-verify discovery-insecure-transport \
          enable-distributed-tracing enable-grpc-gateway enable-lease-checkpoint \
@@ -28,7 +29,7 @@ const FLAGS: [(Kind, &str); 7] = [
          txn-mode-write-with-shared-buffer unsafe-no-fsync version",
     ),
     (
-        Kind::Number,
+        FlagType::Number,
         "auth-token-ttl backend-batch-limit bcrypt-cost bootstrap-defrag-threshold-megabytes \
          compaction-batch-limit distributed-tracing-sampling-rate election-timeout \
          heartbeat-interval max-concurrent-streams max-learners max-request-bytes max-snapshots \
@@ -37,7 +38,7 @@ const FLAGS: [(Kind, &str); 7] = [
          snapshot-catchup-entries snapshot-count",
     ),
     (
-        Kind::Duration,
+        FlagType::Duration,
         "backend-batch-interval compact-hash-check-time compaction-sleep-interval \
          corrupt-check-time discovery-dial-timeout discovery-keepalive-time \
          discovery-keepalive-timeout discovery-request-timeout downgrade-check-time \
@@ -46,18 +47,18 @@ const FLAGS: [(Kind, &str); 7] = [
          watch-progress-notify-interval",
     ),
     (
-        Kind::List,
+        FlagType::List,
         "cipher-suites client-cert-allowed-hostname discovery-endpoints log-output log-outputs \
          peer-cert-allowed-cn peer-cert-allowed-hostname",
     ),
     (
-        Kind::Urls,
+        FlagType::Urls,
         "advertise-client-urls initial-advertise-peer-urls listen-client-http-urls \
          listen-client-urls listen-metrics-urls listen-peer-urls",
     ),
-    (Kind::Directory, "data-dir wal-dir"),
+    (FlagType::Directory, "data-dir wal-dir"),
     (
-        Kind::Text,
+        FlagType::Text,
         "auth-token auto-compaction-mode auto-compaction-retention backend-bbolt-freelist-type \
          cert-file client-cert-file client-crl-file client-key-file config-file cors discovery \
          discovery-cacert discovery-cert discovery-fallback discovery-key discovery-password \
@@ -83,7 +84,7 @@ const UNITS: [(&str, i64); 8] = [
     ("ns", 1),
 ];
 
-impl Kind {
+impl FlagType {
     /// `None`: no known release has this flag.
     pub(super) fn of_flag(flag: &str) -> Option<Self> {
         let flag = flag.strip_prefix("experimental-").unwrap_or(flag);
@@ -107,7 +108,7 @@ impl Kind {
     }
 }
 
-/// As `strconv.ParseBool`.
+/// Parses like Go's `strconv.ParseBool`.
 pub(super) fn boolean(value: &str) -> Option<bool> {
     match value {
         "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
@@ -116,7 +117,7 @@ pub(super) fn boolean(value: &str) -> Option<bool> {
     }
 }
 
-/// As `strconv.ParseInt` with base 0, for which a leading zero means octal.
+/// Parses like Go's `strconv.ParseInt` with base 0, for which a leading zero means octal.
 pub(super) fn number(value: &str) -> Option<i128> {
     let sign = if value.starts_with('-') { -1 } else { 1 };
     let digits = value.strip_prefix(['-', '+']).unwrap_or(value).replace('_', "").to_lowercase();
@@ -129,7 +130,7 @@ pub(super) fn number(value: &str) -> Option<i128> {
     u64::from_str_radix(digits, radix).ok().map(|number| sign * i128::from(number))
 }
 
-/// As `time.ParseDuration`, which has fractions and no days, unlike `humantime`.
+/// Parses like Go's `time.ParseDuration`. Unlike `humantime`, it accepts fractions and has no unit for days.
 pub(super) fn nanoseconds(value: &str) -> Option<i128> {
     let sign = if value.starts_with('-') { -1 } else { 1 };
     let mut rest = value.strip_prefix(['-', '+']).unwrap_or(value);
@@ -153,7 +154,7 @@ pub(super) fn nanoseconds(value: &str) -> Option<i128> {
     }
 }
 
-/// A duration as a flag takes it, in the largest unit that leaves no fraction.
+/// Formats a duration for a flag, in the largest unit that leaves no fraction.
 pub(super) fn duration(nanoseconds: i128) -> String {
     let fits =
         |(_, scale): &&(&str, i64)| nanoseconds != 0 && nanoseconds % i128::from(*scale) == 0;

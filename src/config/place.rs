@@ -13,7 +13,7 @@ use crate::config::text::yaml;
 pub(crate) struct Place {
     /// The file on the host, which may not exist yet.
     pub file: String,
-    /// The form that it has there.
+    /// The form that the setting has in that file.
     pub syntax: Syntax,
 }
 
@@ -58,7 +58,7 @@ impl Place {
 }
 
 impl Syntax {
-    /// The setting as a person would write it there, on one line.
+    /// The setting on one line, as a person would write it in this syntax.
     pub(crate) fn line(&self, key: &Key, value: &str) -> String {
         let in_unit = |text: &str| {
             Quoting::UnitWord.word(Quote::None, &Quoting::Specifiers.word(Quote::None, text))

@@ -6,17 +6,17 @@ pub(super) mod mount;
 mod probes;
 
 use crate::base::url::Urls;
-use crate::config::disk::Disk;
+use crate::config::disk::DiskOverlay;
 use crate::config::pod::container::Container;
-use crate::config::text::yaml::Document;
+use crate::config::text::yaml::YamlDocument;
 use crate::config::{FileEdit, Files, Mount, NotUnderstood, Stored, Write, program};
 
 /// A static pod with a container that runs etcd.
 #[derive(Clone, Debug)]
 pub(crate) struct Pod {
-    /// Paths in the settings are the container's.
+    /// The volumes of the container. Paths in the settings are paths inside the container.
     pub mounts: Vec<Mount>,
-    /// The URLs that the kubelet asks whether etcd is well.
+    /// The URLs of the kubelet's health probes.
     pub probes: Urls,
     pub stored: Result<Stored, NotUnderstood>,
 }
@@ -24,7 +24,7 @@ pub(crate) struct Pod {
 impl Pod {
     /// Reads a manifest that is, or will be, at `path`. `None`: it has nothing to do with etcd.
     pub(crate) fn read(path: &str, text: &str, files: &Files) -> Option<Self> {
-        let document = match Document::read(text) {
+        let document = match YamlDocument::read(text) {
             Ok(document) => document,
             Err(error) => {
                 let stored = Err(NotUnderstood::new(path, error.why()));
@@ -35,7 +35,7 @@ impl Pod {
                 });
             }
         };
-        let (mounts, container) = Container::find(path, &document, &Disk::new(files))?;
+        let (mounts, container) = Container::find(path, &document, &DiskOverlay::new(files))?;
         Some(Self {
             mounts,
             probes: probes::urls(text),
@@ -43,7 +43,7 @@ impl Pod {
         })
     }
 
-    /// The files with these settings. The manifest comes last, and only if it changes.
+    /// The edits that write these settings. The manifest comes last, and only if it changes.
     pub(crate) fn edit(
         path: &str,
         text: &str,

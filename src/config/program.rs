@@ -1,4 +1,4 @@
-//! Tells etcd from other programs, by their names.
+//! Distinguishes etcd from other programs by their names.
 
 use crate::config::File;
 use crate::config::disk::file_name;
@@ -10,7 +10,7 @@ pub(super) enum Program {
     Tool,
     Shell,
     Env,
-    /// It runs a command unchanged, with another priority or on other processors.
+    /// A wrapper that runs a command unchanged, with another priority or on other processors.
     Scheduler,
     ContainerRuntime,
     Other,

@@ -1,5 +1,6 @@
-//! The settings that releases of etcd have removed. An image cannot be asked before it starts, and a program
-//! names only the first flag that it rejects, and no variable.
+//! The settings that releases of etcd have removed. A table is needed because the etcd in an image cannot be
+//! asked before it starts. Even an installed binary names only the first flag that it rejects, and never a
+//! variable.
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
@@ -32,7 +33,7 @@ const FEATURE_GATES: [(&str, &str); 6] = [
     ("txn-mode-write-with-shared-buffer", "TxnModeWriteWithSharedBuffer"),
 ];
 
-/// Values of flags that still exist.
+/// Removed values of flags that still exist.
 const VALUES: [(u16, &str, &str); 2] =
     [(5, "logger", "capnslog"), (6, "v2-deprecation", "not-yet")];
 
@@ -43,12 +44,12 @@ pub(crate) struct Removed {
     since: Version,
     /// Set if only this value was removed. etcd then rejects it in a variable too.
     value: Option<&'static str>,
-    /// What has the same effect, as a line of `host.env`.
+    /// The replacement with the same effect, as a line of `host.env`.
     successor: Option<String>,
 }
 
 impl Removed {
-    /// `None`: this version takes the setting, as far as is known.
+    /// `None`: as far as is known, this version accepts the setting.
     pub(crate) fn find(key: &Key, value: &str, version: Version) -> Option<Self> {
         let flag = &*key.flag()?;
         let since = |minor| Self {
@@ -57,7 +58,7 @@ impl Removed {
             value: None,
             successor: None,
         };
-        let is_dropped = |(_, flags): &&(u16, &str)| flags.split(' ').any(|it| it == flag);
+        let is_dropped = |(_, flags): &&(u16, &str)| flags.split(' ').any(|name| name == flag);
         let removed = if let Some((minor, _)) = DROPPED.iter().find(is_dropped) {
             since(*minor)
         } else if let Some((_, new)) = RENAMED.iter().find(|(old, _)| *old == flag) {
@@ -78,8 +79,8 @@ impl Removed {
         (removed.since <= version).then_some(removed)
     }
 
-    /// etcd exits on a removed flag, and ignores such a variable or key. That is told once, in the upgrade
-    /// from the version that `runs`.
+    /// The finding for this setting. etcd exits on a removed flag, but ignores a removed variable or key. An
+    /// ignored setting is reported only once: in the upgrade from the last version that has it. `runs` is the current version.
     pub(crate) fn finding(
         &self,
         owner: &str,

@@ -1,6 +1,6 @@
 use std::process::Command;
 
-use super::{Kind, path_of};
+use super::{FlagType, path_of};
 use crate::config::fixture::Host;
 
 fn host(text: &str) -> Host {
@@ -51,7 +51,7 @@ fn a_file_that_etcd_refuses_is_a_fault() {
         ("name: a\n  b: c", "line 2 is invalid YAML"),
         ("ETCD_NAME=a", "it is not a YAML mapping"),
     ] {
-        let faults: Vec<_> = host(text).etcd().faults.into_iter().map(|it| it.why).collect();
+        let faults: Vec<_> = host(text).etcd().faults.into_iter().map(|fault| fault.why).collect();
         assert_eq!(faults, [expected]);
     }
 }
@@ -136,15 +136,15 @@ fn every_release_takes_the_types_that_are_written() {
                     .is_some_and(|new| help.contains(&format!("  --{new}")))
         };
         for flag in flags.filter(|flag| path_of(flag).is_some() && !is_special(flag)) {
-            let value = match (flag, Kind::of_flag(flag).unwrap_or_else(|| panic!("{flag}"))) {
+            let value = match (flag, FlagType::of_flag(flag).unwrap_or_else(|| panic!("{flag}"))) {
                 ("heartbeat-interval", _) => "5000",
                 ("log-level", _) => "info",
                 ("initial-cluster-state", _) => "new",
                 ("logger", _) => "zap",
                 ("log-format", _) => "json",
                 ("log-outputs", _) => "stderr",
-                ("cors", _) | (_, Kind::Urls) => "http://127.0.0.1:1",
-                (_, Kind::Duration) => "1.5s",
+                ("cors", _) | (_, FlagType::Urls) => "http://127.0.0.1:1",
+                (_, FlagType::Duration) => "1.5s",
                 _ => "1",
             };
             host.write(&[&format!("{flag}={value}")]).unwrap();

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::config::config_file::ConfigFile;
-use crate::config::disk::{Disk, absolute, file_name};
+use crate::config::disk::{DiskOverlay, absolute, file_name};
 use crate::config::flags::Flags;
 use crate::config::program::{self, Program};
-use crate::config::text::yaml::{Document, Node};
+use crate::config::text::yaml::{Node, YamlDocument};
 use crate::config::{Key, Mount, NotUnderstood, Place, Setting, Stored, Syntax};
 
 /// The kubelet's `failureThreshold` for a probe that has none.
@@ -27,8 +27,8 @@ impl<'d> Container<'d> {
     /// `None`: no container may run etcd.
     pub(super) fn find(
         path: &str,
-        document: &'d Document,
-        disk: &Disk,
+        document: &'d YamlDocument,
+        disk: &DiskOverlay,
     ) -> Option<(Vec<Mount>, Result<Self, NotUnderstood>)> {
         let root = &document.root;
         let spec = root.get("spec").filter(|_| root.text_of("kind") == Some("Pod"))?;
@@ -46,7 +46,7 @@ impl<'d> Container<'d> {
         path: &str,
         node: &'d Node,
         mounts: &[Mount],
-        disk: &Disk,
+        disk: &DiskOverlay,
     ) -> Result<Self, NotUnderstood> {
         let refusal = |why: String| NotUnderstood::new(path, why);
         let variables = variables(node).map_err(refusal)?;
@@ -123,13 +123,14 @@ fn arguments(container: &Node, variables: &Variables) -> Result<Vec<String>, Str
     arguments.ok_or_else(|| "an argument of etcd depends on `valueFrom`".to_owned())
 }
 
-/// Puts in `$(NAME)`, and leaves it as it is if there is no such variable. `None`: a value is not known.
+/// Substitutes `$(NAME)`, and leaves it unchanged if there is no such variable. `None`: a value is unknown.
 fn expanded(text: &str, variables: &Variables) -> Option<String> {
     let mut expanded = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('$') {
         expanded.push_str(before);
-        let Some((name, after)) = after.strip_prefix('(').and_then(|it| it.split_once(')')) else {
+        let Some((name, after)) = after.strip_prefix('(').and_then(|rest| rest.split_once(')'))
+        else {
             expanded.push('$');
             rest = after.strip_prefix('$').unwrap_or(after);
             continue;
@@ -152,11 +153,11 @@ fn stored(path: &str, container: &Node, variables: &Variables, flags: &Flags) ->
     let mut of_etcd = 0;
     for (name, value) in variables {
         let key = Key::from_variable(name);
-        of_etcd += usize::from(key.kind().is_some());
-        // One that is only there for `$(NAME)` is not a setting.
+        of_etcd += usize::from(key.flag_type().is_some());
+        // A variable that exists only to be referenced as `$(NAME)` is not a setting.
         let reference = format!("$({name})");
-        let is_carrier = key.kind().is_none()
-            && command_line(container).filter_map(Node::text).any(|it| it.contains(&reference));
+        let is_carrier = key.flag_type().is_none()
+            && command_line(container).filter_map(Node::text).any(|word| word.contains(&reference));
         if let Some(value) = value.as_ref().filter(|_| !is_carrier) {
             add(key, value, Syntax::ManifestVariable);
         }

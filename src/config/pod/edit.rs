@@ -2,16 +2,14 @@
 
 use serde_json::{Value, json};
 
-use crate::config::disk::Disk;
+use crate::config::disk::DiskOverlay;
 use crate::config::flags::{Flag, Form};
 use crate::config::pod::container::{Container, command_line};
 use crate::config::text::quoting::{Quote, Quoting};
-use crate::config::text::yaml::{Document, Node};
-use crate::config::{
-    FileEdit, Files, Key, MOST_STEPS, NotUnderstood, Syntax, Write, verify_faults,
-};
+use crate::config::text::yaml::{Node, YamlDocument};
+use crate::config::{FileEdit, Files, Key, MAX_STEPS, NotUnderstood, Syntax, Write, verify_faults};
 
-/// By this annotation kubeadm finds the members.
+/// kubeadm finds the members by this annotation.
 const CLIENT_URLS: [&str; 3] =
     ["metadata", "annotations", "kubeadm.kubernetes.io/etcd.advertise-client-urls"];
 
@@ -21,12 +19,12 @@ pub(super) fn edit(
     files: &Files,
     writes: &[Write],
 ) -> Result<Vec<FileEdit>, NotUnderstood> {
-    let mut disk = Disk::new(files);
+    let mut disk = DiskOverlay::new(files);
     let document = parse(path, original)?;
     let before = container(path, &document, &disk)?;
     let mut text = original.to_owned();
     for write in writes {
-        for step in 0..MOST_STEPS {
+        for step in 0..MAX_STEPS {
             let document = parse(path, &text).map_err(|_| write.without_effect())?;
             let container = container(path, &document, &disk)?;
             if write.is_done(&container.stored, step) {
@@ -63,27 +61,27 @@ pub(super) fn edit(
     Ok(disk.into_edits().into_iter().chain(manifest).collect())
 }
 
-fn parse<'t>(path: &str, text: &'t str) -> Result<Document<'t>, NotUnderstood> {
-    Document::read(text).map_err(|error| NotUnderstood::new(path, error.why()))
+fn parse<'t>(path: &str, text: &'t str) -> Result<YamlDocument<'t>, NotUnderstood> {
+    YamlDocument::read(text).map_err(|error| NotUnderstood::new(path, error.why()))
 }
 
 fn container<'d>(
     path: &str,
-    document: &'d Document,
-    disk: &Disk,
+    document: &'d YamlDocument,
+    disk: &DiskOverlay,
 ) -> Result<Container<'d>, NotUnderstood> {
     let found = Container::find(path, document, disk);
     found.ok_or_else(|| NotUnderstood::new(path, "none of its containers runs etcd"))?.1
 }
 
-fn annotated(document: &Document, write: &Write) -> Option<String> {
+fn annotated(document: &YamlDocument, write: &Write) -> Option<String> {
     let urls = write.wanted().filter(|_| write.key == Key::ADVERTISE_CLIENT_URLS)?;
     let old = document.root.at(&CLIENT_URLS)?;
     (old.text() != Some(urls)).then(|| document.set(&document.root, &CLIENT_URLS, &urls.into()))
 }
 
-/// `None`: a manifest cannot have this write.
-fn changed(document: &Document, container: &Container, write: &Write) -> Option<String> {
+/// The manifest after one step of a write. `None`: a manifest cannot hold this setting.
+fn changed(document: &YamlDocument, container: &Container, write: &Write) -> Option<String> {
     let Container { node, flags, .. } = container;
     if write.key == Key::IMAGE {
         return Some(document.set(node, &["image"], &write.wanted()?.into()));
@@ -109,7 +107,7 @@ fn changed(document: &Document, container: &Container, write: &Write) -> Option<
 }
 
 fn change_flag(
-    document: &Document,
+    document: &YamlDocument,
     container: &Node,
     flag: &Flag,
     new: Option<String>,
@@ -131,7 +129,7 @@ fn change_flag(
 }
 
 fn set_variable(
-    document: &Document,
+    document: &YamlDocument,
     container: &Node,
     name: &str,
     new: Option<String>,

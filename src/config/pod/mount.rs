@@ -1,4 +1,4 @@
-//! The same file on the host and in a container.
+//! Translates paths between a host and a container.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,8 @@ impl Mount {
     }
 }
 
-/// A path below the other folder of the pair whose first folder is nearest to it.
+/// Translates a path with the pair whose first folder is its closest ancestor: replaces that folder with the
+/// second.
 fn moved<'a>(pairs: impl Iterator<Item = (&'a String, &'a String)>, path: &str) -> Option<String> {
     let below = |(from, to): (&String, &'a String)| {
         let rest = path.strip_prefix(from.trim_end_matches('/'))?;

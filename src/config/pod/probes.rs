@@ -1,4 +1,4 @@
-//! Where the kubelet asks whether etcd is well.
+//! The URLs of the kubelet's health probes.
 
 use std::collections::BTreeSet;
 
@@ -11,14 +11,16 @@ pub(super) fn urls(manifest: &str) -> Urls {
     let pod: Value = serde_yaml::from_str(manifest).unwrap_or_default();
     let containers = pod.get("spec").and_then(|spec| spec.get("containers")?.as_sequence());
     let containers = containers.map(Vec::as_slice).unwrap_or_default();
-    let is_etcd =
-        |it: &&Value| containers.len() == 1 || it.get("name").is_some_and(|name| name == "etcd");
+    let is_etcd = |container: &&Value| {
+        containers.len() == 1 || container.get("name").is_some_and(|name| name == "etcd")
+    };
     let Some(etcd) = containers.iter().find(is_etcd) else { return Urls::default() };
     let url = |probe: &str| {
         let request = etcd.get(probe)?.get("httpGet")?;
         let (port, text) = (request.get("port")?, |name| request.get(name).and_then(Value::as_str));
-        let named =
-            || etcd.get("ports")?.as_sequence()?.iter().find(|it| it.get("name") == Some(port));
+        let named = || {
+            etcd.get("ports")?.as_sequence()?.iter().find(|entry| entry.get("name") == Some(port))
+        };
         let port = port.as_u64().or_else(|| named()?.get("containerPort")?.as_u64())?;
         let scheme = text("scheme").unwrap_or("http").to_lowercase();
         Some(

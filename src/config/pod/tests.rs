@@ -18,7 +18,7 @@ fn read(text: &str) -> Option<Pod> {
 fn edited(text: &str, settings: &[&str]) -> String {
     let writes = writes(&read(text).unwrap().stored.unwrap(), settings);
     let edits = Pod::edit(PATH, text, &Files::default(), &writes);
-    edits.unwrap_or_else(|it| panic!("{text} {settings:?}: {it:?}")).remove(0).text
+    edits.unwrap_or_else(|error| panic!("{text} {settings:?}: {error:?}")).remove(0).text
 }
 
 #[test]

@@ -128,8 +128,10 @@ fn difference(host: &Host, printed: &str) -> Option<String> {
 fn compare(hosts: &[Host]) -> usize {
     let printed = Bed::start(hosts);
     assert_eq!(printed.len(), hosts.len());
-    let differing =
-        hosts.iter().zip(printed).filter_map(|(host, it)| Some((host, difference(host, &it)?)));
+    let differing = hosts
+        .iter()
+        .zip(printed)
+        .filter_map(|(host, output)| Some((host, difference(host, &output)?)));
     differing.inspect(|(host, difference)| println!("{:#?}\n{difference}\n", host.texts)).count()
 }
 

@@ -1,23 +1,23 @@
 //! The variables that systemd gives a unit's command.
 //!
-//! The manager's come first, then `Environment=`, then the environment files, wherever their lines stand in
-//! the unit. The last definition wins, and `UnsetEnvironment=` removes it.
+//! The variables of the service manager come first, then `Environment=`, then the environment files, regardless
+//! of the order of their lines in the unit. The last definition wins, and `UnsetEnvironment=` removes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::Rc;
 
-use crate::config::disk::{Disk, may_edit};
+use crate::config::disk::{DiskOverlay, may_edit};
 use crate::config::systemd::environment_file::{EnvironmentFile, is_name};
-use crate::config::systemd::unit::Unit;
+use crate::config::systemd::unit::LoadedUnit;
 use crate::config::systemd::unit_file::Directive;
 use crate::config::text::traced::{Char, NOTHING, Reference, Traced};
 use crate::config::{File, NotUnderstood, Place, Syntax};
 
-/// What stands for the file of a variable that systemd itself sets.
+/// The file name that is shown for a variable that systemd itself sets.
 const MANAGER: &str = "systemctl show-environment";
 
-/// Variables that systemd may set to something that no file tells.
+/// Variables that systemd may set at the start, to values that no file contains.
 const SET_AT_START: [&str; 8] = [
     "HOME",
     "SHELL",
@@ -32,11 +32,11 @@ const SET_AT_START: [&str; 8] = [
 #[derive(Clone, Default)]
 pub(crate) struct Environment {
     pub variables: BTreeMap<String, Variable>,
-    /// The names that are removed, whatever a file says.
+    /// The variables that are removed, even if a file sets them.
     pub unset: BTreeSet<String>,
-    /// The environment files in their order, also those that are missing.
+    /// The environment files in their order, including those that are missing.
     pub files: Vec<NamedFile>,
-    /// The files that could not be read. The rest is still of use for a search.
+    /// The files that could not be read. The variables from the other files are still useful for a search.
     pub errors: Vec<NotUnderstood>,
 }
 
@@ -44,11 +44,11 @@ pub(crate) struct Environment {
 pub(crate) struct Variable {
     pub value: Traced,
     pub file: String,
-    pub origin: Origin,
+    pub origin: VariableOrigin,
 }
 
 #[derive(Clone)]
-pub(crate) enum Origin {
+pub(crate) enum VariableOrigin {
     Manager,
     /// A word of `Environment=`.
     Unit {
@@ -72,13 +72,13 @@ pub(crate) struct NamedFile {
 }
 
 impl Environment {
-    pub(crate) fn read(unit: &Unit, disk: &Disk) -> Self {
+    pub(crate) fn read(unit: &LoadedUnit, disk: &DiskOverlay) -> Self {
         let mut environment = Self::default();
         environment.add_of_manager(unit);
         for directive in unit.list("Environment") {
             for word in unit.words_of(directive) {
                 if let Some((name, value)) = word.assignment().filter(|(name, _)| is_name(name)) {
-                    let origin = Origin::Unit { directive: directive.clone(), word };
+                    let origin = VariableOrigin::Unit { directive: directive.clone(), word };
                     environment.set(name, value, &directive.file, origin);
                 }
             }
@@ -98,7 +98,7 @@ impl Environment {
         environment
     }
 
-    pub(crate) fn set(&mut self, name: String, value: Traced, file: &str, origin: Origin) {
+    pub(crate) fn set(&mut self, name: String, value: Traced, file: &str, origin: VariableOrigin) {
         self.variables.insert(name, Variable { value, file: file.to_owned(), origin });
     }
 
@@ -111,7 +111,7 @@ impl Environment {
         self.variables.get(name).map(|variable| variable.value.text())
     }
 
-    /// What the reference to a variable at `at` stands for.
+    /// The characters that a reference to a variable expands to. `at` is the position of the reference.
     pub(crate) fn expand(&self, name: &str, at: Range<usize>) -> Vec<Char> {
         let chars = match self.variables.get(name) {
             Some(variable) => variable.value.chars(),
@@ -128,15 +128,17 @@ impl Environment {
         chars.iter().enumerate().map(referred).collect()
     }
 
-    /// Where another value of a variable is written, or its first.
-    pub(crate) fn place_of(&self, name: &str, unit: &Unit) -> Place {
+    /// Where a new value of a variable is written, whether or not the variable is already set.
+    pub(crate) fn place_of(&self, name: &str, unit: &LoadedUnit) -> Place {
         let Some(Variable { file, origin, .. }) = self.variables.get(name) else {
             return self.place_for_new(unit);
         };
         match origin {
-            Origin::Unit { .. } if unit.may_edit(file) => Place::new(file, Syntax::Environment),
+            VariableOrigin::Unit { .. } if unit.may_edit(file) => {
+                Place::new(file, Syntax::Environment)
+            }
             // Only a later file overrides an environment file.
-            Origin::EnvironmentFile => {
+            VariableOrigin::EnvironmentFile => {
                 let mut from_here = self.files.iter().skip_while(|named| named.path != *file);
                 let editable = from_here.find(|named| named.may_edit());
                 Place::new(editable.map_or(file, |named| &named.path), Syntax::EnvironmentFile)
@@ -145,8 +147,9 @@ impl Environment {
         }
     }
 
-    /// The last environment file that is in use, or else the last that could be, or else `Environment=`.
-    pub(crate) fn place_for_new(&self, unit: &Unit) -> Place {
+    /// Where a new variable is written: the last editable environment file that is in use, else the last
+    /// optional one, else `Environment=`.
+    pub(crate) fn place_for_new(&self, unit: &LoadedUnit) -> Place {
         let mut editable = self.files.iter().filter(|named| named.may_edit());
         let in_use = editable.clone().rfind(|named| named.found.is_some() || named.is_required);
         match in_use.or(editable.next_back()) {
@@ -155,14 +158,14 @@ impl Environment {
         }
     }
 
-    /// Where a further `Environment=` overrides all others.
-    pub(crate) fn place_in_unit(unit: &Unit) -> Place {
+    /// Where an added `Environment=` line overrides all others.
+    pub(crate) fn place_in_unit(unit: &LoadedUnit) -> Place {
         let last = unit.directives().filter(|directive| directive.name == "Environment").last();
         let file = last.map(|last| last.file.clone()).filter(|file| unit.may_edit(file));
         Place::new(&file.unwrap_or_else(|| unit.last_drop_in()), Syntax::Environment)
     }
 
-    fn add_of_manager(&mut self, unit: &Unit) {
+    fn add_of_manager(&mut self, unit: &LoadedUnit) {
         let mut all = unit.specifiers.manager.environment.clone();
         if let Some(path) = unit.value("ExecSearchPath") {
             all.insert("PATH".to_owned(), path);
@@ -187,11 +190,11 @@ impl Environment {
         }
         for (name, value) in all {
             let value = Traced::file(MANAGER, &value);
-            self.set(name, value.slice(0..value.len()), MANAGER, Origin::Manager);
+            self.set(name, value.slice(0..value.len()), MANAGER, VariableOrigin::Manager);
         }
     }
 
-    fn add_files(&mut self, unit: &Unit, directive: &Directive, disk: &Disk) {
+    fn add_files(&mut self, unit: &LoadedUnit, directive: &Directive, disk: &DiskOverlay) {
         let value = unit.specifiers.expand(&directive.value);
         if let Some(what) = value.unknown() {
             let why = format!("`EnvironmentFile=` has {what}");
@@ -200,7 +203,7 @@ impl Environment {
         let value = value.text();
         let pattern = value.strip_prefix('-').unwrap_or(&value);
         let is_required = pattern == value;
-        // systemd ignores any other path, also one in quotes.
+        // systemd ignores a path that is not absolute, including one in quotes.
         if !pattern.starts_with('/') {
             return;
         }
@@ -210,8 +213,13 @@ impl Environment {
         }
         for file in found {
             match file.readable().and_then(|text| EnvironmentFile::read(&file.path, text)) {
-                Ok(read) => read.assignments.into_iter().for_each(|it| {
-                    self.set(it.name, it.value, &file.path, Origin::EnvironmentFile);
+                Ok(read) => read.assignments.into_iter().for_each(|assignment| {
+                    self.set(
+                        assignment.name,
+                        assignment.value,
+                        &file.path,
+                        VariableOrigin::EnvironmentFile,
+                    );
                 }),
                 Err(error) => self.errors.push(error),
             }

@@ -1,7 +1,7 @@
 //! The file of `EnvironmentFile=`, by the rules of systemd's `src/basic/env-file.c`.
 //!
-//! It only looks like a shell script. Nothing is expanded, `export A=1` sets nothing, a `#` after a value is
-//! part of it, and quotes count only at its start or right after other quotes.
+//! The file only looks like a shell script. Nothing is expanded, and `export A=1` sets nothing. A `#` after a
+//! value is part of the value. Quotes count only at the start of a value, or directly after other quotes.
 
 use std::ops::Range;
 
@@ -59,16 +59,19 @@ impl EnvironmentFile {
         Ok(Self { path: path.to_owned(), text, assignments })
     }
 
-    /// The file with a further line, which looks like the last assignment.
+    /// The file with one more assignment, in the style of the last one.
     pub(crate) fn with(&self, name: &str, value: &str) -> FileEdit {
         let text = self.text.text();
         let newline = lines::newline(&text);
         let last = self.assignments.last();
         let last_lines = last.map(|last| self.text.part(last.lines.clone())).unwrap_or_default();
-        let mut quoted = self.assignments.iter().filter(|it| it.value.quote() != Quote::None);
+        let mut quoted =
+            self.assignments.iter().filter(|assignment| assignment.value.quote() != Quote::None);
         let is_usual = 2 * quoted.clone().count() > self.assignments.len();
-        let quote =
-            quoted.next_back().filter(|_| is_usual).map_or(Quote::None, |it| it.value.quote());
+        let quote = quoted
+            .next_back()
+            .filter(|_| is_usual)
+            .map_or(Quote::None, |assignment| assignment.value.quote());
         let value = Quoting::FileValue.word(quote, value);
         let (text, indentation) = (lines::ended(&text, newline), lines::indentation(&last_lines));
         self.edit(format!("{text}{indentation}{name}={value}{newline}"))

@@ -1,20 +1,20 @@
-//! Follows `ExecStart=` to the program that it runs in the end, through `sh -c`, `env` and the like.
+//! Follows `ExecStart=` through `sh -c`, `env` and similar wrappers to the program that it finally runs.
 
 use std::collections::VecDeque;
 
-use crate::config::disk::{Disk, absolute, file_name};
+use crate::config::disk::{DiskOverlay, absolute, file_name};
 use crate::config::program::{self, Program};
-use crate::config::systemd::environment::{Environment, Origin};
+use crate::config::systemd::environment::{Environment, VariableOrigin};
 use crate::config::systemd::environment_file::is_name;
 use crate::config::systemd::shell::SimpleCommand;
-use crate::config::systemd::unit::Unit;
+use crate::config::systemd::unit::LoadedUnit;
 use crate::config::systemd::unit_file::Directive;
 use crate::config::systemd::words::{self, Escapes};
 use crate::config::text::quoting::Quoting;
 use crate::config::text::traced::{Char, Traced};
 use crate::config::{File, NotUnderstood};
 
-/// Where systemd looks for a bare name, and what it gives as `PATH`.
+/// Where systemd looks for a bare program name. This is also the `PATH` that it passes on.
 const USUAL_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The command that starts etcd.
@@ -24,15 +24,15 @@ pub(crate) struct ExecStart {
     pub program: String,
     /// The word before the arguments.
     pub program_word: Traced,
-    /// The arguments, among which empty variables still have their place.
+    /// The arguments, including a placeholder for each empty variable.
     pub words: Vec<Traced>,
     /// The variables as etcd gets them.
     pub environment: Environment,
-    /// The variable of each reference.
+    /// The name of the variable in each reference.
     pub references: Vec<String>,
 }
 
-/// A command line, while its first words are taken away.
+/// A command line whose wrappers are removed from the front, one after the other.
 struct Reader<'a> {
     file: &'a str,
     words: VecDeque<Traced>,
@@ -42,14 +42,15 @@ struct Reader<'a> {
 
 impl ExecStart {
     pub(crate) fn read(
-        unit: &Unit,
+        unit: &LoadedUnit,
         environment: &Environment,
         directory: &str,
-        disk: &Disk,
+        disk: &DiskOverlay,
     ) -> Result<Self, NotUnderstood> {
         // systemd stops reading a file at such a line, even if a later one resets it.
-        let is_invalid = |it: &&Directive| {
-            it.name == "ExecStart" && !words::split(&it.value, Escapes::Lenient).is_valid
+        let is_invalid = |directive: &&Directive| {
+            directive.name == "ExecStart"
+                && !words::split(&directive.value, Escapes::Lenient).is_valid
         };
         if let Some(invalid) = unit.directives().find(is_invalid) {
             let why = "`ExecStart=` has a quote that is not closed";
@@ -94,7 +95,7 @@ impl ExecStart {
         let (program, file) = find_program(&name, path.as_deref(), directory, disk);
         let Reader { words, environment, references, .. } = reader;
         let arguments: Vec<_> =
-            words.iter().filter(|it| !it.vanishes()).map(Traced::text).collect();
+            words.iter().filter(|word| !word.vanishes()).map(Traced::text).collect();
         if let Some(why) = program::why_not_etcd(&program, file.as_ref(), &arguments) {
             return Err(refusal(why));
         }
@@ -115,7 +116,7 @@ impl Reader<'_> {
     fn read_line(
         &mut self,
         directive: &Directive,
-        unit: &Unit,
+        unit: &LoadedUnit,
     ) -> Result<(String, Traced), String> {
         let mut words = VecDeque::new();
         for word in words::split(&directive.value, Escapes::Lenient).words {
@@ -143,10 +144,11 @@ impl Reader<'_> {
         Ok((name.to_owned(), last))
     }
 
-    /// `$NAME` counts only as a whole word, and gives any number of words.
+    /// Expands the variables in a word. `$NAME` is expanded only if it is the whole word, and yields any number
+    /// of words.
     fn expand(&mut self, word: &Traced) -> Vec<Traced> {
         let text = word.text();
-        let Some(name) = text.strip_prefix('$').filter(|it| !it.starts_with(['{', '$'])) else {
+        let Some(name) = text.strip_prefix('$').filter(|rest| !rest.starts_with(['{', '$'])) else {
             return vec![self.expand_braces(word)];
         };
         self.references.push(name.to_owned());
@@ -190,7 +192,7 @@ impl Reader<'_> {
         let mut has_script = false;
         let mut word = self.next()?;
         while let Some(options) = word.text().strip_prefix('-') {
-            // Others, such as `-l`, load files that may set anything.
+            // Other options, such as `-l`, load files that may set anything.
             if !options.chars().all(|c| "ceux".contains(c)) {
                 return Err(format!("`ExecStart=` gives `{shell}` an option other than `-ceux`"));
             }
@@ -233,7 +235,7 @@ impl Reader<'_> {
 
     fn assign(&mut self, word: Traced) {
         if let Some((name, value)) = word.assignment().filter(|(name, _)| is_name(name)) {
-            self.environment.set(name, value, self.file, Origin::Command { word });
+            self.environment.set(name, value, self.file, VariableOrigin::Command { word });
         }
     }
 
@@ -256,19 +258,21 @@ impl Reader<'_> {
     }
 }
 
-/// A program that is nowhere is taken to be where a package will put it.
+/// Resolves a program's name to its path. A program that is not found is assumed to be in `/usr/bin`, where a
+/// package will install it.
 pub(crate) fn find_program(
     name: &str,
     path: Option<&str>,
     directory: &str,
-    disk: &Disk,
+    disk: &DiskOverlay,
 ) -> (String, Option<File>) {
     if name.contains('/') {
         let program = absolute(directory, name);
         return (program.clone(), disk.get(&program));
     }
-    let folders = path.unwrap_or(USUAL_PATH).split(':').map(|it| absolute(directory, it));
-    let found: Vec<File> = folders.filter_map(|it| disk.get(&absolute(&it, name))).collect();
+    let folders = path.unwrap_or(USUAL_PATH).split(':').map(|folder| absolute(directory, folder));
+    let found: Vec<File> =
+        folders.filter_map(|folder| disk.get(&absolute(&folder, name))).collect();
     let file = found.into_iter().next();
     (file.as_ref().map_or_else(|| format!("/usr/bin/{name}"), |file| file.path.clone()), file)
 }

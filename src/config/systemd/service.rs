@@ -5,12 +5,12 @@ mod start;
 
 use std::collections::BTreeSet;
 
-use crate::config::disk::Disk;
+use crate::config::disk::DiskOverlay;
 use crate::config::program::{self, Program};
 use crate::config::systemd::environment::Environment;
 use crate::config::systemd::exec_start::find_program;
-use crate::config::systemd::service::start::Start;
-use crate::config::systemd::unit::Unit;
+use crate::config::systemd::service::start::EtcdStart;
+use crate::config::systemd::unit::LoadedUnit;
 use crate::config::{File, FileEdit, Files, Manager, NotUnderstood, Stored, Write};
 
 /// A unit with its drop-ins, read from the disk: systemd may not have loaded them yet.
@@ -24,9 +24,9 @@ pub(crate) struct Service {
     pub group: Option<String>,
     /// `SupplementaryGroups=`.
     pub groups: Vec<String>,
-    /// Where relative paths begin.
+    /// The directory against which relative paths are resolved.
     pub working_directory: String,
-    /// Whether `ExecStart=` runs etcd itself, or something whose words show that it may run etcd.
+    /// Whether `ExecStart=` runs etcd itself, or a command whose words suggest that it may run etcd.
     pub may_run_etcd: bool,
     /// The absolute paths in the unit, its environment and its wrapper script, for a cautious search.
     pub named_paths: Vec<String>,
@@ -40,24 +40,24 @@ pub(crate) struct Etcd {
     /// The absolute path of the binary, also behind `bash -c` and `env`. It may not exist.
     pub program: String,
     pub stored: Stored,
-    /// Why this unit cannot start etcd as it is, such as a variable beside the same flag.
+    /// Why this unit cannot start etcd as it is, for example because a setting is both a flag and a variable.
     pub faults: Vec<NotUnderstood>,
 }
 
 impl Service {
     /// Reads the unit with these names, its own first. `None`: it has no file, or is masked.
     pub(crate) fn read(names: &[String], manager: &Manager, files: &Files) -> Option<Self> {
-        let disk = Disk::new(files);
-        let unit = Unit::find(names, manager, &disk)?;
+        let disk = DiskOverlay::new(files);
+        let unit = LoadedUnit::find(names, manager, &disk)?;
         let environment = Environment::read(&unit, &disk);
         let directory = start::working_directory(&unit);
-        let etcd = Start::read(&unit, &environment, &disk).map(Start::into_etcd);
+        let etcd = EtcdStart::read(&unit, &environment, &disk).map(EtcdStart::into_etcd);
 
         let commands = unit.list("ExecStart").into_iter();
         let commands: Vec<_> =
-            commands.map(|it| unit.specifiers.expand(&it.value).text()).collect();
+            commands.map(|line| unit.specifiers.expand(&line.value).text()).collect();
         let may_run_etcd = |command: &String| may_run_etcd(command, &directory, &disk);
-        let programs = commands.iter().filter_map(|it| program_of(it, &directory, &disk).1);
+        let programs = commands.iter().filter_map(|line| program_of(line, &directory, &disk).1);
         let programs: Vec<File> = programs.collect();
         let is_dynamic = unit.value("DynamicUser").is_some_and(|value| is_yes(&value));
         Some(Self {
@@ -72,7 +72,7 @@ impl Service {
         })
     }
 
-    /// The files with these settings, in an order that is safe to write in.
+    /// The edits that write these settings, in an order in which they are safe to write.
     pub(crate) fn edit(
         names: &[String],
         manager: &Manager,
@@ -87,8 +87,8 @@ fn is_yes(value: &str) -> bool {
     matches!(value.to_lowercase().as_str(), "1" | "yes" | "y" | "true" | "t" | "on")
 }
 
-/// A guess from the words of a command that is not understood, and from those of its script.
-fn may_run_etcd(command: &str, directory: &str, disk: &Disk) -> bool {
+/// Guesses whether a command that is not understood runs etcd, from its words and those of its script.
+fn may_run_etcd(command: &str, directory: &str, disk: &DiskOverlay) -> bool {
     let (path, file) = program_of(command, directory, disk);
     let is_proxy = program::rough_words(command).any(program::is_proxy);
     match Program::named(&path) {
@@ -101,9 +101,10 @@ fn may_run_etcd(command: &str, directory: &str, disk: &Disk) -> bool {
     }
 }
 
-/// The first word of a command that looks like a program and not like a step on the way to one.
-fn program_of(command: &str, directory: &str, disk: &Disk) -> (String, Option<File>) {
-    let words = program::rough_words(command).map(|it| it.trim_start_matches(['@', '-', '+', '!']));
+/// The first word of a command that looks like a program, other than a wrapper such as `sh` or `env`.
+fn program_of(command: &str, directory: &str, disk: &DiskOverlay) -> (String, Option<File>) {
+    let words =
+        program::rough_words(command).map(|word| word.trim_start_matches(['@', '-', '+', '!']));
     let mut words = words.enumerate().filter(|(index, word)| *index == 0 || word.contains('/'));
     let is_step =
         |word| matches!(Program::named(word), Program::Shell | Program::Env | Program::Scheduler);
@@ -114,22 +115,23 @@ fn program_of(command: &str, directory: &str, disk: &Disk) -> (String, Option<Fi
 }
 
 fn named_paths(
-    unit: &Unit,
+    unit: &LoadedUnit,
     environment: &Environment,
     programs: &[File],
     etcd: Option<&Etcd>,
 ) -> Vec<String> {
     let mut texts: Vec<String> = Vec::new();
-    texts.extend(unit.directives().map(|it| unit.specifiers.expand(&it.value).text()));
+    texts
+        .extend(unit.directives().map(|directive| unit.specifiers.expand(&directive.value).text()));
     let variables = environment.variables.iter().filter(|(name, _)| *name != "PATH");
     texts.extend(variables.map(|(_, variable)| variable.value.text()));
-    // A script that a shell is given needs no `#!`.
+    // Any text file counts as a script, because a script that is passed to a shell needs no `#!`.
     texts.extend(programs.iter().filter_map(|file| file.text.clone()));
     texts.extend(etcd.into_iter().flat_map(|etcd| etcd.stored.values().into_values()));
 
     let words = texts.iter().flat_map(|text| program::rough_words(text));
     let words = words.map(|word| word.trim_start_matches(['@', '-', '+', '!']));
-    // What follows the colon of a URL begins with two slashes.
+    // A word that begins with two slashes is the rest of a URL, and not a path.
     let paths = words.filter(|word| word.starts_with('/') && !word.starts_with("//"));
     paths.map(str::to_owned).collect::<BTreeSet<_>>().into_iter().collect()
 }

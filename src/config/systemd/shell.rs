@@ -1,6 +1,6 @@
 //! The script of `sh -c`, if it is one simple command.
 //!
-//! The first pass puts in the values of variables, and the second splits words and removes quotes.
+//! The first pass substitutes the values of variables. The second pass splits words and removes quotes.
 
 use crate::config::systemd::environment::Environment;
 use crate::config::systemd::environment_file::{is_in_name, is_name};
@@ -20,12 +20,12 @@ pub(crate) struct SimpleCommand {
     /// The words `NAME=value` before the program.
     pub assignments: Vec<Traced>,
     pub words: Vec<Traced>,
-    /// The variable of each reference.
+    /// The name of the variable in each reference.
     pub references: Vec<String>,
 }
 
 impl SimpleCommand {
-    /// The error names what the script has beyond a simple command.
+    /// Parses a script. The error names the construct that makes it more than a simple command.
     pub(crate) fn read(script: &Traced, environment: &Environment) -> Result<Self, &'static str> {
         let mut command = Self::default();
         let script = command.expand(script, environment);
@@ -97,7 +97,7 @@ impl SimpleCommand {
         script.derive(Quoting::Verbatim, 0..script.len(), chars)
     }
 
-    /// `None`: this `$` is only a character.
+    /// Expands the `$` at `at`. `None`: it is a literal character.
     fn expand_dollar(
         &mut self,
         script: &Traced,
@@ -173,10 +173,13 @@ impl SimpleCommand {
         Ok((script.derive(Quoting::ShellWord, start..at, chars), at))
     }
 
-    /// An assignment sees the ones before it, which the first pass does not know.
+    /// Whether a character comes from a variable that an earlier assignment of this command sets. An assignment
+    /// sees the earlier ones, but the first pass used the value from the environment.
     fn is_assigned(&self, c: &Char) -> bool {
         let mut names = self.assignments.iter().filter_map(Traced::assignment);
-        c.reference.as_ref().is_some_and(|it| names.any(|(name, _)| name == *it.variable))
+        c.reference
+            .as_ref()
+            .is_some_and(|reference| names.any(|(name, _)| name == *reference.variable))
     }
 }
 
@@ -212,7 +215,8 @@ fn closed(script: &Traced, start: usize) -> usize {
     (start..script.len()).find(is_last).map_or(script.len(), |at| at + 1)
 }
 
-/// Whether the shell may put other words in its place. No file is called like a flag or a URL.
+/// Whether the shell may expand this word into other words. A glob that looks like a flag or a URL is assumed
+/// to match no file.
 fn is_pattern(word: &[Char]) -> bool {
     let is_bare = |c: &&Char| c.quote == Quote::None && c.at.len() == 1;
     let bare: String = word.iter().filter(is_bare).map(|c| c.value).collect();

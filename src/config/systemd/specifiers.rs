@@ -1,4 +1,4 @@
-//! `%H` and the other specifiers of `systemd.unit(5)`, as the system's manager resolves them.
+//! `%H` and the other specifiers of `systemd.unit(5)`, as the system's service manager resolves them.
 
 use crate::config::Manager;
 use crate::config::text::quoting::Quoting;
@@ -8,7 +8,7 @@ use crate::config::text::traced::{Char, NOTHING, Traced};
 #[derive(Clone, Copy)]
 pub(crate) struct UnitName<'a> {
     pub prefix: &'a str,
-    /// It is empty for a template.
+    /// Empty for a template.
     pub instance: Option<&'a str>,
 }
 
@@ -29,7 +29,9 @@ impl<'a> UnitName<'a> {
 
     /// The template of an instance.
     pub(crate) fn template(self) -> Option<Self> {
-        self.instance.filter(|it| !it.is_empty()).map(|_| Self { instance: Some(""), ..self })
+        self.instance
+            .filter(|instance| !instance.is_empty())
+            .map(|_| Self { instance: Some(""), ..self })
     }
 
     pub(crate) fn full(self) -> String {
@@ -45,7 +47,8 @@ impl Specifiers<'_> {
         let mut chars = Vec::new();
         let mut at = 0;
         while let Some(c) = text.copy(at) {
-            let letter = text.get(at + 1).filter(|&it| it == '%' || it.is_ascii_alphanumeric());
+            let letter =
+                text.get(at + 1).filter(|&next| next == '%' || next.is_ascii_alphanumeric());
             let Some(letter) = letter.filter(|_| c.value == '%') else {
                 chars.push(c);
                 at += 1;
@@ -89,7 +92,7 @@ impl Specifiers<'_> {
             't' => "/run",
             'T' => "/tmp",
             'V' => "/var/tmp",
-            // These describe the manager, whatever `User=` says.
+            // These specifiers describe the service manager, regardless of `User=`.
             'h' => "/root",
             'u' | 'g' => "root",
             'U' | 'G' => "0",

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::disk::{Disk, file_name, may_edit};
+use crate::config::disk::{DiskOverlay, file_name, may_edit};
 use crate::config::systemd::specifiers::{Specifiers, UnitName};
 use crate::config::systemd::unit_file::{Directive, UnitFile};
 use crate::config::systemd::words::{self, Escapes};
 use crate::config::text::traced::Traced;
 use crate::config::{File, Files, Manager};
 
-/// The first folder that has a name wins.
+/// The folders of unit files. If several have a file of the same name, the first folder wins.
 const SEARCH_PATH: [&str; 13] = [
     "/etc/systemd/system.control",
     "/run/systemd/system.control",
@@ -26,7 +26,7 @@ const SEARCH_PATH: [&str; 13] = [
     "/run/systemd/generator.late",
 ];
 
-/// The same folders in fewer patterns.
+/// The same folders as glob patterns, so that fewer requests cover them.
 const SEARCH_PATTERNS: [&str; 5] = [
     "/etc/systemd/system*",
     "/run/systemd/*",
@@ -35,7 +35,7 @@ const SEARCH_PATTERNS: [&str; 5] = [
     "/usr/lib/systemd/system",
 ];
 
-pub(crate) struct Unit<'a> {
+pub(crate) struct LoadedUnit<'a> {
     pub specifiers: Specifiers<'a>,
     /// Its file and its drop-ins, in the order in which they apply.
     pub files: Vec<File>,
@@ -43,9 +43,13 @@ pub(crate) struct Unit<'a> {
     names: &'a [String],
 }
 
-impl<'a> Unit<'a> {
-    /// `None`: it has no file, or is masked.
-    pub(crate) fn find(names: &'a [String], manager: &'a Manager, disk: &Disk) -> Option<Self> {
+impl<'a> LoadedUnit<'a> {
+    /// Returns `None` if the unit has no file or is masked.
+    pub(crate) fn find(
+        names: &'a [String],
+        manager: &'a Manager,
+        disk: &DiskOverlay,
+    ) -> Option<Self> {
         let specifiers = Specifiers { unit: names.first()?, manager };
         let parsed: Vec<_> = names.iter().map(|name| UnitName::parse(name)).collect();
         let templates = parsed.iter().filter_map(|name| name.template());
@@ -91,13 +95,14 @@ impl<'a> Unit<'a> {
         words.map(|word| word.text()).collect()
     }
 
-    /// systemd ignores the rest of a line after an invalid word.
+    /// The words of one directive. systemd ignores the rest of a line after an invalid word.
     pub(crate) fn words_of(&self, directive: &Directive) -> Vec<Traced> {
         let words = words::split(&directive.value, Escapes::Strict).words;
         words.iter().map(|word| self.specifiers.expand(word)).collect()
     }
 
-    /// Whether an edit of this file would last, and change no other unit, as that of a template would.
+    /// Whether an edit of this file would persist, and would affect no other unit. An edit of a template
+    /// affects all its instances.
     pub(crate) fn may_edit(&self, path: &str) -> bool {
         let is_own = |name: &String| {
             file_name(path) == name || path.rsplit('/').nth(1) == Some(&format!("{name}.d"))
@@ -113,7 +118,8 @@ impl<'a> Unit<'a> {
     /// The drop-in that overrides the command and the variables of all others. It may not exist yet.
     pub(crate) fn last_drop_in(&self) -> String {
         const USUAL: &str = "zz-etcdplan.conf";
-        let matters = |it: &Directive| matches!(it.name.as_str(), "Environment" | "ExecStart");
+        let matters =
+            |directive: &Directive| matches!(directive.name.as_str(), "Environment" | "ExecStart");
         let last = self.parsed.iter().skip(1).rfind(|file| file.directives.iter().any(matters));
         let last = last.map_or("", |file| &file.path);
         if last.ends_with("etcdplan.conf") && self.may_edit(last) {
@@ -128,8 +134,9 @@ impl<'a> Unit<'a> {
     }
 }
 
-/// Drop-ins apply in the order of their file names. Of those with one name, only the first found counts.
-fn drop_ins(names: &[UnitName], disk: &Disk) -> Vec<File> {
+/// The drop-ins, in the order of their file names, which is the order in which they apply. If several have the
+/// same name, only the first one found counts.
+fn drop_ins(names: &[UnitName], disk: &DiskOverlay) -> Vec<File> {
     let of_names = names.iter().map(|&name| drop_in_folders(name));
     let mut by_name = BTreeMap::new();
     for folders in of_names.chain([vec!["service.d".to_owned()]]) {
@@ -150,14 +157,14 @@ fn drop_in_folders(name: UnitName) -> Vec<String> {
     {
         let instance = name.instance.filter(|instance| !instance.is_empty());
         let shorter = drop_in_folders(UnitName { prefix, instance });
-        let new: Vec<_> = shorter.into_iter().filter(|it| !folders.contains(it)).collect();
+        let new: Vec<_> = shorter.into_iter().filter(|folder| !folders.contains(folder)).collect();
         folders.extend(new);
     }
     folders
 }
 
-/// The files `FOLDER/NAME` + `pattern`, by the search path first, and by `names` second.
-fn search(names: &[String], pattern: &str, disk: &Disk) -> Vec<File> {
+/// The files that match `FOLDER/NAME` + `pattern`, sorted by the search path first and by `names` second.
+fn search(names: &[String], pattern: &str, disk: &DiskOverlay) -> Vec<File> {
     let mut ranked = Vec::new();
     for name in names {
         for folders in SEARCH_PATTERNS {

@@ -40,7 +40,7 @@ impl UnitFile {
         Self { path: path.to_owned(), text, directives }
     }
 
-    /// The file with further lines: after the last directive called `name`, or at the end of the section.
+    /// The file with lines added after the last directive called `name`, or else at the end of the section.
     pub(crate) fn with(&self, name: &str, new: &str) -> FileEdit {
         let text = self.text.text();
         let newline = lines::newline(&text);
@@ -60,7 +60,7 @@ impl UnitFile {
         self.edit(self.text.with(directive.lines.clone(), ""))
     }
 
-    /// A directive as it stands in the file.
+    /// A directive exactly as it is written in the file.
     pub(crate) fn written(&self, directive: &Directive) -> String {
         self.text.part(directive.lines.clone())
     }

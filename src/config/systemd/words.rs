@@ -9,11 +9,11 @@ use crate::config::text::traced::{Char, NOTHING, Traced};
 /// What a backslash means.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Escapes {
-    /// The escapes of C, and any other is an error: `Environment=`.
+    /// C escapes are decoded, and any other escape is an error. Used for `Environment=`.
     Strict,
-    /// The escapes of C, and any other stays as it is: `ExecStart=`.
+    /// C escapes are decoded, and any other escape stays as it is. Used for `ExecStart=`.
     Lenient,
-    /// It protects the next character, and a quote need not be closed: the value of `$NAME`.
+    /// A backslash protects the next character, and a quote need not be closed. Used for the value of `$NAME`.
     Simple,
 }
 

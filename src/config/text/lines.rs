@@ -1,4 +1,4 @@
-//! Keeps the layout of a file when words and lines come and go.
+//! Preserves the layout of a file when words and lines are added or removed.
 
 use crate::config::FileEdit;
 use crate::config::text::traced::Splice;
@@ -25,7 +25,8 @@ pub(crate) fn indentation(line: &str) -> &str {
     line.strip_suffix(line.trim_start_matches(BLANKS)).unwrap_or_default()
 }
 
-/// The text, ready for a further line: its last one is ended, and not continued.
+/// The text prepared for appending a line: its last line ends with a line break, and is not continued by a
+/// backslash.
 pub(crate) fn ended(text: &str, newline: &str) -> String {
     let mut text = text.to_owned();
     if !text.is_empty() && !text.ends_with('\n') {
@@ -47,7 +48,7 @@ impl Splice {
         newline(if self.before.contains('\n') { &self.before } else { &self.after })
     }
 
-    /// After the removal of a word, also removes its blanks, or its line if it had one for itself.
+    /// After the removal of a word, also removes its blanks, or its whole line if the word was alone on it.
     pub(crate) fn without_gap(mut self) -> Self {
         let head = last_line(&self.before);
         let (tail, rest) = self.after.split_once('\n').unwrap_or((&self.after, ""));
@@ -65,7 +66,7 @@ impl Splice {
         self
     }
 
-    /// Gives added words a line of their own, if the word that `last` would remove begins one.
+    /// Puts added words on their own line, if the word that `last` would remove is at the start of a line.
     pub(crate) fn like(self, last: &Self, is_in_unit: bool) -> Self {
         let head = last_line(&last.before);
         if !head.trim_matches(BLANKS).is_empty() {
@@ -76,7 +77,7 @@ impl Splice {
         self.on_next_line(if is_continued { " \\" } else { "" }, head)
     }
 
-    /// Moves added words to a line of their own. `continuation` ends the line before.
+    /// Moves added words to their own line. `continuation` is appended to the previous line.
     pub(crate) fn on_next_line(mut self, continuation: &str, indentation: &str) -> Self {
         if let Some(words) = self.new.strip_prefix(' ') {
             self.new = format!("{continuation}{}{indentation}{words}", self.newline());

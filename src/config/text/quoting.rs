@@ -1,4 +1,4 @@
-//! How text is written so that each kind of reader gives it back unchanged.
+//! How text is quoted so that each kind of parser reads it back unchanged.
 
 /// The quotes around a character.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -8,7 +8,7 @@ pub(crate) enum Quote {
     Double,
 }
 
-/// What a reader treats specially.
+/// A kind of parser, which determines the characters that need quoting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Quoting {
     Verbatim,
@@ -45,14 +45,14 @@ impl Quote {
 }
 
 impl Quoting {
-    /// A whole word or value. It has the quotes `like`, or others if it needs them.
+    /// Quotes a whole word or value. Uses the quotes `like`, unless the text needs others.
     pub(crate) fn word(self, like: Quote, text: &str) -> String {
         let quote = match (self, like) {
             (Self::Verbatim | Self::Specifiers | Self::Variables, _) => Quote::None,
             (_, Quote::None) if self.is_plain(text) => Quote::None,
             (Self::FileValue, Quote::None) if text.is_empty() => Quote::None,
             (Self::FileValue, Quote::Single) if text.contains('\'') => Quote::Double,
-            // These usually stand in the double quotes of the layer below.
+            // Such words are usually nested in the double quotes of the layer below, so prefer single quotes.
             (Self::ShellWord | Self::SplitWord, Quote::None) => Quote::Single,
             (_, Quote::None) => Quote::Double,
             (_, like) => like,
@@ -60,7 +60,8 @@ impl Quoting {
         format!("{0}{1}{0}", quote.mark(), self.escaped(quote, text))
     }
 
-    /// A part of the word `whole`, at a place with this quote. `None`: the word must be quoted anew.
+    /// Quotes a part of the word `whole`, for a position inside `quote`. `None`: the whole word must be quoted
+    /// again.
     pub(crate) fn within(self, quote: Quote, text: &str, whole: &str) -> Option<String> {
         match (self, quote) {
             _ if text.is_empty() => Some(String::new()),
@@ -68,7 +69,8 @@ impl Quoting {
             (Self::FileValue, Quote::None) => {
                 let has_blanks = whole.contains(' ') && !text.ends_with(' ');
                 let rest = text.strip_prefix(" -").filter(|_| has_blanks);
-                let is_plain = rest.is_some_and(|rest| rest.split(' ').all(|it| self.is_plain(it)));
+                let is_plain =
+                    rest.is_some_and(|rest| rest.split(' ').all(|word| self.is_plain(word)));
                 (is_plain || self.is_plain(text)).then(|| text.to_owned())
             }
             (Self::FileValue, Quote::Single) if text.contains('\'') => None,

@@ -1,15 +1,17 @@
 //! Text that remembers where each of its characters was written.
 //!
 //! A value may pass through many layers before etcd gets it: continued lines, systemd's quotes, specifiers,
-//! variables, a shell's quotes. Each reader makes a [`Traced`] of the one before. A replacement goes the other
-//! way, and each layer quotes it for the next, until it ends in a file or in a variable.
+//! variables, a shell's quotes. Each layer derives a [`Traced`] from the previous one, its parent. A
+//! replacement travels in the opposite direction: each layer quotes it for its parent, until it reaches a file
+//! or a variable.
 
 use std::ops::Range;
 use std::rc::Rc;
 
 use crate::config::text::quoting::{Quote, Quoting};
 
-/// Stands where an empty value was written, so that it can be replaced. No argument or variable can hold it.
+/// Marks where an empty value was written, so that the value can be replaced. No argument or variable can
+/// contain this character.
 pub(crate) const NOTHING: char = '\0';
 
 #[derive(Clone)]
@@ -31,11 +33,11 @@ enum Parent {
 #[derive(Clone)]
 pub(crate) struct Char {
     pub value: char,
-    /// The parent's characters that gave this one, such as `\n`, `%H` or `${NAME}`.
+    /// The parent's characters that produced this one, such as `\n`, `%H` or `${NAME}`.
     pub at: Range<usize>,
     pub quote: Quote,
     pub reference: Option<Reference>,
-    /// What stands here, if only the host can tell its value: "a command substitution".
+    /// Describes the construct at this position, if only the host can evaluate it: "a command substitution".
     pub unknown: Option<&'static str>,
 }
 
@@ -46,8 +48,8 @@ pub(crate) struct Reference {
     pub index: usize,
 }
 
-/// Where a replacement ends.
-pub(crate) enum Change {
+/// The result of a replacement: a change to a file or to a variable.
+pub(crate) enum Replacement {
     File(Splice),
     Variable { name: String, range: Range<usize>, new: String },
 }
@@ -60,7 +62,7 @@ pub(crate) struct Splice {
     pub after: String,
 }
 
-/// Tells the variables that a replacement may change. A reference to any other is overwritten.
+/// Decides which variables a replacement may change. A reference to any other variable is overwritten instead.
 pub(crate) type Follows<'a> = &'a dyn Fn(&str) -> bool;
 
 impl Char {
@@ -77,7 +79,7 @@ impl Char {
     }
 }
 
-impl Change {
+impl Replacement {
     fn into_variable(self) -> Option<String> {
         match self {
             Self::File(_) => None,
@@ -93,7 +95,7 @@ impl Traced {
         Self(Rc::new(Layer { chars, parent, raw: 0..0, quoting: Quoting::Verbatim }))
     }
 
-    /// The text that a reader has made of `raw`.
+    /// The text that a parser has produced from the range `raw` of this text.
     pub(crate) fn derive(&self, quoting: Quoting, raw: Range<usize>, mut chars: Vec<Char>) -> Self {
         if quoting != Quoting::Verbatim {
             chars = without_needless_marks(chars);
@@ -109,7 +111,7 @@ impl Traced {
         self.derive(Quoting::Verbatim, range, chars)
     }
 
-    /// A character for the next layer.
+    /// A copy of a character, for use in the next layer.
     pub(crate) fn copy(&self, at: usize) -> Option<Char> {
         let c = self.chars().get(at)?;
         Some(Char { unknown: c.unknown, ..Char::new(c.value, at..at + 1) })
@@ -145,7 +147,7 @@ impl Traced {
         format!("{}{new}{}", self.part(0..range.start), self.part(range.end..self.len()))
     }
 
-    /// What stands before and after the first `=`.
+    /// The name before the first `=`, and the value after it.
     pub(crate) fn assignment(&self) -> Option<(String, Self)> {
         let equals = self.find(0, |c| c == '=');
         (equals < self.len()).then(|| (self.part(0..equals), self.slice(equals + 1..self.len())))
@@ -168,30 +170,39 @@ impl Traced {
 
     /// The first kind of quote that it was written with.
     pub(crate) fn quote(&self) -> Quote {
-        self.chars().iter().map(|c| c.quote).find(|&it| it != Quote::None).unwrap_or(Quote::None)
+        self.chars()
+            .iter()
+            .map(|c| c.quote)
+            .find(|&quote| quote != Quote::None)
+            .unwrap_or(Quote::None)
     }
 
-    /// The variable in which a replacement of `range` would end.
+    /// The variable that a replacement of `range` would change.
     pub(crate) fn variable_at(&self, range: Range<usize>, follows: Follows) -> Option<String> {
         self.replace(range, "", follows).into_variable()
     }
 
-    /// The variable in which words after this one would end.
+    /// The variable that adding words after this one would change.
     pub(crate) fn variable_with_words(&self, follows: Follows) -> Option<String> {
         self.add_words(&["word".to_owned()], follows).into_variable()
     }
 
-    pub(crate) fn replace(&self, range: Range<usize>, new: &str, follows: Follows) -> Change {
+    pub(crate) fn replace(&self, range: Range<usize>, new: &str, follows: Follows) -> Replacement {
         let parent = match &self.0.parent {
             Parent::Text(parent) => parent,
             Parent::File(path) => {
                 let before = self.part(0..range.start);
                 let after = self.part(range.end..self.len());
-                return Change::File(Splice { path: path.clone(), before, new: new.into(), after });
+                return Replacement::File(Splice {
+                    path: path.clone(),
+                    before,
+                    new: new.into(),
+                    after,
+                });
             }
         };
         if let Some((name, range)) = self.followed(&range, follows) {
-            return Change::Variable { name, range, new: new.to_owned() };
+            return Replacement::Variable { name, range, new: new.to_owned() };
         }
 
         let wide = self.widened(&range);
@@ -201,7 +212,9 @@ impl Traced {
         if !self.is_quoted_at(&at, follows) {
             return parent.replace(at, &new, follows);
         }
-        if let Some(quoted) = quote.and_then(|it| self.0.quoting.within(it, &new, &self.text())) {
+        if let Some(quoted) =
+            quote.and_then(|quote| self.0.quoting.within(quote, &new, &self.text()))
+        {
             return parent.replace(at, &quoted, follows);
         }
         let whole = self.0.quoting.word(self.quote(), &self.with(wide, &new));
@@ -209,7 +222,7 @@ impl Traced {
     }
 
     /// Removes this word with its quotes. The blanks around it stay.
-    pub(crate) fn remove_word(&self, follows: Follows) -> Change {
+    pub(crate) fn remove_word(&self, follows: Follows) -> Replacement {
         match &self.0.parent {
             Parent::Text(parent) if self.is_word(follows) => {
                 parent.replace(self.0.raw.clone(), "", follows)
@@ -220,7 +233,7 @@ impl Traced {
     }
 
     /// Adds words after this one.
-    pub(crate) fn add_words(&self, words: &[String], follows: Follows) -> Change {
+    pub(crate) fn add_words(&self, words: &[String], follows: Follows) -> Replacement {
         let Parent::Text(parent) = &self.0.parent else {
             return self.replace(self.len()..self.len(), &words.join(" "), follows);
         };
@@ -237,18 +250,18 @@ impl Traced {
         parent.replace(self.0.raw.end..self.0.raw.end, &format!(" {}", words.join(" ")), follows)
     }
 
-    /// The variable that has all of `range`, and the same range in its value.
+    /// The variable from which all of `range` comes, and the corresponding range in its value.
     fn followed(&self, range: &Range<usize>, follows: Follows) -> Option<(String, Range<usize>)> {
         // An insertion belongs to the character before it.
         let last = self.chars().get(range.end.checked_sub(1)?)?;
         let first = self.chars().get(range.start.min(range.end - 1))?;
-        let reference = last.reference.as_ref().filter(|it| follows(&it.variable))?;
+        let reference = last.reference.as_ref().filter(|reference| follows(&reference.variable))?;
         let end = reference.index + 1;
         let start = end.checked_sub(range.len())?;
         (first.at == last.at).then(|| (reference.variable.to_string(), start..end))
     }
 
-    /// A specifier or a reference can only be replaced as a whole.
+    /// Widens a range to whole specifiers and references, which cannot be replaced in part.
     fn widened(&self, range: &Range<usize>) -> Range<usize> {
         let is_inside = |at: usize| {
             let before = at.checked_sub(1).and_then(|at| self.chars().get(at));
@@ -259,7 +272,8 @@ impl Traced {
         start..end
     }
 
-    /// The same range in the parent, and its quote, if it begins and ends in the same kind.
+    /// The corresponding range in the parent, and its quote if the range begins and ends in the same kind of
+    /// quote.
     fn in_parent(&self, range: &Range<usize>) -> (Range<usize>, Option<Quote>) {
         let first = self.chars().get(range.start);
         let last = range.end.checked_sub(1).and_then(|at| self.chars().get(at));
@@ -273,8 +287,8 @@ impl Traced {
         }
     }
 
-    /// Whether this layer's quotes count at a range of the parent. A shell reads none in a variable's value,
-    /// and systemd splits only a variable's value.
+    /// Whether this layer's quotes apply at a range of the parent. A shell ignores quotes in a variable's
+    /// value, whereas systemd splits nothing but a variable's value.
     fn is_quoted_at(&self, at: &Range<usize>, follows: Follows) -> bool {
         let Parent::Text(parent) = &self.0.parent else { return false };
         let is_in_variable = parent.followed(at, follows).is_some();
@@ -285,7 +299,7 @@ impl Traced {
         }
     }
 
-    /// Whether this is the layer at which blanks part words.
+    /// Whether this is the layer at which blanks separate words.
     fn is_word(&self, follows: Follows) -> bool {
         match self.0.quoting {
             Quoting::UnitWord | Quoting::ShellWord => true,
@@ -295,7 +309,8 @@ impl Traced {
     }
 }
 
-/// Keeps [`NOTHING`] only where it may be a whole value. Elsewhere it would part `\` or `$` from what follows.
+/// Keeps [`NOTHING`] only where it may be a whole value. Elsewhere it would separate `\` or `$` from the next
+/// character.
 fn without_needless_marks(chars: Vec<Char>) -> Vec<Char> {
     let values: Vec<char> = chars.iter().map(|c| c.value).collect();
     let is_needed = |at: usize| {

@@ -1,4 +1,4 @@
-//! YAML and JSON with the byte range of each value, as the Go programs read them: by the rules of YAML 1.1.
+//! Parses YAML and JSON with the byte range of each value. It follows YAML 1.1, as etcd and the kubelet do.
 
 mod edit;
 
@@ -9,9 +9,9 @@ use granit_parser::{Event, Parser, ScalarStyle, StrInput, StructureStyle};
 pub(crate) use edit::{double_quoted, inline, string};
 
 /// The nesting limit. A manifest has about ten levels.
-const DEEPEST: usize = 64;
+const MAX_DEPTH: usize = 64;
 
-pub(crate) struct Document<'t> {
+pub(crate) struct YamlDocument<'t> {
     text: &'t str,
     pub root: Node,
 }
@@ -56,11 +56,11 @@ pub(crate) enum Style {
 pub(crate) enum Error {
     /// The text is not YAML from this line on.
     Invalid { line: usize },
-    /// It has this, which is valid.
+    /// The text is valid, but uses this unsupported feature.
     Unsupported(&'static str),
 }
 
-impl<'t> Document<'t> {
+impl<'t> YamlDocument<'t> {
     /// Reads the first document. Go ignores the others.
     pub(crate) fn read(text: &'t str) -> Result<Self, Error> {
         let mut reader = Reader { text, parser: Parser::new_from_str(text) };
@@ -77,7 +77,7 @@ impl<'t> Document<'t> {
 }
 
 impl Node {
-    /// The value of a field. Of two with one name, the last wins.
+    /// The value of a field. If two fields have the same name, the last one wins.
     pub(crate) fn get(&self, name: &str) -> Option<&Self> {
         self.fields().iter().rfind(|field| field.name() == name).map(|field| &field.value)
     }
@@ -179,7 +179,7 @@ impl<'t> Reader<'t> {
     }
 
     fn node(&mut self, event: Event, mut range: Range<usize>, depth: usize) -> Result<Node, Error> {
-        if depth > DEEPEST {
+        if depth > MAX_DEPTH {
             return Err(Error::Unsupported("too many levels"));
         }
         if event.tag().is_some() {
@@ -210,7 +210,8 @@ impl<'t> Reader<'t> {
         Ok(Node { range, content })
     }
 
-    /// Also extends the collection's range to its bracket, or to its last value without the comments after it.
+    /// Reads the children of a collection. Also extends the collection's range to its closing bracket, or to
+    /// its last value without the comments that follow.
     fn children(
         &mut self,
         whole: &mut Range<usize>,
@@ -258,7 +259,7 @@ fn boolean(plain: &str) -> Option<bool> {
     }
 }
 
-/// `8e9` counts too: it becomes an integer on its way through JSON.
+/// Parses an integer. `8e9` counts too, because the conversion to JSON turns it into an integer.
 fn integer(plain: &str) -> Option<i128> {
     crate::config::kind::number(plain).or_else(|| float(plain)?.to_string().parse().ok())
 }

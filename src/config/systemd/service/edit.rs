@@ -2,30 +2,30 @@
 
 use std::ops::Range;
 
-use crate::config::disk::Disk;
+use crate::config::disk::DiskOverlay;
 use crate::config::flags::{Flag, Form};
-use crate::config::systemd::environment::{Environment, Origin, Variable};
+use crate::config::systemd::environment::{Environment, Variable, VariableOrigin};
 use crate::config::systemd::environment_file::EnvironmentFile;
-use crate::config::systemd::service::start::Start;
-use crate::config::systemd::unit::Unit;
+use crate::config::systemd::service::start::EtcdStart;
+use crate::config::systemd::unit::LoadedUnit;
 use crate::config::systemd::unit_file::UnitFile;
 use crate::config::text::lines::BLANKS;
 use crate::config::text::quoting::{Quote, Quoting};
-use crate::config::text::traced::{Change, Splice, Traced};
+use crate::config::text::traced::{Replacement, Splice, Traced};
 use crate::config::{
-    File, FileEdit, Files, MOST_STEPS, Manager, NotUnderstood, Syntax, Write, verify_faults,
+    File, FileEdit, Files, MAX_STEPS, Manager, NotUnderstood, Syntax, Write, verify_faults,
 };
 
 /// A unit as it was last read.
-struct Reading<'a> {
-    unit: Unit<'a>,
+struct ParsedService<'a> {
+    unit: LoadedUnit<'a>,
     environment: Environment,
-    start: Start,
+    start: EtcdStart,
 }
 
 /// The next change for one write.
-struct Step<'a> {
-    reading: &'a Reading<'a>,
+struct EditStep<'a> {
+    parsed: &'a ParsedService<'a>,
     write: &'a Write,
 }
 
@@ -35,43 +35,48 @@ pub(super) fn edit(
     files: &Files,
     writes: &[Write],
 ) -> Result<Vec<FileEdit>, NotUnderstood> {
-    let mut disk = Disk::new(files);
-    let mut reading = Reading::new(names, manager, &disk)?;
-    let (stored, faults) = (reading.start.stored.clone(), reading.start.faults.clone());
-    let mut carriers = reading.start.command.exec_start.references.clone();
+    let mut disk = DiskOverlay::new(files);
+    let mut parsed = ParsedService::new(names, manager, &disk)?;
+    let (stored, faults) = (parsed.start.stored.clone(), parsed.start.faults.clone());
+    let mut carriers = parsed.start.command.exec_start.references.clone();
     for write in writes {
-        for step in 0..MOST_STEPS {
-            if write.is_done(&reading.start.stored, step) {
+        for step in 0..MAX_STEPS {
+            if write.is_done(&parsed.start.stored, step) {
                 break;
             }
-            let edit = Step { reading: &reading, write }.edit();
+            let edit = EditStep { parsed: &parsed, write }.edit();
             let edit = edit.ok_or_else(|| write.without_effect())??;
             if edit.path != write.place.file {
                 return Err(write.without_effect());
             }
-            let old = reading.file(&edit.path);
+            let old = parsed.file(&edit.path);
             disk.write(edit, old)?;
-            reading = Reading::new(names, manager, &disk).map_err(|_| write.without_effect())?;
+            parsed =
+                ParsedService::new(names, manager, &disk).map_err(|_| write.without_effect())?;
         }
     }
     // A variable becomes a setting of its own when its last reference is overwritten.
     carriers.retain(|name| !stored.settings.contains_key(name.as_str()));
-    stored.verify(&reading.start.stored, writes, &carriers)?;
-    verify_faults(&faults, &reading.start.faults)?;
+    stored.verify(&parsed.start.stored, writes, &carriers)?;
+    verify_faults(&faults, &parsed.start.faults)?;
 
-    // A unit names the other files, so they must be there first.
+    // Write the unit's own files last: they refer to the other files, which must exist first.
     let mut edits = disk.into_edits();
-    edits.sort_by_key(|edit| reading.unit.file(&edit.path).is_some());
+    edits.sort_by_key(|edit| parsed.unit.file(&edit.path).is_some());
     Ok(edits)
 }
 
-impl<'a> Reading<'a> {
-    fn new(names: &'a [String], manager: &'a Manager, disk: &Disk) -> Result<Self, NotUnderstood> {
+impl<'a> ParsedService<'a> {
+    fn new(
+        names: &'a [String],
+        manager: &'a Manager,
+        disk: &DiskOverlay,
+    ) -> Result<Self, NotUnderstood> {
         let name = names.first().map_or("", String::as_str);
-        let unit = Unit::find(names, manager, disk)
+        let unit = LoadedUnit::find(names, manager, disk)
             .ok_or_else(|| NotUnderstood::new(name, "the unit has no file, or is masked"))?;
         let environment = Environment::read(&unit, disk);
-        let start = Start::read(&unit, &environment, disk)?;
+        let start = EtcdStart::read(&unit, &environment, disk)?;
         Ok(Self { unit, environment, start })
     }
 
@@ -82,10 +87,10 @@ impl<'a> Reading<'a> {
     }
 }
 
-impl Step<'_> {
-    /// `None`: the place of the write is not one of this unit's.
+impl EditStep<'_> {
+    /// `None`: the write names a place that does not belong to this unit.
     fn edit(&self) -> Option<Result<FileEdit, NotUnderstood>> {
-        let Start { command, config, .. } = &self.reading.start;
+        let EtcdStart { command, config, .. } = &self.parsed.start;
         let Write { key, place, .. } = self.write;
         let is_in_command = matches!(place.syntax, Syntax::ExecStart | Syntax::Assignment);
         let edit = match (&place.syntax, command.flags.last(key)) {
@@ -106,19 +111,19 @@ impl Step<'_> {
 
     /// Copies `ExecStart=` to the drop-in, where the next step changes it.
     fn override_command(&self) -> Option<FileEdit> {
-        let directive = &self.reading.start.command.exec_start.directive;
-        let written = self.reading.unit.file(&directive.file)?.written(directive);
+        let directive = &self.parsed.start.command.exec_start.directive;
+        let written = self.parsed.unit.file(&directive.file)?.written(directive);
         Some(self.add_to_unit("ExecStart", &format!("ExecStart=\n{}", written.trim())))
     }
 
     fn change_assignment(&self) -> Option<FileEdit> {
-        let variables = &self.reading.start.command.exec_start.environment.variables;
-        let Variable { value, origin: Origin::Command { word }, .. } =
+        let variables = &self.parsed.start.command.exec_start.environment.variables;
+        let Variable { value, origin: VariableOrigin::Command { word }, .. } =
             variables.get(self.write.key.as_str())?
         else {
             return None;
         };
-        let is_also_in_unit = self.reading.environment.text(self.write.key.as_str()).is_some();
+        let is_also_in_unit = self.parsed.environment.text(self.write.key.as_str()).is_some();
         match self.write.wanted() {
             None if !is_also_in_unit => self.remove(word),
             new => self.replace(value, new.unwrap_or_default()),
@@ -126,7 +131,7 @@ impl Step<'_> {
     }
 
     fn change_flag(&self, flag: &Flag) -> Option<FileEdit> {
-        let command = &self.reading.start.command;
+        let command = &self.parsed.start.command;
         let word = command.arguments.get(flag.index)?;
         match (self.write.wanted(), command.value_of(flag)) {
             (Some(new), Some(old)) => self.replace(&old, new),
@@ -142,17 +147,18 @@ impl Step<'_> {
         }
     }
 
-    /// Adds the flag after the last one in the same place, and on a line of its own if that has one.
+    /// Adds the flag after the last flag in the same place. If that flag has its own line, the new one gets a
+    /// line too.
     fn add_flag(&self) -> Option<FileEdit> {
-        let command = &self.reading.start.command;
+        let command = &self.parsed.start.command;
         let follows = self.follows();
         let words = command.flags.arguments_for(&self.write.key.flag()?, self.write.wanted()?);
         let variable = self.write.place.syntax.variable();
         let owner =
-            |word: &Traced| word.variable_with_words(&|it| variable.is_none_or(|v| v == it));
+            |word: &Traced| word.variable_with_words(&|name| variable.is_none_or(|v| v == name));
         let is_here = |word: &&Traced| owner(word).as_deref() == variable;
         let in_place =
-            |flag: &&Flag| command.arguments.get(flag.index).is_some_and(|it| is_here(&it));
+            |flag: &&Flag| command.arguments.get(flag.index).is_some_and(|word| is_here(&word));
 
         let Some(last) = command.flags.all.iter().rfind(in_place) else {
             let start = &command.exec_start;
@@ -176,18 +182,18 @@ impl Step<'_> {
         match (self.variable_in_place(name), new) {
             (Some(variable), Some(new)) => self.replace(&variable.value, new),
             (Some(variable), None) => self.remove_variable(name, variable),
-            // An empty value overrides that of another file, and is no setting.
+            // An empty value overrides the value from another file, and etcd treats it as unset.
             (None, _) => self.add_variable(name, new.unwrap_or_default()),
         }
     }
 
     fn remove_variable(&self, name: &str, variable: &Variable) -> Option<FileEdit> {
-        let Origin::Unit { directive, word } = &variable.origin else {
+        let VariableOrigin::Unit { directive, word } = &variable.origin else {
             return Some(self.environment_file()?.without(name));
         };
-        // An empty `Environment=` would reset all before it.
-        if self.reading.unit.words_of(directive).len() == 1 {
-            return Some(self.reading.unit.file(&directive.file)?.without(directive));
+        // Remove the whole line, because an empty `Environment=` would reset all earlier ones.
+        if self.parsed.unit.words_of(directive).len() == 1 {
+            return Some(self.parsed.unit.file(&directive.file)?.without(directive));
         }
         self.remove(word)
     }
@@ -196,7 +202,7 @@ impl Step<'_> {
         if !self.is_in_unit() {
             return Some(self.environment_file()?.with(name, value));
         }
-        let lines = self.reading.unit.list("Environment");
+        let lines = self.parsed.unit.list("Environment");
         let last = lines.into_iter().rfind(|line| line.file == self.write.place.file);
         let like = last.and_then(|last| Quote::opened_by(last.value.get(0)?));
         let word = Quoting::Specifiers.word(Quote::None, &format!("{name}={value}"));
@@ -206,7 +212,7 @@ impl Step<'_> {
 
     fn add_to_unit(&self, name: &str, lines: &str) -> FileEdit {
         let path = &self.write.place.file;
-        match self.reading.unit.file(path) {
+        match self.parsed.unit.file(path) {
             Some(file) => file.with(name, lines),
             None => UnitFile::read(path, "").with(name, lines),
         }
@@ -224,20 +230,25 @@ impl Step<'_> {
     fn remove_both(&self, first: &Traced, last: &Traced) -> Option<FileEdit> {
         let follows = self.follows();
         let change = match (first.remove_word(&follows), last.remove_word(&follows)) {
-            (Change::File(first), Change::File(last)) => {
-                Change::File(Splice { after: last.after, ..first })
+            (Replacement::File(first), Replacement::File(last)) => {
+                Replacement::File(Splice { after: last.after, ..first })
             }
-            (Change::Variable { name, range, new }, Change::Variable { range: last, .. }) => {
-                Change::Variable { name, range: range.start..last.end, new }
-            }
+            (
+                Replacement::Variable { name, range, new },
+                Replacement::Variable { range: last, .. },
+            ) => Replacement::Variable { name, range: range.start..last.end, new },
             _ => return None,
         };
         self.apply(change, |splice| splice.without_gap().into_edit())
     }
 
-    /// Carries a change into its file. A variable of another file is overridden as a whole.
-    fn apply(&self, change: Change, finish: impl FnOnce(Splice) -> FileEdit) -> Option<FileEdit> {
-        if let Change::Variable { name, range, new } = &change
+    /// Turns a change into an edit of its file. A variable that another file defines is overridden as a whole.
+    fn apply(
+        &self,
+        change: Replacement,
+        finish: impl FnOnce(Splice) -> FileEdit,
+    ) -> Option<FileEdit> {
+        if let Replacement::Variable { name, range, new } = &change
             && self.variable_in_place(name).is_none()
         {
             return self.add_variable(name, &self.changed_value(name, range.clone(), new));
@@ -245,29 +256,29 @@ impl Step<'_> {
         self.splice(change).map(finish)
     }
 
-    fn splice(&self, change: Change) -> Option<Splice> {
+    fn splice(&self, change: Replacement) -> Option<Splice> {
         match change {
-            Change::File(splice) => Some(splice),
-            Change::Variable { name, range, new } => {
+            Replacement::File(splice) => Some(splice),
+            Replacement::Variable { name, range, new } => {
                 self.splice(self.variable_in_place(&name)?.value.replace(range, &new, &|_| false))
             }
         }
     }
 
     fn changed_value(&self, name: &str, range: Range<usize>, new: &str) -> String {
-        let old = self.reading.environment.variables.get(name);
+        let old = self.parsed.environment.variables.get(name);
         let value = old.map_or_else(|| new.to_owned(), |old| old.value.with(range, new));
         if new.is_empty() { value.trim_matches(BLANKS).to_owned() } else { value }
     }
 
     fn variable_in_place(&self, name: &str) -> Option<&Variable> {
-        let variable = self.reading.environment.variables.get(name);
+        let variable = self.parsed.environment.variables.get(name);
         variable.filter(|variable| variable.file == self.write.place.file)
     }
 
     fn environment_file(&self) -> Option<EnvironmentFile> {
         let path = &self.write.place.file;
-        let text = self.reading.file(path).and_then(|file| file.text.as_deref());
+        let text = self.parsed.file(path).and_then(|file| file.text.as_deref());
         EnvironmentFile::read(path, text.unwrap_or_default()).ok()
     }
 

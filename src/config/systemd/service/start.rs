@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use crate::config::config_file::ConfigFile;
-use crate::config::disk::{Disk, absolute};
+use crate::config::disk::{DiskOverlay, absolute};
 use crate::config::flags::{Flag, Flags, Form};
-use crate::config::systemd::environment::{Environment, Origin, Variable};
+use crate::config::systemd::environment::{Environment, Variable, VariableOrigin};
 use crate::config::systemd::exec_start::ExecStart;
 use crate::config::systemd::service::Etcd;
-use crate::config::systemd::unit::Unit;
+use crate::config::systemd::unit::LoadedUnit;
 use crate::config::text::traced::Traced;
 use crate::config::{Key, NotUnderstood, Place, Setting, Stored, Syntax};
 
-pub(super) struct Start {
+pub(super) struct EtcdStart {
     pub command: CommandLine,
     pub config: Option<ConfigFile>,
     pub stored: Stored,
@@ -28,17 +28,17 @@ pub(super) struct CommandLine {
 
 /// Finds the place of each setting.
 struct Reader<'a> {
-    unit: &'a Unit<'a>,
+    unit: &'a LoadedUnit<'a>,
     /// The variables as systemd has them, before the command changes any.
     environment: &'a Environment,
     command: &'a CommandLine,
 }
 
-impl Start {
+impl EtcdStart {
     pub(super) fn read(
-        unit: &Unit,
+        unit: &LoadedUnit,
         environment: &Environment,
-        disk: &Disk,
+        disk: &DiskOverlay,
     ) -> Result<Self, NotUnderstood> {
         let directory = working_directory(unit);
         let exec_start = ExecStart::read(unit, environment, &directory, disk)?;
@@ -55,7 +55,7 @@ impl Start {
 
         let variable = command.exec_start.environment.text(Key::CONFIG_FILE.as_str());
         let config = command.flags.config_file(variable);
-        let config = config.map(|it| ConfigFile::read(&absolute(&directory, &it), disk));
+        let config = config.map(|path| ConfigFile::read(&absolute(&directory, &path), disk));
         let config = config.transpose()?;
         let mut faults = reader.faults(&stored, config.is_some());
         if let Some(config) = &config {
@@ -78,7 +78,7 @@ impl Start {
 }
 
 impl CommandLine {
-    /// A flag's value. `None`: it is a boolean without one.
+    /// A flag's value. `None`: the flag is a boolean without a value.
     pub(super) fn value_of(&self, flag: &Flag) -> Option<Traced> {
         let word = self.arguments.get(flag.last_index())?;
         match flag.form {
@@ -90,7 +90,8 @@ impl CommandLine {
 }
 
 impl Reader<'_> {
-    /// The variables that are settings. Those that only carry arguments are not, nor are systemd's own.
+    /// The variables that are settings of etcd. This excludes variables that only carry arguments, and those
+    /// that systemd sets.
     fn variables(&self) -> Result<BTreeMap<Key, Setting>, NotUnderstood> {
         let ExecStart { environment, references, .. } = &self.command.exec_start;
         let mut settings = BTreeMap::new();
@@ -104,17 +105,17 @@ impl Reader<'_> {
                 continue;
             }
             let is_setting = match variable.origin {
-                _ if references.contains(name) => key.kind().is_some(),
-                Origin::Manager => is_of_etcd || name.starts_with("GO"),
+                _ if references.contains(name) => key.flag_type().is_some(),
+                VariableOrigin::Manager => is_of_etcd || name.starts_with("GO"),
                 _ => true,
             };
             if is_setting {
                 settings.insert(key, self.variable(name, variable));
             }
         }
-        // Such a setting can only be a flag.
+        // A setting whose variable is removed can only be set as a flag.
         let hidden = environment.unset.iter().map(|name| Key::from_variable(name));
-        for key in hidden.filter(|key| key.kind().is_some()) {
+        for key in hidden.filter(|key| key.flag_type().is_some()) {
             let (file, place) = (self.file().to_owned(), self.in_command(Syntax::ExecStart));
             settings.entry(key).or_insert(Setting { value: String::new(), file, place });
         }
@@ -123,7 +124,7 @@ impl Reader<'_> {
 
     fn variable(&self, name: &str, variable: &Variable) -> Setting {
         let place = match variable.origin {
-            Origin::Command { .. } => self.in_command(Syntax::Assignment),
+            VariableOrigin::Command { .. } => self.in_command(Syntax::Assignment),
             _ => self.environment.place_of(name, self.unit),
         };
         Setting { value: variable.value.text(), file: variable.file.clone(), place }
@@ -148,23 +149,24 @@ impl Reader<'_> {
         Setting { value: flag.value.clone(), file, place }
     }
 
-    /// Whether a variable is used once, so that another value changes nothing but the flag of `key`.
+    /// Whether a variable is referenced only once, so that a new value changes nothing but the flag of `key`.
     fn may_change(&self, name: &str, key: Option<&Key>) -> bool {
         let ExecStart { environment, references, .. } = &self.command.exec_start;
-        // A flag's own variable would be a conflict, unless it is one already.
+        // Setting the variable that belongs to a flag would make etcd report a conflict, unless that variable
+        // is already set.
         let is_own =
             key.is_some_and(|key| key.as_str() == name) && environment.variables.contains_key(name);
-        let is_other_setting = Key::from_variable(name).kind().is_some()
+        let is_other_setting = Key::from_variable(name).flag_type().is_some()
             && !is_own
             && !environment.unset.contains(name);
         let origin = environment.variables.get(name).map(|variable| &variable.origin);
         references.iter().filter(|other| *other == name).count() == 1
             && !is_other_setting
-            && !matches!(origin, Some(Origin::Command { .. }))
+            && !matches!(origin, Some(VariableOrigin::Command { .. }))
             && !self.environment.unset.contains(name)
     }
 
-    /// The places for a further flag. The one that has most settings comes first.
+    /// The places where a new flag can be written. The place that has the most settings comes first.
     fn for_flags(&self, settings: &BTreeMap<Key, Setting>) -> Vec<Place> {
         let for_variables = self.environment.place_for_new(self.unit);
         let has_file = for_variables.syntax == Syntax::EnvironmentFile;
@@ -182,18 +184,20 @@ impl Reader<'_> {
         }
 
         let count = |place: &Place| {
-            let flags =
-                settings.iter().filter(|(key, it)| key.flag().is_some() && !it.value.is_empty());
+            let flags = settings
+                .iter()
+                .filter(|(key, setting)| key.flag().is_some() && !setting.value.is_empty());
             let is_there = |(_, setting): &(&Key, &Setting)| match &setting.place.syntax {
                 Syntax::Variable { syntax, .. } => **syntax == place.syntax,
-                // With an environment file, `Environment=` has the defaults.
+                // If there is an environment file, `Environment=` holds only defaults, so count its settings
+                // for that file.
                 Syntax::Environment if has_file => place.syntax == Syntax::EnvironmentFile,
                 syntax => *syntax == place.syntax,
             };
             flags.filter(is_there).count()
         };
         places.sort_by_key(|place| std::cmp::Reverse(count(place)));
-        // The unit cannot start until that file is there.
+        // The unit cannot start until its missing environment file exists, so new settings must go there.
         if places.first().is_some_and(|first| self.missing_files().any(|path| path == first.file)) {
             places.truncate(1);
         }
@@ -206,11 +210,11 @@ impl Reader<'_> {
         let mut faults: Vec<_> = flags.faults.iter().map(in_command).collect();
         let variable = |key: &Key| exec_start.environment.variables.get(key.as_str());
         for (key, why) in flags.conflicts(|key| !has_config_file && variable(key).is_some()) {
-            faults.extend(variable(&key).map(|it| NotUnderstood::new(&it.file, why)));
+            faults.extend(variable(&key).map(|defined| NotUnderstood::new(&defined.file, why)));
         }
-        // The first setting that is written creates the file of a new host.
+        // On a new host, the file for new settings may be missing: writing the first setting creates it.
         let created =
-            stored.for_flags.first().filter(|_| !has_config_file).map(|it| it.file.as_str());
+            stored.for_flags.first().filter(|_| !has_config_file).map(|place| place.file.as_str());
         for path in self.missing_files().filter(|&path| Some(path) != created) {
             faults.push(NotUnderstood::new(path, "this environment file is missing"));
         }
@@ -240,8 +244,8 @@ impl Reader<'_> {
     }
 }
 
-/// It is `~` for the home of a user other than root.
-pub(super) fn working_directory(unit: &Unit) -> String {
+/// The unit's working directory. Returns `~` for the home directory of a user other than root.
+pub(super) fn working_directory(unit: &LoadedUnit) -> String {
     let directory = unit.value("WorkingDirectory").unwrap_or_else(|| "/".to_owned());
     match directory.trim_start_matches('-') {
         "~" if unit.value("User").is_none_or(|user| user == "root") => "/root".to_owned(),
@@ -249,14 +253,19 @@ pub(super) fn working_directory(unit: &Unit) -> String {
     }
 }
 
-/// Refuses a unit whose etcd has other files or variables than those that were read.
-fn refuse_what_is_unknown(unit: &Unit, environment: &Environment) -> Result<(), NotUnderstood> {
+/// Refuses a unit whose etcd would see other files or variables than those that were read.
+fn refuse_what_is_unknown(
+    unit: &LoadedUnit,
+    environment: &Environment,
+) -> Result<(), NotUnderstood> {
     for file in &unit.files {
         file.readable()?;
     }
     for name in ["RootDirectory", "RootImage", "BindPaths", "BindReadOnlyPaths"] {
         let moves_paths = |value: String| name.starts_with("Root") || value.contains(":/");
-        if let Some(directive) = unit.list(name).iter().find(|it| moves_paths(it.value.text())) {
+        if let Some(directive) =
+            unit.list(name).iter().find(|directive| moves_paths(directive.value.text()))
+        {
             let why = format!("`{name}=` gives etcd other paths than the host has");
             return Err(NotUnderstood::new(&directive.file, why));
         }

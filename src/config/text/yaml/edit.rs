@@ -5,9 +5,9 @@ use std::ops::Range;
 use serde_json::{Map, Value};
 
 use crate::config::text::lines::{self, BLANKS};
-use crate::config::text::yaml::{Content, Document, Field, Node, Style, is_string};
+use crate::config::text::yaml::{Content, Field, Node, Style, YamlDocument, is_string};
 
-impl Document<'_> {
+impl YamlDocument<'_> {
     /// Sets the field at `path` below a mapping, and creates the mappings on the way.
     pub(crate) fn set(&self, mapping: &Node, path: &[&str], value: &Value) -> String {
         let Some((name, rest)) = path.split_first() else { return self.text.to_owned() };
@@ -31,11 +31,12 @@ impl Document<'_> {
         self.with(old.range.clone(), &new)
     }
 
-    /// Adds items to a list that has one.
+    /// Appends items to a list that is not empty.
     pub(crate) fn push(&self, list: &Node, values: &[Value]) -> String {
         let Some(item) = list.items().last() else { return self.text.to_owned() };
         if list.is_flow() {
-            let new: Vec<_> = values.iter().map(|it| self.in_brackets(it, item.style())).collect();
+            let new: Vec<_> =
+                values.iter().map(|value| self.in_brackets(value, item.style())).collect();
             return self.add_in_brackets(item.range.clone(), &new.join(", "));
         }
         let indentation = " ".repeat(self.column(self.dash_of(item)));
@@ -45,7 +46,7 @@ impl Document<'_> {
 
     /// Removes the last field with this name.
     pub(crate) fn remove_field(&self, mapping: &Node, name: &str) -> String {
-        let ranges: Vec<_> = mapping.fields().iter().map(|it| self.range_of(it)).collect();
+        let ranges: Vec<_> = mapping.fields().iter().map(|field| self.range_of(field)).collect();
         let index = mapping.fields().iter().rposition(|field| field.name() == name);
         self.remove(&ranges, index.map_or(0..0, |index| index..index + 1), mapping.is_flow())
     }
@@ -102,7 +103,7 @@ impl Document<'_> {
         self.with(last.end..last.end, &format!(",{gap}{new}"))
     }
 
-    /// Adds lines after the one that has the position `after`.
+    /// Adds lines after the line that contains the position `after`.
     fn add_lines(&self, after: usize, new: &str) -> String {
         let rest = self.part(after..self.text.len());
         let end = after + rest.find(['\r', '\n']).unwrap_or(rest.len());
@@ -163,7 +164,8 @@ impl Document<'_> {
         fields.iter().map(line).collect()
     }
 
-    /// A value in brackets. A text that is all in brackets is taken for JSON, which has only double quotes.
+    /// Formats a value inside brackets. A document that is entirely in brackets is treated as JSON, which has
+    /// only double quotes.
     fn in_brackets(&self, value: &Value, like: Option<Style>) -> String {
         let has_comma = value.as_str().is_some_and(|text| text.contains(','));
         let needs_quotes = like != Some(Style::SingleQuoted) && (has_comma || self.root.is_flow());
@@ -205,7 +207,7 @@ impl Document<'_> {
 
 /// A string as the value of a field or an item, with quotes if it needs them.
 pub(crate) fn string(text: &str) -> String {
-    // Go also reads dates and `1:30` as something else.
+    // Go's YAML parser also reads dates and `1:30` as other types than strings.
     let has_plain_start = text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/')
         || text.starts_with("--") && !text.starts_with("---");
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:=,@+%".contains(c);
@@ -225,7 +227,7 @@ pub(crate) fn double_quoted(text: &str) -> String {
     format!("\"{}\"", text.chars().map(escaped).collect::<String>())
 }
 
-/// A value as JSON, with the blanks that people write.
+/// A value as JSON on one line, with spaces as a person would write them.
 pub(crate) fn inline(value: &Value) -> String {
     match value {
         Value::String(text) => double_quoted(text),

@@ -4,7 +4,8 @@ use crate::config::fixture::{DROP_IN, Host, PACKAGED, UNIT, key};
 fn check(cases: &[(&str, &str, &str)]) {
     for (lines, write, expected) in cases {
         let mut host = Host::with_unit(lines);
-        let files = host.write(&[write]).unwrap_or_else(|it| panic!("{lines} {write}: {it:?}"));
+        let files =
+            host.write(&[write]).unwrap_or_else(|error| panic!("{lines} {write}: {error:?}"));
         assert_eq!(files, [UNIT], "{lines} {write}");
         assert_eq!(host.texts[UNIT], format!("[Service]\n{expected}\n"), "{lines} {write}");
     }
@@ -91,7 +92,8 @@ fn a_flag_from_a_variable_is_changed_in_that_variable() {
     ] {
         let mut host =
             Host::with_unit(&format!("EnvironmentFile=/e\nExecStart={command}")).and("/e", text);
-        let files = host.write(&[write]).unwrap_or_else(|it| panic!("{command} {write}: {it:?}"));
+        let files =
+            host.write(&[write]).unwrap_or_else(|error| panic!("{command} {write}: {error:?}"));
         assert_eq!((files, host.texts["/e"].as_str()), (vec!["/e".to_owned()], expected));
     }
 }

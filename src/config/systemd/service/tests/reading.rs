@@ -192,6 +192,6 @@ fn what_makes_a_start_fail_is_a_fault() {
         ("EnvironmentFile=/a/*\nExecStart=etcd", &["this environment file is missing"]),
     ] {
         let faults = Host::with_unit(lines).etcd().faults;
-        assert_eq!(faults.iter().map(|it| &it.why).collect::<Vec<_>>(), expected, "{lines}");
+        assert_eq!(faults.iter().map(|fault| &fault.why).collect::<Vec<_>>(), expected, "{lines}");
     }
 }
