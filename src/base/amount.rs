@@ -44,7 +44,7 @@ pub(crate) fn seconds(time: &str) -> Option<i64> {
     since.as_secs().try_into().ok()
 }
 
-/// The opposite of [`seconds`], within the years 1970 to 9999.
+/// The inverse of [`seconds`], within the years 1970 to 9999.
 pub(crate) fn date(seconds: i64) -> String {
     let since = Duration::from_secs(seconds.clamp(0, 253_402_300_799).unsigned_abs());
     humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since).to_string()
@@ -63,7 +63,7 @@ impl FromStr for Size {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        // `bytesize` goes through a float, which would round what a document has exactly.
+        // `bytesize` parses through a float, which would round an exact number of bytes from a document.
         if let Some(bytes) = text.strip_suffix('B').and_then(|bytes| bytes.parse().ok()) {
             return Ok(Self(bytes));
         }

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 /// The `formatVersion` of plans and observations.
 pub const FORMAT_VERSION: &str = "2";
 
-/// The `formatVersion` of those that hold something which a release that reads only format 2 must not skip.
+/// The `formatVersion` of documents with content that a release which reads only format 2 must not skip.
 pub(crate) const EXTENDED_FORMAT_VERSION: &str = "3";
 
 /// Writes a document. Ours contain only text, numbers and lists, so this cannot fail.
@@ -16,7 +16,7 @@ pub fn write(document: &impl Serialize) -> String {
     serde_json::to_string_pretty(document).unwrap_or_default() + "\n"
 }
 
-/// Reads a document. An error quotes none of its text: a link may have led to a secret.
+/// Reads a document. An error quotes none of its text, because the file may be a symbolic link to a secret.
 pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     serde_json::from_str(text).map_err(|error| {
         let message = error.to_string();

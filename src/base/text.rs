@@ -38,7 +38,8 @@ impl<T: Display> From<T> for Text {
     }
 }
 
-/// The words without control characters, and otherwise whole: a script must run as it is printed.
+/// Escapes control characters, and changes nothing else: a printed script must still run, so nothing is
+/// redacted.
 pub(crate) fn escaped(words: String) -> String {
     if !words.chars().any(acts) {
         return words;

@@ -85,7 +85,7 @@ impl Url {
 
     /// Takes a URL as a live member advertises it, well formed or not.
     pub fn observed(text: &str) -> Self {
-        // A second call must change nothing, or a document would not read back equal.
+        // This must be idempotent, or a document would differ after it is written and read back.
         let text = text.strip_suffix('/').filter(|rest| !rest.ends_with('/')).unwrap_or(text);
         let written: Arc<str> = without_userinfo(text).into();
         let url = Self { place: Arc::clone(&written), written };
@@ -314,14 +314,14 @@ impl Urls {
     pub fn is_hidden_from(&self, others: &Self) -> bool {
         let address = |url: &Url| url.canonical_host().parse::<IpAddr>().ok();
         let is_near =
-            |url: &Url| url.is_localhost() || address(url).is_some_and(|it| it.is_loopback());
+            |url: &Url| url.is_localhost() || address(url).is_some_and(|ip| ip.is_loopback());
         let is_default = self.iter().all(Url::is_localhost);
         let is_far = |url: &Url| !is_near(url) && (is_default || address(url).is_some());
         self.iter().all(is_near) && others.iter().any(is_far)
     }
 
-    /// Client URLs that several members share, which belong to a service in front of them. A member with no
-    /// URL of its own is taken for a copy-and-paste mistake, and its URLs are excluded.
+    /// Client URLs that several members share, which belong to a service in front of them. If a member has no
+    /// URL of its own, that is treated as a copy-and-paste mistake, and its URLs are excluded.
     pub fn services<'a>(members: impl Iterator<Item = &'a Self> + Clone) -> BTreeSet<Url> {
         let mut seen = BTreeSet::new();
         let all = members.clone().flat_map(|urls| urls.iter().collect::<BTreeSet<_>>());

@@ -35,7 +35,7 @@ impl Version {
         self.major == other.major && self.minor.abs_diff(other.minor) <= 1
     }
 
-    /// Whether its first two numbers are less.
+    /// Whether this version has an earlier major or minor version than `other`. The patch version is ignored.
     pub const fn is_minor_before(self, other: Self) -> bool {
         self.major < other.major || (self.major == other.major && self.minor < other.minor)
     }

@@ -1,5 +1,5 @@
-//! What was seen on the hosts: evidence beside an observation, which `--check-hosts` adds to plans and
-//! recordings. It holds no secret, no text of a file and no digest of one.
+//! What was found on the hosts. `--check-hosts` adds this evidence to plans and recordings. It contains no
+//! secret, no file content and no digest of a file.
 
 mod certificate;
 mod changes;
@@ -21,25 +21,26 @@ pub(crate) use facts::{DataDirectory, DataState, HostFacts, HostIdentity, Owner,
 pub(crate) use readiness::{FileState, Listener, Reach, Readiness, image_version};
 pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};
 
-/// The warning for a host that was not seen, where nothing depends on it.
+/// Turns the failure to probe a host into a warning, for a plan that does not depend on that host.
 pub(crate) fn unchecked(why: &Finding) -> Finding {
     Finding { severity: Severity::Warning, code: "W0510".into(), ..why.clone() }
 }
 
-/// Every place at which a member runs, or is to run.
+/// Every location where a member runs or will run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Hosts(pub(crate) Vec<Site>);
 
-/// The place of one member on a host: a live member, an entry of the file, or both.
+/// The location of one member on a host. It belongs to a live member, to an entry of the topology file, or to
+/// both.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Site {
     /// The host, as the driver reaches it.
     pub host: String,
-    /// The entry of the file that runs here, or will.
+    /// The entry of the topology file that runs or will run here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entry: Option<Name>,
-    /// The live member that runs here, or did.
+    /// The live member that runs or ran here.
     #[serde(rename = "memberID", default, skip_serializing_if = "Option::is_none")]
     pub member_id: Option<MemberId>,
     #[serde(flatten)]
@@ -50,9 +51,9 @@ pub(crate) struct Site {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Seen {
-    /// What is there.
+    /// What the probe found.
     Facts(Box<HostFacts>),
-    /// Why nothing was seen.
+    /// Why the probe failed.
     Failure(Box<Finding>),
 }
 

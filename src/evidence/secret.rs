@@ -1,9 +1,11 @@
 //! Which values look secret, and how they stay out of plans, recordings and journals.
 //!
-//! A topology loses them when its file is read. Only a job on its way to a host gets them back.
+//! Secrets are removed from a topology when its file is read. They are put back only into a job that is sent to
+//! a host.
 //!
-//! The password for etcd is in no file of ours: `etcd::Password` prints as `<secret>`, a URL drops its user when it
-//! is read (`text::without_userinfo`), and a follow-up command line omits it (`cli/args/follow_up.rs`).
+//! etcdplan never writes the password for etcd to a file: `etcd::Password` prints as `<secret>`, a URL loses
+//! its user and password when it is parsed (`text::without_userinfo`), and a follow-up command line omits the
+//! password (`cli/args/follow_up.rs`).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,10 +16,10 @@ use crate::cluster::observation::BOOTSTRAP_TOKEN;
 use crate::config::{Key, Values};
 use crate::topology::{MemberSpec, Topology};
 
-/// What stands for the value that the topology file has.
+/// The placeholder for a secret whose value is in the topology file.
 pub(crate) const WITHHELD: &str = "(withheld)";
 
-/// What stands for any other value on a host.
+/// The placeholder for any other secret that is found on a host.
 pub(crate) const OTHER: &str = "(secret)";
 
 /// Whether a variable's name or value looks secret. `ETCD_AUTH_TOKEN` only names a kind of token.
@@ -50,7 +52,8 @@ pub(crate) fn withhold(values: &mut Values) {
     }
 }
 
-/// What a host's value becomes in facts. They tell whether a secret is the one of the file, and no more.
+/// A host's value as it is recorded in the facts. For a secret, the result reveals only whether it equals the
+/// value in the topology file.
 pub(crate) fn redacted(key: &Key, value: &str, of_the_file: &Values) -> String {
     match of_the_file.get(key) {
         _ if !is_secret(key.as_str(), value) => value,
@@ -60,7 +63,7 @@ pub(crate) fn redacted(key: &Key, value: &str, of_the_file: &Values) -> String {
     .to_owned()
 }
 
-/// The values that were taken out of a topology, by member.
+/// The secret values that were removed from a topology, by member.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Secrets {
     members: BTreeMap<Name, Variables>,
@@ -83,7 +86,7 @@ impl Secrets {
         Self { members, defaults: Variables::take(&mut topology.host.env, &mut topology.host.vars) }
     }
 
-    /// The entry with its values.
+    /// The entry with its secrets put back.
     pub(crate) fn reveal(&self, entry: &MemberSpec) -> MemberSpec {
         let mut entry = entry.clone();
         if let Some(own) = self.members.get(&entry.name) {
@@ -93,17 +96,17 @@ impl Secrets {
         entry
     }
 
-    /// A line from a host or a program, which may quote its settings, without these values.
+    /// Removes these secrets from a line of output. A host or a program may quote its settings.
     pub(crate) fn hide(&self, line: &Text) -> Text {
         let all = self.members.values().chain([&self.defaults]);
         let values =
             all.flat_map(|variables| variables.env.values().chain(variables.vars.values()));
-        // A very short value is in every line.
+        // Very short values are skipped, because they would match in almost every line.
         let values = values.filter(|value| value.len() >= 4);
         values.fold(line.as_str().to_owned(), |line, value| line.replace(value, WITHHELD)).into()
     }
 
-    /// The topology with its values.
+    /// The topology with its secrets put back.
     pub(crate) fn reveal_all(&self, topology: &Topology) -> Topology {
         let members = topology.members.iter().map(|entry| self.reveal(entry)).collect();
         let mut topology = Topology { members, ..topology.clone() };
@@ -113,7 +116,7 @@ impl Secrets {
     }
 }
 
-/// The name of a variable whose value this topology lacks.
+/// The name of the first variable whose value was removed from this topology.
 pub(crate) fn first_withheld(topology: &Topology) -> Option<&str> {
     let members = topology.members.iter().flat_map(|entry| [&entry.host.env, &entry.host.vars]);
     let mut variables = members.chain([&topology.host.env, &topology.host.vars]).flatten();

@@ -2,7 +2,7 @@
 
 /// The arguments are wrong.
 pub(crate) const USAGE: &str = "E0001";
-/// A question has to be answered, and nobody can be asked.
+/// A question needs an answer, but there is nobody to ask.
 pub(crate) const CANNOT_ASK: &str = "E0005";
 /// No member answers, and nothing shows that a voter runs.
 pub(crate) const NO_ANSWER: &str = "E0402";
@@ -18,7 +18,7 @@ pub(crate) const NO_EFFECT_YET: &str = "E0428";
 pub(crate) const INTERRUPTED: &str = "E0430";
 /// The step of `--until` is done.
 pub(crate) const STOPPED_AS_ASKED: &str = "E0431";
-/// Members may still have a quorum, so the cluster must not be taken for lost.
+/// Members may still have a quorum, so the cluster must not be treated as lost.
 pub(crate) const MAY_HAVE_QUORUM: &str = "E0480";
 /// The data of a member may be on both hosts, so its move can only go forward.
 pub(crate) const MOVE_HALF_DONE: &str = "E0533";

@@ -17,13 +17,13 @@ use crate::base::url::canonical_host;
 pub(crate) struct Certificate {
     /// The first moment at which it is valid, in seconds since 1970.
     pub begins: i64,
-    /// The last such moment.
+    /// The last moment at which it is valid, in seconds since 1970.
     pub expires: i64,
     /// The addresses and names that it is valid for.
     pub names: Vec<String>,
     /// Whether it is valid for client authentication.
     pub is_for_clients: bool,
-    /// Whose it is.
+    /// Whom it was issued to.
     #[serde(default, skip_serializing_if = "is_default")]
     pub subject: Party,
     /// Who has signed it.
@@ -45,7 +45,7 @@ pub(crate) struct Party {
 }
 
 impl Party {
-    /// Whether nothing tells the two apart.
+    /// Whether the two may be the same party: the names are equal, and so are the key ids if both are known.
     pub(crate) fn may_be(&self, other: &Self) -> bool {
         let ids = self.key_id.as_ref().zip(other.key_id.as_ref());
         self.name == other.name && ids.is_none_or(|(own, other)| own == other)
@@ -97,13 +97,13 @@ impl Certificate {
         })
     }
 
-    /// All certificates of its file.
+    /// This certificate and those that follow it in its file.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Self> {
         [self].into_iter().chain(&self.following)
     }
 
-    /// Whether it looks like one of `--peer-auto-tls`, which no member verifies (`SelfCert` in etcd's
-    /// `transport/listener.go`).
+    /// Whether the certificate looks like one that `--peer-auto-tls` generates. No member verifies those
+    /// (`SelfCert` in etcd's `transport/listener.go`).
     pub(crate) fn is_automatic(&self) -> bool {
         self.subject.name == "O=etcd" && self.issuer.name == self.subject.name
     }

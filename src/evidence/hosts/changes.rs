@@ -8,20 +8,22 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::member::Name;
 use crate::config::{Key, Place};
 
-/// What is written for one member.
+/// The settings that are written for one member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct MemberChanges {
     /// The member, as the plan calls it.
     pub member: Name,
     /// Its host.
     pub host: String,
-    /// For a new static pod: its data directory on the host. Its settings have the container's path.
+    /// For a new static pod: its data directory on the host. Its settings contain the path inside the
+    /// container.
     #[serde(rename = "dataDir", default, skip_serializing_if = "Option::is_none")]
     pub data_dir: Option<String>,
     pub changes: Vec<SettingChange>,
 }
 
-/// A setting that gets another value. A secret is `(withheld)` if the topology file has it, else `(secret)`.
+/// A setting that changes. A secret value appears as `(withheld)` if it is the value in the topology file, and
+/// as `(secret)` otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct SettingChange {
     /// The setting.
@@ -45,12 +47,12 @@ impl SettingChange {
         files
     }
 
-    /// The line that goes, in the syntax of its file.
+    /// The line that is removed, in the syntax of its file.
     pub(crate) fn old_line(&self) -> Option<String> {
         self.from.as_ref().map(|value| self.place.syntax.line(&self.key, value))
     }
 
-    /// The line that comes.
+    /// The line that is added.
     pub(crate) fn new_line(&self) -> Option<String> {
         self.to.as_ref().map(|value| self.place.syntax.line(&self.key, value))
     }

@@ -6,12 +6,13 @@ use crate::evidence::hosts::HostFacts;
 use crate::evidence::secret;
 use crate::topology::MemberSpec;
 
-/// The differences of one member, each as a line for people.
+/// The differences of one member, each as a line of text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Drift {
-    /// Between the file and the host. A restart with the file's settings ends them.
+    /// Differences between the topology file and the host. A restart with the file's settings resolves them.
     pub from_file: Vec<String>,
-    /// Between the stored settings and the process, where the file has no opinion.
+    /// Differences between the stored settings and the running process, in settings that the topology file does
+    /// not set.
     pub pending: Vec<String>,
 }
 
@@ -39,7 +40,7 @@ impl Drift {
             let has = facts.running().or(stored.as_ref()).map(|values| values.get(&key));
             let Some(has) = has.map(|has| has.map_or("", String::as_str)) else { continue };
             let present = Urls::observed(&has.split(',').collect::<Vec<_>>());
-            if !listeners.iter().all(|url| present.iter().any(|it| covers(it, url)))
+            if !listeners.iter().all(|url| present.iter().any(|listener| covers(listener, url)))
                 || present.iter().any(|url| has_other_scheme(url, listeners))
             {
                 let has = shown(Some(has));
@@ -72,7 +73,8 @@ pub(crate) fn covers(present: &Url, wanted: &Url) -> bool {
             && (present.scheme(), present.port()) == (wanted.scheme(), wanted.port()))
 }
 
-/// Whether the file names the address of a listener, but not with its scheme. One client port can serve both.
+/// Whether the topology file names the address of a listener, but with another scheme. One client port can
+/// serve both http and https.
 pub(crate) fn has_other_scheme(present: &Url, wanted: &Urls) -> bool {
     !wanted.contains(present) && wanted.iter().any(|url| url.is_at(present))
 }
@@ -91,6 +93,6 @@ fn pending(stored: &Values, running: &Values, wanted: &Values) -> Vec<String> {
 
 fn shown(value: Option<&str>) -> String {
     value
-        .filter(|it| !it.is_empty())
-        .map_or_else(|| "the default".to_owned(), |it| format!("`{it}`"))
+        .filter(|value| !value.is_empty())
+        .map_or_else(|| "the default".to_owned(), |value| format!("`{value}`"))
 }

@@ -17,19 +17,19 @@ use crate::evidence::hosts::{Readiness, Starter, Supervisor};
 pub(crate) struct HostFacts {
     pub machine: HostIdentity,
     pub supervisor: Supervisor,
-    /// Whether the supervisor runs etcd on other data.
+    /// Whether the supervisor runs etcd on a different data directory.
     #[serde(skip_serializing_if = "is_default")]
     pub is_taken: bool,
-    /// Whether the stored settings lead to another directory, which has data.
+    /// Whether the stored settings name a different directory that contains data.
     #[serde(skip_serializing_if = "is_default")]
     pub has_other_data: bool,
     /// The settings of the next start, if they can be read.
     #[serde(skip_serializing_if = "is_default")]
     pub stored: Option<Stored>,
-    /// Why they cannot be read.
+    /// Why the stored settings cannot be read.
     #[serde(skip_serializing_if = "is_default")]
     pub not_understood: Option<NotUnderstood>,
-    /// Why etcd would not start with them.
+    /// Why etcd would not start with the stored settings.
     #[serde(skip_serializing_if = "is_default")]
     pub faults: Vec<NotUnderstood>,
     /// The file that sets `force-new-cluster`.
@@ -39,13 +39,13 @@ pub(crate) struct HostFacts {
     #[serde(skip_serializing_if = "is_default")]
     pub process: Option<RunningEtcd>,
     pub data: DataDirectory,
-    /// What starts etcd on the same data, besides the supervisor.
+    /// Other units and manifests that start etcd on the same data.
     #[serde(skip_serializing_if = "is_default")]
     pub other_starters: Vec<Starter>,
-    /// Why something unknown may start etcd on this data.
+    /// The reason to suspect that something unknown may start etcd on this data.
     #[serde(skip_serializing_if = "is_default")]
     pub doubt: Option<String>,
-    /// The settings of a member that has no peer to take after.
+    /// The settings for a member that has no peer to inherit from.
     #[serde(skip_serializing_if = "is_default")]
     pub defaults: Values,
     pub readiness: Readiness,
@@ -55,9 +55,9 @@ pub(crate) struct HostFacts {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct HostIdentity {
-    /// Its own name for itself.
+    /// Its host name.
     pub name: String,
-    /// Its addresses by interface. Empty: unknown.
+    /// Its addresses by interface. Empty if they are unknown.
     pub addresses: BTreeMap<String, Vec<String>>,
 }
 
@@ -66,32 +66,33 @@ pub(crate) struct HostIdentity {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RunningEtcd {
     pub pid: u32,
-    /// What it was started with. Absent: its configuration file has changed since.
+    /// The settings that it was started with. Absent if its configuration file has changed since.
     pub settings: Option<Values>,
     /// Whether the supervisor started it.
     pub is_supervised: bool,
 }
 
-/// Where a member's data is, or will be. Paths are the host's.
+/// Where a member's data is or will be. All paths are paths on the host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct DataDirectory {
     pub path: String,
-    /// The path without links.
+    /// The path with symbolic links resolved.
     pub real_path: String,
     #[serde(skip_serializing_if = "is_default")]
     pub wal_dir: Option<String>,
-    /// Whether nothing on the host names this path.
+    /// Whether the path is a guess, because nothing on the host names it.
     #[serde(skip_serializing_if = "is_default")]
     pub is_guess: bool,
     pub state: DataState,
-    /// Whose log is there.
+    /// The member and cluster that the WAL belongs to.
     #[serde(skip_serializing_if = "is_default")]
     pub owner: Option<Owner>,
-    /// The index and checksum of the log's first request, which tell two clusters with one id apart.
+    /// The index and checksum of the first request in the WAL. They distinguish two clusters that have the same
+    /// id.
     #[serde(skip_serializing_if = "is_default")]
     pub beginning: Option<(u64, u32)>,
-    /// The folders in it whose data was put aside.
+    /// The folders in this directory that hold renamed data, such as `member.ID`.
     #[serde(skip_serializing_if = "is_default")]
     pub aside: Vec<String>,
 }
@@ -142,7 +143,7 @@ pub(crate) struct Owner {
 }
 
 impl HostFacts {
-    /// This site after a step at `target`, which may be this site or any other.
+    /// The facts of this site after a step has run at `target`, which may be this site or any other.
     pub(crate) fn after(&self, op: Op<'_>, target: &Self) -> Self {
         let mut after = self.clone();
         if self.machine != target.machine {
@@ -151,7 +152,7 @@ impl HostFacts {
         let is_same_data = self.data.real_path == target.data.real_path;
         match op {
             Op::PutAside { cluster, .. }
-                if self.data.owner.is_some_and(|it| it.cluster != cluster) => {}
+                if self.data.owner.is_some_and(|owner| owner.cluster != cluster) => {}
             Op::Stop { .. } => after.stop(target, is_same_data),
             Op::Wipe { .. } | Op::PutAside { .. } if is_same_data => {
                 if matches!(op, Op::Wipe { .. }) {
@@ -194,7 +195,7 @@ impl HostFacts {
         unit.owns_data.then_some(&unit.name)
     }
 
-    /// Whether a manifest on the host runs etcd on this data, or did until it was parked.
+    /// Whether a manifest on the host runs etcd on this data, or did so until it was parked.
     pub(crate) fn has_own_pod(&self) -> bool {
         matches!(&self.supervisor, Supervisor::Kubelet(pod) if pod.owns_data)
     }
@@ -211,7 +212,8 @@ impl HostFacts {
 }
 
 impl HostIdentity {
-    /// Whether a process here can listen on an address. Names and unknown addresses pass.
+    /// Whether a process on this host can listen on an address. True for a host name, and if the host's
+    /// addresses are unknown.
     pub(crate) fn has_address(&self, host: &str) -> bool {
         let Ok(address) = host.parse::<std::net::IpAddr>() else { return true };
         address.is_loopback()

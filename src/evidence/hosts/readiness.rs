@@ -1,4 +1,4 @@
-//! What etcd needs of its host in order to start: a program, room, files, ports and a network.
+//! What etcd needs from its host in order to start: a binary, disk space, files, ports and a network.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,15 @@ use crate::base::json::is_default;
 use crate::base::version::Version;
 use crate::evidence::hosts::Certificate;
 
-/// What was found for the settings that etcd is to start with. Whatever is absent is unknown.
+/// What was found for the settings that etcd will start with. An absent value is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Readiness {
     /// The host's clock, in seconds since 1970.
     pub time: i64,
-    /// The version of the program that starts next.
+    /// The version of the etcd binary that starts next.
     pub version: Option<Version>,
-    /// What that program says against its flags.
+    /// The error with which that binary rejects its flags.
     #[serde(skip_serializing_if = "is_default")]
     pub rejection: Option<String>,
     /// The images of etcd that the container runtime has.
@@ -29,16 +29,16 @@ pub(crate) struct Readiness {
     /// The size of the data.
     #[serde(rename = "usedKiB")]
     pub used_kib: u64,
-    /// The room on its disk.
+    /// The free space on the disk of the data.
     #[serde(rename = "freeKiB")]
     pub free_kib: Option<u64>,
     /// A file of the data that does not belong to the unit's user.
     #[serde(skip_serializing_if = "is_default")]
     pub foreign_file: Option<String>,
-    /// A folder above the data or the log that is closed to the unit's user.
+    /// A parent folder of the data or the WAL that the unit's user cannot access.
     #[serde(skip_serializing_if = "is_default")]
     pub closed_folder: Option<String>,
-    /// The folder above the data or the log, if it is not there.
+    /// The parent folder of the data or the WAL, if it does not exist.
     #[serde(skip_serializing_if = "is_default")]
     pub missing_folder: Option<String>,
     /// The files that etcd reads, by their paths on the host.
@@ -49,7 +49,7 @@ pub(crate) struct Readiness {
     pub reach: BTreeMap<String, Reach>,
 }
 
-/// A file, as the unit's user finds it.
+/// The state of a file, as the unit's user sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum FileState {
@@ -57,7 +57,7 @@ pub(crate) enum FileState {
     Missing,
     /// It has no content.
     Empty,
-    /// That user cannot read it.
+    /// The unit's user cannot read it.
     Unreadable,
     /// It can be read, and has no certificate.
     Readable,
@@ -65,7 +65,7 @@ pub(crate) enum FileState {
     Certificate(Certificate),
 }
 
-/// A socket that listens.
+/// A listening socket.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Listener {
     pub address: String,
@@ -92,9 +92,9 @@ pub(crate) struct Listener {
 pub(crate) enum Reach {
     /// Something listens there.
     Connected,
-    /// Nothing listens there, or a firewall rejects.
+    /// Nothing listens there, or a firewall rejects the connection.
     Refused,
-    /// No answer, or the system's words for another error.
+    /// There was no answer, or the system reported this error.
     #[strum(default)]
     Failed(String),
 }

@@ -11,7 +11,7 @@ use crate::config::Mount;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Supervisor {
-    /// Nothing that was found.
+    /// No supervisor was found.
     #[default]
     Unknown,
     /// A systemd unit.
@@ -26,15 +26,16 @@ pub(crate) enum Supervisor {
 pub(crate) struct Unit {
     pub name: String,
     pub is_masked: bool,
-    /// Who runs etcd.
+    /// The user that runs etcd.
     pub user: String,
     pub working_directory: String,
     /// The binary that it starts, if that is known.
     pub program: Option<String>,
-    /// Whether that is not there.
+    /// Whether that binary is missing.
     #[serde(skip_serializing_if = "is_default")]
     pub lacks_program: bool,
-    /// Whether it runs etcd on this data as it is now. Only then is it stopped for this member.
+    /// Whether the unit, as currently configured, runs etcd on this data. Only then is it stopped for this
+    /// member.
     pub owns_data: bool,
 }
 
@@ -47,13 +48,13 @@ pub(crate) struct Kubelet {
     /// Where the kubelet reads the manifest.
     pub manifest: String,
     pub state: ManifestState,
-    /// Further manifests for the same data, such as a backup beside it.
+    /// Other manifests for the same data, such as a backup copy in the same folder.
     pub copies: Vec<String>,
     pub mounts: Vec<Mount>,
-    /// The URLs that the kubelet asks whether etcd is well.
+    /// The URLs of the kubelet's health probes.
     #[serde(default)]
     pub probes: Urls,
-    /// Whether the manifest is on the host, and leads to this data.
+    /// Whether the manifest exists on the host, and runs etcd on this data.
     pub owns_data: bool,
 }
 
@@ -61,11 +62,11 @@ pub(crate) struct Kubelet {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum ManifestState {
-    /// It does.
+    /// The kubelet reads the manifest.
     Active,
     /// The member was stopped: its manifest has a name that the kubelet ignores.
     Parked,
-    /// The host gets a peer's manifest.
+    /// The host has no manifest yet, and gets a copy of a peer's.
     Absent,
 }
 
@@ -91,7 +92,7 @@ impl Supervisor {
         }
     }
 
-    /// Its unit or its manifest.
+    /// The name of the unit, or the path of the manifest.
     pub(crate) fn name(&self) -> Option<&str> {
         match self {
             Self::Unit(unit) => Some(&unit.name),
@@ -100,7 +101,7 @@ impl Supervisor {
         }
     }
 
-    /// Who runs etcd.
+    /// The user that runs etcd.
     pub(crate) fn user(&self) -> &str {
         match self {
             Self::Unit(unit) => &unit.user,
