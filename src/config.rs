@@ -6,15 +6,15 @@
 //! reading the result gives the expected settings.
 
 mod config_file;
-mod disk;
-mod files;
+mod disk_overlay;
+mod flag_types;
 mod flags;
-mod key;
-mod kind;
-mod place;
+mod host_files;
 mod pod;
-mod program;
+mod program_names;
 mod removed_flags;
+mod setting_name;
+mod setting_syntax;
 mod systemd;
 mod text;
 
@@ -28,13 +28,13 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use files::{File, FileEdit, Files};
 pub(crate) use flags::of_process;
-pub(crate) use key::Key;
-pub(crate) use place::{Place, Syntax};
+pub(crate) use host_files::{File, FileEdit, Files};
 pub(crate) use pod::Pod;
 pub(crate) use pod::mount::Mount;
 pub(crate) use removed_flags::Removed;
+pub(crate) use setting_name::Key;
+pub(crate) use setting_syntax::{Place, Syntax};
 pub(crate) use systemd::manager::Manager;
 pub(crate) use systemd::service::Service;
 

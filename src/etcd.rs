@@ -8,23 +8,23 @@
 mod alarms;
 mod answers;
 mod backup;
-mod call;
 mod certificates;
-mod compare;
+mod compare_data;
 mod connect;
-mod judge;
+mod connection_settings;
+mod endpoint_error;
+mod interpret;
 mod last_apply;
 mod lock;
 mod login;
-mod look;
 mod maintenance;
+mod membership;
 mod metrics;
-mod obstacle;
-mod settings;
+mod observe;
 mod timeouts;
 mod tls;
 mod upgrade;
-mod v2;
+mod v2_keys;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -50,10 +50,10 @@ use crate::evidence::databases::Databases;
 
 pub(crate) use alarms::Alarm;
 pub(crate) use backup::backup_source;
+pub use connection_settings::{Password, Settings};
 pub(crate) use last_apply::ApplyState;
 pub(crate) use lock::Attempt;
 pub use lock::{Lock, lock_holder, lock_machine};
-pub use settings::{Password, Settings};
 
 /// A client for all members of a cluster. It does not connect until the first request.
 #[derive(Debug)]

@@ -3,16 +3,16 @@
 //! etcd's own files are the best evidence about a cluster that no longer answers. Reading changes nothing,
 //! and a damaged file is reported as a [`Flaw`].
 
+mod archive_formats;
 mod backup;
-mod contents;
-mod database;
-mod in_place;
-mod members;
-mod message;
-mod packing;
+mod backup_contents;
+mod bbolt;
+mod force_new_cluster;
+mod member_list;
+mod protobuf;
 mod salvage;
-mod unpacked;
-mod v2;
+mod unpacked_backup;
+mod v2_keys;
 mod wal;
 
 use std::ffi::OsStr;
@@ -29,16 +29,16 @@ use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log};
 use crate::evidence::hosts::{DataDirectory, Owner};
 use crate::evidence::v2::{Inspection, V2Keys};
 
-use database::BoltDatabase;
-use members::{MembersById, RaftSnapshot};
+use bbolt::BoltDatabase;
+use member_list::{MembersById, RaftSnapshot};
 use wal::Wal;
 
 pub(crate) use backup::ends_with_digest;
 pub use backup::read_backup;
-pub(crate) use contents::{Contents, contents};
+pub(crate) use backup_contents::{Contents, contents};
 pub(crate) use salvage::Replay;
 pub use salvage::salvage;
-pub(crate) use unpacked::Unpacked;
+pub(crate) use unpacked_backup::Unpacked;
 
 /// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery has put aside. `None`: it has no
 /// data. `wal_dir` is etcd's `--wal-dir`, if set.
@@ -150,7 +150,7 @@ impl Directories {
             wal.snapshots.iter().rev().filter(|snapshot| is_committed(snapshot.index));
         newest_first.filter(|snapshot| snapshot.index > 0).find_map(|snapshot| {
             let name = format!("{:016x}-{:016x}.snap", snapshot.term, snapshot.index);
-            Some((snapshot.index, members::in_snapshot(&self.snapshots.join(name))?))
+            Some((snapshot.index, member_list::in_snapshot(&self.snapshots.join(name))?))
         })
     }
 
@@ -205,7 +205,7 @@ fn lists(begin: u64, mut members: MembersById, wal: &Wal) -> [Vec<ListedMember>;
 }
 
 /// Whether there are v2 keys after all entries are applied.
-fn v2_keys(begin: u64, mut names: v2::TopLevel, wal: &Wal, flaw: Option<Flaw>) -> V2Keys {
+fn v2_keys(begin: u64, mut names: v2_keys::TopLevel, wal: &Wal, flaw: Option<Flaw>) -> V2Keys {
     wal.v2_writes.range(begin + 1..).for_each(|(_, write)| write.apply(&mut names));
     match flaw {
         _ if !names.is_empty() => V2Keys::Present,

@@ -3,18 +3,18 @@
 //! These types define the format. `serde_yaml` reads a file into them, the schema for editors is generated from
 //! them, and the rest of the program uses them unchanged.
 
-mod check;
 mod deserialize;
 mod driver;
 mod findings;
 mod load;
 mod members;
 mod older_keys;
-mod pasted;
-mod places;
+mod paste_errors;
 mod policy;
 mod reserved_variables;
 mod source;
+mod validate;
+mod yaml_positions;
 
 use std::collections::BTreeSet;
 

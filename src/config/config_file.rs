@@ -8,8 +8,8 @@ pub(super) mod keys;
 use std::collections::BTreeMap;
 
 use crate::config::config_file::keys::{PATHS, path_of, typed};
-use crate::config::disk::DiskOverlay;
-use crate::config::kind::{self, FlagType};
+use crate::config::disk_overlay::DiskOverlay;
+use crate::config::flag_types::{self, FlagType};
 use crate::config::text::yaml::{self, Content, Node, YamlDocument};
 use crate::config::{File, FileEdit, Key, NotUnderstood, Place, Setting, Stored, Syntax, Write};
 
@@ -113,7 +113,7 @@ fn value_of(node: &Node, kind: Option<FlagType>) -> Option<String> {
         (_, Some(FlagType::List)) => None,
         (_, Some(FlagType::Boolean)) => node.boolean().map(|value| value.to_string()),
         (_, Some(FlagType::Number)) => node.integer().map(|value| value.to_string()),
-        (_, Some(FlagType::Duration)) => node.integer().map(kind::duration),
+        (_, Some(FlagType::Duration)) => node.integer().map(flag_types::duration),
         (_, Some(FlagType::Urls | FlagType::Directory | FlagType::Text)) => {
             node.string().map(str::to_owned)
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::disk::matches;
+use crate::config::disk_overlay::matches;
 use crate::config::systemd::service::Etcd;
 use crate::config::{File, FileEdit, Files, Key, Manager, NotUnderstood, Service, Stored, Write};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::kind::FlagType;
+use crate::config::flag_types::FlagType;
 use crate::config::{Key, Values};
 
 /// The arguments after the program.

@@ -6,10 +6,10 @@ pub(super) mod mount;
 mod probes;
 
 use crate::base::url::Urls;
-use crate::config::disk::DiskOverlay;
+use crate::config::disk_overlay::DiskOverlay;
 use crate::config::pod::container::Container;
 use crate::config::text::yaml::YamlDocument;
-use crate::config::{FileEdit, Files, Mount, NotUnderstood, Stored, Write, program};
+use crate::config::{FileEdit, Files, Mount, NotUnderstood, Stored, Write, program_names};
 
 /// A static pod with a container that runs etcd.
 #[derive(Clone, Debug)]
@@ -62,7 +62,7 @@ fn looks_like_etcd(text: &str) -> bool {
             || line.contains("command")
             || line.starts_with("- ") && !line.contains([':', '='])
     };
-    text.lines().filter(is_telling).any(program::mentions_etcd)
+    text.lines().filter(is_telling).any(program_names::mentions_etcd)
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_client::proto::{PbMember, PbResponseHeader, PbStatusResponse};
 
+use super::endpoint_error::EndpointError;
 use super::metrics::Metrics;
-use super::obstacle::EndpointError;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::LastApply;

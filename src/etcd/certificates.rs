@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::Cluster;
-use super::settings::is_https;
+use super::connection_settings::is_https;
 use super::timeouts;
 use super::tls::{HandshakeResult, UNSUPPORTED_KEY, identity, parsed};
 use crate::base::url::Url;

@@ -17,8 +17,8 @@ use tonic::transport::Endpoint;
 use tower::util::BoxCloneSyncService;
 use tower::{BoxError, ServiceExt as _};
 
+use super::connection_settings::Settings;
 use super::login::Login;
-use super::settings::Settings;
 use super::timeouts;
 use super::tls::Tls;
 use crate::base::finding::Finding;

@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 use tonic::codegen::http::{HeaderValue, Request};
 
+use super::connection_settings::{Password, Settings};
 use super::error_message;
-use super::settings::{Password, Settings};
 use super::timeouts;
 use crate::base::finding::Finding;
 

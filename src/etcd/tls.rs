@@ -15,7 +15,7 @@ use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, RootCertStore};
 
 use super::Settings;
-use super::settings::is_https;
+use super::connection_settings::is_https;
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::evidence::hosts::Certificate;

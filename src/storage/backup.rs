@@ -7,8 +7,8 @@ use std::path::Path;
 
 use sha2::{Digest as _, Sha256};
 
-use super::database::BoltDatabase;
-use super::unpacked::Unpacked;
+use super::bbolt::BoltDatabase;
+use super::unpacked_backup::Unpacked;
 use super::unreadable;
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::survey::Backup;

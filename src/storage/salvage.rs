@@ -16,7 +16,7 @@ use tokio::process::Command;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::database::BoltDatabase;
+use super::bbolt::BoltDatabase;
 use super::wal::Wal;
 use super::{Directories, entries};
 use crate::base::finding::Finding;

@@ -11,9 +11,9 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use super::entries;
-use super::members::ConfChange;
-use super::message::{number, part};
-use super::v2::V2Write;
+use super::member_list::ConfChange;
+use super::protobuf::{number, part};
+use super::v2_keys::V2Write;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::survey::{Log, LogPosition};
 

@@ -10,7 +10,7 @@ use crate::base::spelling::nearest;
 use crate::cluster::member::MemberId;
 use crate::topology::Topology;
 use crate::topology::findings::Findings;
-use crate::topology::places::escaped;
+use crate::topology::yaml_positions::escaped;
 
 /// The maximum number of attempts, each of which finds one error.
 const MAX_ATTEMPTS: usize = 100;

@@ -2,8 +2,8 @@
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
-use crate::topology::places::PositionTree;
 use crate::topology::source::SourceText;
+use crate::topology::yaml_positions::PositionTree;
 
 /// Everything that is wrong with a file.
 #[derive(Debug)]

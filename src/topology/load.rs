@@ -4,9 +4,9 @@ use serde_json::Value;
 
 use crate::base::finding::{Finding, Severity};
 use crate::topology::findings::Findings;
-use crate::topology::places::PositionTree;
 use crate::topology::source::SourceText;
-use crate::topology::{ExtraPolicy, Topology, check, deserialize, older_keys, pasted};
+use crate::topology::yaml_positions::PositionTree;
+use crate::topology::{ExtraPolicy, Topology, deserialize, older_keys, paste_errors, validate};
 
 /// The maximum size of a topology file.
 const SIZE_LIMIT: usize = 1 << 20;
@@ -59,7 +59,7 @@ pub(crate) fn load_file(file: &str, bytes: &[u8]) -> Result<TopologyFile, Vec<Fi
     let text = text(file, bytes)?;
     load_text(file, text).map_err(|findings| {
         // A pasted character or code fence is the cause if removing it changes the findings.
-        let Some((pasted, clean)) = pasted::find(text, &SourceText::new(file, text)) else {
+        let Some((pasted, clean)) = paste_errors::find(text, &SourceText::new(file, text)) else {
             return findings;
         };
         let messages = |list: &[Finding]| {
@@ -109,7 +109,7 @@ fn lenient(file: &str, text: &str) -> Option<TopologyFile> {
 }
 
 fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, Vec<Finding>> {
-    check::no_nul("", &values, &mut findings);
+    validate::no_nul("", &values, &mut findings);
     let extra_policy = older_keys::take(&mut values, &mut findings);
     let topology = read(values, &mut findings).filter(|_| findings.are_warnings());
     let list = in_order(findings.list);
@@ -172,9 +172,9 @@ fn values(text: &str, source: &SourceText, findings: &mut Findings) -> Option<Va
 fn read(values: Value, findings: &mut Findings) -> Option<Topology> {
     let (mut topology, is_whole) = deserialize::read(values, findings)?;
     let is_good = findings.are_warnings();
-    check::parts(&topology, findings);
+    validate::parts(&topology, findings);
     if is_good {
-        check::voters(&topology, findings);
+        validate::voters(&topology, findings);
     }
     let services = topology.services();
     for member in &mut topology.members {

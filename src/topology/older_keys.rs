@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::topology::findings::Findings;
 use crate::topology::identity;
-use crate::topology::places::escaped;
+use crate::topology::yaml_positions::escaped;
 
 const BACKUP: [&str; 2] = ["none", "before-apply"];
 const ON_FAILED_JOIN: [&str; 2] = ["keep", "remove"];

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::config::Key;
-use crate::config::kind::{self, FlagType};
+use crate::config::flag_types::{self, FlagType};
 use crate::config::text::yaml;
 
 /// The flags whose key is not their name.
@@ -65,10 +65,12 @@ pub(super) fn path_of(flag: &str) -> Option<Vec<&str>> {
 /// The value of a flag as the file has it. `None`: the flag would refuse it too.
 pub(super) fn typed(key: &Key, value: &str) -> Option<Value> {
     match key.flag_type().unwrap_or_else(|| FlagType::guessed(value)) {
-        FlagType::Boolean => kind::boolean(value).map(Value::Bool),
-        FlagType::Number => serde_json::Number::from_i128(kind::number(value)?).map(Value::Number),
+        FlagType::Boolean => flag_types::boolean(value).map(Value::Bool),
+        FlagType::Number => {
+            serde_json::Number::from_i128(flag_types::number(value)?).map(Value::Number)
+        }
         FlagType::Duration => {
-            serde_json::Number::from_i128(kind::nanoseconds(value)?).map(Value::Number)
+            serde_json::Number::from_i128(flag_types::nanoseconds(value)?).map(Value::Number)
         }
         FlagType::List => Some(value.split(',').collect()),
         FlagType::Urls | FlagType::Directory | FlagType::Text => Some(value.into()),

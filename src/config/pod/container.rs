@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::config::config_file::ConfigFile;
-use crate::config::disk::{DiskOverlay, absolute, file_name};
+use crate::config::disk_overlay::{DiskOverlay, absolute, file_name};
 use crate::config::flags::Flags;
-use crate::config::program::{self, Program};
+use crate::config::program_names::{self, Program};
 use crate::config::text::yaml::{Node, YamlDocument};
 use crate::config::{Key, Mount, NotUnderstood, Place, Setting, Stored, Syntax};
 
@@ -77,16 +77,17 @@ pub(super) fn command_line(container: &Node) -> impl Iterator<Item = &Node> {
 
 fn may_run_etcd(container: &Node) -> bool {
     let words: Vec<&str> = command_line(container).filter_map(Node::text).collect();
-    let has_image =
-        container.text_of("image").is_some_and(|image| program::mentions_etcd(file_name(image)));
-    if words.iter().any(|word| program::is_proxy(word)) {
+    let has_image = container
+        .text_of("image")
+        .is_some_and(|image| program_names::mentions_etcd(file_name(image)));
+    if words.iter().any(|word| program_names::is_proxy(word)) {
         return false;
     }
     match words.first().map(|word| Program::named(word)) {
         Some(Program::Etcd) => true,
         Some(Program::Tool) => false,
         Some(Program::Shell | Program::Env | Program::Scheduler) if words.len() > 2 => {
-            program::mentions_etcd(&words.join(" "))
+            program_names::mentions_etcd(&words.join(" "))
         }
         _ => has_image,
     }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::config::disk::DiskOverlay;
+use crate::config::disk_overlay::DiskOverlay;
 use crate::config::flags::{Flag, Form};
 use crate::config::pod::container::{Container, command_line};
 use crate::config::text::quoting::{Quote, Quoting};

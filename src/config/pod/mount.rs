@@ -26,7 +26,7 @@ impl Mount {
     }
 
     /// The `hostPath` volumes that a container mounts.
-    pub(crate) fn of_container(spec: &Node, container: &Node) -> Vec<Self> {
+    pub(super) fn of_container(spec: &Node, container: &Node) -> Vec<Self> {
         let read = |mount: &Node| {
             let mut volumes = spec.list("volumes").iter();
             let volume = volumes.find(|volume| volume.text_of("name") == mount.text_of("name"))?;

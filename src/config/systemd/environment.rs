@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::Rc;
 
-use crate::config::disk::{DiskOverlay, may_edit};
+use crate::config::disk_overlay::{DiskOverlay, may_edit};
 use crate::config::systemd::environment_file::{EnvironmentFile, is_name};
 use crate::config::systemd::unit::LoadedUnit;
 use crate::config::systemd::unit_file::Directive;
@@ -30,7 +30,7 @@ const SET_AT_START: [&str; 8] = [
 ];
 
 #[derive(Clone, Default)]
-pub(crate) struct Environment {
+pub(super) struct Environment {
     pub variables: BTreeMap<String, Variable>,
     /// The variables that are removed, even if a file sets them.
     pub unset: BTreeSet<String>,
@@ -41,14 +41,14 @@ pub(crate) struct Environment {
 }
 
 #[derive(Clone)]
-pub(crate) struct Variable {
+pub(super) struct Variable {
     pub value: Traced,
     pub file: String,
     pub origin: VariableOrigin,
 }
 
 #[derive(Clone)]
-pub(crate) enum VariableOrigin {
+pub(super) enum VariableOrigin {
     Manager,
     /// A word of `Environment=`.
     Unit {
@@ -64,7 +64,7 @@ pub(crate) enum VariableOrigin {
 
 /// A file that `EnvironmentFile=` names.
 #[derive(Clone)]
-pub(crate) struct NamedFile {
+pub(super) struct NamedFile {
     /// For a wildcard without a match, this is the pattern.
     pub path: String,
     pub found: Option<File>,
@@ -72,7 +72,7 @@ pub(crate) struct NamedFile {
 }
 
 impl Environment {
-    pub(crate) fn read(unit: &LoadedUnit, disk: &DiskOverlay) -> Self {
+    pub(super) fn read(unit: &LoadedUnit, disk: &DiskOverlay) -> Self {
         let mut environment = Self::default();
         environment.add_of_manager(unit);
         for directive in unit.list("Environment") {
@@ -98,21 +98,21 @@ impl Environment {
         environment
     }
 
-    pub(crate) fn set(&mut self, name: String, value: Traced, file: &str, origin: VariableOrigin) {
+    pub(super) fn set(&mut self, name: String, value: Traced, file: &str, origin: VariableOrigin) {
         self.variables.insert(name, Variable { value, file: file.to_owned(), origin });
     }
 
-    pub(crate) fn remove(&mut self, name: String) {
+    pub(super) fn remove(&mut self, name: String) {
         self.variables.remove(&name);
         self.unset.insert(name);
     }
 
-    pub(crate) fn text(&self, name: &str) -> Option<String> {
+    pub(super) fn text(&self, name: &str) -> Option<String> {
         self.variables.get(name).map(|variable| variable.value.text())
     }
 
     /// The characters that a reference to a variable expands to. `at` is the position of the reference.
-    pub(crate) fn expand(&self, name: &str, at: Range<usize>) -> Vec<Char> {
+    pub(super) fn expand(&self, name: &str, at: Range<usize>) -> Vec<Char> {
         let chars = match self.variables.get(name) {
             Some(variable) => variable.value.chars(),
             None if SET_AT_START.contains(&name) => {
@@ -129,7 +129,7 @@ impl Environment {
     }
 
     /// Where a new value of a variable is written, whether or not the variable is already set.
-    pub(crate) fn place_of(&self, name: &str, unit: &LoadedUnit) -> Place {
+    pub(super) fn place_of(&self, name: &str, unit: &LoadedUnit) -> Place {
         let Some(Variable { file, origin, .. }) = self.variables.get(name) else {
             return self.place_for_new(unit);
         };
@@ -149,7 +149,7 @@ impl Environment {
 
     /// Where a new variable is written: the last editable environment file that is in use, else the last
     /// optional one, else `Environment=`.
-    pub(crate) fn place_for_new(&self, unit: &LoadedUnit) -> Place {
+    pub(super) fn place_for_new(&self, unit: &LoadedUnit) -> Place {
         let mut editable = self.files.iter().filter(|named| named.may_edit());
         let in_use = editable.clone().rfind(|named| named.found.is_some() || named.is_required);
         match in_use.or(editable.next_back()) {
@@ -159,7 +159,7 @@ impl Environment {
     }
 
     /// Where an added `Environment=` line overrides all others.
-    pub(crate) fn place_in_unit(unit: &LoadedUnit) -> Place {
+    pub(super) fn place_in_unit(unit: &LoadedUnit) -> Place {
         let last = unit.directives().filter(|directive| directive.name == "Environment").last();
         let file = last.map(|last| last.file.clone()).filter(|file| unit.may_edit(file));
         Place::new(&file.unwrap_or_else(|| unit.last_drop_in()), Syntax::Environment)

@@ -10,13 +10,13 @@ use crate::config::text::quoting::{Quote, Quoting};
 use crate::config::text::traced::{Char, NOTHING, Traced};
 use crate::config::{FileEdit, NotUnderstood};
 
-pub(crate) struct EnvironmentFile {
+pub(super) struct EnvironmentFile {
     path: String,
     text: Traced,
     pub assignments: Vec<Assignment>,
 }
 
-pub(crate) struct Assignment {
+pub(super) struct Assignment {
     pub name: String,
     pub value: Traced,
     /// Its lines, with the last line break.
@@ -24,7 +24,7 @@ pub(crate) struct Assignment {
 }
 
 impl EnvironmentFile {
-    pub(crate) fn read(path: &str, text: &str) -> Result<Self, NotUnderstood> {
+    pub(super) fn read(path: &str, text: &str) -> Result<Self, NotUnderstood> {
         let text = Traced::file(path, text);
         let mut assignments = Vec::new();
         let mut follows_continued_comment = false;
@@ -60,7 +60,7 @@ impl EnvironmentFile {
     }
 
     /// The file with one more assignment, in the style of the last one.
-    pub(crate) fn with(&self, name: &str, value: &str) -> FileEdit {
+    pub(super) fn with(&self, name: &str, value: &str) -> FileEdit {
         let text = self.text.text();
         let newline = lines::newline(&text);
         let last = self.assignments.last();
@@ -78,7 +78,7 @@ impl EnvironmentFile {
     }
 
     /// The file without the last assignment to a variable.
-    pub(crate) fn without(&self, name: &str) -> FileEdit {
+    pub(super) fn without(&self, name: &str) -> FileEdit {
         let last = self.assignments.iter().rfind(|assignment| assignment.name == name);
         self.edit(self.text.with(last.map_or(0..0, |last| last.lines.clone()), ""))
     }
@@ -89,11 +89,11 @@ impl EnvironmentFile {
 }
 
 /// Whether systemd and shells take this as the name of a variable.
-pub(crate) fn is_name(text: &str) -> bool {
+pub(super) fn is_name(text: &str) -> bool {
     text.starts_with(|c: char| !c.is_ascii_digit()) && text.chars().all(is_in_name)
 }
 
-pub(crate) fn is_in_name(c: char) -> bool {
+pub(super) fn is_in_name(c: char) -> bool {
     c.is_ascii_alphanumeric() || c == '_'
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use crate::config::disk::{DiskOverlay, absolute, file_name};
-use crate::config::program::{self, Program};
+use crate::config::disk_overlay::{DiskOverlay, absolute, file_name};
+use crate::config::program_names::{self, Program};
 use crate::config::systemd::environment::{Environment, VariableOrigin};
 use crate::config::systemd::environment_file::is_name;
 use crate::config::systemd::shell::SimpleCommand;
@@ -18,7 +18,7 @@ use crate::config::{File, NotUnderstood};
 const USUAL_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The command that starts etcd.
-pub(crate) struct ExecStart {
+pub(super) struct ExecStart {
     pub directive: Directive,
     /// The absolute path of the binary.
     pub program: String,
@@ -41,7 +41,7 @@ struct Reader<'a> {
 }
 
 impl ExecStart {
-    pub(crate) fn read(
+    pub(super) fn read(
         unit: &LoadedUnit,
         environment: &Environment,
         directory: &str,
@@ -96,7 +96,7 @@ impl ExecStart {
         let Reader { words, environment, references, .. } = reader;
         let arguments: Vec<_> =
             words.iter().filter(|word| !word.vanishes()).map(Traced::text).collect();
-        if let Some(why) = program::why_not_etcd(&program, file.as_ref(), &arguments) {
+        if let Some(why) = program_names::why_not_etcd(&program, file.as_ref(), &arguments) {
             return Err(refusal(why));
         }
         if let Some(what) = words.iter().find_map(Traced::unknown) {
@@ -106,7 +106,7 @@ impl ExecStart {
         Ok(Self { directive, program, program_word: word, words, environment, references })
     }
 
-    pub(crate) fn arguments(&self) -> Vec<Traced> {
+    pub(super) fn arguments(&self) -> Vec<Traced> {
         self.words.iter().filter(|word| !word.vanishes()).cloned().collect()
     }
 }
@@ -260,7 +260,7 @@ impl Reader<'_> {
 
 /// Resolves a program's name to its path. A program that is not found is assumed to be in `/usr/bin`, where a
 /// package will install it.
-pub(crate) fn find_program(
+pub(super) fn find_program(
     name: &str,
     path: Option<&str>,
     directory: &str,

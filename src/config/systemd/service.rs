@@ -5,8 +5,8 @@ mod start;
 
 use std::collections::BTreeSet;
 
-use crate::config::disk::DiskOverlay;
-use crate::config::program::{self, Program};
+use crate::config::disk_overlay::DiskOverlay;
+use crate::config::program_names::{self, Program};
 use crate::config::systemd::environment::Environment;
 use crate::config::systemd::exec_start::find_program;
 use crate::config::systemd::service::start::EtcdStart;
@@ -90,21 +90,21 @@ fn is_yes(value: &str) -> bool {
 /// Guesses whether a command that is not understood runs etcd, from its words and those of its script.
 fn may_run_etcd(command: &str, directory: &str, disk: &DiskOverlay) -> bool {
     let (path, file) = program_of(command, directory, disk);
-    let is_proxy = program::rough_words(command).any(program::is_proxy);
+    let is_proxy = program_names::rough_words(command).any(program_names::is_proxy);
     match Program::named(&path) {
         Program::Tool if !command.contains(['&', ';', '|']) => false,
         Program::Etcd => !is_proxy,
         _ => {
             let script = file.as_ref().and_then(|file| file.text.as_deref());
-            !is_proxy && script.into_iter().chain([command]).any(program::mentions_etcd)
+            !is_proxy && script.into_iter().chain([command]).any(program_names::mentions_etcd)
         }
     }
 }
 
 /// The first word of a command that looks like a program, other than a wrapper such as `sh` or `env`.
 fn program_of(command: &str, directory: &str, disk: &DiskOverlay) -> (String, Option<File>) {
-    let words =
-        program::rough_words(command).map(|word| word.trim_start_matches(['@', '-', '+', '!']));
+    let words = program_names::rough_words(command)
+        .map(|word| word.trim_start_matches(['@', '-', '+', '!']));
     let mut words = words.enumerate().filter(|(index, word)| *index == 0 || word.contains('/'));
     let is_step =
         |word| matches!(Program::named(word), Program::Shell | Program::Env | Program::Scheduler);
@@ -129,7 +129,7 @@ fn named_paths(
     texts.extend(programs.iter().filter_map(|file| file.text.clone()));
     texts.extend(etcd.into_iter().flat_map(|etcd| etcd.stored.values().into_values()));
 
-    let words = texts.iter().flat_map(|text| program::rough_words(text));
+    let words = texts.iter().flat_map(|text| program_names::rough_words(text));
     let words = words.map(|word| word.trim_start_matches(['@', '-', '+', '!']));
     // A word that begins with two slashes is the rest of a URL, and not a path.
     let paths = words.filter(|word| word.starts_with('/') && !word.starts_with("//"));

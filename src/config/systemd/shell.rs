@@ -16,7 +16,7 @@ const SET_BY_SHELL: [&str; 10] =
     ["HOSTNAME", "HOSTTYPE", "OSTYPE", "PWD", "PPID", "RANDOM", "SHLVL", "UID", "EUID", "IFS"];
 
 #[derive(Default)]
-pub(crate) struct SimpleCommand {
+pub(super) struct SimpleCommand {
     /// The words `NAME=value` before the program.
     pub assignments: Vec<Traced>,
     pub words: Vec<Traced>,
@@ -26,7 +26,7 @@ pub(crate) struct SimpleCommand {
 
 impl SimpleCommand {
     /// Parses a script. The error names the construct that makes it more than a simple command.
-    pub(crate) fn read(script: &Traced, environment: &Environment) -> Result<Self, &'static str> {
+    pub(super) fn read(script: &Traced, environment: &Environment) -> Result<Self, &'static str> {
         let mut command = Self::default();
         let script = command.expand(script, environment);
         let mut is_ended = false;

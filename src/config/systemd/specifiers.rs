@@ -6,20 +6,20 @@ use crate::config::text::traced::{Char, NOTHING, Traced};
 
 /// The parts of `prefix@instance.service`.
 #[derive(Clone, Copy)]
-pub(crate) struct UnitName<'a> {
+pub(super) struct UnitName<'a> {
     pub prefix: &'a str,
     /// Empty for a template.
     pub instance: Option<&'a str>,
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct Specifiers<'a> {
+pub(super) struct Specifiers<'a> {
     pub unit: &'a str,
     pub manager: &'a Manager,
 }
 
 impl<'a> UnitName<'a> {
-    pub(crate) fn parse(name: &'a str) -> Self {
+    pub(super) fn parse(name: &'a str) -> Self {
         let stem = name.strip_suffix(".service").unwrap_or(name);
         match stem.split_once('@') {
             Some((prefix, instance)) => Self { prefix, instance: Some(instance) },
@@ -28,13 +28,13 @@ impl<'a> UnitName<'a> {
     }
 
     /// The template of an instance.
-    pub(crate) fn template(self) -> Option<Self> {
+    pub(super) fn template(self) -> Option<Self> {
         self.instance
             .filter(|instance| !instance.is_empty())
             .map(|_| Self { instance: Some(""), ..self })
     }
 
-    pub(crate) fn full(self) -> String {
+    pub(super) fn full(self) -> String {
         match self.instance {
             Some(instance) => format!("{}@{instance}.service", self.prefix),
             None => format!("{}.service", self.prefix),
@@ -43,7 +43,7 @@ impl<'a> UnitName<'a> {
 }
 
 impl Specifiers<'_> {
-    pub(crate) fn expand(self, text: &Traced) -> Traced {
+    pub(super) fn expand(self, text: &Traced) -> Traced {
         let mut chars = Vec::new();
         let mut at = 0;
         while let Some(c) = text.copy(at) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::disk::{DiskOverlay, file_name, may_edit};
+use crate::config::disk_overlay::{DiskOverlay, file_name, may_edit};
 use crate::config::systemd::specifiers::{Specifiers, UnitName};
 use crate::config::systemd::unit_file::{Directive, UnitFile};
 use crate::config::systemd::words::{self, Escapes};
@@ -35,7 +35,7 @@ const SEARCH_PATTERNS: [&str; 5] = [
     "/usr/lib/systemd/system",
 ];
 
-pub(crate) struct LoadedUnit<'a> {
+pub(super) struct LoadedUnit<'a> {
     pub specifiers: Specifiers<'a>,
     /// Its file and its drop-ins, in the order in which they apply.
     pub files: Vec<File>,
@@ -45,7 +45,7 @@ pub(crate) struct LoadedUnit<'a> {
 
 impl<'a> LoadedUnit<'a> {
     /// Returns `None` if the unit has no file or is masked.
-    pub(crate) fn find(
+    pub(super) fn find(
         names: &'a [String],
         manager: &'a Manager,
         disk: &DiskOverlay,
@@ -66,44 +66,44 @@ impl<'a> LoadedUnit<'a> {
     }
 
     /// The unit's file, as opposed to its drop-ins.
-    pub(crate) fn path(&self) -> &str {
+    pub(super) fn path(&self) -> &str {
         self.files.first().map_or("", |file| &file.path)
     }
 
-    pub(crate) fn file(&self, path: &str) -> Option<&UnitFile> {
+    pub(super) fn file(&self, path: &str) -> Option<&UnitFile> {
         self.parsed.iter().find(|file| file.path == path)
     }
 
-    pub(crate) fn directives(&self) -> impl Iterator<Item = &Directive> {
+    pub(super) fn directives(&self) -> impl Iterator<Item = &Directive> {
         self.parsed.iter().flat_map(|file| &file.directives)
     }
 
     /// The directives with this name after the last empty one, which resets them.
-    pub(crate) fn list(&self, name: &str) -> Vec<&Directive> {
+    pub(super) fn list(&self, name: &str) -> Vec<&Directive> {
         let all: Vec<_> = self.directives().filter(|directive| directive.name == name).collect();
         all.rsplit(|directive| directive.value.text().is_empty()).next().unwrap_or(&[]).to_vec()
     }
 
     /// The value of a directive that has only one.
-    pub(crate) fn value(&self, name: &str) -> Option<String> {
+    pub(super) fn value(&self, name: &str) -> Option<String> {
         self.list(name).last().map(|directive| self.specifiers.expand(&directive.value).text())
     }
 
     /// The words of all directives with this name.
-    pub(crate) fn words(&self, name: &str) -> Vec<String> {
+    pub(super) fn words(&self, name: &str) -> Vec<String> {
         let words = self.list(name).into_iter().flat_map(|directive| self.words_of(directive));
         words.map(|word| word.text()).collect()
     }
 
     /// The words of one directive. systemd ignores the rest of a line after an invalid word.
-    pub(crate) fn words_of(&self, directive: &Directive) -> Vec<Traced> {
+    pub(super) fn words_of(&self, directive: &Directive) -> Vec<Traced> {
         let words = words::split(&directive.value, Escapes::Strict).words;
         words.iter().map(|word| self.specifiers.expand(word)).collect()
     }
 
     /// Whether an edit of this file would persist, and would affect no other unit. An edit of a template
     /// affects all its instances.
-    pub(crate) fn may_edit(&self, path: &str) -> bool {
+    pub(super) fn may_edit(&self, path: &str) -> bool {
         let is_own = |name: &String| {
             file_name(path) == name || path.rsplit('/').nth(1) == Some(&format!("{name}.d"))
         };
@@ -116,7 +116,7 @@ impl<'a> LoadedUnit<'a> {
     }
 
     /// The drop-in that overrides the command and the variables of all others. It may not exist yet.
-    pub(crate) fn last_drop_in(&self) -> String {
+    pub(super) fn last_drop_in(&self) -> String {
         const USUAL: &str = "zz-etcdplan.conf";
         let matters =
             |directive: &Directive| matches!(directive.name.as_str(), "Environment" | "ExecStart");

@@ -7,7 +7,7 @@ use crate::config::text::lines::{self, is_space};
 use crate::config::text::quoting::Quoting;
 use crate::config::text::traced::{Char, Traced};
 
-pub(crate) struct UnitFile {
+pub(super) struct UnitFile {
     pub path: String,
     text: Traced,
     pub directives: Vec<Directive>,
@@ -15,7 +15,7 @@ pub(crate) struct UnitFile {
 
 /// `Name=value`, on one line or several.
 #[derive(Clone)]
-pub(crate) struct Directive {
+pub(super) struct Directive {
     pub file: String,
     pub name: String,
     pub value: Traced,
@@ -24,7 +24,7 @@ pub(crate) struct Directive {
 }
 
 impl UnitFile {
-    pub(crate) fn read(path: &str, text: &str) -> Self {
+    pub(super) fn read(path: &str, text: &str) -> Self {
         let text = Traced::file(path, text);
         let mut directives = Vec::new();
         let mut is_in_service = false;
@@ -41,7 +41,7 @@ impl UnitFile {
     }
 
     /// The file with lines added after the last directive called `name`, or else at the end of the section.
-    pub(crate) fn with(&self, name: &str, new: &str) -> FileEdit {
+    pub(super) fn with(&self, name: &str, new: &str) -> FileEdit {
         let text = self.text.text();
         let newline = lines::newline(&text);
         let new = new.replace("\r\n", "\n").replace('\n', newline);
@@ -56,12 +56,12 @@ impl UnitFile {
         self.edit(format!("{before}{}{new}{newline}{after}", lines::indentation(&last)))
     }
 
-    pub(crate) fn without(&self, directive: &Directive) -> FileEdit {
+    pub(super) fn without(&self, directive: &Directive) -> FileEdit {
         self.edit(self.text.with(directive.lines.clone(), ""))
     }
 
     /// A directive exactly as it is written in the file.
-    pub(crate) fn written(&self, directive: &Directive) -> String {
+    pub(super) fn written(&self, directive: &Directive) -> String {
         self.text.part(directive.lines.clone())
     }
 

@@ -8,7 +8,7 @@ use crate::config::text::traced::{Char, NOTHING, Traced};
 
 /// What a backslash means.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Escapes {
+pub(super) enum Escapes {
     /// C escapes are decoded, and any other escape is an error. Used for `Environment=`.
     Strict,
     /// C escapes are decoded, and any other escape stays as it is. Used for `ExecStart=`.
@@ -17,13 +17,13 @@ pub(crate) enum Escapes {
     Simple,
 }
 
-pub(crate) struct Words {
+pub(super) struct Words {
     /// The words before the first error.
     pub words: Vec<Traced>,
     pub is_valid: bool,
 }
 
-pub(crate) fn split(text: &Traced, escapes: Escapes) -> Words {
+pub(super) fn split(text: &Traced, escapes: Escapes) -> Words {
     let mut words = Vec::new();
     let mut at = text.find(0, |c| !is_space(c));
     while at < text.len() {

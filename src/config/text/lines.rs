@@ -3,31 +3,31 @@
 use crate::config::FileEdit;
 use crate::config::text::traced::Splice;
 
-pub(crate) const BLANKS: [char; 2] = [' ', '\t'];
+pub(in crate::config) const BLANKS: [char; 2] = [' ', '\t'];
 
 /// The whitespace of systemd.
-pub(crate) fn is_space(c: char) -> bool {
+pub(in crate::config) fn is_space(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\n' | '\r')
 }
 
 /// The line ending that a file uses.
-pub(crate) fn newline(text: &str) -> &'static str {
+pub(in crate::config) fn newline(text: &str) -> &'static str {
     if text.contains("\r\n") { "\r\n" } else { "\n" }
 }
 
 /// What follows the last line break.
-pub(crate) fn last_line(text: &str) -> &str {
+pub(in crate::config) fn last_line(text: &str) -> &str {
     text.rsplit('\n').next().unwrap_or_default()
 }
 
 /// The blanks with which a line begins.
-pub(crate) fn indentation(line: &str) -> &str {
+pub(in crate::config) fn indentation(line: &str) -> &str {
     line.strip_suffix(line.trim_start_matches(BLANKS)).unwrap_or_default()
 }
 
 /// The text prepared for appending a line: its last line ends with a line break, and is not continued by a
 /// backslash.
-pub(crate) fn ended(text: &str, newline: &str) -> String {
+pub(in crate::config) fn ended(text: &str, newline: &str) -> String {
     let mut text = text.to_owned();
     if !text.is_empty() && !text.ends_with('\n') {
         text.push_str(newline);
@@ -40,7 +40,7 @@ pub(crate) fn ended(text: &str, newline: &str) -> String {
 }
 
 impl Splice {
-    pub(crate) fn into_edit(self) -> FileEdit {
+    pub(in crate::config) fn into_edit(self) -> FileEdit {
         FileEdit { path: self.path, text: [self.before, self.new, self.after].concat() }
     }
 
@@ -49,7 +49,7 @@ impl Splice {
     }
 
     /// After the removal of a word, also removes its blanks, or its whole line if the word was alone on it.
-    pub(crate) fn without_gap(mut self) -> Self {
+    pub(in crate::config) fn without_gap(mut self) -> Self {
         let head = last_line(&self.before);
         let (tail, rest) = self.after.split_once('\n').unwrap_or((&self.after, ""));
         let is_first = head.trim_matches(BLANKS).is_empty();
@@ -67,7 +67,7 @@ impl Splice {
     }
 
     /// Puts added words on their own line, if the word that `last` would remove is at the start of a line.
-    pub(crate) fn like(self, last: &Self, is_in_unit: bool) -> Self {
+    pub(in crate::config) fn like(self, last: &Self, is_in_unit: bool) -> Self {
         let head = last_line(&last.before);
         if !head.trim_matches(BLANKS).is_empty() {
             return self;
@@ -78,7 +78,7 @@ impl Splice {
     }
 
     /// Moves added words to their own line. `continuation` is appended to the previous line.
-    pub(crate) fn on_next_line(mut self, continuation: &str, indentation: &str) -> Self {
+    pub(in crate::config) fn on_next_line(mut self, continuation: &str, indentation: &str) -> Self {
         if let Some(words) = self.new.strip_prefix(' ') {
             self.new = format!("{continuation}{}{indentation}{words}", self.newline());
         }

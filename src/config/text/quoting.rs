@@ -2,7 +2,7 @@
 
 /// The quotes around a character.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Quote {
+pub(in crate::config) enum Quote {
     None,
     Single,
     Double,
@@ -10,7 +10,7 @@ pub(crate) enum Quote {
 
 /// A kind of parser, which determines the characters that need quoting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Quoting {
+pub(in crate::config) enum Quoting {
     Verbatim,
     /// `%H` in a unit.
     Specifiers,
@@ -27,7 +27,7 @@ pub(crate) enum Quoting {
 }
 
 impl Quote {
-    pub(crate) fn opened_by(c: char) -> Option<Self> {
+    pub(in crate::config) fn opened_by(c: char) -> Option<Self> {
         match c {
             '\'' => Some(Self::Single),
             '"' => Some(Self::Double),
@@ -46,7 +46,7 @@ impl Quote {
 
 impl Quoting {
     /// Quotes a whole word or value. Uses the quotes `like`, unless the text needs others.
-    pub(crate) fn word(self, like: Quote, text: &str) -> String {
+    pub(in crate::config) fn word(self, like: Quote, text: &str) -> String {
         let quote = match (self, like) {
             (Self::Verbatim | Self::Specifiers | Self::Variables, _) => Quote::None,
             (_, Quote::None) if self.is_plain(text) => Quote::None,
@@ -62,7 +62,7 @@ impl Quoting {
 
     /// Quotes a part of the word `whole`, for a position inside `quote`. `None`: the whole word must be quoted
     /// again.
-    pub(crate) fn within(self, quote: Quote, text: &str, whole: &str) -> Option<String> {
+    pub(in crate::config) fn within(self, quote: Quote, text: &str, whole: &str) -> Option<String> {
         match (self, quote) {
             _ if text.is_empty() => Some(String::new()),
             // In an environment file, a quote is special only at the start of a value.

@@ -12,10 +12,10 @@ use crate::config::text::quoting::{Quote, Quoting};
 
 /// Marks where an empty value was written, so that the value can be replaced. No argument or variable can
 /// contain this character.
-pub(crate) const NOTHING: char = '\0';
+pub(in crate::config) const NOTHING: char = '\0';
 
 #[derive(Clone)]
-pub(crate) struct Traced(Rc<Layer>);
+pub(in crate::config) struct Traced(Rc<Layer>);
 
 struct Layer {
     chars: Vec<Char>,
@@ -31,7 +31,7 @@ enum Parent {
 }
 
 #[derive(Clone)]
-pub(crate) struct Char {
+pub(in crate::config) struct Char {
     pub value: char,
     /// The parent's characters that produced this one, such as `\n`, `%H` or `${NAME}`.
     pub at: Range<usize>,
@@ -43,19 +43,19 @@ pub(crate) struct Char {
 
 /// A character of a variable's value.
 #[derive(Clone)]
-pub(crate) struct Reference {
+pub(in crate::config) struct Reference {
     pub variable: Rc<str>,
     pub index: usize,
 }
 
 /// The result of a replacement: a change to a file or to a variable.
-pub(crate) enum Replacement {
+pub(in crate::config) enum Replacement {
     File(Splice),
     Variable { name: String, range: Range<usize>, new: String },
 }
 
 /// A file with one part replaced.
-pub(crate) struct Splice {
+pub(in crate::config) struct Splice {
     pub path: String,
     pub before: String,
     pub new: String,
@@ -63,18 +63,18 @@ pub(crate) struct Splice {
 }
 
 /// Decides which variables a replacement may change. A reference to any other variable is overwritten instead.
-pub(crate) type Follows<'a> = &'a dyn Fn(&str) -> bool;
+pub(in crate::config) type Follows<'a> = &'a dyn Fn(&str) -> bool;
 
 impl Char {
-    pub(crate) fn new(value: char, at: Range<usize>) -> Self {
+    pub(in crate::config) fn new(value: char, at: Range<usize>) -> Self {
         Self { value, at, quote: Quote::None, reference: None, unknown: None }
     }
 
-    pub(crate) fn unknown(what: &'static str, at: Range<usize>) -> Self {
+    pub(in crate::config) fn unknown(what: &'static str, at: Range<usize>) -> Self {
         Self { unknown: Some(what), ..Self::new(char::REPLACEMENT_CHARACTER, at) }
     }
 
-    pub(crate) fn quoted(self, quote: Quote) -> Self {
+    pub(in crate::config) fn quoted(self, quote: Quote) -> Self {
         Self { quote, ..self }
     }
 }
@@ -89,14 +89,19 @@ impl Replacement {
 }
 
 impl Traced {
-    pub(crate) fn file(path: &str, text: &str) -> Self {
+    pub(in crate::config) fn file(path: &str, text: &str) -> Self {
         let chars = text.chars().enumerate().map(|(at, c)| Char::new(c, at..at + 1)).collect();
         let parent = Parent::File(path.to_owned());
         Self(Rc::new(Layer { chars, parent, raw: 0..0, quoting: Quoting::Verbatim }))
     }
 
     /// The text that a parser has produced from the range `raw` of this text.
-    pub(crate) fn derive(&self, quoting: Quoting, raw: Range<usize>, mut chars: Vec<Char>) -> Self {
+    pub(in crate::config) fn derive(
+        &self,
+        quoting: Quoting,
+        raw: Range<usize>,
+        mut chars: Vec<Char>,
+    ) -> Self {
         if quoting != Quoting::Verbatim {
             chars = without_needless_marks(chars);
         }
@@ -106,70 +111,70 @@ impl Traced {
         Self(Rc::new(Layer { chars, parent: Parent::Text(self.clone()), raw, quoting }))
     }
 
-    pub(crate) fn slice(&self, range: Range<usize>) -> Self {
+    pub(in crate::config) fn slice(&self, range: Range<usize>) -> Self {
         let chars = range.clone().filter_map(|at| self.copy(at)).collect();
         self.derive(Quoting::Verbatim, range, chars)
     }
 
     /// A copy of a character, for use in the next layer.
-    pub(crate) fn copy(&self, at: usize) -> Option<Char> {
+    pub(in crate::config) fn copy(&self, at: usize) -> Option<Char> {
         let c = self.chars().get(at)?;
         Some(Char { unknown: c.unknown, ..Char::new(c.value, at..at + 1) })
     }
 
-    pub(crate) fn chars(&self) -> &[Char] {
+    pub(in crate::config) fn chars(&self) -> &[Char] {
         &self.0.chars
     }
 
-    pub(crate) fn get(&self, at: usize) -> Option<char> {
+    pub(in crate::config) fn get(&self, at: usize) -> Option<char> {
         self.chars().get(at).map(|c| c.value)
     }
 
-    pub(crate) fn len(&self) -> usize {
+    pub(in crate::config) fn len(&self) -> usize {
         self.chars().len()
     }
 
     /// The first position from `start` on with such a character, or the end.
-    pub(crate) fn find(&self, start: usize, is_wanted: impl Fn(char) -> bool) -> usize {
+    pub(in crate::config) fn find(&self, start: usize, is_wanted: impl Fn(char) -> bool) -> usize {
         (start..self.len()).find(|&at| self.get(at).is_some_and(&is_wanted)).unwrap_or(self.len())
     }
 
-    pub(crate) fn text(&self) -> String {
+    pub(in crate::config) fn text(&self) -> String {
         self.part(0..self.len())
     }
 
-    pub(crate) fn part(&self, range: Range<usize>) -> String {
+    pub(in crate::config) fn part(&self, range: Range<usize>) -> String {
         range.filter_map(|at| self.get(at)).filter(|&c| c != NOTHING).collect()
     }
 
     /// The text with `new` in place of `range`.
-    pub(crate) fn with(&self, range: Range<usize>, new: &str) -> String {
+    pub(in crate::config) fn with(&self, range: Range<usize>, new: &str) -> String {
         format!("{}{new}{}", self.part(0..range.start), self.part(range.end..self.len()))
     }
 
     /// The name before the first `=`, and the value after it.
-    pub(crate) fn assignment(&self) -> Option<(String, Self)> {
+    pub(in crate::config) fn assignment(&self) -> Option<(String, Self)> {
         let equals = self.find(0, |c| c == '=');
         (equals < self.len()).then(|| (self.part(0..equals), self.slice(equals + 1..self.len())))
     }
 
-    pub(crate) fn unknown(&self) -> Option<&'static str> {
+    pub(in crate::config) fn unknown(&self) -> Option<&'static str> {
         self.chars().iter().find_map(|c| c.unknown)
     }
 
     /// Whether this is an empty variable without quotes, which gives no argument at all.
-    pub(crate) fn vanishes(&self) -> bool {
+    pub(in crate::config) fn vanishes(&self) -> bool {
         matches!(self.0.quoting, Quoting::SplitWord | Quoting::ShellWord)
             && self.chars().iter().all(|c| c.value == NOTHING && c.quote == Quote::None)
     }
 
     /// Whether it was written without quotes or escapes.
-    pub(crate) fn is_verbatim(&self) -> bool {
+    pub(in crate::config) fn is_verbatim(&self) -> bool {
         self.0.raw.len() == self.len()
     }
 
     /// The first kind of quote that it was written with.
-    pub(crate) fn quote(&self) -> Quote {
+    pub(in crate::config) fn quote(&self) -> Quote {
         self.chars()
             .iter()
             .map(|c| c.quote)
@@ -178,16 +183,25 @@ impl Traced {
     }
 
     /// The variable that a replacement of `range` would change.
-    pub(crate) fn variable_at(&self, range: Range<usize>, follows: Follows) -> Option<String> {
+    pub(in crate::config) fn variable_at(
+        &self,
+        range: Range<usize>,
+        follows: Follows,
+    ) -> Option<String> {
         self.replace(range, "", follows).into_variable()
     }
 
     /// The variable that adding words after this one would change.
-    pub(crate) fn variable_with_words(&self, follows: Follows) -> Option<String> {
+    pub(in crate::config) fn variable_with_words(&self, follows: Follows) -> Option<String> {
         self.add_words(&["word".to_owned()], follows).into_variable()
     }
 
-    pub(crate) fn replace(&self, range: Range<usize>, new: &str, follows: Follows) -> Replacement {
+    pub(in crate::config) fn replace(
+        &self,
+        range: Range<usize>,
+        new: &str,
+        follows: Follows,
+    ) -> Replacement {
         let parent = match &self.0.parent {
             Parent::Text(parent) => parent,
             Parent::File(path) => {
@@ -222,7 +236,7 @@ impl Traced {
     }
 
     /// Removes this word with its quotes. The blanks around it stay.
-    pub(crate) fn remove_word(&self, follows: Follows) -> Replacement {
+    pub(in crate::config) fn remove_word(&self, follows: Follows) -> Replacement {
         match &self.0.parent {
             Parent::Text(parent) if self.is_word(follows) => {
                 parent.replace(self.0.raw.clone(), "", follows)
@@ -233,7 +247,7 @@ impl Traced {
     }
 
     /// Adds words after this one.
-    pub(crate) fn add_words(&self, words: &[String], follows: Follows) -> Replacement {
+    pub(in crate::config) fn add_words(&self, words: &[String], follows: Follows) -> Replacement {
         let Parent::Text(parent) = &self.0.parent else {
             return self.replace(self.len()..self.len(), &words.join(" "), follows);
         };

@@ -6,24 +6,24 @@ use std::ops::Range;
 
 use granit_parser::{Event, Parser, ScalarStyle, StrInput, StructureStyle};
 
-pub(crate) use edit::{double_quoted, inline, string};
+pub(in crate::config) use edit::{double_quoted, inline, string};
 
 /// The nesting limit. A manifest has about ten levels.
 const MAX_DEPTH: usize = 64;
 
-pub(crate) struct YamlDocument<'t> {
+pub(in crate::config) struct YamlDocument<'t> {
     text: &'t str,
     pub root: Node,
 }
 
 #[derive(Default)]
-pub(crate) struct Node {
+pub(in crate::config) struct Node {
     range: Range<usize>,
     pub content: Content,
 }
 
 #[derive(Default)]
-pub(crate) enum Content {
+pub(in crate::config) enum Content {
     #[default]
     Null,
     Scalar {
@@ -40,20 +40,20 @@ pub(crate) enum Content {
     },
 }
 
-pub(crate) struct Field {
+pub(in crate::config) struct Field {
     key: Node,
     pub value: Node,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Style {
+pub(in crate::config) enum Style {
     Plain,
     SingleQuoted,
     DoubleQuoted,
     Block,
 }
 
-pub(crate) enum Error {
+pub(in crate::config) enum Error {
     /// The text is not YAML from this line on.
     Invalid { line: usize },
     /// The text is valid, but uses this unsupported feature.
@@ -62,7 +62,7 @@ pub(crate) enum Error {
 
 impl<'t> YamlDocument<'t> {
     /// Reads the first document. Go ignores the others.
-    pub(crate) fn read(text: &'t str) -> Result<Self, Error> {
+    pub(in crate::config) fn read(text: &'t str) -> Result<Self, Error> {
         let mut reader = Reader { text, parser: Parser::new_from_str(text) };
         loop {
             match reader.next()? {
@@ -78,22 +78,22 @@ impl<'t> YamlDocument<'t> {
 
 impl Node {
     /// The value of a field. If two fields have the same name, the last one wins.
-    pub(crate) fn get(&self, name: &str) -> Option<&Self> {
+    pub(in crate::config) fn get(&self, name: &str) -> Option<&Self> {
         self.fields().iter().rfind(|field| field.name() == name).map(|field| &field.value)
     }
 
-    pub(crate) fn at(&self, path: &[&str]) -> Option<&Self> {
+    pub(in crate::config) fn at(&self, path: &[&str]) -> Option<&Self> {
         path.iter().try_fold(self, |node, name| node.get(name))
     }
 
-    pub(crate) fn fields(&self) -> &[Field] {
+    pub(in crate::config) fn fields(&self) -> &[Field] {
         match &self.content {
             Content::Mapping { fields, .. } => fields,
             _ => &[],
         }
     }
 
-    pub(crate) fn items(&self) -> &[Self] {
+    pub(in crate::config) fn items(&self) -> &[Self] {
         match &self.content {
             Content::List { items, .. } => items,
             _ => &[],
@@ -101,31 +101,31 @@ impl Node {
     }
 
     /// The items of a field that may be absent.
-    pub(crate) fn list(&self, name: &str) -> &[Self] {
+    pub(in crate::config) fn list(&self, name: &str) -> &[Self] {
         self.get(name).map_or(&[], Self::items)
     }
 
-    pub(crate) fn text(&self) -> Option<&str> {
+    pub(in crate::config) fn text(&self) -> Option<&str> {
         match &self.content {
             Content::Scalar { text, .. } => Some(text),
             _ => None,
         }
     }
 
-    pub(crate) fn text_of(&self, name: &str) -> Option<&str> {
+    pub(in crate::config) fn text_of(&self, name: &str) -> Option<&str> {
         self.get(name)?.text()
     }
 
-    pub(crate) fn boolean(&self) -> Option<bool> {
+    pub(in crate::config) fn boolean(&self) -> Option<bool> {
         self.plain().and_then(boolean)
     }
 
-    pub(crate) fn integer(&self) -> Option<i128> {
+    pub(in crate::config) fn integer(&self) -> Option<i128> {
         self.plain().and_then(integer)
     }
 
     /// The text of a scalar that is neither a number nor a boolean.
-    pub(crate) fn string(&self) -> Option<&str> {
+    pub(in crate::config) fn string(&self) -> Option<&str> {
         self.text().filter(|_| self.plain().is_none_or(is_string))
     }
 
@@ -149,13 +149,13 @@ impl Node {
 }
 
 impl Field {
-    pub(crate) fn name(&self) -> &str {
+    pub(in crate::config) fn name(&self) -> &str {
         self.key.text().unwrap_or_default()
     }
 }
 
 impl Error {
-    pub(crate) fn why(&self) -> String {
+    pub(in crate::config) fn why(&self) -> String {
         match self {
             Self::Invalid { line } => format!("line {line} is invalid YAML"),
             Self::Unsupported(what) => format!("it has {what}"),
@@ -261,7 +261,7 @@ fn boolean(plain: &str) -> Option<bool> {
 
 /// Parses an integer. `8e9` counts too, because the conversion to JSON turns it into an integer.
 fn integer(plain: &str) -> Option<i128> {
-    crate::config::kind::number(plain).or_else(|| float(plain)?.to_string().parse().ok())
+    crate::config::flag_types::number(plain).or_else(|| float(plain)?.to_string().parse().ok())
 }
 
 fn float(plain: &str) -> Option<f64> {

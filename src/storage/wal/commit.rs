@@ -6,9 +6,9 @@ use std::path::Path;
 
 use super::{BUFFER, CHECKSUM, ENTRY, SNAPSHOT, STATE, Wal, segments};
 use crate::cluster::member::MemberId;
-use crate::storage::database::BoltDatabase;
-use crate::storage::members::ConfChange;
-use crate::storage::message::{encode, number, part, parts};
+use crate::storage::bbolt::BoltDatabase;
+use crate::storage::member_list::ConfChange;
+use crate::storage::protobuf::{encode, number, part, parts};
 
 impl Wal {
     /// Copies the readable records into a new log, and marks every entry as committed. `learner`, if given,

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::config::disk::DiskOverlay;
+use crate::config::disk_overlay::DiskOverlay;
 use crate::config::flags::{Flag, Form};
 use crate::config::systemd::environment::{Environment, Variable, VariableOrigin};
 use crate::config::systemd::environment_file::EnvironmentFile;

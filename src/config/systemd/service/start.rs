@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::config::config_file::ConfigFile;
-use crate::config::disk::{DiskOverlay, absolute};
+use crate::config::disk_overlay::{DiskOverlay, absolute};
 use crate::config::flags::{Flag, Flags, Form};
 use crate::config::systemd::environment::{Environment, Variable, VariableOrigin};
 use crate::config::systemd::exec_start::ExecStart;

@@ -9,7 +9,7 @@ use crate::config::text::yaml::{Content, Field, Node, Style, YamlDocument, is_st
 
 impl YamlDocument<'_> {
     /// Sets the field at `path` below a mapping, and creates the mappings on the way.
-    pub(crate) fn set(&self, mapping: &Node, path: &[&str], value: &Value) -> String {
+    pub(in crate::config) fn set(&self, mapping: &Node, path: &[&str], value: &Value) -> String {
         let Some((name, rest)) = path.split_first() else { return self.text.to_owned() };
         let nested = || rest.iter().rfold(value.clone(), |value, name| field(name, value));
         match mapping.fields().iter().rfind(|field| field.name() == *name) {
@@ -24,7 +24,7 @@ impl YamlDocument<'_> {
     }
 
     /// Replaces a scalar, or a list in brackets.
-    pub(crate) fn replace(&self, parent: &Node, old: &Node, value: &Value) -> String {
+    pub(in crate::config) fn replace(&self, parent: &Node, old: &Node, value: &Value) -> String {
         let like = old.style();
         let new =
             if parent.is_flow() { self.in_brackets(value, like) } else { styled(value, like) };
@@ -32,7 +32,7 @@ impl YamlDocument<'_> {
     }
 
     /// Appends items to a list that is not empty.
-    pub(crate) fn push(&self, list: &Node, values: &[Value]) -> String {
+    pub(in crate::config) fn push(&self, list: &Node, values: &[Value]) -> String {
         let Some(item) = list.items().last() else { return self.text.to_owned() };
         if list.is_flow() {
             let new: Vec<_> =
@@ -45,13 +45,13 @@ impl YamlDocument<'_> {
     }
 
     /// Removes the last field with this name.
-    pub(crate) fn remove_field(&self, mapping: &Node, name: &str) -> String {
+    pub(in crate::config) fn remove_field(&self, mapping: &Node, name: &str) -> String {
         let ranges: Vec<_> = mapping.fields().iter().map(|field| self.range_of(field)).collect();
         let index = mapping.fields().iter().rposition(|field| field.name() == name);
         self.remove(&ranges, index.map_or(0..0, |index| index..index + 1), mapping.is_flow())
     }
 
-    pub(crate) fn remove_items(&self, list: &Node, indices: Range<usize>) -> String {
+    pub(in crate::config) fn remove_items(&self, list: &Node, indices: Range<usize>) -> String {
         let start =
             |item: &Node| if list.is_flow() { item.range.start } else { self.dash_of(item) };
         let ranges: Vec<_> = list.items().iter().map(|item| start(item)..item.range.end).collect();
@@ -206,7 +206,7 @@ impl YamlDocument<'_> {
 }
 
 /// A string as the value of a field or an item, with quotes if it needs them.
-pub(crate) fn string(text: &str) -> String {
+pub(in crate::config) fn string(text: &str) -> String {
     // Go's YAML parser also reads dates and `1:30` as other types than strings.
     let has_plain_start = text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/')
         || text.starts_with("--") && !text.starts_with("---");
@@ -218,7 +218,7 @@ pub(crate) fn string(text: &str) -> String {
 }
 
 /// A string that YAML and JSON read alike.
-pub(crate) fn double_quoted(text: &str) -> String {
+pub(in crate::config) fn double_quoted(text: &str) -> String {
     let escaped = |c: char| match c {
         '"' | '\\' => format!("\\{c}"),
         _ if is_printable(c) => c.to_string(),
@@ -228,7 +228,7 @@ pub(crate) fn double_quoted(text: &str) -> String {
 }
 
 /// A value as JSON on one line, with spaces as a person would write them.
-pub(crate) fn inline(value: &Value) -> String {
+pub(in crate::config) fn inline(value: &Value) -> String {
     match value {
         Value::String(text) => double_quoted(text),
         Value::Array(items) => {

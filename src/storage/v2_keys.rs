@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::message::{number, part};
+use super::protobuf::{number, part};
 
 /// The names at the top level of the clients' keys. Those of directories end in a slash.
 pub(super) type TopLevel = BTreeSet<String>;

@@ -6,11 +6,11 @@ use super::*;
 use crate::base::text::Text;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Disturbance;
-use crate::etcd::obstacle::EndpointError;
+use crate::etcd::endpoint_error::EndpointError;
 
 /// Every observation in these tests must also read back equal.
-fn judge(answers: &Answers) -> Result<Observation, Vec<Finding>> {
-    let seen = super::judge(answers)?;
+fn observation(answers: &Answers) -> Result<Observation, Vec<Finding>> {
+    let seen = super::observation(answers)?;
     assert_eq!(Observation::from_json(&crate::base::json::write(&seen)).as_ref(), Ok(&seen));
     Ok(seen)
 }
@@ -19,7 +19,7 @@ fn judge(answers: &Answers) -> Result<Observation, Vec<Finding>> {
 fn a_leader_that_was_removed_does_not_lead() {
     let mut answers = healthy();
     each(&mut answers, |answer| answer.status.leader = 9);
-    assert_eq!(judge(&answers).unwrap().leader, None);
+    assert_eq!(observation(&answers).unwrap().leader, None);
 }
 
 #[test]
@@ -33,12 +33,12 @@ fn a_name_comes_from_whoever_knows_it() {
     answers.earlier.clone_from(&one(&mut answers.clone(), 1).members);
     forget(one(&mut answers, 1));
     one(&mut answers, 2).members[2].name = "its-old-name".into();
-    assert_eq!(judged(&answers), "voters=(m1* m2 m3)");
-    assert!(judge(&answers).unwrap().disturbances.is_empty());
+    assert_eq!(summary(&answers), "voters=(m1* m2 m3)");
+    assert!(observation(&answers).unwrap().disturbances.is_empty());
 
     forget(one(&mut answers, 2));
     gone(&mut answers, 3, Presence::Refused, &[1, 2]);
-    assert_eq!(judged(&answers), "voters=(m1* m2 m3!)");
+    assert_eq!(summary(&answers), "voters=(m1* m2 m3!)");
 }
 
 /// A description, a change to the answers, and the expected cluster.
@@ -116,8 +116,8 @@ fn is_learner(answers: &mut Answers, id: u64) {
 
 /// The cluster's notation, or the finding codes on failure. `%+` marks an unreachable member with signs of
 /// life, such as a connected peer.
-fn judged(answers: &Answers) -> String {
-    match judge(answers) {
+fn summary(answers: &Answers) -> String {
+    match observation(answers) {
         Ok(seen) => {
             let model = ClusterModel::observed(&seen, 1000, |member| member.to_string().into());
             let connected = seen.members.iter().filter(|member| member.connected);
@@ -229,7 +229,7 @@ fn who_is_healthy() {
     for (story, change, expected) in stories {
         let mut answers = healthy();
         change(&mut answers);
-        assert_eq!(judged(&answers), *expected, "{story}");
+        assert_eq!(summary(&answers), *expected, "{story}");
     }
 }
 
@@ -289,7 +289,7 @@ fn a_learner_must_follow_closely_and_be_reachable() {
         let learner = one(&mut answers, 2);
         (learner.reads, learner.members) = (false, Vec::new());
         change(&mut answers);
-        assert_eq!(judged(&answers), *expected, "{story}");
+        assert_eq!(summary(&answers), *expected, "{story}");
     }
 }
 
@@ -363,7 +363,7 @@ fn what_disturbs() {
     for (change, disturbance, evidence) in stories {
         let mut answers = healthy();
         change(&mut answers);
-        let seen = judge(&answers).unwrap();
+        let seen = observation(&answers).unwrap();
         assert_eq!(seen.disturbances, [(*disturbance, Text::from(evidence))].into());
     }
 }
@@ -378,7 +378,7 @@ fn two_clusters_with_one_id() {
         let alone = one(&mut answers, 1);
         (alone.reads, alone.status.leader, alone.from.raft_term) = (true, 1, 9);
         alone.members.truncate(1);
-        let evidence = &judge(&answers).unwrap().disturbances[&Disturbance::SecondCluster];
+        let evidence = &observation(&answers).unwrap().disturbances[&Disturbance::SecondCluster];
         assert!(evidence.as_str().starts_with("`http://10.0.0.1:2379` lists m1, "), "{evidence:?}");
     }
     // A second process runs on a copy of m1's disk.
@@ -388,7 +388,7 @@ fn two_clusters_with_one_id() {
         ..one(&mut answers, 1).clone()
     };
     answers.clients.insert(url(4), Ok(copy));
-    let evidence = &judge(&answers).unwrap().disturbances[&Disturbance::SecondCluster];
+    let evidence = &observation(&answers).unwrap().disturbances[&Disturbance::SecondCluster];
     assert!(evidence.as_str().ends_with(" are two processes of m1"), "{evidence:?}");
 }
 
@@ -403,7 +403,7 @@ fn who_answers_where_another_member_is_expected() {
     (one(&mut answers, 2).from.member_id, one(&mut answers, 3).from.member_id) = (3, 2);
     let strangers =
         [(1, 8), (2, 7), (3, 7), (4, 0)].map(|(id, cluster)| (url(id), ClusterId(cluster)));
-    assert_eq!(judge(&answers).unwrap().strangers, strangers.into());
+    assert_eq!(observation(&answers).unwrap().strangers, strangers.into());
 }
 
 #[test]
@@ -415,8 +415,8 @@ fn a_process_that_was_removed_has_no_say() {
     let removed = one(&mut answers, 3);
     (removed.reads, removed.status.leader, removed.from.raft_term) = (false, 3, 9);
     removed.status.errors = vec!["alarm:NOSPACE".to_owned()];
-    assert_eq!(judged(&answers), "voters=(m1* m2)");
-    assert_eq!(judge(&answers).unwrap().strangers, [(url(3), ClusterId(7))].into());
+    assert_eq!(summary(&answers), "voters=(m1* m2)");
+    assert_eq!(observation(&answers).unwrap().strangers, [(url(3), ClusterId(7))].into());
 }
 
 /// A service in front of all members currently routes to m1.
@@ -426,14 +426,14 @@ fn a_member_is_reached_at_the_url_that_is_its_own() {
         let mut answers = healthy();
         let answer = one(&mut answers, 1).clone();
         answers.clients.insert(Url::observed(shared), Ok(answer));
-        assert_eq!(judge(&answers).unwrap().members[0].endpoint, Some(url(1)));
+        assert_eq!(observation(&answers).unwrap().members[0].endpoint, Some(url(1)));
         each(&mut answers, |answer| {
             answer
                 .members
                 .iter_mut()
                 .for_each(|member| member.client_ur_ls.push(shared.to_owned()));
         });
-        assert_eq!(judge(&answers).unwrap().members[0].endpoint, Some(url(1)));
+        assert_eq!(observation(&answers).unwrap().members[0].endpoint, Some(url(1)));
     }
 }
 
@@ -442,9 +442,9 @@ fn without_a_quorum_the_longest_log_lists_the_members() {
     let mut answers = healthy();
     each(&mut answers, leaderless);
     one(&mut answers, 2).members.pop();
-    assert_eq!(judge(&answers).unwrap().members.len(), 3);
+    assert_eq!(observation(&answers).unwrap().members.len(), 3);
     one(&mut answers, 2).status.raft_applied_index = 5001;
-    assert_eq!(judge(&answers).unwrap().members.len(), 2);
+    assert_eq!(observation(&answers).unwrap().members.len(), 2);
 }
 
 /// From 3.5.28 to 3.5.31 etcd shows a follower's leader only to the role `root`.
@@ -453,7 +453,7 @@ fn the_leader_itself_tells_whom_the_others_follow() {
     let mut answers = healthy();
     one(&mut answers, 2).status.leader = 0;
     one(&mut answers, 3).status.leader = 0;
-    assert_eq!(judged(&answers), "voters=(m1* m2 m3)");
+    assert_eq!(summary(&answers), "voters=(m1* m2 m3)");
 }
 
 #[test]
@@ -462,7 +462,7 @@ fn the_cluster_runs_as_its_least_minor_version() {
     for (id, version) in [(1, "3.6.2"), (2, "3.5.30"), (3, "3.6.2")] {
         one(&mut answers, id).status.version = version.to_owned();
     }
-    let version = |answers: &Answers| judge(answers).unwrap().version.unwrap().to_string();
+    let version = |answers: &Answers| observation(answers).unwrap().version.unwrap().to_string();
     assert_eq!(version(&answers), "3.5.0");
     // The other members report the cluster version, which accounts for the silent member.
     gone(&mut answers, 2, Presence::Unknown, &[]);
@@ -473,11 +473,11 @@ fn the_cluster_runs_as_its_least_minor_version() {
 
 #[test]
 fn looks_that_show_no_cluster() {
-    assert_eq!(judged(&Answers::default()), "E0402");
+    assert_eq!(summary(&Answers::default()), "E0402");
     let mut answers = healthy();
     one(&mut answers, 2).from.cluster_id = 8;
     one(&mut answers, 3).from.cluster_id = 9;
-    assert_eq!(judged(&answers), "E0403");
+    assert_eq!(summary(&answers), "E0403");
 
     // A learner does not serve the member list, but reports its peer connections.
     for (connected, code) in [(&[][..], "E0402"), (&[1], "E0480")] {
@@ -485,7 +485,7 @@ fn looks_that_show_no_cluster() {
         gone(&mut answers, 1, Presence::Unknown, connected);
         gone(&mut answers, 2, Presence::Unknown, connected);
         one(&mut answers, 3).members.clear();
-        assert_eq!(judged(&answers), code);
+        assert_eq!(summary(&answers), code);
     }
 
     // Waiting may help if a member is silent, but not if all members answer and deny access.
@@ -493,15 +493,15 @@ fn looks_that_show_no_cluster() {
     for id in [1, 2, 3] {
         gone(&mut answers, id, Presence::Unknown, &[]);
     }
-    assert_eq!(judged(&answers), "E0402");
+    assert_eq!(summary(&answers), "E0402");
     for id in [1, 2, 3] {
         gone(&mut answers, id, Presence::Answers, &[]);
     }
-    assert_eq!(judged(&answers), "E0410");
+    assert_eq!(summary(&answers), "E0410");
 
     // The other members would require the same login.
     gone(&mut answers, 1, Presence::Refused, &[]);
     let login = EndpointError { presence: Presence::Answers, finding: Finding::error("E0407", "") };
     answers.clients.insert(url(2), Err(login));
-    assert_eq!(judged(&answers), "E0407");
+    assert_eq!(summary(&answers), "E0407");
 }

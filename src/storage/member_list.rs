@@ -9,8 +9,8 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::message::{encode, number, numbers, part, parts};
-use super::v2;
+use super::protobuf::{encode, number, numbers, part, parts};
+use super::v2_keys;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::{MemberId, Role};
 use crate::cluster::survey::ListedMember;
@@ -45,7 +45,7 @@ pub(super) struct Attributes {
 #[derive(Debug, Default)]
 pub(super) struct RaftSnapshot {
     pub members: MembersById,
-    pub v2_names: v2::TopLevel,
+    pub v2_names: v2_keys::TopLevel,
 }
 
 /// Reads a snapshot file (`snappb.Snapshot` around `raftpb.Snapshot`). `None`: the file is unreadable, in which
@@ -72,7 +72,7 @@ pub(super) fn in_snapshot(path: &Path) -> Option<RaftSnapshot> {
         ConfChange::List(MemberId(id), role, attributes(id, "raftAttributes")).apply(&mut members);
         ConfChange::Describe(MemberId(id), attributes(id, "attributes")).apply(&mut members);
     }
-    Some(RaftSnapshot { members, v2_names: v2::in_store(&store) })
+    Some(RaftSnapshot { members, v2_names: v2_keys::in_store(&store) })
 }
 
 /// Parses a member stored in the database, where its role may be wrong (etcd issue 19557).

@@ -11,7 +11,7 @@ use crate::cluster::member::Role;
 use crate::cluster::observation::MEMBER_LIMIT;
 use crate::cluster::quorum::Standing;
 use crate::topology::findings::Findings;
-use crate::topology::places::escaped;
+use crate::topology::yaml_positions::escaped;
 use crate::topology::{DriverKind, MemberSpec, Topology, ZoneSpread, identity};
 
 /// Refuses a NUL in any text below `at`. No path, argument or variable can hold one.

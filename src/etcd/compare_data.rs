@@ -4,7 +4,7 @@
 //! the same revision, but the member reads its whole database to compute it, and applies no write meanwhile. So
 //! a large database is hashed only to confirm a suspicion or on request, and then on one member at a time.
 
-mod witness;
+mod divergence;
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use crate::base::amount::Size;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::comparison::{Comparison, DataGroup, Verification};
-use witness::{
+use divergence::{
     FEWEST_SAMPLES, Hash, Replica, Sample, agreement, are_hashed, are_level, groups, suspects,
 };
 

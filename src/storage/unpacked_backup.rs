@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use tempfile::NamedTempFile;
 
-use super::packing::{ArchiveFormat, UnpackError};
+use super::archive_formats::{ArchiveFormat, UnpackError};
 use super::unreadable;
 use crate::base::finding::Finding;
 use crate::base::state_folder::state_folder;

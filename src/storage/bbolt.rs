@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use super::members;
+use super::member_list;
 use crate::cluster::survey::ListedMember;
 
 /// A database with a valid meta page.
@@ -136,7 +136,7 @@ impl BoltDatabase {
     pub(super) fn members(&self) -> Vec<ListedMember> {
         let Some(page) = self.bucket(b"members", Seek::FIRST) else { return Vec::new() };
         let values = page.entries().filter_map(|(_, value)| page.bytes.get(value));
-        values.filter_map(members::in_database).collect()
+        values.filter_map(member_list::in_database).collect()
     }
 
     /// Clears all alarms: the members that raised them will not be in the restored cluster.

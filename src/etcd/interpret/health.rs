@@ -9,8 +9,8 @@ use super::ClusterView;
 use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, MemberId};
+use crate::etcd::endpoint_error::{EndpointError, Presence};
 use crate::etcd::metrics::{Metrics, NO_LEADER};
-use crate::etcd::obstacle::{EndpointError, Presence};
 
 impl ClusterView<'_> {
     pub(super) fn health(&self, listed: &PbMember) -> Health {

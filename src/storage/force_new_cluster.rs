@@ -10,7 +10,7 @@ use std::path::Path;
 
 use rustix::fs::{FlockOperation, flock};
 
-use super::members::ConfChange;
+use super::member_list::ConfChange;
 use super::salvage::{Replay, stopped};
 use super::wal::Wal;
 use super::{Directories, entries, unreadable};

@@ -7,8 +7,8 @@ use etcd_client::Error as ClientError;
 use tonic::Code;
 
 use super::connect::Encoding;
+use super::connection_settings::is_https;
 use super::login::is_auth_error;
-use super::settings::is_https;
 use super::{Cluster, error_message};
 use crate::base::finding::{Finding, code};
 use crate::base::url::{Scheme, Url};

@@ -1,7 +1,7 @@
 //! Distinguishes etcd from other programs by their names.
 
 use crate::config::File;
-use crate::config::disk::file_name;
+use crate::config::disk_overlay::file_name;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Program {

@@ -6,7 +6,7 @@ use super::{ClusterView, answered, names};
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::ClusterId;
 use crate::etcd::answers::Answers;
-use crate::etcd::obstacle::{EndpointError, Presence};
+use crate::etcd::endpoint_error::{EndpointError, Presence};
 
 /// Selects the target cluster by id, or else by endpoints. Another cluster may run at a new member's URL.
 pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {

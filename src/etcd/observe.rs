@@ -11,11 +11,11 @@ use tokio::time::timeout;
 
 use super::answers::{Answer, Answers};
 use super::connect::Encoding;
+use super::endpoint_error::{EndpointError, not_etcd, rejected};
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
-use super::obstacle::{EndpointError, not_etcd, rejected};
 use super::timeouts;
-use super::{Cluster, Settings, error_message, judge, last_apply, with_timeout};
+use super::{Cluster, Settings, error_message, interpret, last_apply, with_timeout};
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
@@ -63,14 +63,14 @@ impl Cluster {
         let (cluster, endpoints) = (*cluster, endpoints.clone());
         let earlier = self.state().members.clone();
         let mut answers = Answers { cluster, endpoints, clients, earlier, ..Answers::default() };
-        let nameless = judge::nameless(&answers);
+        let nameless = interpret::nameless(&answers);
         self.ask_undecided(&mut answers).await;
         // The new answers may have supplied a name and client URLs that the first member lists lacked. Ask
         // those URLs too.
-        if judge::nameless(&answers) < nameless {
+        if interpret::nameless(&answers) < nameless {
             self.ask_undecided(&mut answers).await;
         }
-        let seen = judge::judge(&answers);
+        let seen = interpret::observation(&answers);
         self.remember(&answers, seen.as_ref().ok());
         seen.map(|seen| Observation { observed_at, ..seen })
     }
@@ -103,7 +103,7 @@ impl Cluster {
     /// The members that need more evidence, except removed ones, which a lagging member may still list.
     fn undecided(&self, answers: &Answers) -> Vec<PbMember> {
         let state = self.state();
-        let mut members = judge::undecided(answers);
+        let mut members = interpret::undecided(answers);
         members.retain(|member| !state.removed.contains_key(&MemberId(member.id)));
         members
     }

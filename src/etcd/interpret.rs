@@ -2,17 +2,17 @@
 
 mod disturbances;
 mod health;
+mod target_cluster;
 #[cfg(test)]
 mod tests;
-mod which_cluster;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_client::proto::{PbMember, PbResponseHeader};
 
 use super::answers::{Answer, Answers};
+use super::endpoint_error::Presence;
 use super::metrics::Metrics;
-use super::obstacle::Presence;
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::json::FORMAT_VERSION;
@@ -21,9 +21,9 @@ use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 
-use which_cluster::{cluster, no_members};
+use target_cluster::{cluster, no_members};
 
-pub(super) fn judge(answers: &Answers) -> Result<Observation, Vec<Finding>> {
+pub(super) fn observation(answers: &Answers) -> Result<Observation, Vec<Finding>> {
     let cluster_id = cluster(answers)?;
     let view = ClusterView::new(answers, cluster_id).ok_or_else(|| no_members(answers))?;
     let members: Vec<_> = view.listed.iter().map(|listed| view.member(listed)).collect();

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::url::Url;
-use crate::config::kind::{self, FlagType};
+use crate::config::flag_types::{self, FlagType};
 
 /// Variables that etcd reads although it has no flag for them. It ignores `ETCD_VERSION`.
 const WITHOUT_FLAG: [&str; 4] =
@@ -64,16 +64,16 @@ impl Key {
             return one == other;
         }
         match self.flag_type() {
-            Some(FlagType::Boolean) => means_same(one, other, kind::boolean),
-            Some(FlagType::Number) => means_same(one, other, kind::number),
-            Some(FlagType::Duration) => means_same(one, other, kind::nanoseconds),
+            Some(FlagType::Boolean) => means_same(one, other, flag_types::boolean),
+            Some(FlagType::Number) => means_same(one, other, flag_types::number),
+            Some(FlagType::Duration) => means_same(one, other, flag_types::nanoseconds),
             Some(FlagType::Directory) => one.trim_end_matches('/') == other.trim_end_matches('/'),
             Some(FlagType::Urls) => urls(one) == urls(other),
             _ if self.as_str() == "ETCD_INITIAL_CLUSTER" => means_same(one, other, peers),
             // The configuration file stores a duration as a number of nanoseconds.
             None if self.flag().is_some() => {
-                means_same(one, other, |text| kind::nanoseconds(text).or(text.parse().ok()))
-                    && kind::nanoseconds(one).or(kind::nanoseconds(other)).is_some()
+                means_same(one, other, |text| flag_types::nanoseconds(text).or(text.parse().ok()))
+                    && flag_types::nanoseconds(one).or(flag_types::nanoseconds(other)).is_some()
             }
             _ => false,
         }
@@ -81,7 +81,7 @@ impl Key {
 
     /// Whether Go reads this value as `true`.
     pub(crate) fn is_true(value: &str) -> bool {
-        kind::boolean(value) == Some(true)
+        flag_types::boolean(value) == Some(true)
     }
 
     /// Whether a release of etcd has this flag.

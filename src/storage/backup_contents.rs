@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::backup::broken;
-use super::database::BoltDatabase;
-use super::message::{number, part};
-use super::unpacked::Unpacked;
+use super::bbolt::BoltDatabase;
+use super::protobuf::{number, part};
+use super::unpacked_backup::Unpacked;
 use crate::base::finding::Finding;
 
 /// The state that a restore brings back.

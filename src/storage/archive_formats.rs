@@ -7,7 +7,7 @@ use std::path::Path;
 use flate2::read::MultiGzDecoder;
 use zip::ZipArchive;
 
-use super::database::BoltDatabase;
+use super::bbolt::BoltDatabase;
 use crate::base::finding::Finding;
 
 /// A format that is not a plain database.
