@@ -1,6 +1,6 @@
 //! No member starts with a leftover `force-new-cluster`: it would drop all other members and go on alone.
 //!
-//! Over ssh, it is among the facts of a host. The other drivers search for it with `force_new_cluster.sh`.
+//! Over ssh, it is among the facts of a host. The other drivers search for it with `start/check_force_new_cluster.sh`.
 
 use std::env;
 
@@ -40,7 +40,7 @@ impl Machines {
     }
 }
 
-/// Reads the first line `problem CHECK MESSAGE` of `report_problems.sh`, and the lines `help TEXT` after it.
+/// Reads the first line `problem CHECK MESSAGE` of `start/report_problems.sh`, and the lines `help TEXT` after it.
 fn first_problem(host: &str, output: &str) -> Option<Finding> {
     let mut lines = output.lines();
     let (check, message) = lines.find_map(|line| line.strip_prefix("problem "))?.split_once(' ')?;

@@ -40,7 +40,7 @@ impl Script {
         Self::assemble(&Recipe::over_ssh(job, host), job, host)
     }
 
-    /// A script that calls functions of `transfer.sh`, on either host of a move.
+    /// A script that calls functions of `move_data/transfer_over_ssh.sh`, on either host of a move.
     pub(super) fn of_transfer(job: &Job, host: &Host, main: &'static str) -> Self {
         Self::assemble(&Recipe::of_transfer(job, host, main), job, host)
     }
@@ -84,7 +84,7 @@ impl Script {
     /// `exit` does not close the shell of an operator who pastes the script.
     fn assemble(recipe: &Recipe, job: &Job, host: &Host) -> Self {
         let mut functions = Part::joined(&recipe.parts);
-        if recipe.parts.contains(&Part::WriteFiles) {
+        if recipe.parts.contains(&Part::WriteSettingsOverSsh) {
             functions += &variables::each_file(&host.files);
         }
         let is_used = |name: &str| {

@@ -172,7 +172,7 @@ impl<'a> End<'a> {
         data.state == DataState::Whole && ids.is_some_and(|(owner, live)| owner.member == live.id)
     }
 
-    /// Starts functions of `transfer.sh`.
+    /// Starts functions of `move_data/transfer_over_ssh.sh`.
     fn start(&self, main: &'static str) -> Result<Shell<'a>, Finding> {
         let host = Host::probed(&self.job, &self.facts);
         let script = Script::of_transfer(&self.job, &host, main);

@@ -39,7 +39,7 @@ pub(super) struct Upload {
 impl PrivateFolder {
     pub(super) async fn make(ssh: &Ssh, host: &str, needed: u64) -> Result<Self, Finding> {
         let cannot = || Finding::error("E0488", format!("cannot bring a program to `{host}`"));
-        let script = include_str!("scripts/ssh/private_folder.sh");
+        let script = include_str!("scripts/upload/private_folder.sh");
         let mut command = ssh.filter(host, &format!("NEEDED_KIB={}\n{script}", needed / 1024));
         without_password(&mut command).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -91,7 +91,7 @@ impl Upload {
         let Self { path, size, sha256 } = self;
         let cannot = Finding::error("E0488", format!("cannot write `{to}` on `{host}`"));
         let file = File::open(path).map_err(|error| cannot.clone().detail(error))?;
-        let script = include_str!("scripts/ssh/receive.sh");
+        let script = include_str!("scripts/upload/receive_file.sh");
         let script =
             format!("FILE={} SIZE={size} SHA256={sha256} MODE={mode}\n{script}", quote(to));
         let mut words = Vec::new();

@@ -1,4 +1,4 @@
-//! Parses what the functions of `probe.sh` print. Some of it holds secrets, so none of it is `Debug`.
+//! Parses what the functions of `discover/probe_over_ssh.sh` print. Some of it holds secrets, so none of it is `Debug`.
 
 use std::collections::BTreeMap;
 

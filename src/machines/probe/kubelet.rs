@@ -15,7 +15,7 @@ const USUAL_CONFIGURATION: &str = "/var/lib/kubelet/config.yaml";
 /// k3s and RKE2 write their manifests anew, so those are never edited.
 const MANAGED: &str = "/var/lib/rancher/*/agent/pod-manifests/*";
 
-/// What the name of a stopped member's manifest ends in. It also begins with a dot (`pod.sh`).
+/// What the name of a stopped member's manifest ends in. It also begins with a dot (`stop/static_pod.sh`).
 const PARKED: &str = ".stopped";
 
 #[derive(Deserialize)]

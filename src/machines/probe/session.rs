@@ -35,7 +35,7 @@ pub(super) struct Session<'a> {
 #[derive(Default)]
 pub(super) struct Answer(pub String);
 
-/// A call of a function of `probe.sh`.
+/// A call of a function of `discover/probe_over_ssh.sh`.
 pub(super) fn question<S: AsRef<str>>(
     function: &str,
     arguments: impl IntoIterator<Item = S>,

@@ -1,4 +1,15 @@
 //! Which files of `scripts/` make up each script.
+//!
+//! A script is one main part and the files with the functions that it calls. The files are copied verbatim, so a
+//! change of a comment in `scripts/` changes what operators see.
+//!
+//! Four functions have two definitions. They are the shell's form of a trait: `stop/main.sh` and
+//! `stop/supervisor.sh` call them, and a [`Recipe`] includes exactly one definition of each.
+//!
+//! | functions | defined in `stop/` | why they differ |
+//! |---|---|---|
+//! | `disable_supervisor`, `supervisor_doubts` | `systemd_unit.sh`, `static_pod.sh` | a unit is disabled; a manifest is renamed |
+//! | `is_its_unit`, `has_no_other_supervisor` | `other_starters_by_hand.sh`, `other_starters_over_ssh.sh` | by hand, the script searches the host; over ssh, the probe has done so |
 
 use crate::cluster::op::Op;
 use crate::machines::script::host::{Host, Runner};
@@ -15,46 +26,46 @@ macro_rules! file {
 /// A file of functions, in the order in which they stand in a script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Part {
-    Member,
+    MemberData,
     LockHost,
     Systemd,
-    MayStart,
-    StopEtcd,
-    StartEtcd,
+    CheckData,
+    KillProcesses,
+    RetryAndReport,
     StartUnit,
-    KeepDown,
-    KeepUnitDown,
+    Supervisor,
+    StopUnit,
     // Only over ssh.
-    Path,
-    KnownStarters,
-    WriteFiles,
-    Pod,
+    ExtendPath,
+    OtherStartersOverSsh,
+    WriteSettingsOverSsh,
+    StopPod,
     StartPod,
     Probe,
-    Tools,
+    FindTools,
     Transfer,
     // Never over ssh: these read settings in the shell.
-    ReadUnit,
-    Manifests,
-    Starters,
-    Settings,
+    UnitSettings,
+    PodManifests,
+    OtherStartersByHand,
+    WriteSettingsByHand,
     StartProcess,
-    Program,
-    ForceNewCluster,
+    CheckEtcdVersion,
+    CheckForceNewCluster,
     ReportProblems,
     /// It runs before `main`, so it comes last.
-    Find,
+    FindDataDirAndUnit,
 }
 
 pub(super) const PROBE: [Part; 8] = [
-    Part::Path,
-    Part::Member,
+    Part::ExtendPath,
+    Part::MemberData,
     Part::Systemd,
-    Part::KeepDown,
-    Part::KeepUnitDown,
-    Part::KnownStarters,
+    Part::Supervisor,
+    Part::StopUnit,
+    Part::OtherStartersOverSsh,
     Part::Probe,
-    Part::Tools,
+    Part::FindTools,
 ];
 
 /// What a script does, and what it needs for that.
@@ -76,28 +87,35 @@ enum Role {
 
 impl Recipe {
     pub(super) fn by_hand(job: &Job, host: &Host) -> Self {
-        let (mut recipe, role) = Self::of_task(job, file!("by_hand/start"));
+        let (mut recipe, role) = Self::of_task(job, file!("start/main_by_hand"));
         let moves =
             |it: &MemberSpec| it.data == DataPolicy::Copy && it.address() != job.place().host;
         if role == Role::Stops && host.data_dir.is_none() && job.entry.as_ref().is_some_and(moves) {
-            recipe.main = concat!(file!("by_hand/stop_to_move"), file!("stop"));
+            recipe.main = concat!(file!("move_data/check_before_stop"), file!("stop/main"));
         }
         recipe.with_parts_by_hand(role, host)
     }
 
     pub(super) fn over_ssh(job: &Job, host: &Host) -> Self {
-        use Part::{KeepDown, KnownStarters, MayStart, StartEtcd, StopEtcd, Systemd, WriteFiles};
-        let (mut recipe, role) = Self::of_task(job, file!("ssh/start"));
-        recipe.parts.push(Part::Path);
+        use Part::{
+            CheckData, KillProcesses, OtherStartersOverSsh, RetryAndReport, Supervisor, Systemd,
+            WriteSettingsOverSsh,
+        };
+        let (mut recipe, role) = Self::of_task(job, file!("start/main_over_ssh"));
+        recipe.parts.push(Part::ExtendPath);
         let is_pod = matches!(host.runner, Some(Runner::Pod(_)));
         recipe.parts.extend::<&[Part]>(match role {
-            Role::Starts if is_pod => &[MayStart, WriteFiles, StartEtcd, Part::Pod, Part::StartPod],
-            Role::Starts => &[MayStart, WriteFiles, StartEtcd, Systemd, Part::StartUnit],
+            Role::Starts if is_pod => {
+                &[CheckData, WriteSettingsOverSsh, RetryAndReport, Part::StopPod, Part::StartPod]
+            }
+            Role::Starts => {
+                &[CheckData, WriteSettingsOverSsh, RetryAndReport, Systemd, Part::StartUnit]
+            }
             Role::Stops | Role::KeepsDown if is_pod => {
-                &[StopEtcd, KeepDown, KnownStarters, Part::Pod]
+                &[KillProcesses, Supervisor, OtherStartersOverSsh, Part::StopPod]
             }
             Role::Stops | Role::KeepsDown => {
-                &[StopEtcd, KeepDown, KnownStarters, Systemd, Part::KeepUnitDown]
+                &[KillProcesses, Supervisor, OtherStartersOverSsh, Systemd, Part::StopUnit]
             }
             Role::OnlyData => &[],
         });
@@ -105,13 +123,17 @@ impl Recipe {
     }
 
     pub(super) fn leave_source(host: &Host) -> Self {
-        let recipe = Self { verb: "stop", main: file!("leave_source"), parts: vec![Part::Member] };
+        let recipe = Self {
+            verb: "stop",
+            main: file!("move_data/keep_source_down"),
+            parts: vec![Part::MemberData],
+        };
         recipe.with_parts_by_hand(Role::KeepsDown, host)
     }
 
     pub(super) fn locate_source(host: &Host) -> Self {
-        let main = file!("by_hand/locate_source");
-        Self { verb: "find", main, parts: vec![Part::Member] }
+        let main = file!("move_data/locate_source");
+        Self { verb: "find", main, parts: vec![Part::MemberData] }
             .with_parts_by_hand(Role::OnlyData, host)
     }
 
@@ -125,10 +147,18 @@ impl Recipe {
 
     pub(super) fn check_not_forced() -> Self {
         use Part::{
-            ForceNewCluster, Manifests, Member, Program, ReadUnit, ReportProblems, Systemd,
+            CheckEtcdVersion, CheckForceNewCluster, MemberData, PodManifests, ReportProblems,
+            Systemd, UnitSettings,
         };
-        let parts =
-            vec![Member, Systemd, ReadUnit, Manifests, Program, ForceNewCluster, ReportProblems];
+        let parts = vec![
+            MemberData,
+            Systemd,
+            UnitSettings,
+            PodManifests,
+            CheckEtcdVersion,
+            CheckForceNewCluster,
+            ReportProblems,
+        ];
         Self {
             verb: "look at",
             main: "report_problems is_not_forced program_fits\necho end",
@@ -140,17 +170,23 @@ impl Recipe {
         let (verb, main, role) = match job.op() {
             Op::Start { .. } => ("start", start, Role::Starts),
             Op::Restart { .. } => ("restart", start, Role::Starts),
-            Op::Stop { .. } => ("stop", file!("stop"), Role::Stops),
-            Op::Wipe { .. } => ("clear the data of", file!("wipe"), Role::KeepsDown),
-            Op::MoveData { .. } => ("move the data of", file!("move_data"), Role::OnlyData),
+            Op::Stop { .. } => ("stop", file!("stop/main"), Role::Stops),
+            Op::Wipe { .. } => ("clear the data of", file!("remove_data/wipe"), Role::KeepsDown),
+            Op::MoveData { .. } => {
+                ("move the data of", file!("move_data/main_by_hand"), Role::OnlyData)
+            }
             Op::PutAside { .. } if job.differing_suffix().is_some() => {
-                ("put aside the data of", file!("put_aside_removed"), Role::KeepsDown)
+                ("put aside the data of", file!("remove_data/put_aside_differing"), Role::KeepsDown)
             }
-            Op::PutAside { .. } => ("put aside the data of", file!("put_aside"), Role::KeepsDown),
+            Op::PutAside { .. } => (
+                "put aside the data of",
+                file!("remove_data/put_aside_for_recovery"),
+                Role::KeepsDown,
+            ),
             Op::ForceNewCluster { .. } => {
-                ("drop the peers of", file!("restore_in_place"), Role::OnlyData)
+                ("drop the peers of", file!("recover/force_new_cluster"), Role::OnlyData)
             }
-            Op::Restore { .. } => ("restore the data of", file!("restore"), Role::OnlyData),
+            Op::Restore { .. } => ("restore the data of", file!("recover/restore"), Role::OnlyData),
             // No job holds a step of etcd's API.
             Op::AddLearner { .. }
             | Op::Promote
@@ -162,33 +198,34 @@ impl Recipe {
             | Op::Defragment { .. }
             | Op::Disarm { .. } => ("work on", "exit 1", Role::OnlyData),
         };
-        (Self { verb, main, parts: vec![Part::Member, Part::LockHost] }, role)
+        (Self { verb, main, parts: vec![Part::MemberData, Part::LockHost] }, role)
     }
 
     fn with_parts_by_hand(mut self, role: Role, host: &Host) -> Self {
         use Part::{
-            ForceNewCluster, KeepDown, KeepUnitDown, MayStart, Settings, Starters, StopEtcd,
+            CheckData, CheckForceNewCluster, KillProcesses, OtherStartersByHand, StopUnit,
+            Supervisor, WriteSettingsByHand,
         };
         self.parts.extend::<&[Part]>(match role {
             Role::Starts => &[
-                MayStart,
-                StopEtcd,
-                Part::StartEtcd,
+                CheckData,
+                KillProcesses,
+                Part::RetryAndReport,
                 Part::StartUnit,
                 Part::StartProcess,
-                Settings,
-                Part::Program,
-                ForceNewCluster,
+                WriteSettingsByHand,
+                Part::CheckEtcdVersion,
+                CheckForceNewCluster,
             ],
-            Role::Stops => &[StopEtcd, KeepDown, KeepUnitDown, Starters],
-            Role::KeepsDown => &[KeepDown, KeepUnitDown, Starters],
+            Role::Stops => &[KillProcesses, Supervisor, StopUnit, OtherStartersByHand],
+            Role::KeepsDown => &[Supervisor, StopUnit, OtherStartersByHand],
             Role::OnlyData => &[],
         });
         let finds = host.data_dir.is_none() || (host.runner.is_none() && role != Role::OnlyData);
         if finds || role != Role::OnlyData {
-            self.parts.extend([Part::Systemd, Part::ReadUnit, Part::Manifests]);
+            self.parts.extend([Part::Systemd, Part::UnitSettings, Part::PodManifests]);
         }
-        self.parts.extend(finds.then_some(Part::Find));
+        self.parts.extend(finds.then_some(Part::FindDataDirAndUnit));
         self
     }
 }
@@ -202,32 +239,32 @@ impl Part {
 
     const fn text(self) -> &'static str {
         match self {
-            Self::Member => file!("member"),
-            Self::LockHost => file!("lock_host"),
-            Self::Systemd => file!("systemd"),
-            Self::MayStart => file!("may_start"),
-            Self::StopEtcd => file!("stop_etcd"),
-            Self::StartEtcd => file!("start_etcd"),
-            Self::StartUnit => file!("start_unit"),
-            Self::KeepDown => file!("supervisor"),
-            Self::KeepUnitDown => file!("keep_unit_down"),
-            Self::Path => file!("ssh/path"),
-            Self::KnownStarters => file!("ssh/starters"),
-            Self::WriteFiles => file!("ssh/write"),
-            Self::Pod => file!("ssh/pod"),
-            Self::StartPod => file!("ssh/start_pod"),
-            Self::Probe => file!("ssh/probe"),
-            Self::Tools => file!("ssh/tools"),
-            Self::Transfer => file!("ssh/transfer"),
-            Self::ReadUnit => file!("by_hand/read_unit"),
-            Self::Manifests => file!("by_hand/manifests"),
-            Self::Starters => file!("by_hand/starters"),
-            Self::Settings => file!("by_hand/settings"),
-            Self::StartProcess => file!("by_hand/start_process"),
-            Self::Program => file!("by_hand/program"),
-            Self::ForceNewCluster => file!("by_hand/force_new_cluster"),
-            Self::ReportProblems => file!("by_hand/report_problems"),
-            Self::Find => file!("by_hand/find"),
+            Self::MemberData => file!("common/member_data"),
+            Self::LockHost => file!("common/lock_host"),
+            Self::Systemd => file!("common/systemd"),
+            Self::CheckData => file!("start/check_data"),
+            Self::KillProcesses => file!("stop/kill_processes"),
+            Self::RetryAndReport => file!("start/retry_and_report"),
+            Self::StartUnit => file!("start/systemd_unit"),
+            Self::Supervisor => file!("stop/supervisor"),
+            Self::StopUnit => file!("stop/systemd_unit"),
+            Self::ExtendPath => file!("common/extend_path"),
+            Self::OtherStartersOverSsh => file!("stop/other_starters_over_ssh"),
+            Self::WriteSettingsOverSsh => file!("start/write_settings_over_ssh"),
+            Self::StopPod => file!("stop/static_pod"),
+            Self::StartPod => file!("start/static_pod"),
+            Self::Probe => file!("discover/probe_over_ssh"),
+            Self::FindTools => file!("recover/find_tools"),
+            Self::Transfer => file!("move_data/transfer_over_ssh"),
+            Self::UnitSettings => file!("discover/unit_settings"),
+            Self::PodManifests => file!("discover/pod_manifests"),
+            Self::OtherStartersByHand => file!("stop/other_starters_by_hand"),
+            Self::WriteSettingsByHand => file!("start/write_settings_by_hand"),
+            Self::StartProcess => file!("start/plain_process"),
+            Self::CheckEtcdVersion => file!("start/check_etcd_version"),
+            Self::CheckForceNewCluster => file!("start/check_force_new_cluster"),
+            Self::ReportProblems => file!("start/report_problems"),
+            Self::FindDataDirAndUnit => file!("discover/data_dir_and_unit"),
         }
     }
 }

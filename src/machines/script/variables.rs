@@ -51,7 +51,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
     all
 }
 
-/// A function that calls another one for each file to write (`write.sh`).
+/// A function that calls another one for each file to write (`start/write_settings_over_ssh.sh`).
 pub(super) fn each_file(files: &[FileWrite]) -> String {
     let calls = files.iter().map(|FileWrite { path, before, after, mode, owner }| {
         let before = before.as_deref().map_or_else(|| "none".to_owned(), sha256);

@@ -9,7 +9,7 @@ use crate::machines::{Folder, MEMBER, at, fill, job, log};
 
 #[test]
 fn every_spelling_is_found_and_false_is_harmless() {
-    let script = include_str!("../../../src/machines/scripts/by_hand/force_new_cluster.sh");
+    let script = include_str!("../../../src/machines/scripts/start/check_force_new_cluster.sh");
     let script = format!("{script}\nprintf %s \"$0\" | is_forced");
     let status = |text| Command::new("sh").args(["-c", &script, text]).status().unwrap().code();
     for text in [

@@ -105,8 +105,8 @@ fn the_settings_of_a_unit_are_read_wherever_they_are() {
     let settings = "name: 'm2'\n# here\nlisten-peer-urls: http://m2:2380 # all\ndiscovery:\n\
                     peer-transport-security:\n  cert-file: peer.crt\nlog-level: debug\n";
     fs::write(&file, settings).unwrap();
-    let unit = include_str!("../../../src/machines/scripts/by_hand/read_unit.sh");
-    let systemd = include_str!("../../../src/machines/scripts/systemd.sh");
+    let unit = include_str!("../../../src/machines/scripts/discover/unit_settings.sh");
+    let systemd = include_str!("../../../src/machines/scripts/common/systemd.sh");
     let told = [String::new(), format!("--config-file {file}")].map(|flags| {
         let script = format!(
             "set -eu
@@ -160,7 +160,7 @@ fn data_comes_from_another_host() {
 
 #[test]
 fn a_check_that_fails_without_a_word_does_not_pass() {
-    let script = include_str!("../../../src/machines/scripts/by_hand/report_problems.sh");
+    let script = include_str!("../../../src/machines/scripts/start/report_problems.sh");
     let (said, _) =
         run("sh", &["-es"], &format!("{script}mute() {{ false; :; }}; report_problems true mute"));
     assert_eq!(said, "problem mute the check mute could not run\n");

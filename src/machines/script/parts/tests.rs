@@ -46,7 +46,7 @@ fn over_ssh() -> Vec<(Job, Host)> {
 #[test]
 fn no_script_over_ssh_reads_settings() {
     let recipes = over_ssh().into_iter().map(|(job, host)| Recipe::over_ssh(&job, &host).parts);
-    assert!(recipes.flatten().chain(PROBE).all(|part| part < Part::ReadUnit));
+    assert!(recipes.flatten().chain(PROBE).all(|part| part < Part::UnitSettings));
 }
 
 #[test]
