@@ -4,56 +4,55 @@
 //! host ── probe ──> facts ── review ──> findings, settings ──> plan ──> guarded script ──> host
 //! ```
 //!
-//! etcd's API cannot start a process. A [`Job`] is the work on a host for one step, and a pure function turns
-//! it into one shell script. Over ssh, hosts only return raw evidence, and all decisions are made here. By
-//! hand there is no such evidence, so those scripts find their way themselves. The operator's own programs can
-//! replace the scripts. In any case the effect is verified by observing the cluster, whatever the script or
-//! program reports.
+//! etcd's API cannot start a process. A [`Job`] is the work on a host for one step, and [`Machines`] passes it to
+//! the driver that the topology file names:
+//!
+//! | driver | how it performs a job |
+//! |---|---|
+//! | `ssh` | It probes the host, decides on this machine, and sends a script that only guards and acts. |
+//! | `manual` | The operator runs a script. There is no probe, so the script finds the unit and the data itself. |
+//! | `process` | It runs the scripts of `manual` on this machine, with etcd as a plain process. |
+//! | `exec` | It runs the operator's own programs. A job without a program is done as with `manual`. |
+//!
+//! With every driver, the effect is verified by observing the cluster, whatever the script or program reports.
 
 mod check;
 mod disks;
 mod exec;
 mod force_new_cluster;
-mod host_program;
-mod probe;
+mod local;
+mod manual;
 mod process;
-mod program;
-mod remote;
-mod restore;
 pub mod script;
 mod ssh;
-mod transfer;
-mod unpack;
+mod subprocess;
 mod upgrade;
-mod upload;
 
-use std::panic::AssertUnwindSafe;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use tempfile::TempDir;
-use tokio::process::Command;
+use futures_util::future::join_all;
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cluster::op::Op;
-use crate::cluster::survey::{Disk, DiskState};
-use crate::evidence::hosts::MemberChanges;
+use crate::cluster::member::Name;
+use crate::cluster::observation::Observation;
+use crate::cluster::survey::{Disk, HostStates};
+use crate::evidence::disks::DiskInspections;
+use crate::evidence::hosts::Hosts;
+use crate::evidence::recording::Recording;
 use crate::evidence::secret::Secrets;
-use crate::plan::host_settings::FIRST_START;
-use crate::topology::{DriverKind, SettingsPolicy, Topology};
+use crate::plan::document::Document;
+use crate::topology::{DriverKind, Topology};
 
 use disks::Inspected;
-use exec::Stopped;
-use host_program::Uploads;
-use probe::Gathered;
-use program::{OnLine, Pipe};
-use script::{Host, MoveSource, Runner};
-use ssh::Ssh;
-use transfer::Copies;
+use exec::ExecDriver;
+use manual::ManualDriver;
+use process::ProcessDriver;
+use ssh::{OnProgress, SshDriver};
 
 pub use script::Script;
-pub use transfer::CopyProgress;
+pub use ssh::CopyProgress;
 
 // The paths of earlier releases.
 pub use crate::compat::paths::{data, facts, job, preflight};
@@ -62,100 +61,94 @@ pub use crate::plan::job::Job;
 /// The machines of a topology, and how they are reached.
 #[derive(Debug)]
 pub struct Machines {
-    topology: Topology,
-    /// The values that the topology withholds.
+    driver: HostDriver,
+    /// The values that plans withhold. A driver gets its jobs with these values, and its output is shown without.
     secrets: Secrets,
-    /// The folder of the topology file, against which relative paths are resolved.
-    folder: PathBuf,
-    ssh: Option<Ssh>,
-    /// What the check before the first step has found over ssh.
-    gathered: Gathered,
-    /// The settings that it has shown, or found in the plan. `None`: there was no such check.
-    approved: Option<Vec<MemberChanges>>,
-    stopped: Stopped,
-    uploads: AssertUnwindSafe<Uploads>,
-    copies: Copies,
 }
 
-/// The overall timeout of a script. The waits inside it have their own limits.
-const SCRIPT_TIMEOUT: Duration = Duration::from_secs(3600);
+/// The driver of this run, with its state. Only the methods of [`Machines`] match on it.
+#[derive(Debug)]
+enum HostDriver {
+    Ssh(Box<SshDriver>),
+    Manual(ManualDriver),
+    Process(ProcessDriver),
+    Exec(ExecDriver),
+}
 
 impl Machines {
     /// The machines of a topology whose file is in this folder.
     pub fn new(topology: &Topology, folder: &Path) -> Result<Self, Finding> {
-        let driver = &topology.driver;
-        let settings = driver.ssh.clone().unwrap_or_default();
-        let config = settings.config_file.map(|file| folder.join(file));
-        let ssh = (driver.kind == DriverKind::Ssh).then(|| {
-            let connections = TempDir::new().map_err(|error| {
-                Finding::error("E0003", "cannot create a folder for ssh control sockets")
-                    .detail(error)
-                    .help("make room there, or set `TMPDIR`")
-            })?;
-            Ok(Ssh { user: settings.user, config, connections })
-        });
-        Ok(Self {
-            topology: topology.clone(),
-            secrets: Secrets::default(),
-            folder: folder.to_owned(),
-            ssh: ssh.transpose()?,
-            gathered: Gathered::default(),
-            approved: None,
-            stopped: Stopped::default(),
-            uploads: AssertUnwindSafe::default(),
-            copies: Copies::default(),
-        })
+        let driver = match topology.driver.kind {
+            DriverKind::Ssh => HostDriver::Ssh(Box::new(SshDriver::new(topology, folder)?)),
+            DriverKind::Manual => HostDriver::Manual(ManualDriver::new(topology)),
+            DriverKind::Process => HostDriver::Process(ProcessDriver::new(topology, folder)),
+            DriverKind::Exec => HostDriver::Exec(ExecDriver::new(topology, folder)),
+        };
+        Ok(Self { driver, secrets: Secrets::default() })
     }
 
-    /// These machines, which give each job the values that its plan withholds.
-    pub(crate) fn with_secrets(self, secrets: &Secrets) -> Self {
-        Self { topology: secrets.reveal_all(&self.topology), secrets: secrets.clone(), ..self }
+    /// Sets the values that plans withhold, so that each job gets them back.
+    pub(crate) fn with_secrets(mut self, secrets: &Secrets) -> Self {
+        let topology = match &mut self.driver {
+            HostDriver::Ssh(ssh) => &mut ssh.topology,
+            HostDriver::Manual(manual) => &mut manual.topology,
+            HostDriver::Process(process) => &mut process.topology,
+            HostDriver::Exec(exec) => &mut exec.topology,
+        };
+        *topology = secrets.reveal_all(topology);
+        Self { secrets: secrets.clone(), ..self }
     }
 
-    /// These machines, which bring this etcdplan to a host where they have to read data.
+    /// Sets the etcdplan binary that is uploaded to a host whose data must be read.
     pub(crate) fn with_host_program(mut self, program: Option<PathBuf>) -> Self {
-        self.uploads.program = program;
+        match &mut self.driver {
+            HostDriver::Ssh(ssh) => ssh.set_host_program(program),
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {}
+        }
         self
     }
 
-    /// What was brought to the hosts since the last call.
+    /// Returns a notice for each upload to a host since the last call.
     pub(crate) fn take_news(&self) -> Vec<Text> {
-        self.uploads.take_news()
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.drain_notices(),
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Vec::new(),
+        }
     }
 
-    /// Checks that an existing member has its data before it starts. Without data it would forget its votes.
-    async fn check_data(&self, job: &Job) -> Result<(), Finding> {
-        let Some(live) = job.live.as_ref().filter(|_| job.starts() && !job.is_new()) else {
-            return Ok(());
-        };
-        let help = match job.recovery {
-            None => format!("if its data is lost, replace it: `--replace {}`", job.member),
-            Some(_) => "restore it with `ETCD_INITIAL_CLUSTER_TOKEN` as the program gets it".into(),
-        };
-        let disk = match self.inspect(job).await.map_err(|error| error.help(&help))? {
-            Inspected::NotPossible => return Ok(()),
-            Inspected::Empty => None,
-            Inspected::Found(found) => Some(found.disk),
-        };
-        // etcd does not find what a recovery has put aside.
-        let problem = match disk.filter(|disk| disk.state != DiskState::PutAside) {
-            None => "has no data".to_owned(),
-            Some(Disk { member, cluster, .. })
-                if (member, Some(cluster)) != (live.id, job.cluster) =>
-            {
-                format!("has the data of member {member} of cluster {cluster}")
-            }
-            Some(disk) if disk.flaw.is_some() => "has damaged data".to_owned(),
-            Some(_) => return Ok(()),
-        };
-        Err(Finding::refusal("E0342", format!("`{}` {problem}", job.member)).help(help))
+    /// The facts of the hosts of all live members and all entries. `None`: this driver does not probe hosts.
+    pub(crate) async fn hosts(&self, live: &Observation) -> Option<Hosts> {
+        match &self.driver {
+            HostDriver::Ssh(ssh) => Some(ssh.host_facts(live).await),
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => None,
+        }
+    }
+
+    /// Inspects the data directory of each member in the file, and returns a finding for each failure.
+    /// `None`: the directory has no data. The map is empty if the driver cannot inspect disks.
+    pub async fn disks(&self, topology: &Topology) -> (BTreeMap<Name, Option<Disk>>, Vec<Finding>) {
+        let inspections = self.remains(topology).await;
+        (inspections.disks(), inspections.failures)
+    }
+
+    /// Like [`disks`](Self::disks), with the full inspections and the state of each host.
+    pub(crate) async fn remains(&self, topology: &Topology) -> DiskInspections {
+        let inspections = topology.members.iter().map(async |entry| {
+            let mut states = HostStates::default();
+            let inspected = self.inspect(&Job::at_home(entry), &mut states).await;
+            (entry.name.clone(), inspected, states)
+        });
+        disks::collect(join_all(inspections).await)
     }
 
     /// The script that the operator must run for this job. `None`: [`perform`](Self::perform) does the job.
     pub fn by_hand(&self, job: &Job) -> Option<Script> {
-        let script = |job: &Job| Script::new(job, &self.host(job));
-        let is_by_hand = self.topology.driver.is_by_hand(&job.task);
-        is_by_hand.then(|| script(&self.revealed(job)).recorded_as(script(job)))
+        let script = |job: &Job| match &self.driver {
+            HostDriver::Manual(manual) => Some(manual.script(job)),
+            HostDriver::Exec(exec) => exec.script_if_no_program(job),
+            HostDriver::Ssh(_) | HostDriver::Process(_) => None,
+        };
+        Some(script(&self.revealed(job))?.recorded_as(script(job)?))
     }
 
     /// Performs a job, and passes each line of its output to `say`. It is safe to repeat.
@@ -167,109 +160,142 @@ impl Machines {
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        let mut say = |line: Text| say(self.secrets.hide(&line));
-        self.perform_revealed(&self.revealed(job), &mut say).await.map_err(|failed| Finding {
+        let job = &self.revealed(job);
+        let say = &mut |line: Text| say(self.secrets.hide(&line));
+        let performed = match &self.driver {
+            HostDriver::Ssh(ssh) => Box::pin(ssh.perform(job, say)).await,
+            HostDriver::Manual(manual) => manual.perform(job, say).await,
+            HostDriver::Process(process) => process.perform(job, say).await,
+            HostDriver::Exec(exec) => exec.perform(job, say).await,
+        };
+        performed.map_err(|failed| Finding {
             message: self.secrets.hide(&failed.message),
             details: failed.details.iter().map(|line| self.secrets.hide(line)).collect(),
             ..failed
         })
     }
 
-    async fn perform_revealed(
+    /// Copies the data of a running member, ahead of the job that moves it. Returns a line for the operator.
+    pub(crate) async fn copy_ahead(
         &self,
         job: &Job,
-        say: &mut (dyn FnMut(Text) + Send),
-    ) -> Result<(), Finding> {
-        if let Some(ssh) = &self.ssh {
-            return Box::pin(self.perform_over_ssh(ssh, job, say)).await;
+        on_progress: &mut OnProgress<'_>,
+    ) -> Result<Text, Finding> {
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.copy_ahead(&self.revealed(job), on_progress).await,
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
+                Err(ssh::cannot_copy(job))
+            }
         }
-        let (job, _backup) = &unpack::backup(job).await?;
-        match self.topology.driver.kind {
-            DriverKind::Exec => return self.run_program(job, say).await,
-            DriverKind::Process if job.starts() => self.bring_home(job).await?,
-            DriverKind::Manual | DriverKind::Ssh | DriverKind::Process => {}
-        }
-        self.run(&Script::new(job, &self.host(job)), SCRIPT_TIMEOUT, &mut |line| say(line.into()))
-            .await
     }
 
+    /// Streams the data of a stopped member to its new host. Returns a line for the operator.
+    pub(crate) async fn move_data(
+        &self,
+        job: &Job,
+        on_progress: &mut OnProgress<'_>,
+    ) -> Result<Text, Finding> {
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.move_data(&self.revealed(job), on_progress).await,
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
+                Err(ssh::cannot_copy(job))
+            }
+        }
+    }
+
+    /// Stores the last observation on the new host of the only voter, before that voter is stopped for a move.
+    pub(crate) async fn record_outage(&self, last: &Recording) -> Result<(), Finding> {
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.record_outage(last).await,
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(()),
+        }
+    }
+
+    /// The cluster as it is while its only voter is down for a move. `None`: no such move is recorded.
+    pub(crate) async fn recorded_outage(&self) -> Result<Option<Recording>, Finding> {
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.recorded_outage().await,
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(None),
+        }
+    }
+
+    /// Removes the record of the outage, once the cluster answers again.
+    pub(crate) async fn end_outage(&self) -> Result<(), Finding> {
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.end_outage().await,
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(()),
+        }
+    }
+
+    /// Uploads what the plan's restore needs to its host, and reports each upload to `say`.
+    pub(crate) async fn prepare_restore(
+        &self,
+        plan: &Document,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        let Some(job) = self.restore_job(plan) else { return Ok(()) };
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.prepare_restore(&job, say).await,
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(()),
+        }
+    }
+
+    /// Deletes the backup that was uploaded for a run that then changed nothing.
+    pub(crate) async fn take_back(&self, plan: &Document) -> Result<(), Finding> {
+        let Some(job) = self.restore_job(plan) else { return Ok(()) };
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.delete_uploaded_backup(&job).await,
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(()),
+        }
+    }
+
+    /// Inspects the data directory of a job's member, and adds to `states` what else the host shows.
+    async fn inspect(&self, job: &Job, states: &mut HostStates) -> Result<Inspected, Finding> {
+        let job = &self.revealed(job);
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.inspect(job, states).await,
+            HostDriver::Manual(_) => Ok(Inspected::NotPossible),
+            HostDriver::Process(process) => process.inspect(job),
+            HostDriver::Exec(exec) => exec.inspect(job).await,
+        }
+    }
+
+    /// Refuses a start that would get `force-new-cluster` from this machine.
+    async fn check_not_forced(&self, job: &Job) -> Result<(), Finding> {
+        match &self.driver {
+            HostDriver::Process(process) => process.check_not_forced(job).await,
+            HostDriver::Exec(exec) => exec.check_not_forced(job).await,
+            // These drivers pass nothing on from this machine. The probe or the start script searches the host.
+            HostDriver::Ssh(_) | HostDriver::Manual(_) => Ok(()),
+        }
+    }
+
+    fn restore_job(&self, plan: &Document) -> Option<Job> {
+        Job::all(plan).iter().find(|job| job.op().replaces_cluster()).map(|job| self.revealed(job))
+    }
+
+    /// The job with the values that its plan withholds.
     fn revealed(&self, job: &Job) -> Job {
         Job { entry: job.entry.as_ref().map(|entry| self.secrets.reveal(entry)), ..job.clone() }
     }
-
-    /// The host details that scripts need, as far as the topology file gives them.
-    fn host(&self, job: &Job) -> Host {
-        let (place, defaults) = (job.place(), &self.topology.host);
-        let unit = job.entry.as_ref().and_then(|entry| entry.host.unit.as_ref());
-        let mut settings = job.settings();
-        settings.retain(|name, _| job.is_new() || !FIRST_START.contains(&name.as_str()));
-        let mut host = Host {
-            runner: unit.or(defaults.unit.as_ref()).cloned().map(Runner::Unit),
-            data_dir: place.data_dir.clone(),
-            wal_dir: place.wal_dir.clone(),
-            settings,
-            writes: defaults.settings == SettingsPolicy::Write,
-            is_disabled: self.stopped.members().contains(&job.member),
-            ..Host::default()
-        };
-        if let Op::MoveData { from, to } = job.op() {
-            host.origin = Some(MoveSource {
-                host: (from.host != to.host).then(|| from.host.clone()),
-                data_dir: from.data_dir.clone(),
-                wal_dir: from.wal_dir.clone(),
-            });
-        }
-        if self.topology.driver.kind == DriverKind::Process {
-            self.place_process(job, &mut host);
-        }
-        host
-    }
-
-    /// Runs a read-only script and returns its output. The timeout is short, in case a disk hangs.
-    async fn output(&self, script: &Script) -> Result<String, Finding> {
-        let mut output = String::new();
-        let limit = Duration::from_secs(60);
-        self.run(script, limit, &mut |line| output.extend([line.as_str(), "\n"])).await?;
-        Ok(output)
-    }
-
-    /// Runs a script locally or on its host. Stdout goes to `on_line`, and stderr into the finding.
-    async fn run(
-        &self,
-        script: &Script,
-        limit: Duration,
-        on_line: &mut (dyn FnMut(String) + Send),
-    ) -> Result<(), Finding> {
-        let host = &script.host;
-        // The script is passed on standard input, which keeps it out of the process list.
-        let mut command = match &self.ssh {
-            Some(ssh) => ssh.command(host),
-            None => Command::new("sh"),
-        };
-        let mut complaints = Vec::new();
-        let on_line: &mut OnLine<'_> = &mut |pipe, line| match pipe {
-            Pipe::Out => on_line(line),
-            Pipe::Err => complaints.push(line),
-        };
-        let ended = program::run(&mut command, &script.to_string(), limit, on_line).await;
-        let cannot = || Finding::error("E0511", format!("cannot {} on `{host}`", script.purpose));
-        let status = ended.map_err(|error| cannot().detail(error))?;
-        if status.is_some_and(|status| status.success()) {
-            return Ok(());
-        }
-        complaints.extend(status.is_none().then(|| format!("timed out after {limit:?}")));
-        let code = status.map_or(ssh::FAILED, |status| status.code().unwrap_or_default());
-        let obstacle = self.ssh.as_ref().and_then(|ssh| ssh.obstacle(host, code, &complaints));
-        let failed =
-            complaints.iter().fold(cannot(), |it, line| match line.strip_prefix("help: ") {
-                Some(help) => it.help(help),
-                None => it.detail(line),
-            });
-        Err(obstacle.unwrap_or(failed))
-    }
 }
 
-/// A bare name is looked up on `PATH`; a path is relative to the topology file.
-fn program_path(folder: &Path, program: &str) -> PathBuf {
-    if program.contains('/') { folder.join(program) } else { program.into() }
+#[cfg(test)]
+mod tests {
+    use std::panic::{RefUnwindSafe, UnwindSafe};
+
+    use super::*;
+
+    /// The compiler does the work: callers of earlier releases rely on these traits.
+    #[test]
+    fn released_auto_traits_stay() {
+        fn is_shareable<T: Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
+        fn is_send(_: impl Send) {}
+        is_shareable::<(Machines, Script, CopyProgress)>();
+        let _ = |machines: &mut Machines, plan: &Document, job: &Job| {
+            is_send(machines.check(plan));
+            is_send(machines.disks(&plan.topology));
+            is_send(machines.perform(job, &mut |_| {}));
+        };
+    }
 }

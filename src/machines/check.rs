@@ -5,9 +5,11 @@ use futures_util::future::join_all;
 use crate::base::finding::{Finding, permit};
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
-use crate::cluster::survey::second_cluster;
-use crate::evidence::hosts::{Hosts, MemberChanges};
-use crate::machines::{Machines, probe};
+use crate::cluster::survey::{HostStates, second_cluster};
+use crate::evidence::hosts::MemberChanges;
+use crate::evidence::secret::Secrets;
+use crate::machines::ssh::SshDriver;
+use crate::machines::{HostDriver, Machines, disks};
 use crate::plan::Plan;
 use crate::plan::document::Document;
 use crate::plan::job::Job;
@@ -24,34 +26,24 @@ impl Machines {
         self.check_approved(&plan.clone().into(), None).await
     }
 
-    /// [`check`](Self::check), for a plan that may have its settings already. They are then the only ones.
+    /// Like [`check`](Self::check). If the plan already has `approved` settings, only those are written.
     pub(crate) async fn check_approved(
         &mut self,
         plan: &Document,
         approved: Option<&[MemberChanges]>,
     ) -> Result<Vec<Finding>, Vec<Finding>> {
-        let (topology, live) = within_reach(plan);
-        let Some(gathered) = self.probe_all(&topology, &live).await else {
-            return self.check_without_ssh(plan).await;
+        let mut findings = match &mut self.driver {
+            HostDriver::Ssh(ssh) => check_probed_hosts(ssh, &self.secrets, plan, approved).await?,
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
+                self.check_without_probes(plan).await?
+            }
         };
-        let review = review(plan, &gathered.hosts, approved);
-        let mut findings =
-            if approved.is_some() { review.findings.clone() } else { review.with_diffs() };
-        self.approved = Some(approved.map_or(review.settings, <[_]>::to_vec));
-        self.gathered = gathered;
-        // This brings a program to the hosts, which a refused plan does not need.
-        findings = permit(findings)?;
         findings.extend(self.check_v2_keys(plan).await);
         permit(findings)
     }
 
-    /// The facts of the hosts of all live members and all entries. `None`: this driver cannot see them.
-    pub(crate) async fn hosts(&self, live: &Observation) -> Option<Hosts> {
-        Some(self.probe_all(&self.topology, live).await?.hosts)
-    }
-
-    /// What the other drivers can check: data directories, and what this machine passes on to etcd.
-    async fn check_without_ssh(&self, plan: &Document) -> Result<Vec<Finding>, Vec<Finding>> {
+    /// Checks what can be seen without a probe: data directories, and what this machine passes on to etcd.
+    async fn check_without_probes(&self, plan: &Document) -> Result<Vec<Finding>, Vec<Finding>> {
         let (jobs, mut findings) = (Job::all(plan), Vec::new());
         // A dead member's disk may be the last copy of the original cluster, if a second one replaced it.
         if jobs.iter().any(Job::is_for_the_dead) {
@@ -65,21 +57,36 @@ impl Machines {
         }
         // Check only dead members: a running member evidently has its data.
         let dead = jobs.iter().filter(|job| job.is_for_the_dead());
-        let looks = join_all(dead.map(|job| self.check_data(job))).await;
+        let data = join_all(dead.map(|job| self.check_data(job))).await;
         let forced = join_all(jobs.iter().map(|job| self.check_not_forced(job))).await;
-        findings.extend(looks.into_iter().chain(forced).filter_map(Result::err));
-        findings.extend(self.check_v2_keys(plan).await);
-        permit(findings)
+        findings.extend(data.into_iter().chain(forced).filter_map(Result::err));
+        Ok(findings)
     }
 
-    async fn probe_all(&self, topology: &Topology, live: &Observation) -> Option<probe::Gathered> {
-        Some(probe::gather(self.ssh.as_ref()?, &self.secrets.reveal_all(topology), live).await)
+    async fn check_data(&self, job: &Job) -> Result<(), Finding> {
+        disks::check_before_start(job, self.inspect(job, &mut HostStates::default())).await
     }
 }
 
-/// The entries and members whose hosts are probed. A recovery does not wait for hosts that it has given up,
-/// unless only they can show how members are set up.
-fn within_reach(plan: &Plan) -> (Topology, Observation) {
+/// Probes the hosts, reviews the plan against their facts, and tells the driver which settings it may write.
+async fn check_probed_hosts(
+    ssh: &mut SshDriver,
+    secrets: &Secrets,
+    plan: &Document,
+    approved: Option<&[MemberChanges]>,
+) -> Result<Vec<Finding>, Vec<Finding>> {
+    let (topology, live) = within_reach(plan);
+    let hosts = ssh.probe_before_run(&secrets.reveal_all(&topology), &live).await;
+    let review = review(plan, hosts, approved);
+    let findings = if approved.is_some() { review.findings.clone() } else { review.with_diffs() };
+    ssh.approve(approved.map_or(review.settings, <[_]>::to_vec));
+    // Refuse now: the check for v2 keys uploads etcdplan to the hosts, which a refused plan does not need.
+    permit(findings)
+}
+
+/// The entries and members whose hosts are probed. A recovery skips the hosts of members that are confirmed lost,
+/// unless all members are lost: then only those hosts can show how etcd is set up.
+fn within_reach(plan: &Document) -> (Topology, Observation) {
     let (mut topology, mut live) = (plan.topology.clone(), plan.base.clone());
     let has_step = |name: &Name| plan.steps.iter().any(|step| step.action.member == *name);
     let is_gone = |name: &Name| plan.confirm_lost.contains(name) && !has_step(name);

@@ -4,6 +4,8 @@
 //! the job, and `ETCD_*` can be passed to etcd unchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::env;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -15,37 +17,87 @@ use crate::cluster::action::Origin;
 use crate::cluster::aside::aside;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::machines::program::{self, OnLine, Pipe};
-use crate::machines::{Machines, program_path};
+use crate::evidence::v2::Inspection;
+use crate::machines::disks::{self, Inspected};
+use crate::machines::script::{Host, Runner, Script};
+use crate::machines::subprocess::{self, OnLine, Pipe};
+use crate::machines::{force_new_cluster, local};
 use crate::plan::job::Job;
+use crate::topology::{Exec, Topology};
 
-/// The members that the operator's program has stopped in this run, and not started since.
-#[derive(Debug, Default)]
-pub(super) struct Stopped(Mutex<BTreeSet<Name>>);
-
-impl Stopped {
-    pub(super) fn members(&self) -> MutexGuard<'_, BTreeSet<Name>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+#[derive(Debug)]
+pub(super) struct ExecDriver {
+    pub topology: Topology,
+    /// The folder of the topology file.
+    folder: PathBuf,
+    /// The members that the program `stop` has stopped in this run, and that were not started since.
+    stopped: Mutex<BTreeSet<Name>>,
 }
 
-impl Machines {
-    /// Runs the program for a job. Data is taken away only after `stop` has succeeded: an earlier `stop` may
-    /// have failed, and a member that was down has had none.
-    pub(super) async fn run_program(
+impl ExecDriver {
+    pub(super) fn new(topology: &Topology, folder: &Path) -> Self {
+        Self { topology: topology.clone(), folder: folder.to_owned(), stopped: Mutex::default() }
+    }
+
+    /// The script that the operator runs for a job that has no program.
+    pub(super) fn script_if_no_program(&self, job: &Job) -> Option<Script> {
+        self.program(job).is_none().then(|| Script::new(job, &self.host(job)))
+    }
+
+    /// Runs the program for a job. An action that has no program is skipped.
+    ///
+    /// Data is removed only after `stop` has succeeded in this run. An earlier `stop` may have failed, and a plan
+    /// has no stop step for a member that was already down.
+    pub(super) async fn perform(
         &self,
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        let is_stopped = self.stopped.members().contains(&job.member);
+        let (job, _backup) = &local::unpack_backup(job).await?;
+        let is_stopped = self.stopped().contains(&job.member);
         if let Some(stop) = job.stop_before().filter(|_| !is_stopped) {
             let stays = format!("the data of {} stays until `stop` succeeds", job.member);
             self.run_action(&stop, say).await.map_err(|failed| failed.detail(stays))?;
         }
         if job.starts() {
-            self.stopped.members().remove(&job.member);
+            self.stopped().remove(&job.member);
         }
         self.run_action(job, say).await
+    }
+
+    /// Inspects a data directory with the program `check`, if there is one.
+    pub(super) async fn inspect(&self, job: &Job) -> Result<Inspected, Finding> {
+        let Some(Exec { check: Some(program), timeout, .. }) = &self.topology.driver.exec else {
+            return Ok(Inspected::NotPossible);
+        };
+        let (mut stdout, mut stderr) = (String::new(), Vec::new());
+        let on_line: &mut OnLine<'_> = &mut |pipe, line| match pipe {
+            Pipe::Out => stdout += &line,
+            Pipe::Err => stderr.push(line),
+        };
+        let ended = self.execute(program, "check", job, timeout.0, on_line).await;
+        ended.map_err(|failed| failed.details(stderr))?;
+        Ok(Inspection::from_json(&job.member, &stdout)?.into())
+    }
+
+    /// Refuses a start whose program would get `force-new-cluster` in its environment.
+    pub(super) async fn check_not_forced(&self, job: &Job) -> Result<(), Finding> {
+        if !job.starts() || self.program(job).is_none() {
+            return Ok(());
+        }
+        // The search needs a shell, which this driver otherwise does not. Skip it if there is nothing to search.
+        let inherits = env::vars_os().any(|(name, _)| name.to_string_lossy().starts_with("ETCD_"));
+        if !inherits && job.entry.iter().all(|entry| entry.host.env.is_empty()) {
+            return Ok(());
+        }
+        // Only the operator's program knows where etcd and its data are.
+        let host = Host {
+            runner: Some(Runner::Process),
+            data_dir: Some("/no/data/here".to_owned()),
+            etcd: Some(String::new()),
+            ..self.host(job)
+        };
+        force_new_cluster::check(job, &host).await
     }
 
     async fn run_action(
@@ -53,13 +105,11 @@ impl Machines {
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        let (Some(exec), Some(program)) =
-            (&self.topology.driver.exec, self.topology.driver.program(&job.task))
-        else {
+        let (Some(exec), Some(program)) = (&self.topology.driver.exec, self.program(job)) else {
             return Ok(());
         };
         self.check_not_forced(job).await?;
-        self.check_data(job).await?;
+        disks::check_before_start(job, self.inspect(job)).await?;
         let is_long = matches!(job.op(), Op::MoveData { .. } | Op::Restore { .. });
         let limit = if is_long { exec.move_data_timeout } else { exec.timeout };
         let action: &'static str = (&job.task).into();
@@ -67,7 +117,7 @@ impl Machines {
         let on_line: &mut OnLine<'_> = &mut |_, line| say(format!("{member}: {line}").into());
         self.execute(program, action, job, limit.0, on_line).await?;
         if matches!(job.op(), Op::Stop { .. }) {
-            self.stopped.members().insert(job.member.clone());
+            self.stopped().insert(job.member.clone());
         }
         let aside =
             job.differing_suffix().and_then(|_| environment(job).remove("ETCDPLAN_ASIDE_DIR"));
@@ -75,20 +125,6 @@ impl Machines {
             say(format!("the data of {} is kept in {dir}", job.member).into());
         }
         Ok(())
-    }
-
-    /// What the program `check` prints, if there is one.
-    pub(super) async fn run_check(&self, job: &Job) -> Result<Option<String>, Finding> {
-        let Some(exec) = &self.topology.driver.exec else { return Ok(None) };
-        let Some(program) = &exec.check else { return Ok(None) };
-        let (mut output, mut complaints) = (String::new(), Vec::new());
-        let on_line: &mut OnLine<'_> = &mut |pipe, line| match pipe {
-            Pipe::Out => output += &line,
-            Pipe::Err => complaints.push(line),
-        };
-        let ended = self.execute(program, "check", job, exec.timeout.0, on_line).await;
-        ended.map_err(|failed| failed.details(complaints))?;
-        Ok(Some(output))
     }
 
     async fn execute(
@@ -100,20 +136,34 @@ impl Machines {
         on_line: &mut OnLine<'_>,
     ) -> Result<(), Finding> {
         let [name, arguments @ ..] = program else { return Ok(()) };
-        let mut command = Command::new(program_path(&self.folder, name));
+        let mut command = Command::new(local::program_path(&self.folder, name));
         command.args(arguments).current_dir(&self.folder).envs(environment(job));
         command.env("ETCDPLAN_ACTION", action).env("ETCDPLAN_CLUSTER", &self.topology.cluster.name);
         let vars = job.entry.as_ref().map_or(&self.topology.host.vars, |entry| &entry.host.vars);
         for (name, value) in vars {
             command.env(format!("ETCDPLAN_VAR_{}", name.to_uppercase()), value);
         }
-        let problem = match program::run(&mut command, "", limit, on_line).await {
+        let problem = match subprocess::run(&mut command, "", limit, on_line).await {
             Ok(Some(status)) if status.success() => return Ok(()),
             Ok(Some(status)) => format!("`{name}` ended with {status}"),
             Ok(None) => format!("`{name}` did not end within {limit:?}"),
             Err(error) => format!("cannot run `{name}`: {error}"),
         };
         Err(Finding::error("E0511", problem))
+    }
+
+    fn program(&self, job: &Job) -> Option<&[String]> {
+        self.topology.driver.program(&job.task)
+    }
+
+    /// A script can trust that the program `stop` has also disabled the member's supervisor.
+    fn host(&self, job: &Job) -> Host {
+        let is_disabled = self.stopped().contains(&job.member);
+        Host { is_disabled, ..Host::from_topology(job, &self.topology) }
+    }
+
+    fn stopped(&self) -> MutexGuard<'_, BTreeSet<Name>> {
+        self.stopped.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,43 +1,23 @@
-//! No member starts with a leftover `force-new-cluster`: it would drop all other members and go on alone.
+//! No member may start with a leftover `force-new-cluster`: it would drop all other members and go on alone.
 //!
-//! Over ssh, it is among the facts of a host. The other drivers search for it with `start/check_force_new_cluster.sh`.
-
-use std::env;
+//! This is the search on this machine, for the drivers `process` and `exec`. A script that the operator runs does
+//! the same search on its host. Over ssh, the probe reports the flag among the facts of a host.
 
 use crate::base::finding::Finding;
-use crate::machines::script::Runner;
-use crate::machines::{Machines, Script};
+use crate::machines::local;
+use crate::machines::script::{Host, Script};
 use crate::plan::job::Job;
-use crate::topology::DriverKind;
 
-impl Machines {
-    /// Checks what the drivers `process` and `exec` pass on to etcd from this machine.
-    pub(super) async fn check_not_forced(&self, job: &Job) -> Result<(), Finding> {
-        if !job.starts() || self.topology.driver.is_by_hand(&job.task) {
-            return Ok(());
-        }
-        let mut host = self.host(job);
-        if self.topology.driver.kind == DriverKind::Exec {
-            // `exec` needs no shell otherwise.
-            let inherits =
-                env::vars_os().any(|(name, _)| name.to_string_lossy().starts_with("ETCD_"));
-            if !inherits && job.entry.iter().all(|entry| entry.host.env.is_empty()) {
-                return Ok(());
-            }
-            // Only the operator's program knows where etcd and its data are.
-            (host.runner, host.data_dir) =
-                (Some(Runner::Process), Some("/no/data/here".to_owned()));
-            host.etcd = Some(String::new());
-        }
-        let script = Script::check_not_forced(job, &host);
-        let output = self.output(&script).await?;
-        let lines = output.strip_suffix("end\n").ok_or_else(|| {
-            let message = format!("the check of `{}` was cut off", script.host);
-            let last = output.lines().next_back().unwrap_or("it printed nothing");
-            Finding::error("E0511", message).detail(last).help("run the same command again")
-        })?;
-        first_problem(&script.host, lines).map_or(Ok(()), Err)
-    }
+/// Refuses a start if the flag is in what this machine passes on to etcd, or if etcd has the wrong version.
+pub(super) async fn check(job: &Job, host: &Host) -> Result<(), Finding> {
+    let script = Script::check_not_forced(job, host);
+    let output = local::output(&script).await?;
+    let lines = output.strip_suffix("end\n").ok_or_else(|| {
+        let message = format!("the check of `{}` was cut off", script.host);
+        let last = output.lines().next_back().unwrap_or("it printed nothing");
+        Finding::error("E0511", message).detail(last).help("run the same command again")
+    })?;
+    first_problem(&script.host, lines).map_or(Ok(()), Err)
 }
 
 /// Reads the first line `problem CHECK MESSAGE` of `start/report_problems.sh`, and the lines `help TEXT` after it.

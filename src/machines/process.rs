@@ -5,59 +5,120 @@
 
 use std::env;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::base::finding::Finding;
+use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::cluster::op::Op;
+use crate::machines::disks::Inspected;
 use crate::machines::script::{Host, MoveSource, Runner, Script};
-use crate::machines::{Machines, SCRIPT_TIMEOUT, program_path};
+use crate::machines::{force_new_cluster, local};
 use crate::plan::job::Job;
+use crate::storage;
+use crate::topology::Topology;
 
-impl Machines {
-    /// Sets the member's directories and programs for the scripts.
-    pub(super) fn place_process(&self, job: &Job, host: &mut Host) {
-        let process = self.topology.driver.process.clone().unwrap_or_default();
-        let (home, found) = self.home(job);
-        let text = |path: PathBuf| path.join("data").display().to_string();
-        (host.runner, host.wal_dir, host.is_disabled) = (Some(Runner::Process), None, true);
-        let is_move = matches!(job.op(), Op::MoveData { .. });
-        let from = Some(text(found.clone().unwrap_or_default()));
-        host.origin = is_move.then_some(MoveSource { host: None, data_dir: from, wal_dir: None });
-        host.data_dir = Some(text(found.filter(|_| !is_move).unwrap_or(home)));
-        host.etcd = Some(program_path(&self.folder, &process.etcd).display().to_string());
-        host.etcdplan = env::current_exe().ok().map(|path| path.display().to_string());
+#[derive(Debug)]
+pub(super) struct ProcessDriver {
+    pub topology: Topology,
+    /// The etcd binary.
+    etcd: PathBuf,
+    /// The folder that has a folder for each member.
+    root: PathBuf,
+}
+
+/// Where the files of a member belong, and where its data is now.
+struct MemberFolders {
+    /// The folder for the member's name and address in this job.
+    current: PathBuf,
+    /// The folder for an earlier name or address, if the data is still there.
+    previous: Option<PathBuf>,
+}
+
+impl ProcessDriver {
+    pub(super) fn new(topology: &Topology, folder: &Path) -> Self {
+        let settings = topology.driver.process.clone().unwrap_or_default();
+        Self {
+            topology: topology.clone(),
+            etcd: local::program_path(folder, &settings.etcd),
+            root: folder.join(settings.root),
+        }
     }
 
-    /// The member's folder and, if its data is still under an earlier name or address, that old folder.
-    /// Except in a move, data already in the member's folder wins, even if it is another member's.
-    fn home(&self, job: &Job) -> (PathBuf, Option<PathBuf>) {
-        let process = self.topology.driver.process.clone().unwrap_or_default();
-        let root = self.folder.join(process.root);
-        let folder = |name: &str, host: &str| root.join(folder_name(name)).join(folder_name(host));
-        let has_data = |place: &PathBuf| place.join("data/member").exists();
-        let home = folder(job.name(), &job.place().host);
-        let Some(live) = &job.live else { return (home, None) };
-        let hosts = match job.op() {
-            Op::MoveData { from, .. } => [&*from.host; 2],
-            _ if has_data(&home) => return (home, None),
-            _ => [&live.client_urls, &live.peer_urls].map(Urls::first_host),
-        };
-        let name = live.name.as_ref().unwrap_or(job.name());
-        (home, hosts.map(|host| folder(name, host)).into_iter().find(has_data))
+    pub(super) async fn perform(
+        &self,
+        job: &Job,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        let (job, _backup) = &local::unpack_backup(job).await?;
+        if job.starts() {
+            self.move_to_current_folder(job).await?;
+        }
+        local::run(&self.script(job), &mut |line| say(line.into())).await
+    }
+
+    pub(super) fn inspect(&self, job: &Job) -> Result<Inspected, Finding> {
+        let data_dir = self.host(job).data_dir.unwrap_or_default();
+        Ok(storage::inspection(data_dir.as_ref(), None)?.into())
+    }
+
+    pub(super) async fn check_not_forced(&self, job: &Job) -> Result<(), Finding> {
+        if !job.starts() {
+            return Ok(());
+        }
+        force_new_cluster::check(job, &self.host(job)).await
     }
 
     /// After a change of name or address, stops the member and moves its data to the new folder.
-    pub(super) async fn bring_home(&self, job: &Job) -> Result<(), Finding> {
-        let (home, found) = self.home(job);
-        let Some(old) = found else { return Ok(()) };
-        let stop = job.stop_at(job.place());
-        self.run(&Script::new(&stop, &self.host(&stop)), SCRIPT_TIMEOUT, &mut |_| {}).await?;
-        fs::create_dir_all(&home)
-            .and_then(|()| fs::rename(old.join("data"), home.join("data")))
+    async fn move_to_current_folder(&self, job: &Job) -> Result<(), Finding> {
+        let MemberFolders { current, previous: Some(previous) } = self.folders(job) else {
+            return Ok(());
+        };
+        local::run(&self.script(&job.stop_at(job.place())), &mut |_| {}).await?;
+        fs::create_dir_all(&current)
+            .and_then(|()| fs::rename(previous.join("data"), current.join("data")))
             .map_err(|error| {
-                Finding::error("E0003", format!("cannot make `{}`: {error}", home.display()))
+                Finding::error("E0003", format!("cannot make `{}`: {error}", current.display()))
             })
+    }
+
+    fn script(&self, job: &Job) -> Script {
+        Script::new(job, &self.host(job))
+    }
+
+    /// The member's directories and programs, for the scripts.
+    fn host(&self, job: &Job) -> Host {
+        let MemberFolders { current, previous } = self.folders(job);
+        let data_dir = |folder: PathBuf| Some(folder.join("data").display().to_string());
+        let is_move = matches!(job.op(), Op::MoveData { .. });
+        let source = data_dir(previous.clone().unwrap_or_default());
+        Host {
+            runner: Some(Runner::Process),
+            data_dir: data_dir(previous.filter(|_| !is_move).unwrap_or(current)),
+            wal_dir: None,
+            origin: is_move.then_some(MoveSource { host: None, data_dir: source, wal_dir: None }),
+            is_disabled: true,
+            etcd: Some(self.etcd.display().to_string()),
+            etcdplan: env::current_exe().ok().map(|path| path.display().to_string()),
+            ..Host::from_topology(job, &self.topology)
+        }
+    }
+
+    /// Except in a move, data in the current folder takes precedence, even if it is another member's.
+    fn folders(&self, job: &Job) -> MemberFolders {
+        let folder =
+            |name: &str, host: &str| self.root.join(folder_name(name)).join(folder_name(host));
+        let has_data = |folder: &PathBuf| folder.join("data/member").exists();
+        let current = folder(job.name(), &job.place().host);
+        let Some(live) = &job.live else { return MemberFolders { current, previous: None } };
+        let hosts = match job.op() {
+            Op::MoveData { from, .. } => [&*from.host; 2],
+            _ if has_data(&current) => return MemberFolders { current, previous: None },
+            _ => [&live.client_urls, &live.peer_urls].map(Urls::first_host),
+        };
+        let name = live.name.as_ref().unwrap_or(job.name());
+        let previous = hosts.map(|host| folder(name, host)).into_iter().find(has_data);
+        MemberFolders { current, previous }
     }
 }
 

@@ -1,142 +1,89 @@
-//! The system's own ssh, whose configuration decides on ports, keys and jump hosts.
+//! The driver `ssh`: it probes each host, decides on this machine, and sends scripts that only guard and act.
 
-use std::path::PathBuf;
+mod client;
+mod host_program;
+mod inspect;
+mod perform;
+mod probe;
+mod restore_tools;
+mod transfer;
+mod upload;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
-use tempfile::TempDir;
-use tokio::process::Command;
+use std::panic::AssertUnwindSafe;
+use std::path::{Path, PathBuf};
 
 use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::cluster::observation::Observation;
+use crate::evidence::hosts::{Hosts, MemberChanges};
+use crate::plan::job::Job;
+use crate::topology::Topology;
 
-/// The ssh settings. Each host gets one shared connection, which closes a minute after the last script, even
-/// if this process is killed.
+use client::SshClient;
+use host_program::Uploads;
+use probe::{Gathered, Probed, Target};
+use transfer::DigestCache;
+
+pub use transfer::CopyProgress;
+pub(super) use transfer::{OnProgress, cannot_copy};
+
 #[derive(Debug)]
-pub(super) struct Ssh {
-    /// The user to log in as. `None`: ssh's configuration decides.
-    pub user: Option<String>,
-    /// A configuration file to use instead of `~/.ssh/config`.
-    pub config: Option<PathBuf>,
-    /// The folder for the control sockets. It is private to this run: in the next run, the same address may
-    /// be a different machine.
-    pub connections: TempDir,
+pub(super) struct SshDriver {
+    pub topology: Topology,
+    client: SshClient,
+    /// What the probe before the first step has found.
+    gathered: Gathered,
+    /// The changes of settings that the operator has seen. `None`: the hosts were not checked before this run.
+    approved: Option<Vec<MemberChanges>>,
+    /// The wrapper keeps the released `Machines` unwind safe, which tokio's `Child` is not.
+    uploads: AssertUnwindSafe<Uploads>,
+    digests: DigestCache,
 }
 
-/// The remote command: a root shell, with the arguments that follow.
-const AS_ROOT: &str =
-    r#"sh -c 'if [ "$(id -u)" = 0 ]; then exec sh "$@"; else exec sudo -n sh "$@"; fi' sh"#;
-
-/// The exit status of ssh for its own errors.
-pub(super) const FAILED: i32 = 255;
-
-/// Known ssh errors as (pattern, problem, help). The first match wins.
-const SSH: [(&str, &str, &str); 8] = [
-    ("ControlPath too long", "`TMPDIR` has a long path", "set a shorter one: `TMPDIR=/tmp`"),
-    (
-        "Offending ",
-        "its host key has changed",
-        "if the host was reinstalled, delete that line; otherwise suspect a man-in-the-middle",
-    ),
-    (
-        "Host key verification failed",
-        "its host key is unknown",
-        "compare the key and accept it once: `ssh HOST`",
-    ),
-    ("Could not resolve hostname", "unknown host name", "check `host.address` in the file"),
-    (
-        "Connection refused",
-        "nothing listens on its ssh port",
-        "check whether sshd runs: `ssh -v HOST`",
-    ),
-    ("timed out", "it does not answer", "check whether it is on, and the firewalls between"),
-    ("No route to host", "it does not answer", "check whether it is on and connected"),
-    ("Permission denied (", "it accepts none of our keys", "try it by hand: `ssh -v HOST`"),
-];
-
-/// The same for sudo.
-const SUDO: [(&str, &str, &str); 3] = [
-    (
-        "must have a tty",
-        "sudo asks for a terminal",
-        "turn `requiretty` off for this user, or log in as root",
-    ),
-    (
-        "sudo: a password is required",
-        "sudo asks for a password",
-        "log in as root, or allow this user sudo without a password (`NOPASSWD`)",
-    ),
-    ("sudo: not found", "it has no sudo", "log in as root: `driver.ssh.user`"),
-];
-
-impl Ssh {
-    /// The command that runs its standard input as a script on a host.
-    pub(super) fn command(&self, host: &str) -> Command {
-        self.root_shell(host, "-s")
-    }
-
-    /// The command that runs a script on a host, and leaves standard input to it. Whoever lists the processes
-    /// there sees the script. In Base64, no login shell takes it apart.
-    pub(super) fn filter(&self, host: &str, script: &str) -> Command {
-        let script = BASE64_STANDARD.encode(script);
-        self.root_shell(host, &format!(r#"-c 'eval "$(echo {script} | base64 -d)"'"#))
-    }
-
-    fn root_shell(&self, host: &str, arguments: &str) -> Command {
-        let mut command = Command::new("ssh");
-        command.args(self.login()).args([
-            "-oBatchMode=yes",
-            "-oLogLevel=ERROR",
-            "-oStrictHostKeyChecking=yes",
-            "-oConnectTimeout=5",
-            "-oServerAliveInterval=5",
-            "-oControlMaster=auto",
-            "-oControlPersist=60",
-        ]);
-        command.arg("-S").arg(self.connections.path().join("%C")).args(["-T", "--", host]);
-        command.arg(format!("{AS_ROOT} {arguments}"));
-        command
-    }
-
-    fn login(&self) -> Vec<String> {
-        let config = self.config.iter().map(|file| ["-F".to_owned(), file.display().to_string()]);
-        let user = self.user.iter().map(|user| ["-l".to_owned(), user.clone()]);
-        config.chain(user).flatten().collect()
-    }
-
-    /// What ssh's configuration has as `ProxyJump` or `ProxyCommand` for a host. This connects to nothing.
-    fn jump_host(&self, host: &str) -> Option<String> {
-        let mut command = std::process::Command::new("ssh");
-        let said = command.args(self.login()).args(["-G", "--", host]).output().ok()?.stdout;
-        String::from_utf8_lossy(&said).lines().find_map(|line| {
-            let program = || line.strip_prefix("proxycommand ")?.split(' ').next();
-            line.strip_prefix("proxyjump ").or_else(program).map(str::to_owned)
+impl SshDriver {
+    pub(super) fn new(topology: &Topology, folder: &Path) -> Result<Self, Finding> {
+        Ok(Self {
+            topology: topology.clone(),
+            client: SshClient::new(topology.driver.ssh.clone().unwrap_or_default(), folder)?,
+            gathered: Gathered::default(),
+            approved: None,
+            uploads: AssertUnwindSafe::default(),
+            digests: DigestCache::default(),
         })
     }
 
-    /// Diagnoses an ssh or sudo failure from its stderr. `None`: the script itself failed.
-    pub(super) fn obstacle(&self, host: &str, status: i32, words: &[String]) -> Option<Finding> {
-        let known = if status == FAILED { SSH.as_slice() } else { SUDO.as_slice() };
-        let login = shell_words::join(self.login().iter().map(String::as_str).chain([host]));
-        for (sign, problem, help) in known {
-            if let Some(line) = words.iter().find(|line| line.contains(sign)) {
-                let message = format!("cannot work on `{host}`: {problem}");
-                let help = help.replace("HOST", &login);
-                return Some(Finding::error("E0510", message).detail(line).help(help));
-            }
-        }
-        // A master connection discards what the ssh to a jump host says. Only the closed connection shows.
-        let signs = ["kex_exchange_identification", "UNKNOWN port 65535"];
-        if words.iter().any(|line| signs.iter().any(|sign| line.contains(sign)))
-            && let Some(jump) = self.jump_host(host)
-        {
-            let message = format!(
-                "cannot work on `{host}`: its jump host `{jump}` fails, or cannot reach it"
-            );
-            let help = format!("try it by hand: `ssh -v {login}`");
-            return Some(Finding::error("E0510", message).details(words).help(help));
-        }
-        // ssh prints nothing if an established connection breaks. The script may still be running.
-        let lost = || Finding::not_yet("E0510", format!("lost the connection to `{host}`"));
-        (status == FAILED).then(|| lost().details(words))
+    pub(super) fn set_host_program(&mut self, program: Option<PathBuf>) {
+        self.uploads.program = program;
+    }
+
+    pub(super) fn drain_notices(&self) -> Vec<Text> {
+        self.uploads.drain_notices()
+    }
+
+    /// Probes the hosts of all live members and all entries.
+    pub(super) async fn host_facts(&self, live: &Observation) -> Hosts {
+        probe::gather(&self.client, &self.topology, live).await.hosts
+    }
+
+    /// Probes the hosts of a plan, and keeps the facts: later probes of this run start from them.
+    pub(super) async fn probe_before_run(
+        &mut self,
+        topology: &Topology,
+        live: &Observation,
+    ) -> &Hosts {
+        self.gathered = probe::gather(&self.client, topology, live).await;
+        &self.gathered.hosts
+    }
+
+    /// Sets the only changes of settings that a start may write.
+    pub(super) fn approve(&mut self, settings: Vec<MemberChanges>) {
+        self.approved = Some(settings);
+    }
+
+    /// Probes the host of a job, and finds the job's member there.
+    async fn probe(&self, job: &Job) -> Result<Probed<'_>, Finding> {
+        let found = self.gathered.hosts.of_job(job).and_then(|site| site.facts().ok());
+        let template = self.gathered.templates.get(&job.member).filter(|_| job.starts());
+        Probed::find(&self.client, Target::of_job(job, &self.topology, found), template).await
     }
 }

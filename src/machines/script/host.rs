@@ -5,8 +5,9 @@ use std::fmt;
 
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{HostFacts, Kubelet, Starter, Supervisor};
-use crate::machines::restore::Equipment;
+use crate::plan::host_settings::FIRST_START;
 use crate::plan::job::Job;
+use crate::topology::{SettingsPolicy, Topology};
 
 /// The inputs of a script. Where a directory or the unit is `None`, a script for a person finds it there.
 #[derive(Clone, Debug, Default)]
@@ -69,6 +70,30 @@ pub(in crate::machines) struct FileWrite {
 }
 
 impl Host {
+    /// A host as far as the topology file describes it. The script finds the rest itself.
+    pub(in crate::machines) fn from_topology(job: &Job, topology: &Topology) -> Self {
+        let (place, defaults) = (job.place(), &topology.host);
+        let unit = job.entry.as_ref().and_then(|entry| entry.host.unit.as_ref());
+        let mut settings = job.settings();
+        settings.retain(|name, _| job.is_new() || !FIRST_START.contains(&name.as_str()));
+        let mut host = Self {
+            runner: unit.or(defaults.unit.as_ref()).cloned().map(Runner::Unit),
+            data_dir: place.data_dir.clone(),
+            wal_dir: place.wal_dir.clone(),
+            settings,
+            writes: defaults.settings == SettingsPolicy::Write,
+            ..Self::default()
+        };
+        if let Op::MoveData { from, to } = job.op() {
+            host.origin = Some(MoveSource {
+                host: (from.host != to.host).then(|| from.host.clone()),
+                data_dir: from.data_dir.clone(),
+                wal_dir: from.wal_dir.clone(),
+            });
+        }
+        host
+    }
+
     /// A host as a probe has just found it.
     pub(in crate::machines) fn probed(job: &Job, facts: &HostFacts) -> Self {
         let runner = match &facts.supervisor {
@@ -98,12 +123,6 @@ impl Host {
             other_starter: facts.other_starters.first().cloned(),
             ..Self::default()
         }
-    }
-
-    /// This host with what a restore needs.
-    pub(in crate::machines) fn with(self, equipment: Equipment) -> Self {
-        let Equipment { etcdplan, etcd, etcdutl, backup } = equipment;
-        Self { etcd: etcd.or(self.etcd), etcdplan, etcdutl, backup, ..self }
     }
 
     /// Whether a process that runs is replaced. One from an earlier attempt lacks what is written now.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::text::sha256;
-use crate::machines::transfer::batch::{BLOCK, Batch};
+use crate::machines::ssh::transfer::batch::{BLOCK, Batch};
 
 /// What is known of a directory. Files are named as in `member/`.
 #[derive(Debug, Default)]

@@ -2,12 +2,12 @@
 
 use crate::config::{FileEdit, Files, Key, Manager, NotUnderstood, Pod, Service, Stored, Write};
 use crate::evidence::hosts::{Kubelet, ManifestState, Starter, Supervisor, Unit};
-use crate::machines::probe::evidence::{Directories, RawProcess, UnitState};
+use crate::machines::ssh::probe::evidence::{Directories, RawProcess, UnitState};
 use crate::plan::host_settings::{data_dir, wal_dir};
 
 /// A peer's manifest, rewritten for a host that has none. It may hold secrets.
 #[derive(Clone)]
-pub(in crate::machines) struct Template {
+pub(in crate::machines::ssh) struct Template {
     /// Its path on that host.
     pub manifest: String,
     pub text: String,

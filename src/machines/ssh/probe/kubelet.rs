@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use crate::config::Files;
 use crate::evidence::hosts::ManifestState;
-use crate::machines::probe::installation::{Installation, Template};
+use crate::machines::ssh::probe::installation::{Installation, Template};
 
 /// Where kubeadm has them. A kubelet that is down shows nothing else.
 const USUAL_FOLDER: &str = "/etc/kubernetes/manifests";
@@ -68,7 +68,7 @@ pub(super) fn pods(
 }
 
 /// Where a stopped member's manifest is.
-pub(in crate::machines) fn parked(manifest: &str) -> String {
+pub(in crate::machines::ssh) fn parked(manifest: &str) -> String {
     let (folder, name) = manifest.rsplit_once('/').unwrap_or(("", manifest));
     format!("{folder}/.{name}{PARKED}")
 }

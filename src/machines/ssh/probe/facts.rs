@@ -3,11 +3,11 @@
 use crate::config::{self, Key, Stored, Syntax, Values};
 use crate::evidence::hosts::{HostFacts, ManifestState, RunningEtcd, Supervisor, variables};
 use crate::evidence::secret;
-use crate::machines::probe::Target;
-use crate::machines::probe::choice::Choice;
-use crate::machines::probe::evidence::{RawDirectory, RawProcess};
-use crate::machines::probe::installation::Installation;
-use crate::machines::probe::inventory::Inventory;
+use crate::machines::ssh::probe::Target;
+use crate::machines::ssh::probe::choice::Choice;
+use crate::machines::ssh::probe::evidence::{RawDirectory, RawProcess};
+use crate::machines::ssh::probe::installation::Installation;
+use crate::machines::ssh::probe::inventory::Inventory;
 
 const FORCE_NEW_CLUSTER: Key = Key::named("ETCD_FORCE_NEW_CLUSTER");
 

@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::finding::Finding;
 use crate::config::{Files, Manager};
 use crate::evidence::hosts::{HostIdentity, Listener};
-use crate::machines::probe::evidence::{self, Directories, RawDirectory, RawProcess, UnitState};
-use crate::machines::probe::installation::{Installation, Template};
-use crate::machines::probe::kubelet;
-use crate::machines::probe::session::{Session, question};
 use crate::machines::script::quote;
+use crate::machines::ssh::probe::evidence::{
+    self, Directories, RawDirectory, RawProcess, UnitState,
+};
+use crate::machines::ssh::probe::installation::{Installation, Template};
+use crate::machines::ssh::probe::kubelet;
+use crate::machines::ssh::probe::session::{Session, question};
 
 /// Each file names others, but no chain of them is longer.
 const MOST_ROUNDS: usize = 10;

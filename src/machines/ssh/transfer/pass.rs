@@ -3,11 +3,11 @@
 use futures_util::future::try_join;
 
 use crate::base::finding::Finding;
-use crate::machines::transfer::batch::Batch;
-use crate::machines::transfer::contents::{Delta, Writer};
-use crate::machines::transfer::progress::{Meter, Stage};
-use crate::machines::transfer::shell::Shell;
-use crate::machines::transfer::{End, Transfer};
+use crate::machines::ssh::transfer::batch::Batch;
+use crate::machines::ssh::transfer::contents::{Delta, Writer};
+use crate::machines::ssh::transfer::progress::{Meter, Stage};
+use crate::machines::ssh::transfer::shell::Shell;
+use crate::machines::ssh::transfer::{End, Transfer};
 
 /// All that this program holds of the data at a time.
 const BUFFER: usize = 256 << 10;

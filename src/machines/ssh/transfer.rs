@@ -26,9 +26,9 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cluster::member::Name;
 use crate::evidence::hosts::{DataState, HostFacts};
-use crate::machines::Machines;
 use crate::machines::script::{Host, Script, quote};
-use crate::machines::ssh::Ssh;
+use crate::machines::ssh::SshDriver;
+use crate::machines::ssh::client::SshClient;
 use crate::plan::job::Job;
 
 use batch::BLOCK;
@@ -49,7 +49,7 @@ pub(crate) type OnProgress<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
 
 /// What the passes of this run have seen of each member's data and of its copy. It only saves reading.
 #[derive(Debug, Default)]
-pub(super) struct Copies(Mutex<BTreeMap<Name, (Contents, Contents)>>);
+pub(super) struct DigestCache(Mutex<BTreeMap<Name, (Contents, Contents)>>);
 
 /// The two ends of a move.
 struct Transfer<'a> {
@@ -59,15 +59,15 @@ struct Transfer<'a> {
 
 /// One host of a move, as a probe has just found it.
 struct End<'a> {
-    ssh: &'a Ssh,
+    ssh: &'a SshClient,
     job: Job,
     facts: HostFacts,
     contents: Contents,
 }
 
-impl Machines {
-    /// Copies the data of a member that runs, for the job that will move it. Returns what to tell the operator.
-    pub(crate) async fn copy_ahead(
+impl SshDriver {
+    /// DigestCache the data of a member that runs, for the job that will move it. Returns what to tell the operator.
+    pub(in crate::machines) async fn copy_ahead(
         &self,
         job: &Job,
         on_progress: &mut OnProgress<'_>,
@@ -84,12 +84,12 @@ impl Machines {
         let Transfer { source, target } = transfer;
         let (member, host) = (&job.member, target.host());
         let line = format!("sent {} to `{host}` while {member} was running", Size(sent));
-        self.copies.keep(member, (source.contents, target.contents));
+        self.digests.keep(member, (source.contents, target.contents));
         Ok(line.into())
     }
 
     /// Performs a move over ssh, for a member that is down. Returns what to tell the operator.
-    pub(crate) async fn move_data(
+    pub(in crate::machines) async fn move_data(
         &self,
         job: &Job,
         on_progress: &mut OnProgress<'_>,
@@ -106,7 +106,7 @@ impl Machines {
             if let Err(why) = transfer.target.call("put_in_place").await {
                 // After a lost connection, the script may still be at work.
                 let has_ended = why.severity != Severity::NotYet;
-                let now = self.probe(transfer.target.ssh, &transfer.target.job).await;
+                let now = self.probe(&transfer.target.job).await;
                 let is_empty = now.is_ok_and(|now| now.facts.data.state == DataState::Empty);
                 return Err(if has_ended && is_empty { why } else { half_done(job, why) });
             }
@@ -119,16 +119,13 @@ impl Machines {
     }
 
     async fn transfer(&self, job: &Job) -> Result<Transfer<'_>, Finding> {
-        let job = self.revealed(job);
-        let (Some(ssh), Some(stop)) = (&self.ssh, job.stop_before()) else {
-            return Err(cannot_copy(&job));
-        };
+        let stop = job.stop_before().ok_or_else(|| cannot_copy(job))?;
         let start = job.start_there();
         let end = async |job: Job, contents| {
-            let facts = self.probe(ssh, &job).await?.facts;
-            Ok::<_, Finding>(End { ssh, job, facts, contents })
+            let facts = self.probe(&job).await?.facts;
+            Ok::<_, Finding>(End { ssh: &self.client, job, facts, contents })
         };
-        let (data, copy) = self.copies.take(&stop.member);
+        let (data, copy) = self.digests.take(&stop.member);
         let (source, target) = try_join(end(stop, data), end(start, copy)).await?;
         if target.facts.data.is_guess {
             return Err(cannot_copy(&target.job)
@@ -139,7 +136,7 @@ impl Machines {
     }
 }
 
-impl Copies {
+impl DigestCache {
     fn take(&self, member: &Name) -> (Contents, Contents) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(member).unwrap_or_default()
     }
@@ -187,7 +184,7 @@ impl<'a> End<'a> {
     }
 }
 
-fn cannot_copy(job: &Job) -> Finding {
+pub(in crate::machines) fn cannot_copy(job: &Job) -> Finding {
     let (member, host) = (&job.member, &job.place().host);
     Finding::error("E0530", format!("the copy of the data of {member} has failed on `{host}`"))
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::config::File;
 use crate::evidence::hosts::{DataDirectory, DataState, Listener};
-use crate::machines::probe::session::Answer;
-use crate::machines::probe::text::decode;
+use crate::machines::ssh::probe::session::Answer;
+use crate::machines::ssh::probe::text::decode;
 use crate::storage::with_log;
 
 /// A process that has a database of etcd open.

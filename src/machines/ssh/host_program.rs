@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::machines::probe::Probed;
-use crate::machines::ssh::Ssh;
-use crate::machines::upload::{PrivateFolder, Upload};
+use crate::machines::ssh::client::SshClient;
+use crate::machines::ssh::probe::Probed;
+use crate::machines::ssh::upload::{PrivateFolder, Upload};
 
 /// What `--version` prints.
 const VERSION: &str = concat!("etcdplan ", env!("CARGO_PKG_VERSION"));
@@ -39,7 +39,7 @@ impl Uploads {
     /// The path of etcdplan on a host.
     pub(super) async fn program(
         &self,
-        ssh: &Ssh,
+        ssh: &SshClient,
         probed: &mut Probed<'_>,
     ) -> Result<String, Finding> {
         let host = probed.host().to_owned();
@@ -87,7 +87,12 @@ impl Uploads {
     }
 
     /// This run's folder on a host, with room for `size` more bytes if it is new.
-    pub(super) async fn folder(&self, ssh: &Ssh, host: &str, size: u64) -> Result<String, Finding> {
+    pub(super) async fn folder(
+        &self,
+        ssh: &SshClient,
+        host: &str,
+        size: u64,
+    ) -> Result<String, Finding> {
         if let Some((folder, _)) = self.brought(host) {
             return Ok(folder);
         }
@@ -102,7 +107,7 @@ impl Uploads {
         self.news.lock().unwrap_or_else(PoisonError::into_inner).push(line.into());
     }
 
-    pub(super) fn take_news(&self) -> Vec<Text> {
+    pub(super) fn drain_notices(&self) -> Vec<Text> {
         std::mem::take(&mut self.news.lock().unwrap_or_else(PoisonError::into_inner))
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::base::amount::{Size, TimeSpan};
-use crate::machines::transfer::OnProgress;
+use crate::machines::ssh::transfer::OnProgress;
 
 /// How often progress is reported.
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -8,10 +8,9 @@ use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, Drift, HostFacts, SettingChange};
-use crate::machines::probe::{Probed, Target};
 use crate::machines::script::{Host, Script};
-use crate::machines::ssh::Ssh;
-use crate::machines::{Machines, SCRIPT_TIMEOUT};
+use crate::machines::ssh::SshDriver;
+use crate::machines::ssh::probe::Probed;
 use crate::plan::host_settings::{CLUSTER_STATE, Wanted};
 use crate::plan::job::Job;
 use crate::plan::preflight::checks::Start;
@@ -21,24 +20,23 @@ use crate::topology::{DataPolicy, SettingsPolicy};
 /// How often the new process is looked for after a start, a second apart.
 const LOOKS: usize = 20;
 
-impl Machines {
-    pub(super) async fn perform_over_ssh(
+impl SshDriver {
+    pub(in crate::machines) async fn perform(
         &self,
-        ssh: &Ssh,
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
         if matches!(job.op(), Op::MoveData { .. }) {
             return Box::pin(self.move_data(job, &mut |_| {})).await.map(say);
         }
-        self.perform_once(ssh, job, say).await?;
+        self.perform_once(job, say).await?;
         if !job.begins_a_cluster() {
             return Ok(());
         }
         // Now that it has data, it gets the settings with which it would not begin another cluster without.
         for _ in 0..LOOKS {
-            if self.probe(ssh, job).await?.facts.data.state == DataState::Whole {
-                return self.perform_once(ssh, job, say).await;
+            if self.probe(job).await?.facts.data.state == DataState::Whole {
+                return self.perform_once(job, say).await;
             }
             sleep(Duration::from_secs(1)).await;
         }
@@ -47,13 +45,12 @@ impl Machines {
 
     async fn perform_once(
         &self,
-        ssh: &Ssh,
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        let mut probed = self.probe(ssh, job).await?;
-        let equipment = self.equip(ssh, job, &mut probed, say).await?;
-        let mut host = Host::probed(job, &probed.facts).with(equipment);
+        let mut probed = self.probe(job).await?;
+        let tools = self.provide_restore_tools(job, &mut probed, say).await?;
+        let mut host = tools.add_to(Host::probed(job, &probed.facts));
         let gets_settings = job.starts() && !self.is_put_back(job);
         if gets_settings {
             let changes = self.check_start(job, &mut probed).await?;
@@ -71,10 +68,9 @@ impl Machines {
         }
         let before = probed.facts.process.as_ref().map(|process| process.pid);
         drop(probed);
-        self.run(&Script::over_ssh(job, &host), SCRIPT_TIMEOUT, &mut |line| say(line.into()))
-            .await?;
+        self.client.run(&Script::over_ssh(job, &host), &mut |line| say(line.into())).await?;
         if gets_settings {
-            self.verify(ssh, job, before.filter(|_| host.restarts(job))).await?;
+            self.verify(job, before.filter(|_| host.restarts(job))).await?;
         }
         Ok(())
     }
@@ -83,13 +79,6 @@ impl Machines {
     fn is_put_back(&self, job: &Job) -> bool {
         let entry = self.topology.member(&job.member).filter(|it| it.data == DataPolicy::Copy);
         entry.is_some_and(|entry| entry.address() != job.place().host)
-    }
-
-    /// Finds the member of a job.
-    pub(super) async fn probe<'a>(&self, ssh: &'a Ssh, job: &Job) -> Result<Probed<'a>, Finding> {
-        let found = self.gathered.hosts.of_job(job).and_then(|site| site.facts().ok());
-        let template = self.gathered.templates.get(&job.member).filter(|_| job.starts());
-        Probed::find(ssh, Target::of_job(job, &self.topology, found), template).await
     }
 
     /// Checks the host again, and returns what is left to write of the approved settings.
@@ -147,19 +136,19 @@ impl Machines {
 
     /// A start is done only if the new process has the settings of the file. If there is none, the cluster
     /// shows that.
-    async fn verify(&self, ssh: &Ssh, job: &Job, old: Option<u32>) -> Result<(), Finding> {
+    async fn verify(&self, job: &Job, old: Option<u32>) -> Result<(), Finding> {
         let Some(entry) = job.entry.as_ref().filter(|entry| !entry.host.env.is_empty()) else {
             return Ok(());
         };
         let is_old =
             |facts: &HostFacts| old.is_some() && facts.process.as_ref().map(|it| it.pid) == old;
-        let mut facts = self.probe(ssh, job).await?.facts;
+        let mut facts = self.probe(job).await?.facts;
         for _ in 1..LOOKS {
             if !is_old(&facts) {
                 break;
             }
             sleep(Duration::from_secs(1)).await;
-            facts = self.probe(ssh, job).await?.facts;
+            facts = self.probe(job).await?.facts;
         }
         let differences = Drift::between(entry, &facts).from_file;
         if differences.is_empty() {

@@ -5,8 +5,8 @@ use crate::base::finding::Finding;
 use crate::base::text::sha256;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::recording::Recording;
-use crate::machines::Machines;
-use crate::machines::transfer::shell::Shell;
+use crate::machines::ssh::SshDriver;
+use crate::machines::ssh::transfer::shell::Shell;
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec};
 
@@ -26,21 +26,21 @@ const READ: &str = r#"[ ! -e "$FILE" ] || cat "$FILE""#;
 
 const REMOVE: &str = r#"rm -f "$FILE"; rmdir "${FILE%/*}" 2>/dev/null || true"#;
 
-impl Machines {
+impl SshDriver {
     /// Records the cluster before its only voter is stopped.
-    pub(crate) async fn record_outage(&self, last: &Recording) -> Result<(), Finding> {
+    pub(in crate::machines) async fn record_outage(&self, last: &Recording) -> Result<(), Finding> {
         self.work_on_record(WRITE, &last.to_json()).await.map(drop)
     }
 
     /// Removes the record, once the cluster answers again.
-    pub(crate) async fn end_outage(&self) -> Result<(), Finding> {
+    pub(in crate::machines) async fn end_outage(&self) -> Result<(), Finding> {
         self.work_on_record(REMOVE, "").await.map(drop)
     }
 
     /// The cluster as it is while its only voter is down for a move. `None`: nothing shows such a move.
-    pub(crate) async fn recorded_outage(&self) -> Result<Option<Recording>, Finding> {
+    pub(in crate::machines) async fn recorded_outage(&self) -> Result<Option<Recording>, Finding> {
         let (text, entry) = (self.work_on_record(READ, "").await?, self.only_voter());
-        let (Some(ssh), Some(entry), false) = (&self.ssh, entry, text.is_empty()) else {
+        let Some(entry) = entry.filter(|_| !text.is_empty()) else {
             return Ok(None);
         };
         let last = Recording::from_json(&text)?;
@@ -52,7 +52,7 @@ impl Machines {
         // A member that runs there may well serve others than us.
         let start = Job::start(entry.name.clone(), self.topology.place_of(voter));
         let job = Job { live: Some(voter.clone()), ..start };
-        let is_down = self.probe(ssh, &job).await?.facts.process.is_none();
+        let is_down = self.probe(&job).await?.facts.process.is_none();
         Ok(is_down.then(|| last.with_voters_down()))
     }
 
@@ -62,7 +62,7 @@ impl Machines {
     }
 
     async fn work_on_record(&self, script: &str, input: &str) -> Result<String, Finding> {
-        let (Some(ssh), Some(entry)) = (&self.ssh, self.only_voter()) else {
+        let Some(entry) = self.only_voter() else {
             return Ok(String::new());
         };
         let (host, digest) = (entry.address(), sha256(input.as_bytes()));
@@ -72,6 +72,9 @@ impl Machines {
         let message = format!("cannot use the record of the move of {} on `{host}`", entry.name);
         let failed = Finding::error("E0532", message)
             .help(format!("see that root can read and write `{FOLDER}` there"));
-        Ok(Shell::start(ssh, host, &script, failed)?.answer(input, |_| {}).await?.join("\n"))
+        Ok(Shell::start(&self.client, host, &script, failed)?
+            .answer(input, |_| {})
+            .await?
+            .join("\n"))
     }
 }

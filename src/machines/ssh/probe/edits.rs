@@ -3,13 +3,13 @@
 use crate::config::{FileEdit, Key, NotUnderstood, Stored, Write};
 use crate::evidence::hosts::{ManifestState, SettingChange, variables};
 use crate::evidence::secret;
-use crate::machines::probe::installation::Installation;
-use crate::machines::probe::{Probed, kubelet, text};
 use crate::machines::script::FileWrite;
+use crate::machines::ssh::probe::installation::Installation;
+use crate::machines::ssh::probe::{Probed, kubelet, text};
 
 impl Probed<'_> {
     /// The files with these changes, in the order in which they are written.
-    pub(in crate::machines) fn files_with(
+    pub(in crate::machines::ssh) fn files_with(
         &self,
         changes: &[SettingChange],
     ) -> Result<Vec<FileWrite>, NotUnderstood> {

@@ -4,14 +4,14 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::base::version::Version;
 use crate::evidence::hosts::Reach;
-use crate::machines::probe::Probed;
-use crate::machines::probe::installation::Installation;
-use crate::machines::probe::readiness::reached;
-use crate::machines::probe::session::{Answer, question};
+use crate::machines::ssh::probe::Probed;
+use crate::machines::ssh::probe::installation::Installation;
+use crate::machines::ssh::probe::readiness::reached;
+use crate::machines::ssh::probe::session::{Answer, question};
 
 /// The etcdplan on a host's `PATH`.
 #[derive(Debug)]
-pub(in crate::machines) struct Installed {
+pub(in crate::machines::ssh) struct Installed {
     pub path: String,
     pub sha256: String,
     /// What `--version` prints.
@@ -20,7 +20,7 @@ pub(in crate::machines) struct Installed {
 
 /// One of etcd's programs.
 #[derive(Debug)]
-pub(in crate::machines) struct Tool {
+pub(in crate::machines::ssh) struct Tool {
     pub name: String,
     pub path: String,
     /// `None`: it does not run.
@@ -29,7 +29,7 @@ pub(in crate::machines) struct Tool {
 
 /// What a restore finds in a data directory. Sizes are in bytes.
 #[derive(Debug)]
-pub(in crate::machines) struct Room {
+pub(in crate::machines::ssh) struct Room {
     /// With what an interrupted restore has left, which is deleted first.
     pub free: Option<u64>,
     /// The largest database, in place or put aside.
@@ -39,17 +39,19 @@ pub(in crate::machines) struct Room {
 }
 
 impl Probed<'_> {
-    pub(in crate::machines) fn host(&self) -> &str {
+    pub(in crate::machines::ssh) fn host(&self) -> &str {
         &self.target.host
     }
 
     /// Whether its unit or its manifest may start etcd by itself.
-    pub(in crate::machines) fn is_supervised(&self) -> bool {
+    pub(in crate::machines::ssh) fn is_supervised(&self) -> bool {
         let owns_data = self.facts.unit_to_stop().is_some() || self.facts.has_own_pod();
         owns_data && self.choice.installation.as_ref().is_some_and(Installation::is_in_use)
     }
 
-    pub(in crate::machines) async fn installed(&mut self) -> Result<Option<Installed>, Finding> {
+    pub(in crate::machines::ssh) async fn installed(
+        &mut self,
+    ) -> Result<Option<Installed>, Finding> {
         let answer = self.ask("installed".to_owned()).await?;
         let get = |name| answer.get(name).unwrap_or_default().to_owned();
         let installed = |path: &str| Installed {
@@ -61,7 +63,7 @@ impl Probed<'_> {
     }
 
     /// Runs a program there. The inner `Err` has what it printed when it failed.
-    pub(in crate::machines) async fn run(
+    pub(in crate::machines::ssh) async fn run(
         &mut self,
         words: &[&str],
     ) -> Result<Result<String, String>, Finding> {
@@ -72,7 +74,7 @@ impl Probed<'_> {
     }
 
     /// etcd's programs in these folders, and then those on `PATH`.
-    pub(in crate::machines) async fn tools(
+    pub(in crate::machines::ssh) async fn tools(
         &mut self,
         folders: &[&str],
     ) -> Result<Vec<Tool>, Finding> {
@@ -85,7 +87,7 @@ impl Probed<'_> {
     }
 
     /// Copies etcd's programs out of the member's container if that runs, and else out of an image.
-    pub(in crate::machines) async fn unpack(
+    pub(in crate::machines::ssh) async fn unpack(
         &mut self,
         folder: &str,
         image: &str,
@@ -94,7 +96,7 @@ impl Probed<'_> {
         self.ask(question("unpack", [folder, image, &pid, &self.facts.data.path])).await.map(drop)
     }
 
-    pub(in crate::machines) async fn room(&mut self, backup: &str) -> Result<Room, Finding> {
+    pub(in crate::machines::ssh) async fn room(&mut self, backup: &str) -> Result<Room, Finding> {
         let answer = self.ask(question("room", [&self.facts.data.path, backup])).await?;
         let bytes = |line: &str| Some(1024 * line.split_whitespace().next()?.parse::<u64>().ok()?);
         let leftover = answer.get("leftover").and_then(bytes).unwrap_or_default();
@@ -106,7 +108,7 @@ impl Probed<'_> {
     }
 
     /// Whether the host was seen to connect to none of these URLs.
-    pub(in crate::machines) async fn reaches_none(
+    pub(in crate::machines::ssh) async fn reaches_none(
         &mut self,
         urls: &[&Url],
     ) -> Result<bool, Finding> {

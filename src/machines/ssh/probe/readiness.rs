@@ -9,10 +9,10 @@ use crate::evidence::hosts::{
     Certificate, FileState, HostFacts, Reach, Readiness, Supervisor, image_version,
 };
 use crate::evidence::secret;
-use crate::machines::probe::evidence;
-use crate::machines::probe::installation::Installation;
-use crate::machines::probe::inventory::Inventory;
-use crate::machines::probe::session::{Answer, question};
+use crate::machines::ssh::probe::evidence;
+use crate::machines::ssh::probe::installation::Installation;
+use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::session::{Answer, question};
 use crate::plan::host_settings::{LISTENERS, Wanted, files, is_flag, urls};
 
 /// A question that is not asked.

@@ -5,14 +5,14 @@ use crate::cluster::action::DataLocation;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::{HostFacts, Site};
-use crate::machines::probe::evidence::Directories;
+use crate::machines::ssh::probe::evidence::Directories;
 use crate::plan::diff::pair::fits;
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec, Topology};
 
 /// A live member, an entry of the file, or both.
 #[derive(Clone)]
-pub(in crate::machines) struct Target {
+pub(in crate::machines::ssh) struct Target {
     pub host: String,
     /// The entry, with its secrets.
     pub entry: Option<MemberSpec>,
@@ -58,7 +58,7 @@ impl Target {
 
     /// The member of a job. A removed member exits, and its process may have been the only evidence of its unit
     /// and its data. So what the check before the first step has `found` counts.
-    pub(in crate::machines) fn of_job(
+    pub(in crate::machines::ssh) fn of_job(
         job: &Job,
         topology: &Topology,
         found: Option<&HostFacts>,

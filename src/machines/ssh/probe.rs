@@ -30,7 +30,7 @@ use crate::base::finding::Finding;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{HostFacts, Hosts, Supervisor};
-use crate::machines::ssh::Ssh;
+use crate::machines::ssh::client::SshClient;
 use crate::plan::host_settings::{ModelPeer, Wanted, data_dir, wal_dir};
 use crate::topology::Topology;
 
@@ -61,7 +61,7 @@ pub(super) struct Probed<'a> {
 }
 
 /// Probes the hosts of all live members and all entries. The topology has its secrets.
-pub(super) async fn gather(ssh: &Ssh, topology: &Topology, live: &Observation) -> Gathered {
+pub(super) async fn gather(ssh: &SshClient, topology: &Topology, live: &Observation) -> Gathered {
     let mut targets = BTreeMap::<String, Vec<Target>>::new();
     for target in Target::all(topology, live) {
         targets.entry(target.host.clone()).or_default().push(target);
@@ -97,7 +97,7 @@ pub(super) async fn gather(ssh: &Ssh, topology: &Topology, live: &Observation) -
 impl<'a> Probed<'a> {
     /// Finds one member on its host.
     pub(super) async fn find(
-        ssh: &'a Ssh,
+        ssh: &'a SshClient,
         target: Target,
         template: Option<&Template>,
     ) -> Result<Self, Finding> {
@@ -123,7 +123,11 @@ impl<'a> Probed<'a> {
 }
 
 /// Takes the inventory of a host, with every directory that may be a target's.
-async fn read<'a>(ssh: &'a Ssh, host: &str, targets: &[Target]) -> Result<Inventory<'a>, Finding> {
+async fn read<'a>(
+    ssh: &'a SshClient,
+    host: &str,
+    targets: &[Target],
+) -> Result<Inventory<'a>, Finding> {
     let units =
         targets.iter().filter_map(|it| it.supervisor.as_deref()).filter(|it| !it.starts_with('/'));
     let mut inventory = Inventory::take(Session::open(ssh, host)?, units.collect()).await?;

@@ -11,9 +11,9 @@ use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::time::timeout;
 
 use crate::base::finding::Finding;
-use crate::machines::program::without_password;
 use crate::machines::script::{probe_functions, quote};
-use crate::machines::ssh::{FAILED, Ssh};
+use crate::machines::ssh::client::{FAILED, SshClient};
+use crate::machines::subprocess::without_password;
 
 /// How long one round of questions may take. It is short, in case a disk hangs.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -22,7 +22,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 const DRAIN: Duration = Duration::from_millis(200);
 
 pub(super) struct Session<'a> {
-    ssh: &'a Ssh,
+    ssh: &'a SshClient,
     pub host: String,
     child: Child,
     input: ChildStdin,
@@ -45,7 +45,7 @@ pub(super) fn question<S: AsRef<str>>(
 }
 
 impl<'a> Session<'a> {
-    pub(super) fn open(ssh: &'a Ssh, host: &str) -> Result<Self, Finding> {
+    pub(super) fn open(ssh: &'a SshClient, host: &str) -> Result<Self, Finding> {
         let mut command = ssh.command(host);
         without_password(&mut command).kill_on_drop(true).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());

@@ -3,7 +3,7 @@
 /// A byte that is not UTF-8 becomes the character this far above it, in the last private-use plane.
 const ESCAPE: u32 = 0x10_FE00;
 
-pub(in crate::machines) fn decode(bytes: &[u8]) -> String {
+pub(in crate::machines::ssh) fn decode(bytes: &[u8]) -> String {
     let mut text = String::new();
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {
@@ -17,7 +17,7 @@ pub(in crate::machines) fn decode(bytes: &[u8]) -> String {
     text
 }
 
-pub(in crate::machines) fn encode(text: &str) -> Vec<u8> {
+pub(in crate::machines::ssh) fn encode(text: &str) -> Vec<u8> {
     let mut bytes = Vec::new();
     for character in text.chars() {
         match escaped_byte(character) {

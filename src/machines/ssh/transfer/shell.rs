@@ -10,8 +10,9 @@ use tokio::process::{Child, ChildStdout};
 use tokio::time::timeout;
 
 use crate::base::finding::Finding;
-use crate::machines::program::without_password;
-use crate::machines::ssh::{FAILED, Ssh};
+use crate::machines::script::with_stderr;
+use crate::machines::ssh::client::{FAILED, SshClient};
+use crate::machines::subprocess::without_password;
 
 /// How long nothing may move. ssh itself notices a host that is gone, so this is for a disk that hangs.
 const STALL: Duration = Duration::from_secs(600);
@@ -26,7 +27,7 @@ pub(super) const HELP: &str = "check the disks of both hosts, and run the same c
 
 /// Its connection is closed on drop.
 pub(super) struct Shell<'a> {
-    ssh: &'a Ssh,
+    ssh: &'a SshClient,
     host: String,
     child: Child,
     output: BufReader<ChildStdout>,
@@ -38,7 +39,7 @@ pub(super) struct Shell<'a> {
 
 impl<'a> Shell<'a> {
     pub(super) fn start(
-        ssh: &'a Ssh,
+        ssh: &'a SshClient,
         host: &str,
         script: &str,
         failed: Finding,
@@ -134,13 +135,7 @@ impl<'a> Shell<'a> {
         if let Some(obstacle) = self.ssh.obstacle(&self.host, code, &words) {
             return obstacle;
         }
-        let mut failed = self.failed.clone();
-        for line in &words {
-            failed = match line.strip_prefix("help: ") {
-                Some(help) => failed.help(help),
-                None => failed.detail(line),
-            };
-        }
+        let failed = with_stderr(self.failed.clone(), &words);
         if !failed.help.is_empty() {
             return failed;
         }

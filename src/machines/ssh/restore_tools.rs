@@ -11,11 +11,11 @@ use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
 use crate::config::Key;
 use crate::evidence::hosts::{DataState, Owner, Supervisor, image_version};
-use crate::machines::Machines;
-use crate::machines::probe::{Probed, Tool};
-use crate::machines::ssh::Ssh;
-use crate::machines::upload::Upload;
-use crate::plan::document::Document;
+use crate::machines::script::Host;
+use crate::machines::ssh::SshDriver;
+use crate::machines::ssh::client::SshClient;
+use crate::machines::ssh::probe::{Probed, Tool};
+use crate::machines::ssh::upload::Upload;
 use crate::plan::job::Job;
 use crate::storage::Unpacked;
 
@@ -24,67 +24,74 @@ const LOGS: u64 = 4 * 64_000_000;
 
 /// The paths on the host. One that this restore does not need is absent.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Equipment {
-    pub etcdplan: Option<String>,
-    pub etcd: Option<String>,
-    pub etcdutl: Option<String>,
-    pub backup: Option<String>,
+pub(super) struct RestoreTools {
+    etcdplan: Option<String>,
+    etcd: Option<String>,
+    etcdutl: Option<String>,
+    backup: Option<String>,
 }
 
-impl Machines {
-    /// Prepares the host of a plan's restore. Says what it brings there.
-    pub(crate) async fn prepare_restore(
+impl RestoreTools {
+    /// Gives the paths to the script of the restore.
+    pub(super) fn add_to(self, host: Host) -> Host {
+        let Self { etcdplan, etcd, etcdutl, backup } = self;
+        Host { etcd: etcd.or(host.etcd), etcdplan, etcdutl, backup, ..host }
+    }
+}
+
+impl SshDriver {
+    /// Prepares the host of a restore, and reports each upload to `say`.
+    pub(in crate::machines) async fn prepare_restore(
         &self,
-        plan: &Document,
+        job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        let (Some(ssh), Some(job)) = (&self.ssh, restore_of(plan)) else { return Ok(()) };
-        let job = &self.revealed(&job);
-        self.equip(ssh, job, &mut self.probe(ssh, job).await?, say).await.map(drop)
+        self.provide_restore_tools(job, &mut self.probe(job).await?, say).await.map(drop)
     }
 
-    /// Deletes the backup that was brought for a run which has then done nothing.
-    pub(crate) async fn take_back(&self, plan: &Document) -> Result<(), Finding> {
-        let (Some(ssh), Some(job)) = (&self.ssh, restore_of(plan)) else { return Ok(()) };
-        let mut probed = self.probe(ssh, &self.revealed(&job)).await?;
-        let Some(path) = brought_to(&job, &probed) else { return Ok(()) };
+    pub(in crate::machines) async fn delete_uploaded_backup(
+        &self,
+        job: &Job,
+    ) -> Result<(), Finding> {
+        let mut probed = self.probe(job).await?;
+        let Some(path) = backup_path_on_host(job, &probed) else { return Ok(()) };
         probed.run(&["rm", "-f", &path]).await.map(drop)
     }
 
     /// Brings what a job needs and its host lacks.
-    pub(super) async fn equip(
+    pub(super) async fn provide_restore_tools(
         &self,
-        ssh: &Ssh,
         job: &Job,
         probed: &mut Probed<'_>,
         say: &mut (dyn FnMut(Text) + Send),
-    ) -> Result<Equipment, Finding> {
+    ) -> Result<RestoreTools, Finding> {
         let (restored, from) = match job.op() {
             Op::Restore { cluster, new_member, from, .. } => {
                 (Some(Owner { member: new_member, cluster }), from)
             }
             Op::ForceNewCluster { .. } => (None, &Origin::Log),
-            _ => return Ok(Equipment::default()),
+            _ => return Ok(RestoreTools::default()),
         };
         let (data, in_place) = (&probed.facts.data, restored.is_none());
-        let mut equipment = Equipment { backup: brought_to(job, probed), ..Equipment::default() };
+        let mut paths =
+            RestoreTools { backup: backup_path_on_host(job, probed), ..RestoreTools::default() };
         if !in_place && data.state == DataState::Whole && data.owner == restored {
-            return Ok(equipment);
+            return Ok(paths);
         }
-        let tools = self.tools(ssh, job, probed).await?;
+        let tools = self.tools(job, probed).await?;
         let etcd = tools.iter().find(|tool| tool.name == "etcd" && tool.version.is_some());
         if !in_place {
             let found = restorer(&tools, etcd).ok_or_else(|| lacks(probed, "etcdutl", &tools))?;
-            equipment.etcdutl = Some(found.path.clone());
+            paths.etcdutl = Some(found.path.clone());
         }
         if *from == Origin::Log {
-            equipment.etcd = Some(etcd.ok_or_else(|| lacks(probed, "etcd", &tools))?.path.clone());
-            equipment.etcdplan = Some(self.uploads.program(ssh, probed).await?);
+            paths.etcd = Some(etcd.ok_or_else(|| lacks(probed, "etcd", &tools))?.path.clone());
+            paths.etcdplan = Some(self.uploads.program(&self.client, probed).await?);
         }
-        self.uploads.take_news().into_iter().for_each(&mut *say);
-        match (from, &equipment.backup) {
+        self.uploads.drain_notices().into_iter().for_each(&mut *say);
+        match (from, &paths.backup) {
             (Origin::Backup { path, sha256 }, Some(to)) => {
-                bring_backup(ssh, probed, path, sha256, to, say).await?;
+                upload_backup(&self.client, probed, path, sha256, to, say).await?;
             }
             _ if in_place => {}
             _ => {
@@ -93,16 +100,11 @@ impl Machines {
                 has_room(probed, room.free, 2 * room.database + LOGS)?;
             }
         }
-        Ok(equipment)
+        Ok(paths)
     }
 
     /// etcd's programs, the likeliest first: those beside the unit's etcd, or those of the pod's image.
-    async fn tools(
-        &self,
-        ssh: &Ssh,
-        job: &Job,
-        probed: &mut Probed<'_>,
-    ) -> Result<Vec<Tool>, Finding> {
+    async fn tools(&self, job: &Job, probed: &mut Probed<'_>) -> Result<Vec<Tool>, Finding> {
         if let Supervisor::Unit(unit) = &probed.facts.supervisor
             && let Some(program) = unit.program.clone()
         {
@@ -110,7 +112,7 @@ impl Machines {
             let folders = [&program, &real].map(|it| it.rsplit_once('/').unwrap_or_default().0);
             return probed.tools(&folders).await;
         }
-        let folder = self.uploads.folder(ssh, probed.host(), 0).await?;
+        let folder = self.uploads.folder(&self.client, probed.host(), 0).await?;
         let changes = self.approved.iter().flatten().filter(|it| it.member == job.member);
         let planned = changes.flat_map(|it| &it.changes).find(|change| change.key == Key::IMAGE);
         let stored = probed.facts.settings().unwrap_or_default().remove(&Key::IMAGE);
@@ -127,12 +129,8 @@ impl Machines {
     }
 }
 
-fn restore_of(plan: &Document) -> Option<Job> {
-    Job::all(plan).into_iter().find(|job| job.op().replaces_cluster())
-}
-
 /// Where the backup of a job is on its host: on the disk that has room for the database.
-fn brought_to(job: &Job, probed: &Probed<'_>) -> Option<String> {
+fn backup_path_on_host(job: &Job, probed: &Probed<'_>) -> Option<String> {
     let Op::Restore { from: Origin::Backup { sha256, .. }, .. } = job.op() else {
         return None;
     };
@@ -170,8 +168,8 @@ fn lacks(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
         .help("put the one of etcd's own version into `/usr/local/bin` there")
 }
 
-async fn bring_backup(
-    ssh: &Ssh,
+async fn upload_backup(
+    ssh: &SshClient,
     probed: &mut Probed<'_>,
     path: &str,
     sha256: &str,

@@ -12,10 +12,9 @@ use tokio::process::Child;
 use tokio::time::timeout;
 
 use crate::base::finding::Finding;
-use crate::machines::SCRIPT_TIMEOUT;
-use crate::machines::program::{self, OnLine, without_password};
-use crate::machines::script::quote;
-use crate::machines::ssh::{FAILED, Ssh};
+use crate::machines::script::{SCRIPT_TIMEOUT, quote};
+use crate::machines::ssh::client::{FAILED, SshClient};
+use crate::machines::subprocess::{self, OnLine, without_password};
 
 /// How long a host may take to make a folder.
 const FOLDER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -37,9 +36,9 @@ pub(super) struct Upload {
 }
 
 impl PrivateFolder {
-    pub(super) async fn make(ssh: &Ssh, host: &str, needed: u64) -> Result<Self, Finding> {
+    pub(super) async fn make(ssh: &SshClient, host: &str, needed: u64) -> Result<Self, Finding> {
         let cannot = || Finding::error("E0488", format!("cannot bring a program to `{host}`"));
-        let script = include_str!("scripts/upload/private_folder.sh");
+        let script = include_str!("../scripts/upload/private_folder.sh");
         let mut command = ssh.filter(host, &format!("NEEDED_KIB={}\n{script}", needed / 1024));
         without_password(&mut command).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -83,7 +82,7 @@ impl Upload {
     /// ssh reads the file itself, so none of it passes through this process.
     pub(super) async fn send(
         &self,
-        ssh: &Ssh,
+        ssh: &SshClient,
         host: &str,
         to: &str,
         mode: &str,
@@ -91,13 +90,13 @@ impl Upload {
         let Self { path, size, sha256 } = self;
         let cannot = Finding::error("E0488", format!("cannot write `{to}` on `{host}`"));
         let file = File::open(path).map_err(|error| cannot.clone().detail(error))?;
-        let script = include_str!("scripts/upload/receive_file.sh");
+        let script = include_str!("../scripts/upload/receive_file.sh");
         let script =
             format!("FILE={} SIZE={size} SHA256={sha256} MODE={mode}\n{script}", quote(to));
         let mut words = Vec::new();
         let on_line: &mut OnLine<'_> = &mut |_, line| words.push(line);
         let ended =
-            program::feed(&mut ssh.filter(host, &script), file, SCRIPT_TIMEOUT, on_line).await;
+            subprocess::feed(&mut ssh.filter(host, &script), file, SCRIPT_TIMEOUT, on_line).await;
         match ended {
             Ok(Some(status)) if status.success() => Ok(()),
             Ok(status) => {

@@ -4,10 +4,10 @@ use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::config::Values;
 use crate::evidence::hosts::image_version;
-use crate::machines::probe::installation::{Installation, Template};
-use crate::machines::probe::inventory::Inventory;
-use crate::machines::probe::kubelet;
-use crate::machines::probe::readiness::listed;
+use crate::machines::ssh::probe::installation::{Installation, Template};
+use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::kubelet;
+use crate::machines::ssh::probe::readiness::listed;
 
 impl Inventory<'_> {
     /// Whether it has a kubelet, and nothing that is meant to run etcd.

@@ -2,10 +2,10 @@
 
 use crate::config::{self, Key};
 use crate::evidence::hosts::{DataState, ManifestState, Supervisor};
-use crate::machines::probe::Target;
-use crate::machines::probe::evidence::{Directories, RawDirectory};
-use crate::machines::probe::installation::Installation;
-use crate::machines::probe::inventory::Inventory;
+use crate::machines::ssh::probe::Target;
+use crate::machines::ssh::probe::evidence::{Directories, RawDirectory};
+use crate::machines::ssh::probe::installation::Installation;
+use crate::machines::ssh::probe::inventory::Inventory;
 
 /// Where most installations have their data, for a member whose settings cannot be read.
 const USUAL: &str = "/var/lib/etcd";

@@ -1,0 +1,63 @@
+//! What the drivers `manual`, `process` and `exec` share: they run scripts and programs on this machine.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::process::Command;
+use tokio::task::spawn_blocking;
+
+use crate::base::finding::Finding;
+use crate::cluster::action::{HostTask, Origin};
+use crate::machines::script::{SCRIPT_TIMEOUT, Script};
+use crate::plan::job::Job;
+use crate::storage::Unpacked;
+
+/// The timeout of a script that only reads. It is short, in case a disk hangs.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Runs a script, and passes each line of its stdout to `on_line`.
+pub(super) async fn run(
+    script: &Script,
+    on_line: &mut (dyn FnMut(String) + Send),
+) -> Result<(), Finding> {
+    script.run(Command::new("sh"), SCRIPT_TIMEOUT, on_line, |_, _| None).await
+}
+
+/// Runs a script that only reads, and returns its stdout.
+pub(super) async fn output(script: &Script) -> Result<String, Finding> {
+    let mut output = String::new();
+    let on_line = &mut |line: String| output.extend([line.as_str(), "\n"]);
+    script.run(Command::new("sh"), READ_TIMEOUT, on_line, |_, _| None).await?;
+    Ok(output)
+}
+
+/// A bare name is looked up on `PATH`; a path is relative to the folder of the topology file.
+pub(super) fn program_path(folder: &Path, program: &str) -> PathBuf {
+    if program.contains('/') { folder.join(program) } else { program.into() }
+}
+
+/// If the job restores a packed backup, unpacks it and returns the job with the path of the plain database. That
+/// file is deleted when the second value is dropped.
+///
+/// A backup that is not packed is left to the script or program, because it may be on another machine.
+pub(super) async fn unpack_backup(job: &Job) -> Result<(Job, Option<Unpacked>), Finding> {
+    let mut job = job.clone();
+    let HostTask::Restore { from: Origin::Backup { path, sha256 }, .. } = &mut job.task else {
+        return Ok((job, None));
+    };
+    let (source, planned) = (PathBuf::from(&*path), sha256.clone());
+    // On another thread, so that the lock is renewed meanwhile.
+    let unpacking = spawn_blocking(move || {
+        let file = Unpacked::open(&source)?;
+        if file.format().is_some() && file.read()?.sha256 != planned {
+            let message = format!("`{}` is not the backup of this plan", source.display());
+            return Err(Finding::refusal("E0475", message)
+                .detail(format!("the plan has the SHA-256 digest {planned}"))
+                .help("take another backup, or copy this one again"));
+        }
+        Ok(file)
+    });
+    let file = unpacking.await.map_err(|error| Finding::error("E0511", error))??;
+    *path = file.path().display().to_string();
+    Ok((job, Some(file)))
+}

@@ -1,0 +1,36 @@
+//! The driver `manual`: the operator runs a script on the host for each job.
+//!
+//! No host is probed, so each script finds the member's unit and directories itself (`scripts/discover/`).
+
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::machines::local;
+use crate::machines::script::{Host, Script};
+use crate::plan::job::Job;
+use crate::topology::Topology;
+
+#[derive(Debug)]
+pub(super) struct ManualDriver {
+    pub topology: Topology,
+}
+
+impl ManualDriver {
+    pub(super) fn new(topology: &Topology) -> Self {
+        Self { topology: topology.clone() }
+    }
+
+    pub(super) fn script(&self, job: &Job) -> Script {
+        Script::new(job, &Host::from_topology(job, &self.topology))
+    }
+
+    /// Runs the job's script on this machine. `apply` shows the script instead, but a user of the library may
+    /// call `Machines::perform` on the member's own host.
+    pub(super) async fn perform(
+        &self,
+        job: &Job,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        let (job, _backup) = &local::unpack_backup(job).await?;
+        local::run(&self.script(job), &mut |line| say(line.into())).await
+    }
+}

@@ -1,0 +1,51 @@
+//! Runs a script in a shell, and turns its failure into a finding.
+
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use tokio::process::Command;
+
+use crate::base::finding::Finding;
+use crate::machines::script::Script;
+use crate::machines::subprocess::{self, OnLine, Pipe};
+
+/// The overall timeout of a script. The waits inside it have their own limits.
+pub(in crate::machines) const SCRIPT_TIMEOUT: Duration = Duration::from_secs(3600);
+
+impl Script {
+    /// Runs the script in `shell`. Stdout goes to `on_line`, and stderr into the finding.
+    ///
+    /// After a failure, `diagnose` gets the exit status (`None` after a timeout) and stderr. It returns a finding
+    /// if the cause is the way to the host, and not the script.
+    pub(in crate::machines) async fn run(
+        &self,
+        mut shell: Command,
+        limit: Duration,
+        on_line: &mut (dyn FnMut(String) + Send),
+        diagnose: impl FnOnce(Option<ExitStatus>, &[String]) -> Option<Finding>,
+    ) -> Result<(), Finding> {
+        let mut stderr = Vec::new();
+        let on_line: &mut OnLine<'_> = &mut |pipe, line| match pipe {
+            Pipe::Out => on_line(line),
+            Pipe::Err => stderr.push(line),
+        };
+        // The script is passed on standard input, which keeps it out of the process list.
+        let ended = subprocess::run(&mut shell, &self.text, limit, on_line).await;
+        let cannot =
+            || Finding::error("E0511", format!("cannot {} on `{}`", self.purpose, self.host));
+        let status = ended.map_err(|error| cannot().detail(error))?;
+        if status.is_some_and(|status| status.success()) {
+            return Ok(());
+        }
+        stderr.extend(status.is_none().then(|| format!("timed out after {limit:?}")));
+        Err(diagnose(status, &stderr).unwrap_or_else(|| with_stderr(cannot(), &stderr)))
+    }
+}
+
+/// Adds the stderr of a script to a finding. `fail` in `common/member_data.sh` prints the lines with `help: `.
+pub(in crate::machines) fn with_stderr(finding: Finding, stderr: &[String]) -> Finding {
+    stderr.iter().fold(finding, |finding, line| match line.strip_prefix("help: ") {
+        Some(help) => finding.help(help),
+        None => finding.detail(line),
+    })
+}

@@ -1,0 +1,61 @@
+//! Reads the data directory of a member by running `etcdplan inspect` on its host.
+
+use crate::base::finding::Finding;
+use crate::cluster::survey::{DiskState, HostStates};
+use crate::evidence::hosts::DataState;
+use crate::evidence::v2::Inspection;
+use crate::machines::disks::Inspected;
+use crate::machines::ssh::SshDriver;
+use crate::machines::ssh::probe::Probed;
+use crate::plan::job::Job;
+
+impl SshDriver {
+    /// Inspects the data directory of a job's member, and adds to `states` what else the host shows.
+    pub(in crate::machines) async fn inspect(
+        &self,
+        job: &Job,
+        states: &mut HostStates,
+    ) -> Result<Inspected, Finding> {
+        let name = || job.member.clone();
+        let mut probed =
+            self.probe(job).await.inspect_err(|_| states.unreachable.extend([name()]))?;
+        states.supervised.extend(probed.is_supervised().then(name));
+        let Some(found) = self.read_data(job, &mut probed).await? else {
+            return Ok(Inspected::Empty);
+        };
+        let (disk, own) = (&found.disk, job.entry.as_ref().map(|entry| &entry.peer_urls));
+        let listed = disk.current_list().iter().find(|it| it.id == disk.member);
+        // Peers that are where they were may well be reachable, and asking for those that are off takes seconds.
+        if disk.state == DiskState::Runs && listed.map(|it| &it.peer_urls) != own {
+            let peers = disk.lists.iter().flatten().filter(|it| it.id != disk.member);
+            let urls: Vec<_> = peers.flat_map(|it| &it.peer_urls).collect();
+            states.cut_off.extend(probed.reaches_none(&urls).await?.then(name));
+        }
+        Ok(Inspected::Found(found.into()))
+    }
+
+    /// What `etcdplan inspect` finds there. An empty host needs no program.
+    async fn read_data(
+        &self,
+        job: &Job,
+        probed: &mut Probed<'_>,
+    ) -> Result<Option<Inspection>, Finding> {
+        let data = probed.facts.data.clone();
+        let cannot =
+            Finding::error("E0511", format!("cannot inspect the data on `{}`", probed.host()));
+        if data.state == DataState::Empty && data.aside.is_empty() {
+            // The operator must not be advised to restore a backup while all disks are intact.
+            if data.is_guess && !probed.is_bare() {
+                return Err(cannot
+                    .detail("cannot find the member's data directory")
+                    .help("write the name of its unit into the file, or its directory: `host.unit`, `host.dataDir`"));
+            }
+            return Ok(None);
+        }
+        let program = self.uploads.program(&self.client, probed).await?;
+        let wal = data.wal_dir.iter().flat_map(|wal| ["--wal-dir", wal.as_str()]);
+        let words: Vec<_> = [&*program, "inspect", &data.path].into_iter().chain(wal).collect();
+        let output = probed.run(&words).await?.map_err(|said| cannot.details(said.lines()))?;
+        Inspection::from_json(&job.member, &output)
+    }
+}
