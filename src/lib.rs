@@ -75,9 +75,9 @@
 //! | a field of the topology file | its section in `topology/`, and `topology/check.rs` to validate it |
 //! | a rule | one function in `safety/`, listed in `safety.rs` |
 //! | a kind of step | `action/maintenance.rs`; the compiler then points to the model, the report and the run |
-//! | a way to reach hosts | `DriverKind` in `topology/driver.rs`, and `machines.rs` |
+//! | a way to reach hosts | `DriverKind` in `topology/driver.rs`, and `HostDriver` in `machines.rs` |
 //! | a place that settings are stored in | a reader and an editor in `settings/` |
-//! | a check of a host | one function in `machines/checks/`, listed in `checks.rs`; its evidence in `machines/probe/` |
+//! | a check of a host | one function in `machines/checks/`, listed in `checks.rs`; its evidence in `machines/ssh/probe/` |
 //! | something that a member reports | `observation.rs`, and `etcd/judge.rs` |
 //! | an error code | the place that decides, and a section in `errors.md` |
 

@@ -18,7 +18,7 @@ use crate::plan::purpose::Purpose;
 use crate::topology::Topology;
 
 impl Machines {
-    /// Looks at every host that a plan touches, and refuses what would fail later.
+    /// Checks every host that a plan touches, and refuses the plan if a step would fail there.
     ///
     /// Returns warnings for the operator to read before confirming, above all the etcd settings that will
     /// change. [`perform`](Self::perform) writes exactly those settings.
@@ -48,9 +48,9 @@ impl Machines {
         // A dead member's disk may be the last copy of the original cluster, if a second one replaced it.
         if jobs.iter().any(Job::is_for_the_dead) {
             let what = "whether all data is from the same cluster";
-            let remains = self.remains(&plan.topology).await;
-            second_cluster(&remains.disks())?;
-            findings.extend(remains.unchecked(&plan.topology, what));
+            let inspections = self.remains(&plan.topology).await;
+            second_cluster(&inspections.disks())?;
+            findings.extend(inspections.unchecked(&plan.topology, what));
         }
         if plan.purpose() == Purpose::Bootstrap {
             findings.extend(emptiness::of_disks(plan, &self.remains(&plan.topology).await));

@@ -172,8 +172,8 @@ fn environment(job: &Job) -> BTreeMap<String, String> {
     let place = job.place();
     let previous = if let Op::MoveData { from, .. } = job.op() { from } else { place };
     let (live, entry) = (job.live.as_ref(), job.entry.as_ref());
-    let peer_urls = entry.map(|it| &it.peer_urls).or(live.map(|it| &it.peer_urls));
-    let client_urls = entry.map(|it| &it.client_urls).or(live.map(|it| &it.client_urls));
+    let peer_urls = entry.map(|entry| &entry.peer_urls).or(live.map(|live| &live.peer_urls));
+    let client_urls = entry.map(|entry| &entry.client_urls).or(live.map(|live| &live.client_urls));
     let data = match (job.starts(), job.is_new()) {
         (false, _) => "any",
         (true, true) => "empty",

@@ -25,7 +25,7 @@ fn first_problem(host: &str, output: &str) -> Option<Finding> {
     let mut lines = output.lines();
     let (check, message) = lines.find_map(|line| line.strip_prefix("problem "))?.split_once(' ')?;
     let code = if check == "is_not_forced" { "E0515" } else { "E0512" };
-    let own = lines.take_while(|line| !line.starts_with("problem "));
-    let help = own.filter_map(|line| line.strip_prefix("help "));
+    let following = lines.take_while(|line| !line.starts_with("problem "));
+    let help = following.filter_map(|line| line.strip_prefix("help "));
     Some(help.fold(Finding::refusal(code, format!("`{host}`: {message}")), Finding::help))
 }

@@ -96,7 +96,11 @@ impl ProcessDriver {
             runner: Some(Runner::Process),
             data_dir: data_dir(previous.filter(|_| !is_move).unwrap_or(current)),
             wal_dir: None,
-            origin: is_move.then_some(MoveSource { host: None, data_dir: source, wal_dir: None }),
+            move_source: is_move.then_some(MoveSource {
+                host: None,
+                data_dir: source,
+                wal_dir: None,
+            }),
             is_disabled: true,
             etcd: Some(self.etcd.display().to_string()),
             etcdplan: env::current_exe().ok().map(|path| path.display().to_string()),

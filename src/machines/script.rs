@@ -1,8 +1,8 @@
-//! One shell script for each job, which a person can read.
+//! Builds one readable shell script for each job, from the files in `scripts/`.
 //!
-//! A script does not rely on an earlier look: it checks for itself that the data on the host belongs to this
-//! member. One that a person runs also has to find the member's unit and directories. Over ssh, a probe has
-//! found them, and the script only guards and acts.
+//! A script does not rely on an earlier observation: it checks for itself that the data on the host belongs to
+//! this member. A script that the operator runs must also find the member's unit and directories. Over ssh, a
+//! probe has already found them, and the script only guards and acts.
 
 mod host;
 mod parts;
@@ -27,7 +27,7 @@ pub struct Script {
     /// The host, as the driver reaches it.
     pub host: String,
     text: String,
-    /// The same without secrets, if it has any.
+    /// The text with placeholders instead of secrets, for the journal.
     withheld: Option<String>,
 }
 
@@ -52,7 +52,7 @@ impl Script {
         Self::assemble(&Recipe::check_not_forced(), job, host)
     }
 
-    /// This script, which records show as `withheld`.
+    /// Sets the script that the journal records instead of this one, because it has no secrets.
     pub(super) fn recorded_as(self, withheld: Self) -> Self {
         Self { withheld: Some(withheld.text), ..self }
     }
@@ -65,7 +65,7 @@ impl Script {
     /// The script that a move runs on its source host, so that etcd does not start there again.
     fn at_source(job: &Job, host: &Host) -> Option<Self> {
         let MoveSource { data_dir, wal_dir, .. } =
-            host.origin.clone().filter(|_| !host.is_disabled)?;
+            host.move_source.clone().filter(|_| !host.is_disabled)?;
         let stop = job.stop_before().filter(|_| matches!(job.op(), Op::MoveData { .. }))?;
         let source = Host { data_dir, wal_dir, ..host.clone() };
         Some(Self::assemble(&Recipe::leave_source(&source), &stop, &source))
@@ -73,7 +73,7 @@ impl Script {
 
     /// The script that prints the directories on the source host of a move, unless the file names them.
     fn locate_source(job: &Job, host: &Host) -> Option<Self> {
-        let origin = host.origin.as_ref().filter(|origin| origin.data_dir.is_none())?;
+        let origin = host.move_source.as_ref().filter(|origin| origin.data_dir.is_none())?;
         let source = Host { data_dir: None, wal_dir: origin.wal_dir.clone(), ..host.clone() };
         Some(Self::assemble(&Recipe::locate_source(&source), &job.stop_before()?, &source))
     }
@@ -91,7 +91,7 @@ impl Script {
         }
         let is_used = |name: &str| {
             let uses = [format!("${name}"), format!("${{{name}")];
-            uses.iter().any(|it| recipe.main.contains(it) || functions.contains(it))
+            uses.iter().any(|usage| recipe.main.contains(usage) || functions.contains(usage))
         };
         let values = variables::all(job, host).into_iter().filter(|(name, _)| is_used(name));
         let values: Vec<_> =
@@ -108,7 +108,7 @@ impl Script {
     }
 }
 
-/// The functions that a probe calls.
+/// The shell functions that a probe calls.
 pub(super) fn probe_functions() -> String {
     Part::joined(&parts::PROBE)
 }

@@ -28,7 +28,7 @@ pub(super) enum Pipe {
 pub(super) type OnLine<'a> = dyn FnMut(Pipe, String) + Send + 'a;
 
 /// Variables that may hold the etcd password. Child processes must not inherit them.
-const SECRETS: [&str; 4] =
+const PASSWORD_VARIABLES: [&str; 4] =
     ["ETCDPLAN_PASSWORD", "ETCDPLAN_USER", "ETCDCTL_PASSWORD", "ETCDCTL_USER"];
 
 /// Writes `input` to the program, and passes each line of output to `on_line`. `None`: the program timed out,
@@ -40,7 +40,7 @@ pub(super) async fn run(
     on_line: &mut OnLine<'_>,
 ) -> io::Result<Option<ExitStatus>> {
     let stdin = if input.is_empty() { Stdio::null() } else { Stdio::piped() };
-    run_on(command.stdin(stdin), input, limit, on_line).await
+    run_with_stdin_set(command.stdin(stdin), input, limit, on_line).await
 }
 
 /// [`run`], with a file as the program's input.
@@ -50,10 +50,10 @@ pub(super) async fn feed(
     limit: Duration,
     on_line: &mut OnLine<'_>,
 ) -> io::Result<Option<ExitStatus>> {
-    run_on(command.stdin(input).kill_on_drop(true), "", limit, on_line).await
+    run_with_stdin_set(command.stdin(input).kill_on_drop(true), "", limit, on_line).await
 }
 
-async fn run_on(
+async fn run_with_stdin_set(
     command: &mut Command,
     input: &str,
     limit: Duration,
@@ -66,20 +66,20 @@ async fn run_on(
         // The write fails if ssh could not connect. Its stderr and exit status report why.
         let _ = stdin.write_all(input.as_bytes()).await;
     }
-    if let Ok(status) = timeout(limit, attend(&mut child, on_line)).await {
+    if let Ok(status) = timeout(limit, forward_output(&mut child, on_line)).await {
         return status.map(Some);
     }
     if let Some(group) = group {
-        end(&mut child, group).await;
+        terminate(&mut child, group).await;
     }
     Ok(None)
 }
 
 pub(super) fn without_password(command: &mut Command) -> &mut Command {
-    SECRETS.into_iter().fold(command, Command::env_remove)
+    PASSWORD_VARIABLES.into_iter().fold(command, Command::env_remove)
 }
 
-async fn attend(child: &mut Child, on_line: &mut OnLine<'_>) -> io::Result<ExitStatus> {
+async fn forward_output(child: &mut Child, on_line: &mut OnLine<'_>) -> io::Result<ExitStatus> {
     let (Some(out), Some(err)) = (child.stdout.take(), child.stderr.take()) else {
         return child.wait().await;
     };
@@ -109,7 +109,7 @@ async fn attend(child: &mut Child, on_line: &mut OnLine<'_>) -> io::Result<ExitS
 }
 
 /// Terminates a program and its process group.
-async fn end(child: &mut Child, group: Pid) {
+async fn terminate(child: &mut Child, group: Pid) {
     // A group that is gone already needs no signal.
     let _ = kill_process_group(group, Signal::TERM);
     let gone = async {

@@ -9,31 +9,31 @@ use crate::plan::host_settings::FIRST_START;
 use crate::plan::job::Job;
 use crate::topology::{SettingsPolicy, Topology};
 
-/// The inputs of a script. Where a directory or the unit is `None`, a script for a person finds it there.
+/// The inputs of a script. If a directory or the runner is `None`, the script searches the host for it.
 #[derive(Clone, Debug, Default)]
 pub(in crate::machines) struct Host {
     pub runner: Option<Runner>,
     pub data_dir: Option<String>,
     pub wal_dir: Option<String>,
-    /// Whether a probe has found nothing that names the data directory.
+    /// Whether `data_dir` is only the usual path, because the probe found nothing that names one.
     pub is_guess: bool,
     /// Where a move takes the data from.
-    pub origin: Option<MoveSource>,
+    pub move_source: Option<MoveSource>,
     /// What etcd is started with, for a script that compares and writes settings itself.
     pub settings: BTreeMap<String, String>,
-    /// Whether it may write them.
-    pub writes: bool,
-    /// The files to write, for a script that does not.
+    /// Whether that script may write the settings.
+    pub may_write_settings: bool,
+    /// The edited settings files, for a script over ssh, which does not compare settings.
     pub files: Vec<FileWrite>,
     /// Whether the driver knows that nothing starts the stopped member again.
     pub is_disabled: bool,
-    /// What else starts etcd on this data.
+    /// Another unit or manifest that starts etcd on this data.
     pub other_starter: Option<Starter>,
-    /// The paths of `etcd` and `etcdplan`; by default they are looked up there.
+    /// The paths of the programs on the host. `None`: the script looks one up on `PATH`.
     pub etcd: Option<String>,
     pub etcdplan: Option<String>,
     pub etcdutl: Option<String>,
-    /// The backup, if it was brought to the host.
+    /// The path of the backup, if it was uploaded to the host.
     pub backup: Option<String>,
     /// The user who gets restored data; by default, the owner of the data directory.
     pub owner: Option<String>,
@@ -81,11 +81,11 @@ impl Host {
             data_dir: place.data_dir.clone(),
             wal_dir: place.wal_dir.clone(),
             settings,
-            writes: defaults.settings == SettingsPolicy::Write,
+            may_write_settings: defaults.settings == SettingsPolicy::Write,
             ..Self::default()
         };
         if let Op::MoveData { from, to } = job.op() {
-            host.origin = Some(MoveSource {
+            host.move_source = Some(MoveSource {
                 host: (from.host != to.host).then(|| from.host.clone()),
                 data_dir: from.data_dir.clone(),
                 wal_dir: from.wal_dir.clone(),
@@ -115,7 +115,7 @@ impl Host {
             } else {
                 None
             },
-            // A pod may run as any user, who then has its directory.
+            // A pod may run as any user. That user already owns the data directory, so the default is right.
             owner: match &facts.supervisor {
                 Supervisor::Unit(unit) if facts.stored.is_some() => Some(unit.user.clone()),
                 Supervisor::Unit(_) | Supervisor::Kubelet(_) | Supervisor::Unknown => None,
@@ -125,13 +125,14 @@ impl Host {
         }
     }
 
-    /// Whether a process that runs is replaced. One from an earlier attempt lacks what is written now.
+    /// Whether a running process is replaced. This includes a start that writes files: a process from an earlier
+    /// attempt would not have the new settings.
     pub(in crate::machines) fn restarts(&self, job: &Job) -> bool {
         matches!(job.op(), Op::Restart { .. }) || !self.files.is_empty()
     }
 }
 
-/// Its content may hold secrets.
+/// Shows only the path, because the content may hold secrets.
 impl fmt::Debug for FileWrite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.path)

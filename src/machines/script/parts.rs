@@ -23,7 +23,7 @@ macro_rules! file {
     };
 }
 
-/// A file of functions, in the order in which they stand in a script.
+/// A file of shell functions. A script has them in the order of the variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Part {
     MemberData,
@@ -53,7 +53,7 @@ pub(super) enum Part {
     CheckEtcdVersion,
     CheckForceNewCluster,
     ReportProblems,
-    /// It runs before `main`, so it comes last.
+    /// This part runs before `main` and calls the other parts, so it comes last.
     FindDataDirAndUnit,
 }
 
@@ -68,29 +68,33 @@ pub(super) const PROBE: [Part; 8] = [
     Part::FindTools,
 ];
 
-/// What a script does, and what it needs for that.
+/// The main part of a script, and the files with the functions that it calls.
 pub(super) struct Recipe {
     pub verb: &'static str,
     pub main: &'static str,
     pub parts: Vec<Part>,
 }
 
-/// What a task has to do with the supervisor.
+/// What a job does to the supervisor of etcd: its unit or the kubelet.
 #[derive(Clone, Copy, PartialEq)]
-enum Role {
+enum SupervisorUse {
     Starts,
     Stops,
-    /// It takes data away, so the member must be down for good.
+    /// The job removes data, so nothing may start the member again.
     KeepsDown,
     OnlyData,
 }
 
 impl Recipe {
     pub(super) fn by_hand(job: &Job, host: &Host) -> Self {
-        let (mut recipe, role) = Self::of_task(job, file!("start/main_by_hand"));
-        let moves =
-            |it: &MemberSpec| it.data == DataPolicy::Copy && it.address() != job.place().host;
-        if role == Role::Stops && host.data_dir.is_none() && job.entry.as_ref().is_some_and(moves) {
+        let (mut recipe, role) = Self::for_job(job, file!("start/main_by_hand"));
+        let moves = |entry: &MemberSpec| {
+            entry.data == DataPolicy::Copy && entry.address() != job.place().host
+        };
+        if role == SupervisorUse::Stops
+            && host.data_dir.is_none()
+            && job.entry.as_ref().is_some_and(moves)
+        {
             recipe.main = concat!(file!("move_data/check_before_stop"), file!("stop/main"));
         }
         recipe.with_parts_by_hand(role, host)
@@ -101,23 +105,23 @@ impl Recipe {
             CheckData, KillProcesses, OtherStartersOverSsh, RetryAndReport, Supervisor, Systemd,
             WriteSettingsOverSsh,
         };
-        let (mut recipe, role) = Self::of_task(job, file!("start/main_over_ssh"));
+        let (mut recipe, role) = Self::for_job(job, file!("start/main_over_ssh"));
         recipe.parts.push(Part::ExtendPath);
         let is_pod = matches!(host.runner, Some(Runner::Pod(_)));
         recipe.parts.extend::<&[Part]>(match role {
-            Role::Starts if is_pod => {
+            SupervisorUse::Starts if is_pod => {
                 &[CheckData, WriteSettingsOverSsh, RetryAndReport, Part::StopPod, Part::StartPod]
             }
-            Role::Starts => {
+            SupervisorUse::Starts => {
                 &[CheckData, WriteSettingsOverSsh, RetryAndReport, Systemd, Part::StartUnit]
             }
-            Role::Stops | Role::KeepsDown if is_pod => {
+            SupervisorUse::Stops | SupervisorUse::KeepsDown if is_pod => {
                 &[KillProcesses, Supervisor, OtherStartersOverSsh, Part::StopPod]
             }
-            Role::Stops | Role::KeepsDown => {
+            SupervisorUse::Stops | SupervisorUse::KeepsDown => {
                 &[KillProcesses, Supervisor, OtherStartersOverSsh, Systemd, Part::StopUnit]
             }
-            Role::OnlyData => &[],
+            SupervisorUse::OnlyData => &[],
         });
         recipe
     }
@@ -128,16 +132,16 @@ impl Recipe {
             main: file!("move_data/keep_source_down"),
             parts: vec![Part::MemberData],
         };
-        recipe.with_parts_by_hand(Role::KeepsDown, host)
+        recipe.with_parts_by_hand(SupervisorUse::KeepsDown, host)
     }
 
     pub(super) fn locate_source(host: &Host) -> Self {
         let main = file!("move_data/locate_source");
         Self { verb: "find", main, parts: vec![Part::MemberData] }
-            .with_parts_by_hand(Role::OnlyData, host)
+            .with_parts_by_hand(SupervisorUse::OnlyData, host)
     }
 
-    /// The functions of a stop, with which the old host keeps the member down, and those of the copy.
+    /// Has the functions of the copy, and those of a stop, with which the old host keeps the member down.
     pub(super) fn of_transfer(job: &Job, host: &Host, main: &'static str) -> Self {
         let stop = job.stop_at(job.place());
         let mut parts = Self::over_ssh(&stop, host).parts;
@@ -166,27 +170,33 @@ impl Recipe {
         }
     }
 
-    fn of_task(job: &Job, start: &'static str) -> (Self, Role) {
+    fn for_job(job: &Job, start: &'static str) -> (Self, SupervisorUse) {
         let (verb, main, role) = match job.op() {
-            Op::Start { .. } => ("start", start, Role::Starts),
-            Op::Restart { .. } => ("restart", start, Role::Starts),
-            Op::Stop { .. } => ("stop", file!("stop/main"), Role::Stops),
-            Op::Wipe { .. } => ("clear the data of", file!("remove_data/wipe"), Role::KeepsDown),
+            Op::Start { .. } => ("start", start, SupervisorUse::Starts),
+            Op::Restart { .. } => ("restart", start, SupervisorUse::Starts),
+            Op::Stop { .. } => ("stop", file!("stop/main"), SupervisorUse::Stops),
+            Op::Wipe { .. } => {
+                ("clear the data of", file!("remove_data/wipe"), SupervisorUse::KeepsDown)
+            }
             Op::MoveData { .. } => {
-                ("move the data of", file!("move_data/main_by_hand"), Role::OnlyData)
+                ("move the data of", file!("move_data/main_by_hand"), SupervisorUse::OnlyData)
             }
-            Op::PutAside { .. } if job.differing_suffix().is_some() => {
-                ("put aside the data of", file!("remove_data/put_aside_differing"), Role::KeepsDown)
-            }
+            Op::PutAside { .. } if job.differing_suffix().is_some() => (
+                "put aside the data of",
+                file!("remove_data/put_aside_differing"),
+                SupervisorUse::KeepsDown,
+            ),
             Op::PutAside { .. } => (
                 "put aside the data of",
                 file!("remove_data/put_aside_for_recovery"),
-                Role::KeepsDown,
+                SupervisorUse::KeepsDown,
             ),
             Op::ForceNewCluster { .. } => {
-                ("drop the peers of", file!("recover/force_new_cluster"), Role::OnlyData)
+                ("drop the peers of", file!("recover/force_new_cluster"), SupervisorUse::OnlyData)
             }
-            Op::Restore { .. } => ("restore the data of", file!("recover/restore"), Role::OnlyData),
+            Op::Restore { .. } => {
+                ("restore the data of", file!("recover/restore"), SupervisorUse::OnlyData)
+            }
             // No job holds a step of etcd's API.
             Op::AddLearner { .. }
             | Op::Promote
@@ -196,18 +206,18 @@ impl Recipe {
             | Op::Backup { .. }
             | Op::Compact { .. }
             | Op::Defragment { .. }
-            | Op::Disarm { .. } => ("work on", "exit 1", Role::OnlyData),
+            | Op::Disarm { .. } => ("work on", "exit 1", SupervisorUse::OnlyData),
         };
         (Self { verb, main, parts: vec![Part::MemberData, Part::LockHost] }, role)
     }
 
-    fn with_parts_by_hand(mut self, role: Role, host: &Host) -> Self {
+    fn with_parts_by_hand(mut self, role: SupervisorUse, host: &Host) -> Self {
         use Part::{
             CheckData, CheckForceNewCluster, KillProcesses, OtherStartersByHand, StopUnit,
             Supervisor, WriteSettingsByHand,
         };
         self.parts.extend::<&[Part]>(match role {
-            Role::Starts => &[
+            SupervisorUse::Starts => &[
                 CheckData,
                 KillProcesses,
                 Part::RetryAndReport,
@@ -217,12 +227,13 @@ impl Recipe {
                 Part::CheckEtcdVersion,
                 CheckForceNewCluster,
             ],
-            Role::Stops => &[KillProcesses, Supervisor, StopUnit, OtherStartersByHand],
-            Role::KeepsDown => &[Supervisor, StopUnit, OtherStartersByHand],
-            Role::OnlyData => &[],
+            SupervisorUse::Stops => &[KillProcesses, Supervisor, StopUnit, OtherStartersByHand],
+            SupervisorUse::KeepsDown => &[Supervisor, StopUnit, OtherStartersByHand],
+            SupervisorUse::OnlyData => &[],
         });
-        let finds = host.data_dir.is_none() || (host.runner.is_none() && role != Role::OnlyData);
-        if finds || role != Role::OnlyData {
+        let finds =
+            host.data_dir.is_none() || (host.runner.is_none() && role != SupervisorUse::OnlyData);
+        if finds || role != SupervisorUse::OnlyData {
             self.parts.extend([Part::Systemd, Part::UnitSettings, Part::PodManifests]);
         }
         self.parts.extend(finds.then_some(Part::FindDataDirAndUnit));

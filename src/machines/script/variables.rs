@@ -13,7 +13,7 @@ use crate::plan::job::Job;
 
 type Variables = Vec<(&'static str, String)>;
 
-/// All variables that scripts can use. An empty one is unknown.
+/// All variables that scripts can use. An empty value means unknown.
 pub(super) fn all(job: &Job, host: &Host) -> Variables {
     let ids: Vec<_> = job.ids().iter().map(|byte| format!("{byte:02x}")).collect();
     let settings = host.settings.iter().map(|(name, value)| format!("{name}={value}"));
@@ -32,11 +32,11 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("IS_RESTORED", yes_or_no(job.recovery.is_some() && !job.is_new())),
         ("UNIT", unit.to_owned()),
         ("DATA_DIR", host.data_dir.clone().unwrap_or_default()),
-        // Scripts append to this name.
+        // Scripts append suffixes to this path, so it must not end in a slash.
         ("WAL_DIR", host.wal_dir.as_deref().unwrap_or_default().trim_end_matches('/').to_owned()),
         ("HOW", if host.restarts(job) { "restart" } else { "start" }.to_owned()),
         ("SETTINGS", settings.collect::<Vec<_>>().join("\n")),
-        ("WRITES", yes_or_no(host.writes)),
+        ("WRITES", yes_or_no(host.may_write_settings)),
         ("ETCD", host.etcd.as_deref().unwrap_or("etcd").to_owned()),
         ("VERSION", version.map(|version| version.to_string()).unwrap_or_default()),
         ("ETCDPLAN", host.etcdplan.as_deref().unwrap_or("etcdplan").to_owned()),
@@ -45,13 +45,14 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("REMEDY", starter.map(Starter::how_to_disable).unwrap_or_default()),
     ];
     all.extend(host.is_guess.then(|| ("is_guess", yes_or_no(true))));
-    all.extend(of_pod(host));
-    all.extend(of_move(job, host));
-    all.extend(of_recovery(job, host));
+    all.extend(pod_variables(host));
+    all.extend(move_variables(job, host));
+    all.extend(recovery_variables(job, host));
     all
 }
 
-/// A function that calls another one for each file to write (`start/write_settings_over_ssh.sh`).
+/// The shell function `each_file`, which calls its argument for each file to write
+/// (`start/write_settings_over_ssh.sh`).
 pub(super) fn each_file(files: &[FileWrite]) -> String {
     let calls = files.iter().map(|FileWrite { path, before, after, mode, owner }| {
         let before = before.as_deref().map_or_else(|| "none".to_owned(), sha256);
@@ -61,7 +62,7 @@ pub(super) fn each_file(files: &[FileWrite]) -> String {
     format!("\neach_file() {{\n{}  true\n}}\n", calls.collect::<String>())
 }
 
-fn of_pod(host: &Host) -> Variables {
+fn pod_variables(host: &Host) -> Variables {
     let Some(Runner::Pod(pod)) = &host.runner else {
         return vec![("START_WITH", "start_unit".into())];
     };
@@ -73,8 +74,8 @@ fn of_pod(host: &Host) -> Variables {
     ]
 }
 
-fn of_move(job: &Job, host: &Host) -> Variables {
-    let Some(origin) = &host.origin else { return Vec::new() };
+fn move_variables(job: &Job, host: &Host) -> Variables {
+    let Some(origin) = &host.move_source else { return Vec::new() };
     vec![
         ("FROM_HOST", origin.host.clone().unwrap_or_default()),
         // Quoted twice, because a shell on the source host parses them again.
@@ -85,7 +86,7 @@ fn of_move(job: &Job, host: &Host) -> Variables {
     ]
 }
 
-fn of_recovery(job: &Job, host: &Host) -> Variables {
+fn recovery_variables(job: &Job, host: &Host) -> Variables {
     if let Op::PutAside { cluster, .. } = job.op() {
         return vec![
             ("CLUSTER", cluster.to_string()),

@@ -1,4 +1,5 @@
-//! The system's own ssh, whose configuration decides on ports, keys and jump hosts.
+//! Runs commands on hosts with the system's `ssh`, and explains its failures. The user's ssh configuration decides
+//! on ports, keys and jump hosts.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
@@ -33,7 +34,7 @@ const AS_ROOT: &str =
 pub(super) const FAILED: i32 = 255;
 
 /// Known ssh errors as (pattern, problem, help). The first match wins.
-const SSH: [(&str, &str, &str); 8] = [
+const SSH_ERRORS: [(&str, &str, &str); 8] = [
     ("ControlPath too long", "`TMPDIR` has a long path", "set a shorter one: `TMPDIR=/tmp`"),
     (
         "Offending ",
@@ -56,8 +57,8 @@ const SSH: [(&str, &str, &str); 8] = [
     ("Permission denied (", "it accepts none of our keys", "try it by hand: `ssh -v HOST`"),
 ];
 
-/// The same for sudo.
-const SUDO: [(&str, &str, &str); 3] = [
+/// Known sudo errors, in the same form.
+const SUDO_ERRORS: [(&str, &str, &str); 3] = [
     (
         "must have a tty",
         "sudo asks for a terminal",
@@ -91,7 +92,7 @@ impl SshClient {
     ) -> Result<(), Finding> {
         let diagnose = |status: Option<ExitStatus>, stderr: &[String]| {
             let code = status.map_or(FAILED, |status| status.code().unwrap_or_default());
-            self.obstacle(&script.host, code, stderr)
+            self.diagnose(&script.host, code, stderr)
         };
         script.run(self.command(&script.host), SCRIPT_TIMEOUT, on_line, diagnose).await
     }
@@ -101,9 +102,9 @@ impl SshClient {
         self.root_shell(host, "-s")
     }
 
-    /// The command that runs a script on a host, and leaves standard input to it. Whoever lists the processes
-    /// there sees the script. In Base64, no login shell takes it apart.
-    pub(super) fn filter(&self, host: &str, script: &str) -> Command {
+    /// The command that runs a script on a host, and leaves standard input free for data. The script is visible
+    /// in the host's process list. It is sent in Base64, so that the login shell cannot misread its quoting.
+    pub(super) fn command_with_input(&self, host: &str, script: &str) -> Command {
         let script = BASE64_STANDARD.encode(script);
         self.root_shell(host, &format!(r#"-c 'eval "$(echo {script} | base64 -d)"'"#))
     }
@@ -133,37 +134,37 @@ impl SshClient {
     /// What ssh's configuration has as `ProxyJump` or `ProxyCommand` for a host. This connects to nothing.
     fn jump_host(&self, host: &str) -> Option<String> {
         let mut command = std::process::Command::new("ssh");
-        let said = command.args(self.login()).args(["-G", "--", host]).output().ok()?.stdout;
-        String::from_utf8_lossy(&said).lines().find_map(|line| {
+        let stdout = command.args(self.login()).args(["-G", "--", host]).output().ok()?.stdout;
+        String::from_utf8_lossy(&stdout).lines().find_map(|line| {
             let program = || line.strip_prefix("proxycommand ")?.split(' ').next();
             line.strip_prefix("proxyjump ").or_else(program).map(str::to_owned)
         })
     }
 
     /// Diagnoses an ssh or sudo failure from its stderr. `None`: the script itself failed.
-    pub(super) fn obstacle(&self, host: &str, status: i32, words: &[String]) -> Option<Finding> {
-        let known = if status == FAILED { SSH.as_slice() } else { SUDO.as_slice() };
+    pub(super) fn diagnose(&self, host: &str, status: i32, stderr: &[String]) -> Option<Finding> {
+        let known = if status == FAILED { SSH_ERRORS.as_slice() } else { SUDO_ERRORS.as_slice() };
         let login = shell_words::join(self.login().iter().map(String::as_str).chain([host]));
         for (sign, problem, help) in known {
-            if let Some(line) = words.iter().find(|line| line.contains(sign)) {
+            if let Some(line) = stderr.iter().find(|line| line.contains(sign)) {
                 let message = format!("cannot work on `{host}`: {problem}");
                 let help = help.replace("HOST", &login);
                 return Some(Finding::error("E0510", message).detail(line).help(help));
             }
         }
-        // A master connection discards what the ssh to a jump host says. Only the closed connection shows.
+        // A master connection discards the errors of the ssh to a jump host. It only reports a closed connection.
         let signs = ["kex_exchange_identification", "UNKNOWN port 65535"];
-        if words.iter().any(|line| signs.iter().any(|sign| line.contains(sign)))
+        if stderr.iter().any(|line| signs.iter().any(|sign| line.contains(sign)))
             && let Some(jump) = self.jump_host(host)
         {
             let message = format!(
                 "cannot work on `{host}`: its jump host `{jump}` fails, or cannot reach it"
             );
             let help = format!("try it by hand: `ssh -v {login}`");
-            return Some(Finding::error("E0510", message).details(words).help(help));
+            return Some(Finding::error("E0510", message).details(stderr).help(help));
         }
         // ssh prints nothing if an established connection breaks. The script may still be running.
         let lost = || Finding::not_yet("E0510", format!("lost the connection to `{host}`"));
-        (status == FAILED).then(|| lost().details(words))
+        (status == FAILED).then(|| lost().details(stderr))
     }
 }

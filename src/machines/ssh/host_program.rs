@@ -1,4 +1,5 @@
-//! The etcdplan that reads a member's data on its host: an installed one, or else the one that is brought there.
+//! Provides the etcdplan binary that reads a member's data on its host. An installed binary is used if it is
+//! identical to this one. Otherwise this one is uploaded.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,29 +15,31 @@ use crate::machines::ssh::upload::{PrivateFolder, Upload};
 /// What `--version` prints.
 const VERSION: &str = concat!("etcdplan ", env!("CARGO_PKG_VERSION"));
 
-/// Room for etcd and etcdutl of an image.
+/// Space in bytes for the etcd and etcdutl that are copied out of a pod's image.
 const TOOLS_SIZE: u64 = 100 << 20;
 
-/// What this run has brought to the hosts.
+/// What this run has uploaded to the hosts.
 #[derive(Debug, Default)]
 pub(super) struct Uploads {
-    /// The program to bring. `None`: nothing is brought, and only an installed one is used.
+    /// The binary to upload. `None`: only an installed etcdplan is used.
     pub program: Option<PathBuf>,
-    digested: OnceLock<io::Result<Upload>>,
-    hosts: Mutex<BTreeMap<String, Brought>>,
-    turns: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
+    /// The size and digest of `program`, computed on first use.
+    source: OnceLock<io::Result<Upload>>,
+    hosts: Mutex<BTreeMap<String, RemoteUpload>>,
+    /// One lock for each host, held during an upload.
+    locks: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
     /// What the operator has not been told yet.
-    news: Mutex<Vec<Text>>,
+    notices: Mutex<Vec<Text>>,
 }
 
 #[derive(Debug)]
-struct Brought {
+struct RemoteUpload {
     folder: PrivateFolder,
     has_program: bool,
 }
 
 impl Uploads {
-    /// The path of etcdplan on a host.
+    /// Returns the path of etcdplan on a host, after uploading it if necessary.
     pub(super) async fn program(
         &self,
         ssh: &SshClient,
@@ -44,81 +47,86 @@ impl Uploads {
     ) -> Result<String, Finding> {
         let host = probed.host().to_owned();
         // Two members may share a host.
-        let turn = self
-            .turns
+        let lock = self
+            .locks
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .entry(host.clone())
             .or_default()
             .clone();
-        let _turn = turn.lock().await;
-        if let Some((folder, true)) = self.brought(&host) {
+        let _guard = lock.lock().await;
+        if let Some((folder, true)) = self.existing_folder(&host) {
             return Ok(format!("{folder}/etcdplan"));
         }
         let installed = probed.installed().await?;
         let Some(path) = &self.program else {
-            let lacking = Finding::error("E0511", format!("cannot inspect the data on `{host}`"))
+            let missing = Finding::error("E0511", format!("cannot inspect the data on `{host}`"))
                 .detail("etcdplan is not installed there");
-            return installed.map(|it| it.path).ok_or(lacking);
+            return installed.map(|installed| installed.path).ok_or(missing);
         };
-        let upload =
-            self.digested.get_or_init(|| Upload::open(path)).as_ref().map_err(|error| {
-                Finding::error("E0130", format!("cannot read `{}`: {error}", path.display()))
-            })?;
-        if let Some(same) = installed.as_ref().filter(|it| it.sha256 == upload.sha256) {
+        let upload = self.source.get_or_init(|| Upload::open(path)).as_ref().map_err(|error| {
+            Finding::error("E0130", format!("cannot read `{}`: {error}", path.display()))
+        })?;
+        if let Some(same) = installed.as_ref().filter(|installed| installed.sha256 == upload.sha256)
+        {
             return Ok(same.path.clone());
         }
         let folder = self.folder(ssh, &host, upload.size).await?;
         let program = format!("{folder}/etcdplan");
         upload.send(ssh, &host, &program, "700").await?;
-        let said = match probed.run(&[&program, "--version"]).await? {
+        let output = match probed.run(&[&program, "--version"]).await? {
             Ok(version) if version.starts_with("etcdplan ") => {
-                self.hosts().entry(host.clone()).and_modify(|it| it.has_program = true);
-                self.tell(format!("etcdplan is on `{host}` in `{folder}` until this command ends"));
+                self.hosts().entry(host.clone()).and_modify(|upload| upload.has_program = true);
+                self.notify(format!(
+                    "etcdplan is on `{host}` in `{folder}` until this command ends"
+                ));
                 return Ok(program);
             }
-            Ok(said) | Err(said) => said,
+            Ok(output) | Err(output) => output,
         };
-        installed.filter(|it| it.version == VERSION).map(|it| it.path).ok_or_else(|| {
-            Finding::error("E0488", format!("`{}` does not run on `{host}`", path.display()))
-                .details(said.lines().take(3))
-                .help("name an etcdplan that was built for that host: `--host-program FILE`")
-        })
+        installed
+            .filter(|installed| installed.version == VERSION)
+            .map(|installed| installed.path)
+            .ok_or_else(|| {
+                Finding::error("E0488", format!("`{}` does not run on `{host}`", path.display()))
+                    .details(output.lines().take(3))
+                    .help("name an etcdplan that was built for that host: `--host-program FILE`")
+            })
     }
 
-    /// This run's folder on a host, with room for `size` more bytes if it is new.
+    /// Returns this run's private folder on a host. A new folder has room for `size` bytes and etcd's tools.
     pub(super) async fn folder(
         &self,
         ssh: &SshClient,
         host: &str,
         size: u64,
     ) -> Result<String, Finding> {
-        if let Some((folder, _)) = self.brought(host) {
+        if let Some((folder, _)) = self.existing_folder(host) {
             return Ok(folder);
         }
         let folder = PrivateFolder::make(ssh, host, size + TOOLS_SIZE).await?;
         let mut hosts = self.hosts();
-        let brought =
-            hosts.entry(host.to_owned()).or_insert(Brought { folder, has_program: false });
-        Ok(brought.folder.path.clone())
+        let upload =
+            hosts.entry(host.to_owned()).or_insert(RemoteUpload { folder, has_program: false });
+        Ok(upload.folder.path.clone())
     }
 
-    pub(super) fn tell(&self, line: String) {
-        self.news.lock().unwrap_or_else(PoisonError::into_inner).push(line.into());
+    fn notify(&self, line: String) {
+        self.notices.lock().unwrap_or_else(PoisonError::into_inner).push(line.into());
     }
 
     pub(super) fn drain_notices(&self) -> Vec<Text> {
-        std::mem::take(&mut self.news.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.notices.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// The folder on a host if it is still there, and whether it has the program.
-    fn brought(&self, host: &str) -> Option<(String, bool)> {
+    fn existing_folder(&self, host: &str) -> Option<(String, bool)> {
         let mut hosts = self.hosts();
-        hosts.retain(|_, brought| brought.folder.is_there());
-        hosts.get(host).map(|it| (it.folder.path.clone(), it.has_program))
+        hosts.retain(|_, upload| upload.folder.is_there());
+        hosts.get(host).map(|upload| (upload.folder.path.clone(), upload.has_program))
     }
 
-    fn hosts(&self) -> MutexGuard<'_, BTreeMap<String, Brought>> {
+    fn hosts(&self) -> MutexGuard<'_, BTreeMap<String, RemoteUpload>> {
         self.hosts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -24,17 +24,18 @@ impl SshDriver {
             return Ok(Inspected::Empty);
         };
         let (disk, own) = (&found.disk, job.entry.as_ref().map(|entry| &entry.peer_urls));
-        let listed = disk.current_list().iter().find(|it| it.id == disk.member);
-        // Peers that are where they were may well be reachable, and asking for those that are off takes seconds.
-        if disk.state == DiskState::Runs && listed.map(|it| &it.peer_urls) != own {
-            let peers = disk.lists.iter().flatten().filter(|it| it.id != disk.member);
-            let urls: Vec<_> = peers.flat_map(|it| &it.peer_urls).collect();
+        let listed = disk.current_list().iter().find(|member| member.id == disk.member);
+        // Test the connections to the old peers only if the member has a new address in the file. Otherwise they
+        // are probably reachable, and each peer that is off would cost seconds.
+        if disk.state == DiskState::Runs && listed.map(|member| &member.peer_urls) != own {
+            let peers = disk.lists.iter().flatten().filter(|member| member.id != disk.member);
+            let urls: Vec<_> = peers.flat_map(|member| &member.peer_urls).collect();
             states.cut_off.extend(probed.reaches_none(&urls).await?.then(name));
         }
         Ok(Inspected::Found(found.into()))
     }
 
-    /// What `etcdplan inspect` finds there. An empty host needs no program.
+    /// Runs `etcdplan inspect` on the host. Nothing is uploaded to a host that has no data.
     async fn read_data(
         &self,
         job: &Job,
@@ -44,8 +45,9 @@ impl SshDriver {
         let cannot =
             Finding::error("E0511", format!("cannot inspect the data on `{}`", probed.host()));
         if data.state == DataState::Empty && data.aside.is_empty() {
-            // The operator must not be advised to restore a backup while all disks are intact.
-            if data.is_guess && !probed.is_bare() {
+            // A guessed directory that is empty does not prove that the data is lost. Reporting it as empty could
+            // advise the operator to restore a backup while all disks are intact.
+            if data.is_guess && !probed.has_only_a_kubelet() {
                 return Err(cannot
                     .detail("cannot find the member's data directory")
                     .help("write the name of its unit into the file, or its directory: `host.unit`, `host.dataDir`"));
@@ -54,8 +56,9 @@ impl SshDriver {
         }
         let program = self.uploads.program(&self.client, probed).await?;
         let wal = data.wal_dir.iter().flat_map(|wal| ["--wal-dir", wal.as_str()]);
-        let words: Vec<_> = [&*program, "inspect", &data.path].into_iter().chain(wal).collect();
-        let output = probed.run(&words).await?.map_err(|said| cannot.details(said.lines()))?;
+        let arguments: Vec<_> = [&*program, "inspect", &data.path].into_iter().chain(wal).collect();
+        let output =
+            probed.run(&arguments).await?.map_err(|output| cannot.details(output.lines()))?;
         Inspection::from_json(&job.member, &output)
     }
 }

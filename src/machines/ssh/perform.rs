@@ -1,4 +1,4 @@
-//! A job over ssh: probe the host once more, decide here, and send a script that only guards and acts.
+//! Performs a job over ssh: probes the host again, decides on this machine, and sends a script.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ use crate::plan::preflight::checks::Start;
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::topology::{DataPolicy, SettingsPolicy};
 
-/// How often the new process is looked for after a start, a second apart.
-const LOOKS: usize = 20;
+/// How often the host is probed for the effect of a start, at intervals of one second.
+const PROBES_AFTER_START: usize = 20;
 
 impl SshDriver {
     pub(in crate::machines) async fn perform(
@@ -33,8 +33,9 @@ impl SshDriver {
         if !job.begins_a_cluster() {
             return Ok(());
         }
-        // Now that it has data, it gets the settings with which it would not begin another cluster without.
-        for _ in 0..LOOKS {
+        // The first start used initial-cluster-state=new. Once the WAL exists, write the final settings, so that
+        // losing the data cannot bootstrap a second cluster.
+        for _ in 0..PROBES_AFTER_START {
             if self.probe(job).await?.facts.data.state == DataState::Whole {
                 return self.perform_once(job, say).await;
             }
@@ -51,7 +52,7 @@ impl SshDriver {
         let mut probed = self.probe(job).await?;
         let tools = self.provide_restore_tools(job, &mut probed, say).await?;
         let mut host = tools.add_to(Host::probed(job, &probed.facts));
-        let gets_settings = job.starts() && !self.is_put_back(job);
+        let gets_settings = job.starts() && !self.restarts_on_old_host(job);
         if gets_settings {
             let changes = self.check_start(job, &mut probed).await?;
             host.files = probed.files_with(&changes).map_err(|why| {
@@ -66,22 +67,23 @@ impl SshDriver {
                 .detail(format!("`{}`: {}", why.file, why.why))
             })?;
         }
-        let before = probed.facts.process.as_ref().map(|process| process.pid);
+        let old_pid = probed.facts.process.as_ref().map(|process| process.pid);
         drop(probed);
         self.client.run(&Script::over_ssh(job, &host), &mut |line| say(line.into())).await?;
         if gets_settings {
-            self.verify(job, before.filter(|_| host.restarts(job))).await?;
+            self.verify_settings(job, old_pid.filter(|_| host.restarts(job))).await?;
         }
         Ok(())
     }
 
-    /// Whether a member that could not be moved starts on its old host. It keeps the settings that it has there.
-    fn is_put_back(&self, job: &Job) -> bool {
-        let entry = self.topology.member(&job.member).filter(|it| it.data == DataPolicy::Copy);
+    /// Whether this start undoes a failed move. The member then keeps the settings that it has on its old host.
+    fn restarts_on_old_host(&self, job: &Job) -> bool {
+        let entry =
+            self.topology.member(&job.member).filter(|entry| entry.data == DataPolicy::Copy);
         entry.is_some_and(|entry| entry.address() != job.place().host)
     }
 
-    /// Checks the host again, and returns what is left to write of the approved settings.
+    /// Checks the host again, and returns the approved changes of settings that are not written yet.
     async fn check_start(
         &self,
         job: &Job,
@@ -89,7 +91,7 @@ impl SshDriver {
     ) -> Result<Vec<SettingChange>, Finding> {
         let approved =
             self.approved.as_ref().filter(|_| self.topology.host.settings == SettingsPolicy::Write);
-        let approved = approved.map(|all| all.iter().find(|it| it.member == job.member));
+        let approved = approved.map(|all| all.iter().find(|own| own.member == job.member));
         let approved =
             approved.map(|own| own.map(|own| own.changes.as_slice()).unwrap_or_default());
         let wanted =
@@ -111,7 +113,8 @@ impl SshDriver {
             peers: &[],
         };
         // The warnings were shown before the first step.
-        if let Some(obstacle) = start.check().into_iter().find(|it| it.severity > Severity::Warning)
+        if let Some(obstacle) =
+            start.check().into_iter().find(|finding| finding.severity > Severity::Warning)
         {
             return Err(Finding { severity: Severity::Error, ..obstacle });
         }
@@ -121,8 +124,10 @@ impl SshDriver {
             .filter(|_| job.begins_a_cluster() && facts.data.state != DataState::Whole)
         {
             let planned = changes.extract_if(.., |change| change.key == CLUSTER_STATE).last();
-            let place = planned
-                .map_or_else(|| stored.place_of(&CLUSTER_STATE, None).clone(), |it| it.place);
+            let place = planned.map_or_else(
+                || stored.place_of(&CLUSTER_STATE, None).clone(),
+                |change| change.place,
+            );
             changes.push(SettingChange {
                 key: CLUSTER_STATE,
                 from: None,
@@ -134,16 +139,17 @@ impl SshDriver {
         Ok(changes)
     }
 
-    /// A start is done only if the new process has the settings of the file. If there is none, the cluster
-    /// shows that.
-    async fn verify(&self, job: &Job, old: Option<u32>) -> Result<(), Finding> {
+    /// Fails if the new process does not have the settings of the topology file. A missing process is no error
+    /// here, because the next observation of the cluster shows it.
+    async fn verify_settings(&self, job: &Job, old_pid: Option<u32>) -> Result<(), Finding> {
         let Some(entry) = job.entry.as_ref().filter(|entry| !entry.host.env.is_empty()) else {
             return Ok(());
         };
-        let is_old =
-            |facts: &HostFacts| old.is_some() && facts.process.as_ref().map(|it| it.pid) == old;
+        let is_old = |facts: &HostFacts| {
+            old_pid.is_some() && facts.process.as_ref().map(|process| process.pid) == old_pid
+        };
         let mut facts = self.probe(job).await?.facts;
-        for _ in 1..LOOKS {
+        for _ in 1..PROBES_AFTER_START {
             if !is_old(&facts) {
                 break;
             }

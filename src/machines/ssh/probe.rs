@@ -1,25 +1,25 @@
 //! Gathers facts from hosts over ssh. The shell only prints raw evidence, and this module makes sense of it.
 //!
 //! ```text
-//! inventory: processes, units, manifests ──> choice: which are the member's ──> facts ──> readiness
+//! inventory: processes, units, manifests ──> find_member: which are its own ──> facts ──> readiness
 //! ```
 //!
-//! What a new member needs follows from a peer's settings. So all hosts are read side by side, and then all
-//! are asked for what is to come.
+//! A new member inherits the settings of a peer. So there are two rounds: first all hosts are read in parallel,
+//! and then each host is checked against the settings that its member will get.
 
-mod choice;
-mod edits;
-mod evidence;
 mod facts;
+mod find_member;
 mod first_pod;
 mod installation;
 mod inventory;
 mod kubelet;
+mod parse;
 mod readiness;
+mod recovery_questions;
 mod session;
+mod settings_files;
 mod target;
 mod text;
-mod tools;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -27,24 +27,25 @@ use std::fmt;
 use futures_util::future::join_all;
 
 use crate::base::finding::Finding;
+use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{HostFacts, Hosts, Supervisor};
 use crate::machines::ssh::client::SshClient;
 use crate::plan::host_settings::{ModelPeer, Wanted, data_dir, wal_dir};
-use crate::topology::Topology;
+use crate::topology::{MemberSpec, Topology};
 
-use choice::Choice;
-use evidence::Directories;
+use find_member::FoundMember;
 use installation::Installation;
 use inventory::Inventory;
+use parse::Directories;
 use session::Session;
 
 pub(super) use installation::Template;
+pub(super) use recovery_questions::Tool;
 pub(super) use target::Target;
-pub(super) use tools::Tool;
 
-/// The facts of all hosts, and what `apply` needs besides.
+/// The result of probing all hosts.
 #[derive(Clone, Default)]
 pub(super) struct Gathered {
     pub hosts: Hosts,
@@ -56,11 +57,11 @@ pub(super) struct Gathered {
 pub(super) struct Probed<'a> {
     pub facts: HostFacts,
     target: Target,
-    choice: Choice,
+    found: FoundMember,
     inventory: Inventory<'a>,
 }
 
-/// Probes the hosts of all live members and all entries. The topology has its secrets.
+/// Probes the hosts of all live members and all entries. `topology` must have its secrets revealed.
 pub(super) async fn gather(ssh: &SshClient, topology: &Topology, live: &Observation) -> Gathered {
     let mut targets = BTreeMap::<String, Vec<Target>>::new();
     for target in Target::all(topology, live) {
@@ -68,18 +69,20 @@ pub(super) async fn gather(ssh: &SshClient, topology: &Topology, live: &Observat
     }
     let inventories =
         join_all(targets.iter().map(|(host, targets)| read(ssh, host, targets))).await;
-    let mut members =
-        Members { topology, live, hosts: Hosts::default(), manifests: BTreeMap::new() };
+    let mut first_round =
+        FirstRound { topology, live, hosts: Hosts::default(), manifests: BTreeMap::new() };
     for (targets, inventory) in targets.values().zip(&inventories) {
         if let Ok(inventory) = inventory {
-            members.add(inventory, targets);
+            first_round.add(inventory, targets);
         }
     }
     let rounds = targets.values().zip(inventories).map(async |(targets, mut inventory)| {
         let mut gathered = Gathered::default();
         for target in targets {
             let facts = match &mut inventory {
-                Ok(inventory) => members.complete(inventory, target, &mut gathered.templates).await,
+                Ok(inventory) => {
+                    first_round.complete(inventory, target, &mut gathered.templates).await
+                }
                 Err(why) => Err(why.clone()),
             };
             gathered.hosts.0.push(target.site(facts));
@@ -105,19 +108,19 @@ impl<'a> Probed<'a> {
         if let Some(template) = template {
             inventory.add_template(template.clone()).await?;
         }
-        let choice = inventory.choose(&target, None);
-        inventory.look_into([choice.directories.clone()]).await?;
-        Ok(Self { facts: inventory.facts(&target, &choice), target, choice, inventory })
+        let found = inventory.find_member(&target, None);
+        inventory.read_directories([found.directories.clone()]).await?;
+        Ok(Self { facts: inventory.facts(&target, &found), target, found, inventory })
     }
 
-    /// Adds what a start with these settings needs of this host alone.
+    /// Adds the readiness of this host for a start with these settings. Peers are not contacted.
     pub(super) async fn add_readiness(&mut self, wanted: &Wanted) -> Result<(), Finding> {
-        let own = self.choice.installation.as_ref();
+        let own = self.found.installation.as_ref();
         self.inventory.add_readiness(&mut self.facts, own, wanted, &BTreeSet::new()).await
     }
 
     /// Whether the host has a kubelet and no trace of a member.
-    pub(super) fn is_bare(&self) -> bool {
+    pub(super) fn has_only_a_kubelet(&self) -> bool {
         self.target.supervisor.is_none() && self.inventory.awaits_a_pod()
     }
 }
@@ -128,18 +131,20 @@ async fn read<'a>(
     host: &str,
     targets: &[Target],
 ) -> Result<Inventory<'a>, Finding> {
-    let units =
-        targets.iter().filter_map(|it| it.supervisor.as_deref()).filter(|it| !it.starts_with('/'));
+    let units = targets
+        .iter()
+        .filter_map(|target| target.supervisor.as_deref())
+        .filter(|name| !name.starts_with('/'));
     let mut inventory = Inventory::take(Session::open(ssh, host)?, units.collect()).await?;
     let mut all: Vec<_> =
         inventory.installations.iter().flat_map(Installation::directories).collect();
     all.extend(targets.iter().flat_map(|target| inventory.candidates(target)));
-    inventory.look_into(all).await?;
+    inventory.read_directories(all).await?;
     Ok(inventory)
 }
 
-/// The installations on all hosts, which new members take after.
-struct Members<'a> {
+/// The result of the first round: the installations on all hosts, from which new members inherit settings.
+struct FirstRound<'a> {
     topology: &'a Topology,
     live: &'a Observation,
     hosts: Hosts,
@@ -147,18 +152,18 @@ struct Members<'a> {
     manifests: BTreeMap<(String, String), String>,
 }
 
-impl Members<'_> {
+impl FirstRound<'_> {
     fn add(&mut self, inventory: &Inventory<'_>, targets: &[Target]) {
         for target in targets {
-            let choice = inventory.choose(target, None);
-            self.hosts.0.push(target.site(Ok(inventory.facts(target, &choice))));
-            if let Some(Installation::Pod { manifest, text, .. }) = choice.installation {
+            let found = inventory.find_member(target, None);
+            self.hosts.0.push(target.site(Ok(inventory.facts(target, &found))));
+            if let Some(Installation::Pod { manifest, text, .. }) = found.installation {
                 self.manifests.insert((target.host.clone(), manifest), text);
             }
         }
     }
 
-    /// All facts of a target.
+    /// The second round for one target. Returns all its facts.
     async fn complete(
         &self,
         inventory: &mut Inventory<'_>,
@@ -168,7 +173,7 @@ impl Members<'_> {
         let model = target
             .entry
             .as_ref()
-            .and_then(|it| ModelPeer::choose(it, self.topology, self.live, &self.hosts));
+            .and_then(|entry| ModelPeer::choose(entry, self.topology, self.live, &self.hosts));
         let is_first_pod = model.is_none() && target.entry.is_some() && inventory.awaits_a_pod();
         let template = match &model {
             Some(model) => self.template(model, inventory),
@@ -179,12 +184,12 @@ impl Members<'_> {
             inventory.add_template(template.clone()).await?;
             templates.insert(entry.name.clone(), template);
         }
-        let mut choice =
-            inventory.choose(target, model.as_ref().map(|model| &model.facts.supervisor));
-        inventory.look_into([choice.directories.clone()]).await?;
-        let mut facts = inventory.facts(target, &choice);
-        let own = choice.installation.as_ref().filter(|_| is_first_pod);
-        let defaults = own.and_then(|it| Some(it.stored()?.ok()?.values())).unwrap_or_default();
+        let mut found =
+            inventory.find_member(target, model.as_ref().map(|model| &model.facts.supervisor));
+        inventory.read_directories([found.directories.clone()]).await?;
+        let mut facts = inventory.facts(target, &found);
+        let own = found.installation.as_ref().filter(|_| is_first_pod);
+        let defaults = own.and_then(|own| Some(own.stored()?.ok()?.values())).unwrap_or_default();
         facts.defaults.clone_from(&defaults);
         let job = target.job(&facts, self.live);
         let wanted = Wanted::new(&job, &facts, model.as_ref());
@@ -192,18 +197,13 @@ impl Members<'_> {
         if let Some(data) =
             data_dir(&values, &facts.supervisor).filter(|_| job.is_new() && facts.stored.is_some())
         {
-            choice.directories = Directories { data, wal: wal_dir(&values, &facts.supervisor) };
-            choice.is_guess = false;
-            inventory.look_into([choice.directories.clone()]).await?;
-            facts = HostFacts { defaults, ..inventory.facts(target, &choice) };
+            found.directories = Directories { data, wal: wal_dir(&values, &facts.supervisor) };
+            found.is_guess = false;
+            inventory.read_directories([found.directories.clone()]).await?;
+            facts = HostFacts { defaults, ..inventory.facts(target, &found) };
         }
         inventory
-            .add_readiness(
-                &mut facts,
-                choice.installation.as_ref(),
-                &wanted,
-                &self.peers_of(target),
-            )
+            .add_readiness(&mut facts, found.installation.as_ref(), &wanted, &self.peers_of(target))
             .await?;
         Ok(facts)
     }
@@ -223,25 +223,25 @@ impl Members<'_> {
     /// The `host:port` of the other members. Behind NAT, a host may be unable to reach its own.
     fn peers_of(&self, target: &Target) -> BTreeSet<&str> {
         let running = self.live.members.iter().filter(|member| member.health.may_run());
-        // Without a quorum, the entries of members that are down are about to start.
-        let is_down = |entry: &&crate::topology::MemberSpec| {
+        // Skip members that are down, unless there is no quorum: then they are about to be started.
+        let is_down = |entry: &&MemberSpec| {
             self.live.standing().has_quorum()
-                && self.live.members.iter().any(|it| {
-                    !it.health.may_run() && it.name.is_some() && it.peer_urls == entry.peer_urls
+                && self.live.members.iter().any(|member| {
+                    !member.health.may_run()
+                        && member.name.is_some()
+                        && member.peer_urls == entry.peer_urls
                 })
         };
         let entries = self.topology.members.iter().filter(|entry| !is_down(entry));
-        let urls = running.map(|it| &it.peer_urls).chain(entries.map(|it| &it.peer_urls));
+        let urls =
+            running.map(|member| &member.peer_urls).chain(entries.map(|entry| &entry.peer_urls));
         let own = target
             .entry
             .iter()
-            .map(|it| &it.peer_urls)
-            .chain(target.member.iter().map(|it| &it.peer_urls));
+            .map(|entry| &entry.peer_urls)
+            .chain(target.member.iter().map(|member| &member.peer_urls));
         let own: Vec<_> = own.flatten().collect();
-        urls.flatten()
-            .filter(|url| !own.contains(url))
-            .map(crate::base::url::Url::authority)
-            .collect()
+        urls.flatten().filter(|url| !own.contains(url)).map(Url::authority).collect()
     }
 }
 

@@ -1,5 +1,5 @@
-//! What a restore needs on its host: etcdplan, etcd's programs, the backup, and room. All of it is there before
-//! anything stops.
+//! Provides what a restore needs on its host: etcdplan, etcd's programs, the backup, and disk space. This happens
+//! before any member is stopped.
 
 use std::path::Path;
 
@@ -19,10 +19,10 @@ use crate::machines::ssh::upload::Upload;
 use crate::plan::job::Job;
 use crate::storage::Unpacked;
 
-/// A log's segment and the next one, for the replay and for the restored member.
-const LOGS: u64 = 4 * 64_000_000;
+/// Space in bytes for four WAL segments: the replay and the restored member each have one and preallocate the next.
+const WAL_SPACE: u64 = 4 * 64_000_000;
 
-/// The paths on the host. One that this restore does not need is absent.
+/// The paths on the host. `None`: this restore does not need that file.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RestoreTools {
     etcdplan: Option<String>,
@@ -58,7 +58,7 @@ impl SshDriver {
         probed.run(&["rm", "-f", &path]).await.map(drop)
     }
 
-    /// Brings what a job needs and its host lacks.
+    /// Finds or uploads what a restore needs. Any other job needs nothing.
     pub(super) async fn provide_restore_tools(
         &self,
         job: &Job,
@@ -81,11 +81,13 @@ impl SshDriver {
         let tools = self.tools(job, probed).await?;
         let etcd = tools.iter().find(|tool| tool.name == "etcd" && tool.version.is_some());
         if !in_place {
-            let found = restorer(&tools, etcd).ok_or_else(|| lacks(probed, "etcdutl", &tools))?;
+            let found =
+                restorer(&tools, etcd).ok_or_else(|| missing_tool(probed, "etcdutl", &tools))?;
             paths.etcdutl = Some(found.path.clone());
         }
         if *from == Origin::Log {
-            paths.etcd = Some(etcd.ok_or_else(|| lacks(probed, "etcd", &tools))?.path.clone());
+            paths.etcd =
+                Some(etcd.ok_or_else(|| missing_tool(probed, "etcd", &tools))?.path.clone());
             paths.etcdplan = Some(self.uploads.program(&self.client, probed).await?);
         }
         self.uploads.drain_notices().into_iter().for_each(&mut *say);
@@ -95,32 +97,35 @@ impl SshDriver {
             }
             _ if in_place => {}
             _ => {
-                // The replay copies the database, and the restore copies that.
+                // The replay makes one copy of the database, and the restore makes another.
                 let room = probed.room("").await?;
-                has_room(probed, room.free, 2 * room.database + LOGS)?;
+                check_free_space(probed, room.free, 2 * room.database + WAL_SPACE)?;
             }
         }
         Ok(paths)
     }
 
-    /// etcd's programs, the likeliest first: those beside the unit's etcd, or those of the pod's image.
+    /// Lists etcd's programs on the host. Those beside the unit's etcd, or from the pod's image, come first.
     async fn tools(&self, job: &Job, probed: &mut Probed<'_>) -> Result<Vec<Tool>, Finding> {
         if let Supervisor::Unit(unit) = &probed.facts.supervisor
             && let Some(program) = unit.program.clone()
         {
             let real = probed.run(&["readlink", "-f", &program]).await?.unwrap_or_default();
-            let folders = [&program, &real].map(|it| it.rsplit_once('/').unwrap_or_default().0);
+            let folders = [&program, &real].map(|path| path.rsplit_once('/').unwrap_or_default().0);
             return probed.tools(&folders).await;
         }
         let folder = self.uploads.folder(&self.client, probed.host(), 0).await?;
-        let changes = self.approved.iter().flatten().filter(|it| it.member == job.member);
-        let planned = changes.flat_map(|it| &it.changes).find(|change| change.key == Key::IMAGE);
+        let changes =
+            self.approved.iter().flatten().filter(|approved| approved.member == job.member);
+        let planned =
+            changes.flat_map(|approved| &approved.changes).find(|change| change.key == Key::IMAGE);
         let stored = probed.facts.settings().unwrap_or_default().remove(&Key::IMAGE);
         let image = planned.and_then(|change| change.to.clone()).or(stored).unwrap_or_default();
         probed.unpack(&folder, &image).await?;
         let mut tools = probed.tools(&[&folder]).await?;
         // A package may have left another etcd on the host.
-        let minor = |version: Option<Version>| version.map(|it| (it.major, it.minor));
+        let minor =
+            |version: Option<Version>| version.map(|version| (version.major, version.minor));
         let wanted = minor(image_version(&image));
         tools.retain(|tool| {
             tool.name != "etcd" || wanted.is_none() || minor(tool.version) == wanted
@@ -129,7 +134,7 @@ impl SshDriver {
     }
 }
 
-/// Where the backup of a job is on its host: on the disk that has room for the database.
+/// The backup is uploaded into the data directory, whose disk is sized for the database.
 fn backup_path_on_host(job: &Job, probed: &Probed<'_>) -> Option<String> {
     let Op::Restore { from: Origin::Backup { sha256, .. }, .. } = job.op() else {
         return None;
@@ -137,7 +142,8 @@ fn backup_path_on_host(job: &Job, probed: &Probed<'_>) -> Option<String> {
     Some(format!("{}/backup-{}.db", probed.facts.data.path, sha256.get(..16).unwrap_or(sha256)))
 }
 
-/// etcdctl restores up to 3.5, and etcdutl from 3.5 on. What 3.4 and 3.5 restore has the same format.
+/// Chooses the program that restores a snapshot for this etcd: etcdctl up to 3.5, and etcdutl from 3.5 on. The
+/// programs of 3.4 and 3.5 write the same format.
 fn restorer<'t>(tools: &'t [Tool], etcd: Option<&Tool>) -> Option<&'t Tool> {
     let format = |version: Version| (version.major, version.minor.max(5));
     let wanted = etcd.and_then(|etcd| etcd.version);
@@ -147,11 +153,13 @@ fn restorer<'t>(tools: &'t [Tool], etcd: Option<&Tool>) -> Option<&'t Tool> {
             tool.name == "etcdutl" || (tool.name == "etcdctl" && format(version) == (3, 5));
         restores && wanted.is_none_or(|wanted| format(wanted) == format(version))
     };
-    let is_other = |tool: &Tool| tool.version.map(|it| it.minor) != wanted.map(|it| it.minor);
+    let is_other = |tool: &Tool| {
+        tool.version.map(|version| version.minor) != wanted.map(|version| version.minor)
+    };
     tools.iter().filter(fits).min_by_key(|tool| is_other(tool))
 }
 
-fn lacks(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
+fn missing_tool(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
     let found = tools.iter().map(|Tool { path, version, .. }| match version {
         Some(version) => format!("found: `{path}` of {version}"),
         None => format!("found: `{path}`, which does not run"),
@@ -189,12 +197,12 @@ async fn upload_backup(
         let message = format!("`{path}` is not the backup of this plan: its digest differs");
         return Err(Finding::refusal("E0489", message).help(help));
     }
-    has_room(probed, room.free, 2 * upload.size + LOGS / 2)?;
+    check_free_space(probed, room.free, 2 * upload.size + WAL_SPACE / 2)?;
     say(format!("sending the backup to `{}`: {}", probed.host(), Size(upload.size)).into());
     upload.send(ssh, probed.host(), to, "600").await
 }
 
-fn has_room(probed: &Probed<'_>, free: Option<u64>, needed: u64) -> Result<(), Finding> {
+fn check_free_space(probed: &Probed<'_>, free: Option<u64>, needed: u64) -> Result<(), Finding> {
     let Some(free) = free.filter(|free| *free < needed) else { return Ok(()) };
     let (host, path) = (probed.host(), &probed.facts.data.path);
     let message = format!(

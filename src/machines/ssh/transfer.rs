@@ -1,5 +1,5 @@
-//! A member's data on its way to another host. It streams through this program, so hosts need no keys for each
-//! other.
+//! Moves a member's data to another host. The data streams through etcdplan, so the hosts need no ssh keys for
+//! each other.
 //!
 //! ```text
 //! while it runs:  pass, pass ...
@@ -38,16 +38,17 @@ use shell::Shell;
 
 pub use progress::CopyProgress;
 
-/// Much changes during a pass that sends more than this, so another one follows while the member runs.
+/// If a pass sends more bytes than this, much has changed meanwhile. Another pass then follows before the stop.
 const LONG_PASS: u64 = 64 << 20;
 
-/// Clients may write faster than the network carries.
-const MOST_PASSES: usize = 3;
+/// Limits the passes before the stop, because clients may write faster than the network can copy.
+const MAX_PASSES: usize = 3;
 
-/// Who is told how far a copy is.
+/// The callback for the progress of a copy.
 pub(crate) type OnProgress<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
 
-/// What the passes of this run have seen of each member's data and of its copy. It only saves reading.
+/// The digests of each member's data and of its copy, from earlier passes of this run. Without them, the next pass
+/// only has to read more.
 #[derive(Debug, Default)]
 pub(super) struct DigestCache(Mutex<BTreeMap<Name, (Contents, Contents)>>);
 
@@ -74,7 +75,7 @@ impl SshDriver {
     ) -> Result<Text, Finding> {
         let (mut transfer, meter) = (self.transfer(job).await?, Meter::new(on_progress));
         let mut sent = 0;
-        for _ in 0..MOST_PASSES {
+        for _ in 0..MAX_PASSES {
             let now = transfer.pass("list_source", &meter).await?;
             sent += now;
             if now <= LONG_PASS {
@@ -113,8 +114,8 @@ impl SshDriver {
             let (sent, all) = (Size(sent), Size(transfer.source.contents.size()));
             format!("sent {sent} of {all} while {} was down", job.member)
         };
-        let said = transfer.source.call("leave").await.map_err(|why| half_done(job, why))?;
-        let kept = said.iter().find_map(|line| line.strip_prefix("kept ")).unwrap_or_default();
+        let lines = transfer.source.call("leave").await.map_err(|why| half_done(job, why))?;
+        let kept = lines.iter().find_map(|line| line.strip_prefix("kept ")).unwrap_or_default();
         Ok(format!("{what}; `{}` keeps the old data in {kept}", transfer.source.host()).into())
     }
 
@@ -147,7 +148,7 @@ impl DigestCache {
 }
 
 impl Transfer<'_> {
-    /// Each host has computed its digests from its own files.
+    /// Compares the digests, which each host has computed from its own files.
     fn verify(&self) -> Result<(), Finding> {
         let Some(name) = self.source.contents.first_difference(&self.target.contents) else {
             return Ok(());
@@ -189,7 +190,8 @@ pub(in crate::machines) fn cannot_copy(job: &Job) -> Finding {
     Finding::error("E0530", format!("the copy of the data of {member} has failed on `{host}`"))
 }
 
-/// The new host may have the member's data, so a start on the old one could be a second process with its id.
+/// The error once the new host may have the data. The member must not start on its old host then, because two
+/// processes could run with the same id.
 fn half_done(job: &Job, why: Finding) -> Finding {
     let (member, host) = (&job.member, &job.place().host);
     Finding::error(

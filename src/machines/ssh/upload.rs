@@ -1,4 +1,5 @@
-//! Brings files to a host: programs into a private folder that ends with this run, and a backup by its digest.
+//! Uploads files to a host and verifies their digests. Programs go into a private folder that is deleted when this
+//! run ends.
 
 use std::fs::File;
 use std::io;
@@ -23,11 +24,11 @@ const FOLDER_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(super) struct PrivateFolder {
     pub path: String,
-    /// The shell that waits for the end of its input.
+    /// The remote shell that deletes the folder when its input ends.
     keeper: Child,
 }
 
-/// A file of this machine.
+/// A file on this machine that can be uploaded.
 #[derive(Clone, Debug)]
 pub(super) struct Upload {
     path: PathBuf,
@@ -39,7 +40,8 @@ impl PrivateFolder {
     pub(super) async fn make(ssh: &SshClient, host: &str, needed: u64) -> Result<Self, Finding> {
         let cannot = || Finding::error("E0488", format!("cannot bring a program to `{host}`"));
         let script = include_str!("../scripts/upload/private_folder.sh");
-        let mut command = ssh.filter(host, &format!("NEEDED_KIB={}\n{script}", needed / 1024));
+        let mut command =
+            ssh.command_with_input(host, &format!("NEEDED_KIB={}\n{script}", needed / 1024));
         without_password(&mut command).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut keeper = command.spawn().map_err(|error| cannot().detail(error))?;
@@ -55,15 +57,15 @@ impl PrivateFolder {
         if let Ok(Some(path)) = timeout(FOLDER_TIMEOUT, named).await {
             return Ok(Self { path, keeper });
         }
-        let mut said = Vec::new();
+        let mut stderr = Vec::new();
         if let Some(errors) = &mut keeper.stderr {
-            // ssh's master may hold the pipe open. Whatever has come by then is in `said`.
-            let _ = timeout(Duration::from_millis(200), errors.read_to_end(&mut said)).await;
+            // ssh's master may hold the pipe open. Use what has arrived by the timeout.
+            let _ = timeout(Duration::from_millis(200), errors.read_to_end(&mut stderr)).await;
         }
-        Err(cannot().details(String::from_utf8_lossy(&said).lines()))
+        Err(cannot().details(String::from_utf8_lossy(&stderr).lines()))
     }
 
-    /// A lost connection, or a reboot, ends it.
+    /// Whether the folder still exists. A lost connection or a reboot ends the shell that keeps it.
     pub(super) fn is_there(&mut self) -> bool {
         matches!(self.keeper.try_wait(), Ok(None))
     }
@@ -93,15 +95,20 @@ impl Upload {
         let script = include_str!("../scripts/upload/receive_file.sh");
         let script =
             format!("FILE={} SIZE={size} SHA256={sha256} MODE={mode}\n{script}", quote(to));
-        let mut words = Vec::new();
-        let on_line: &mut OnLine<'_> = &mut |_, line| words.push(line);
-        let ended =
-            subprocess::feed(&mut ssh.filter(host, &script), file, SCRIPT_TIMEOUT, on_line).await;
+        let mut stderr = Vec::new();
+        let on_line: &mut OnLine<'_> = &mut |_, line| stderr.push(line);
+        let ended = subprocess::feed(
+            &mut ssh.command_with_input(host, &script),
+            file,
+            SCRIPT_TIMEOUT,
+            on_line,
+        )
+        .await;
         match ended {
             Ok(Some(status)) if status.success() => Ok(()),
             Ok(status) => {
                 let code = status.and_then(|status| status.code()).unwrap_or(FAILED);
-                Err(ssh.obstacle(host, code, &words).unwrap_or_else(|| cannot.details(words)))
+                Err(ssh.diagnose(host, code, &stderr).unwrap_or_else(|| cannot.details(stderr)))
             }
             Err(error) => Err(cannot.detail(error)),
         }

@@ -78,9 +78,9 @@ fn the_probe_returns_the_certificates_and_no_key() {
         "{}\naccount root ''; readable \"$0\"; files \"$0\" | grep -c ^text",
         probe_functions()
     );
-    let said = Command::new("sh").args(["-c", &script]).arg(file.path()).output().unwrap().stdout;
+    let stdout = Command::new("sh").args(["-c", &script]).arg(file.path()).output().unwrap().stdout;
     assert_eq!(
-        String::from_utf8(said).unwrap(),
+        String::from_utf8(stdout).unwrap(),
         format!("readable\n{certificate}{certificate}0\n")
     );
 }

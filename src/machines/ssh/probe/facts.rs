@@ -4,28 +4,28 @@ use crate::config::{self, Key, Stored, Syntax, Values};
 use crate::evidence::hosts::{HostFacts, ManifestState, RunningEtcd, Supervisor, variables};
 use crate::evidence::secret;
 use crate::machines::ssh::probe::Target;
-use crate::machines::ssh::probe::choice::Choice;
-use crate::machines::ssh::probe::evidence::{RawDirectory, RawProcess};
+use crate::machines::ssh::probe::find_member::FoundMember;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::parse::{RawDirectory, RawProcess};
 
 const FORCE_NEW_CLUSTER: Key = Key::named("ETCD_FORCE_NEW_CLUSTER");
 
 impl Inventory<'_> {
-    /// All facts but those that depend on the settings to come.
-    pub(super) fn facts(&self, target: &Target, choice: &Choice) -> HostFacts {
+    /// All facts except readiness, which depends on the settings that the member will get.
+    pub(super) fn facts(&self, target: &Target, found: &FoundMember) -> HostFacts {
         let mut facts = HostFacts { machine: self.machine.clone(), ..HostFacts::default() };
-        let Some(data) = self.directories.get(&choice.directories) else { return facts };
+        let Some(data) = self.directories.get(&found.directories) else { return facts };
         facts.data = data.data.clone();
-        facts.data.is_guess = choice.is_guess;
-        let (own, process) = (choice.installation.as_ref(), self.process_on(data));
+        facts.data.is_guess = found.is_guess;
+        let (own, process) = (found.installation.as_ref(), self.process_on(data));
         if let Some(own) = own {
             self.add_installation(&mut facts, own, data, target.supervisor.is_some());
         }
         let others = self
             .installations
             .iter()
-            .filter(|it| it.is_in_use() && Some(it.name()) != own.map(Installation::name));
+            .filter(|other| other.is_in_use() && Some(other.name()) != own.map(Installation::name));
         for other in others {
             let is_same_data = self.leads_to(other, data);
             let is_same_member = other.member_name().is_some()
@@ -58,7 +58,7 @@ impl Inventory<'_> {
         is_named: bool,
     ) {
         let is_its_data = self.leads_to(own, data);
-        // Facts spell the directory as the settings do.
+        // Use the same spelling of the path as the settings.
         if let Some(stored) = own.directories().pop().filter(|_| is_its_data && own.is_understood())
         {
             facts.data.path = stored.data;
@@ -69,8 +69,8 @@ impl Inventory<'_> {
             && own
                 .directories()
                 .iter()
-                .filter_map(|it| self.directories.get(it))
-                .any(|it| it.data.owner.is_some());
+                .filter_map(|paths| self.directories.get(paths))
+                .any(|directory| directory.data.owner.is_some());
         facts.is_taken = runs_another || (has_other_data && own.is_in_use());
         facts.has_other_data = has_other_data;
         facts.supervisor = own.supervisor();
@@ -108,10 +108,12 @@ impl Inventory<'_> {
         let is_forced = |value: &str| {
             !value.is_empty() && !FORCE_NEW_CLUSTER.is_same(Some(value), Some("false"))
         };
-        facts.forced_in = forced.filter(|it| is_forced(&it.value)).map(|it| it.file.clone());
+        facts.forced_in =
+            forced.filter(|setting| is_forced(&setting.value)).map(|setting| setting.file.clone());
     }
 
-    /// A process has read its configuration file once. That is still known only if the file is older.
+    /// The settings of a running process. `None`: they are unknown. etcd reads its configuration file only at its
+    /// start, so the file shows them only if it is older than the process.
     fn running(
         &self,
         process: &RawProcess,
@@ -143,7 +145,8 @@ fn supervises(installation: &Installation, process: &RawProcess) -> bool {
     }
 }
 
-/// Keeps what concerns etcd or the topology file, and of a secret only whether it is the file's.
+/// Drops settings that concern neither etcd nor the topology file. Replaces each secret by a marker that says
+/// whether it equals the value in the file.
 fn redact(facts: &mut HostFacts, wanted: &Values) {
     let matters = |key: &Key| {
         key.as_str().starts_with("ETCD_")
@@ -156,7 +159,8 @@ fn redact(facts: &mut HostFacts, wanted: &Values) {
             setting.value = secret::redacted(key, &setting.value, wanted);
         }
     }
-    for (key, value) in facts.process.iter_mut().flat_map(|it| &mut it.settings).flatten() {
+    for (key, value) in facts.process.iter_mut().flat_map(|process| &mut process.settings).flatten()
+    {
         *value = secret::redacted(key, value, wanted);
     }
 }

@@ -1,4 +1,4 @@
-//! The manifest for a host with a kubelet, where no other member has one to take after. Its paths are kubeadm's.
+//! The manifest for a host with a kubelet, if no peer has a manifest to inherit from. It uses kubeadm's paths.
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
@@ -10,7 +10,7 @@ use crate::machines::ssh::probe::kubelet;
 use crate::machines::ssh::probe::readiness::listed;
 
 impl Inventory<'_> {
-    /// Whether it has a kubelet, and nothing that is meant to run etcd.
+    /// Whether the host has a kubelet, and nothing that is meant to run etcd.
     pub(super) fn awaits_a_pod(&self) -> bool {
         !self.kubelets.is_empty()
             && self.processes.is_empty()
@@ -27,7 +27,9 @@ impl Inventory<'_> {
         let is_etcd = |image: &&String| {
             let name = image.rsplit('/').next().unwrap_or(image);
             let has = image_version(image);
-            name.starts_with("etcd:") && has.is_some() && version.is_none_or(|it| has == Some(it))
+            name.starts_with("etcd:")
+                && has.is_some()
+                && version.is_none_or(|wanted| has == Some(wanted))
         };
         let image = images.iter().filter(is_etcd).max_by_key(|image| image_version(image));
         let folder = kubelet::folder(&self.kubelets, &self.files);

@@ -1,8 +1,8 @@
-//! A unit or a static pod that may run etcd, behind one face.
+//! One interface for a systemd unit and a static pod that may run etcd.
 
 use crate::config::{FileEdit, Files, Key, Manager, NotUnderstood, Pod, Service, Stored, Write};
 use crate::evidence::hosts::{Kubelet, ManifestState, Starter, Supervisor, Unit};
-use crate::machines::ssh::probe::evidence::{Directories, RawProcess, UnitState};
+use crate::machines::ssh::probe::parse::{Directories, RawProcess, UnitState};
 use crate::plan::host_settings::{data_dir, wal_dir};
 
 /// A peer's manifest, rewritten for a host that has none. It may hold secrets.
@@ -17,7 +17,7 @@ pub(in crate::machines::ssh) struct Template {
 pub(super) enum Installation {
     Unit {
         state: UnitState,
-        /// `None`: it is masked.
+        /// `None`: the unit is masked.
         service: Option<Service>,
         lacks_program: bool,
     },
@@ -60,7 +60,7 @@ impl Installation {
         })
     }
 
-    /// Its unit or its manifest.
+    /// The name of the unit, or the path of the manifest.
     pub(super) fn name(&self) -> &str {
         match self {
             Self::Unit { state, .. } => state.names.first().map_or("", String::as_str),
@@ -78,7 +78,7 @@ impl Installation {
         }
     }
 
-    /// `None`: it is masked.
+    /// The stored settings. `None`: the unit is masked.
     pub(super) fn stored(&self) -> Option<Result<&Stored, &NotUnderstood>> {
         match self {
             Self::Unit { service, .. } => {
@@ -92,13 +92,13 @@ impl Installation {
         matches!(self.stored(), Some(Ok(_)))
     }
 
-    /// The name that its member has, unless only a package gives it one.
+    /// The member name in the settings. A package's default name does not count.
     pub(super) fn member_name(&self) -> Option<&str> {
         let name = self.stored()?.ok()?.settings.get(&Key::NAME)?;
         (name.file == name.place.file).then_some(&name.value)
     }
 
-    /// Whether a path stands anywhere in its unit, its variables or its wrapper script.
+    /// Whether the unit, its variables or its wrapper script mention this path.
     pub(super) fn names(&self, path: &str) -> bool {
         let Self::Unit { service: Some(service), .. } = self else { return false };
         service.named_paths.iter().any(|named| Key::DATA_DIR.is_same(Some(named), Some(path)))
@@ -112,7 +112,8 @@ impl Installation {
         }
     }
 
-    /// Whether this process is in its unit. An operator's shell is in a unit too, and so is a cron job.
+    /// Whether this unit runs the process. Being in the unit's cgroup is not enough: an etcd that was started from
+    /// a login shell or by cron is in the cgroup of sshd or cron.
     pub(super) fn has(&self, process: &RawProcess) -> bool {
         let Self::Unit { state, .. } = self else { return false };
         process.unit.as_ref().is_some_and(|unit| state.names.contains(unit))
@@ -126,7 +127,7 @@ impl Installation {
                 self.is_understood()
                     || self.is_called("etcd.service")
                     || (self.name().contains("etcd")
-                        && service.as_ref().is_some_and(|it| it.may_run_etcd))
+                        && service.as_ref().is_some_and(|service| service.may_run_etcd))
             }
             Self::Pod { is_managed, .. } => !is_managed,
         }
@@ -150,7 +151,7 @@ impl Installation {
         }
     }
 
-    /// It as a supervisor, without what depends on the member.
+    /// This installation as a supervisor. The caller fills in the fields that depend on the member.
     pub(super) fn supervisor(&self) -> Supervisor {
         match self {
             Self::Unit { state, service, lacks_program } => Supervisor::Unit(Unit {
@@ -158,15 +159,15 @@ impl Installation {
                 is_masked: state.is_masked || service.is_none(),
                 user: service
                     .as_ref()
-                    .and_then(|it| it.user.clone())
+                    .and_then(|service| service.user.clone())
                     .unwrap_or_else(|| "root".to_owned()),
                 working_directory: service
                     .as_ref()
-                    .map(|it| it.working_directory.clone())
+                    .map(|service| service.working_directory.clone())
                     .unwrap_or_default(),
                 program: service
                     .as_ref()
-                    .and_then(|it| Some(it.etcd.as_ref().ok()?.program.clone())),
+                    .and_then(|service| Some(service.etcd.as_ref().ok()?.program.clone())),
                 lacks_program: *lacks_program,
                 owns_data: false,
             }),
@@ -189,7 +190,7 @@ impl Installation {
         }
     }
 
-    /// Its files with these settings.
+    /// The edits that write these settings into its files.
     pub(super) fn edit(
         &self,
         manager: &Manager,

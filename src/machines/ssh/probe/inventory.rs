@@ -6,15 +6,13 @@ use crate::base::finding::Finding;
 use crate::config::{Files, Manager};
 use crate::evidence::hosts::{HostIdentity, Listener};
 use crate::machines::script::quote;
-use crate::machines::ssh::probe::evidence::{
-    self, Directories, RawDirectory, RawProcess, UnitState,
-};
 use crate::machines::ssh::probe::installation::{Installation, Template};
 use crate::machines::ssh::probe::kubelet;
+use crate::machines::ssh::probe::parse::{self, Directories, RawDirectory, RawProcess, UnitState};
 use crate::machines::ssh::probe::session::{Session, question};
 
-/// Each file names others, but no chain of them is longer.
-const MOST_ROUNDS: usize = 10;
+/// A file may name further files to fetch. This limits the length of such a chain.
+const MAX_ROUNDS: usize = 10;
 
 pub(super) struct Inventory<'a> {
     pub session: Session<'a>,
@@ -34,7 +32,7 @@ pub(super) struct Inventory<'a> {
 }
 
 impl<'a> Inventory<'a> {
-    /// Looks at a host. `given` are units that may not show that they run etcd.
+    /// Takes the inventory. `given` names units to include even if they do not appear to run etcd.
     pub(super) async fn take(
         mut session: Session<'a>,
         given: BTreeSet<&str>,
@@ -52,11 +50,11 @@ impl<'a> Inventory<'a> {
             session.ask_each(questions.map(str::to_owned)).await?;
         let get = |name| machine.get(name).unwrap_or_default();
         let now: i64 = get("time").parse().unwrap_or_default();
-        let processes = evidence::processes(
+        let processes = parse::processes(
             &databases,
-            now - evidence::milliseconds(get("uptime")).unwrap_or_default(),
+            now - parse::milliseconds(get("uptime")).unwrap_or_default(),
         );
-        let mut names: BTreeSet<&str> = evidence::unit_names(&unit_files).collect();
+        let mut names: BTreeSet<&str> = parse::unit_names(&unit_files).collect();
         names.extend(processes.iter().filter_map(|process| process.unit.as_deref()));
         names.extend(given);
         let units = session
@@ -66,21 +64,21 @@ impl<'a> Inventory<'a> {
             session,
             machine: HostIdentity {
                 name: get("name").to_owned(),
-                addresses: evidence::addresses(&addresses),
+                addresses: parse::addresses(&addresses),
             },
             time: now / 1000,
             manager: Manager {
                 host_name: get("name").to_owned(),
                 machine_id: get("id").to_owned(),
-                environment: evidence::variables(environment.0.lines()),
+                environment: parse::variables(environment.0.lines()),
             },
-            listeners: evidence::listeners(&listeners),
+            listeners: parse::listeners(&listeners),
             kubelets: kubelets
                 .records("arguments")
                 .iter()
-                .map(|it| it.words("arguments"))
+                .map(|kubelet| kubelet.words("arguments"))
                 .collect(),
-            units: units.iter().flat_map(evidence::units).collect(),
+            units: units.iter().flat_map(parse::units).collect(),
             processes,
             files: Files::default(),
             installations: Vec::new(),
@@ -97,38 +95,44 @@ impl<'a> Inventory<'a> {
         self.read_installations().await
     }
 
-    /// Looks into those of these directories that it has not seen yet.
-    pub(super) async fn look_into(
+    /// Reads those of the directories that were not read yet.
+    pub(super) async fn read_directories(
         &mut self,
         all: impl IntoIterator<Item = Directories>,
     ) -> Result<(), Finding> {
-        let new: BTreeSet<_> =
-            all.into_iter().filter(|it| !self.directories.contains_key(it)).collect();
-        let questions = new
-            .iter()
-            .map(|it| question("directory", [&it.data, it.wal.as_deref().unwrap_or_default()]));
+        let new: BTreeSet<_> = all
+            .into_iter()
+            .filter(|directories| !self.directories.contains_key(directories))
+            .collect();
+        let questions = new.iter().map(|paths| {
+            question("directory", [&paths.data, paths.wal.as_deref().unwrap_or_default()])
+        });
         let answers = self.session.ask(&questions.collect::<Vec<_>>()).await?;
         for (directories, answer) in new.into_iter().zip(answers) {
-            let found = evidence::directory(&answer, &directories.data, directories.wal.as_deref());
+            let found = parse::directory(&answer, &directories.data, directories.wal.as_deref());
             self.directories.insert(directories, found);
         }
         Ok(())
     }
 
-    /// The process that has this database open. A backup may have, too.
+    /// The process that has this database open. A backup tool may also have it open, so a listener is preferred.
     pub(super) fn process_on(&self, directory: &RawDirectory) -> Option<&RawProcess> {
-        let on_it =
-            self.processes.iter().filter(|it| Some(&it.database) == directory.database.as_ref());
-        on_it.max_by_key(|process| self.listeners.iter().any(|it| it.pid == Some(process.pid)))
+        let holders = self
+            .processes
+            .iter()
+            .filter(|process| Some(&process.database) == directory.database.as_ref());
+        holders.max_by_key(|process| {
+            self.listeners.iter().any(|listener| listener.pid == Some(process.pid))
+        })
     }
 
-    /// Reads units and manifests, and fetches the files that the readers ask for until they have all.
+    /// Reads units and manifests, and fetches the files that the readers ask for until none is missing.
     async fn read_installations(&mut self) -> Result<(), Finding> {
-        for _ in 0..MOST_ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             let units = self
                 .units
                 .iter()
-                .filter_map(|it| Installation::unit(it, &self.manager, &self.files));
+                .filter_map(|unit| Installation::unit(unit, &self.manager, &self.files));
             let mut installations: Vec<_> = units.collect();
             installations.extend(kubelet::pods(&self.kubelets, &self.templates, &self.files));
             self.installations = installations;
@@ -137,9 +141,9 @@ impl<'a> Inventory<'a> {
                 break;
             }
             let questions: Vec<_> =
-                lacking.iter().map(|it| format!("files {}", shell_pattern(it))).collect();
+                lacking.iter().map(|pattern| format!("files {}", shell_pattern(pattern))).collect();
             for (pattern, answer) in lacking.into_iter().zip(self.session.ask(&questions).await?) {
-                self.files.insert(pattern, evidence::files(&answer));
+                self.files.insert(pattern, parse::files(&answer));
             }
         }
         Ok(())

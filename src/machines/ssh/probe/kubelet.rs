@@ -8,14 +8,14 @@ use crate::config::Files;
 use crate::evidence::hosts::ManifestState;
 use crate::machines::ssh::probe::installation::{Installation, Template};
 
-/// Where kubeadm has them. A kubelet that is down shows nothing else.
+/// kubeadm's paths. They are assumed if no kubelet runs, because only its command line names others.
 const USUAL_FOLDER: &str = "/etc/kubernetes/manifests";
 const USUAL_CONFIGURATION: &str = "/var/lib/kubelet/config.yaml";
 
 /// k3s and RKE2 write their manifests anew, so those are never edited.
 const MANAGED: &str = "/var/lib/rancher/*/agent/pod-manifests/*";
 
-/// What the name of a stopped member's manifest ends in. It also begins with a dot (`stop/static_pod.sh`).
+/// The suffix of a stopped member's manifest. That name also begins with a dot (`stop/static_pod.sh`).
 const PARKED: &str = ".stopped";
 
 #[derive(Deserialize)]
@@ -24,12 +24,12 @@ struct Configuration {
     static_pod_path: Option<String>,
 }
 
-/// The folder of the kubelet that runs.
+/// The folder from which the kubelet reads static pods.
 pub(super) fn folder(kubelets: &[Vec<String>], files: &Files) -> Option<String> {
     let of_kubelet = |arguments: &Vec<String>| {
         let file = flag(arguments, "config").into_iter().filter_map(|path| files.get(path));
-        let folder =
-            flag(arguments, "config-dir").map(|it| format!("{}/*.conf", Files::literal(it)));
+        let folder = flag(arguments, "config-dir")
+            .map(|folder| format!("{}/*.conf", Files::literal(folder)));
         let all = file.chain(folder.iter().flat_map(|pattern| files.matching(pattern)));
         let configured = all.filter_map(|file| configured(file.text.as_ref()?)).last();
         flag(arguments, "pod-manifest-path").map(str::to_owned).or(configured)
@@ -39,7 +39,7 @@ pub(super) fn folder(kubelets: &[Vec<String>], files: &Files) -> Option<String> 
     folder.map(|folder| folder.trim_end_matches('/').to_owned())
 }
 
-/// The kubelet reads every file in its folder whose name has no leading dot, a backup too.
+/// The kubelet reads every file in its folder whose name has no leading dot, even a backup copy.
 pub(super) fn pods(
     kubelets: &[Vec<String>],
     templates: &[Template],
@@ -61,7 +61,9 @@ pub(super) fn pods(
             pods.extend(Installation::pod(&path, text, state, is_managed, files));
         }
     }
-    for Template { manifest, text } in templates.iter().filter(|it| !seen.contains(&it.manifest)) {
+    for Template { manifest, text } in
+        templates.iter().filter(|template| !seen.contains(&template.manifest))
+    {
         pods.extend(Installation::pod(manifest, text, ManifestState::Absent, false, files));
     }
     pods
@@ -79,7 +81,10 @@ fn unparked(path: &str) -> Option<String> {
 }
 
 fn configured(text: &str) -> Option<String> {
-    serde_yaml::from_str::<Configuration>(text).ok()?.static_pod_path.filter(|it| !it.is_empty())
+    serde_yaml::from_str::<Configuration>(text)
+        .ok()?
+        .static_pod_path
+        .filter(|path| !path.is_empty())
 }
 
 fn flag<'a>(arguments: &'a [String], name: &str) -> Option<&'a str> {

@@ -1,4 +1,4 @@
-//! The last round of a probe: it tries what etcd will need with the settings to come.
+//! The last round of a probe: tests whether the host has what etcd will need with its new settings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,13 +9,13 @@ use crate::evidence::hosts::{
     Certificate, FileState, HostFacts, Reach, Readiness, Supervisor, image_version,
 };
 use crate::evidence::secret;
-use crate::machines::ssh::probe::evidence;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::parse;
 use crate::machines::ssh::probe::session::{Answer, question};
 use crate::plan::host_settings::{LISTENERS, Wanted, files, is_flag, urls};
 
-/// A question that is not asked.
+/// The shell's no-op, in place of a question that does not apply.
 const NOTHING: &str = ":";
 
 impl Inventory<'_> {
@@ -28,10 +28,12 @@ impl Inventory<'_> {
         peers: &BTreeSet<&str>,
     ) -> Result<(), Finding> {
         let values = wanted.effective(facts);
-        // Until its own restart, a member meets its peers with the files that it has now.
-        let running = facts.process.as_ref().and_then(|it| it.settings.as_ref());
-        let named =
-            running.into_iter().chain([&values]).flat_map(|it| files(it, &facts.supervisor));
+        // Include the current certificates: a member uses them with its peers until its own restart.
+        let running = facts.process.as_ref().and_then(|process| process.settings.as_ref());
+        let named = running
+            .into_iter()
+            .chain([&values])
+            .flat_map(|settings| files(settings, &facts.supervisor));
         let paths: BTreeSet<_> = named.map(|(_, path)| path).collect();
         let is_pod = matches!(facts.supervisor, Supervisor::Kubelet(_));
         let mut questions = vec![
@@ -58,17 +60,22 @@ impl Inventory<'_> {
         let [account, space, version, images, reach, doubt, mentions] =
             [(); 7].map(|()| answers.next().unwrap_or_default());
         facts.doubt = Some(doubt.0).filter(|doubt| !doubt.is_empty());
-        facts.forced_in = facts.forced_in.take().or_else(|| evidence::forced_in(&mentions));
+        facts.forced_in = facts.forced_in.take().or_else(|| parse::forced_in(&mentions));
         let ports: Vec<_> = LISTENERS
             .iter()
             .flat_map(|key| urls(&values, key).to_vec())
-            .map(|it| it.port())
+            .map(|url| url.port())
             .collect();
         let number = |line: &str, column| line.split_whitespace().nth(column)?.parse::<u64>().ok();
         facts.readiness = Readiness {
             time: self.time,
             version: installed(&version, &values),
-            rejection: version.0.lines().next().filter(|it| is_rejection(it)).map(str::to_owned),
+            rejection: version
+                .0
+                .lines()
+                .next()
+                .filter(|line| is_rejection(line))
+                .map(str::to_owned),
             images: is_pod.then(|| listed(&images, &values)).flatten(),
             lacks_account: account.get("missing").is_some(),
             used_kib: space.all("du").filter_map(|line| number(line, 0)).sum(),
@@ -79,12 +86,12 @@ impl Inventory<'_> {
             files: paths
                 .into_iter()
                 .zip(answers)
-                .filter_map(|(path, it)| Some((path, file(&it, &account)?)))
+                .filter_map(|(path, answer)| Some((path, file(&answer, &account)?)))
                 .collect(),
             listeners: self
                 .listeners
                 .iter()
-                .filter(|it| ports.contains(&Some(it.port)))
+                .filter(|listener| ports.contains(&Some(listener.port)))
                 .cloned()
                 .collect(),
             reach: reached(&reach, peers),
@@ -102,8 +109,8 @@ fn account(own: Option<&Installation>) -> String {
     question("account", first.into_iter().chain(service.groups.iter().map(String::as_str)))
 }
 
-/// Asks the very program that will start, with the flags that it will get and the file's new settings. Of a
-/// pod's image, only the program that runs is at hand.
+/// The question that runs `--version` on the binary that will start, with its flags and the new settings of the
+/// file. For a pod, only the binary of the running process is available.
 fn version(facts: &HostFacts, own: Option<&Installation>, wanted: &Wanted) -> String {
     let of_process = facts.process.as_ref().map(|process| format!("/proc/{}/exe", process.pid));
     let program = match own {
@@ -118,9 +125,10 @@ fn version(facts: &HostFacts, own: Option<&Installation>, wanted: &Wanted) -> St
     let mut flags = Vec::new();
     for (key, value) in wanted.effective(facts) {
         let change = changes.iter().find(|change| change.key == key);
-        let is_flag =
-            is_flag(&change.map_or_else(|| stored.place_of(&key, None), |it| &it.place).syntax);
-        // Whoever lists the processes would see a secret.
+        let is_flag = is_flag(
+            &change.map_or_else(|| stored.place_of(&key, None), |change| &change.place).syntax,
+        );
+        // Use a placeholder, because a secret would be visible in the process list.
         let value = if [secret::WITHHELD, secret::OTHER].contains(&&*value) { "1" } else { &value };
         let is_tried = is_flag || (change.is_some() && wanted.asked.contains(&key));
         flags.extend(
@@ -142,7 +150,7 @@ fn mentions(own: Option<&Installation>) -> String {
             let skipped = ["/proc/", "/sys/", "/dev/", "/var/log/"];
             question(
                 "mentions",
-                paths.filter(|path| !skipped.iter().any(|it| path.starts_with(it))),
+                paths.filter(|path| !skipped.iter().any(|prefix| path.starts_with(prefix))),
             )
         }
         Some(Installation::Pod { manifest, pod, .. }) if pod.stored.is_err() => {
@@ -153,9 +161,10 @@ fn mentions(own: Option<&Installation>) -> String {
 }
 
 fn installed(answer: &Answer, values: &Values) -> Option<Version> {
-    let said = answer.0.lines().find_map(|line| line.strip_prefix("etcd Version: ")?.parse().ok());
+    let printed =
+        answer.0.lines().find_map(|line| line.strip_prefix("etcd Version: ")?.parse().ok());
     let of_image = values.get(&Key::IMAGE).and_then(|image| image_version(image));
-    said.or(of_image)
+    printed.or(of_image)
 }
 
 fn is_rejection(line: &str) -> bool {
@@ -188,7 +197,7 @@ fn file(answer: &Answer, account: &Answer) -> Option<FileState> {
         "missing" => FileState::Missing,
         "empty" => FileState::Empty,
         "unreadable" => FileState::Unreadable,
-        // Without `setpriv`, only root has tried it.
+        // Without `setpriv`, the file was read as root, which proves nothing about etcd's user.
         _ if account.get("unusable").is_some() => return None,
         _ => {
             let text = lines.collect::<Vec<_>>().join("\n");

@@ -18,7 +18,7 @@ use crate::machines::subprocess::without_password;
 /// How long one round of questions may take. It is short, in case a disk hangs.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long to wait for the rest of what a failed ssh says. Its master may hold the pipe open.
+/// How long to wait for the rest of stderr after ssh has failed. Its master may hold the pipe open.
 const DRAIN: Duration = Duration::from_millis(200);
 
 pub(super) struct Session<'a> {
@@ -57,7 +57,7 @@ impl<'a> Session<'a> {
         Ok(Self { ssh, host: host.to_owned(), child, input, output, preamble })
     }
 
-    /// Asks all questions in one round trip. What a login script prints comes before the first mark.
+    /// Asks all questions in one round trip. Output before the first mark is from a login script.
     pub(super) async fn ask(&mut self, questions: &[String]) -> Result<Vec<Answer>, Finding> {
         if questions.is_empty() {
             return Ok(Vec::new());
@@ -83,7 +83,7 @@ impl<'a> Session<'a> {
             }
             Some(answers.split_off(1))
         };
-        // The write fails if ssh could not connect. Its exit status and its words say why.
+        // The write fails if ssh could not connect. Its exit status and stderr say why.
         let both = async { tokio::join!(input.write_all(script.as_bytes()), answers).1 };
         match timeout(ANSWER_TIMEOUT, both).await {
             Ok(Some(answers)) => Ok(answers),
@@ -105,17 +105,17 @@ impl<'a> Session<'a> {
 
     async fn failure(&mut self) -> Finding {
         let status = timeout(ANSWER_TIMEOUT, self.child.wait()).await.ok().and_then(Result::ok);
-        let mut said = Vec::new();
+        let mut bytes = Vec::new();
         if let Some(errors) = &mut self.child.stderr {
-            // Whatever has come by then is in `said`.
-            let _ = timeout(DRAIN, errors.read_to_end(&mut said)).await;
+            // Use what has arrived by the timeout.
+            let _ = timeout(DRAIN, errors.read_to_end(&mut bytes)).await;
         }
-        let words: Vec<_> = String::from_utf8_lossy(&said).lines().map(str::to_owned).collect();
+        let stderr: Vec<_> = String::from_utf8_lossy(&bytes).lines().map(str::to_owned).collect();
         let code = status.and_then(|status| status.code()).unwrap_or(FAILED);
-        let obstacle = self.ssh.obstacle(&self.host, code, &words);
+        let obstacle = self.ssh.diagnose(&self.host, code, &stderr);
         obstacle.unwrap_or_else(|| {
             let ended = format!("its shell ended with status {code}");
-            cannot(&self.host).details(words).detail(ended)
+            cannot(&self.host).details(stderr).detail(ended)
         })
     }
 }

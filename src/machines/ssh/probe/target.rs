@@ -1,11 +1,11 @@
-//! Whom a probe looks for on a host, and what is known of it beforehand.
+//! The member that a probe searches for on a host, and what is known about it beforehand.
 
 use crate::base::finding::Finding;
 use crate::cluster::action::DataLocation;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::{HostFacts, Site};
-use crate::machines::ssh::probe::evidence::Directories;
+use crate::machines::ssh::probe::parse::Directories;
 use crate::plan::diff::pair::fits;
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec, Topology};
@@ -26,7 +26,7 @@ pub(in crate::machines::ssh) struct Target {
 }
 
 impl Target {
-    /// One for each entry, and one for each live member that is elsewhere than an entry of its own.
+    /// One target for each entry, and one for each live member that has no entry on its host.
     pub(super) fn all(topology: &Topology, live: &Observation) -> Vec<Self> {
         let mut members: Vec<_> = live.members.iter().collect();
         let mut targets = Vec::new();
@@ -34,7 +34,7 @@ impl Target {
             let is_here = |live: &&LiveMember| {
                 fits(entry, live) && entry.peer_urls.shares_host(&live.peer_urls)
             };
-            // A replacement that goes on has the removed member first, and then its successor.
+            // A resumed replacement lists the removed member first and its successor last. Take the successor.
             let member = members.iter().rposition(is_here).map(|index| members.remove(index));
             targets.push(Self {
                 entry: Some(entry.clone()),
@@ -56,8 +56,8 @@ impl Target {
         targets
     }
 
-    /// The member of a job. A removed member exits, and its process may have been the only evidence of its unit
-    /// and its data. So what the check before the first step has `found` counts.
+    /// The member of a job. `found` has the facts from before the first step, and they take precedence: a removed
+    /// member exits, and its process may have been the only evidence of its unit and its data.
     pub(in crate::machines::ssh) fn of_job(
         job: &Job,
         topology: &Topology,
@@ -89,7 +89,7 @@ impl Target {
         Self { host, entry: None, member: None, owners: Vec::new(), supervisor, data_dir, wal_dir }
     }
 
-    /// The directories that are known, and else those that were found.
+    /// The known directories, with `found` as the fallback for each.
     pub(super) fn directories_or(&self, found: Directories) -> Directories {
         Directories {
             data: self.data_dir.clone().unwrap_or(found.data),
@@ -97,13 +97,13 @@ impl Target {
         }
     }
 
-    /// A start here, of the member whose data is here or else of a new one.
+    /// The job that starts the member whose data is on this host, or a new member if there is none.
     pub(super) fn job(&self, facts: &HostFacts, live: &Observation) -> Job {
         let owner =
             facts.data.owner.map(|owner| owner.member).filter(|id| self.owners.contains(id));
         let member = owner.and_then(|id| live.member(id)).cloned();
         let job = if let Some(entry) = &self.entry {
-            // Data that a move has brought has no settings here yet.
+            // A member whose data was just moved here has no settings on this host yet, like a new member.
             let arrives = entry.data == DataPolicy::Copy && self.member.is_none();
             Job { live: member.filter(|_| !arrives), ..Job::at_home(entry) }
         } else {

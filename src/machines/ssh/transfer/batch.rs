@@ -3,13 +3,14 @@
 use std::fmt;
 use std::ops::Range;
 
-/// The unit of comparison. etcd writes to free pages all over its database, so that large blocks would all differ.
+/// The unit of comparison. It is small because etcd writes to free pages all over its database, so large
+/// blocks would all differ.
 pub(super) const BLOCK: u64 = 32 << 10;
 
-/// A host keeps a batch in memory to hash it, and waits two minutes to receive one.
-const MOST_BYTES: u64 = 256 * BLOCK;
+/// The size limit of a batch. A host keeps a batch in memory to hash it, and waits at most two minutes to receive it.
+const MAX_BYTES: u64 = 256 * BLOCK;
 
-/// Some blocks of one file. It reads `OFFSET:LENGTH,OFFSET:LENGTH NAME`.
+/// Some blocks of one file. It is displayed as `OFFSET:LENGTH,OFFSET:LENGTH NAME`.
 #[derive(Debug, PartialEq)]
 pub(super) struct Batch {
     pub name: String,
@@ -21,7 +22,7 @@ impl Batch {
     /// Adds a block of a file of this size to the last batch, or to a new one.
     pub(super) fn add(batches: &mut Vec<Self>, name: &str, number: u64, size: u64) {
         let block = number * BLOCK..size.min((number + 1) * BLOCK);
-        let open = batches.last_mut().filter(|last| last.name == name && last.size() < MOST_BYTES);
+        let open = batches.last_mut().filter(|last| last.name == name && last.size() < MAX_BYTES);
         let Some(Self { ranges, .. }) = open else {
             return batches.push(Self { name: name.to_owned(), ranges: Vec::from([block]) });
         };
@@ -47,7 +48,8 @@ impl Batch {
 
 impl fmt::Display for Batch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ranges = self.ranges.iter().map(|it| format!("{}:{}", it.start, it.end - it.start));
+        let ranges =
+            self.ranges.iter().map(|range| format!("{}:{}", range.start, range.end - range.start));
         write!(f, "{} {}", ranges.collect::<Vec<_>>().join(","), self.name)
     }
 }

@@ -18,7 +18,8 @@ pub(super) struct Contents {
 #[derive(Debug, Default)]
 struct File {
     size: u64,
-    /// When it last changed, as its host writes that. `None`: another write may get the same time.
+    /// The time of the last change, as the host prints it. `None`: it is so recent that a later write could get
+    /// the same time.
     changed: Option<String>,
     /// By the number of the block.
     digests: BTreeMap<u64, u128>,
@@ -27,9 +28,9 @@ struct File {
 /// Who writes to a directory.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Writer {
-    /// At any moment.
+    /// etcd may write at any moment.
     Etcd,
-    /// Never during a listing, which has the host's lock.
+    /// The transfer never writes during a listing, because the listing holds the host's lock.
     Transfer,
 }
 
@@ -63,7 +64,8 @@ impl Contents {
         self.listing = sha256(listing.as_bytes());
     }
 
-    /// Takes the digests that a host has printed for these batches. In an incomplete one, none has a known place.
+    /// Stores the digests that a host has printed for these batches. An incomplete answer is ignored, because its
+    /// digests cannot be matched to blocks.
     pub(super) fn add_digests(&mut self, batches: &[Batch], lines: &[String]) {
         for line in lines {
             let mut words = line.split_whitespace();
@@ -98,7 +100,8 @@ impl Contents {
         batches
     }
 
-    /// What `copy` lacks. A file grows by zeros, so most of a new segment of the log is not sent.
+    /// What must be sent to make `copy` equal. Resizing fills a file with zeros, so most of a new WAL segment
+    /// need not be sent.
     pub(super) fn delta(&self, copy: &Self) -> Delta {
         let removed = copy.files.keys().filter(|name| !self.files.contains_key(*name));
         let mut delta = Delta { removed: removed.cloned().collect(), ..Delta::default() };
@@ -137,7 +140,8 @@ impl Contents {
         }
     }
 
-    /// Takes the listing that follows a delta, whose writes are the only reason for new times.
+    /// Takes the listing after a delta was written. Only those writes have changed the times, so the other
+    /// digests stay valid.
     pub(super) fn list_after_writing(&mut self, lines: &[String]) {
         for [_, time, name] in lines.iter().filter_map(|line| fields(line, "file")) {
             if let Some(file) = self.files.get_mut(name) {
@@ -147,7 +151,7 @@ impl Contents {
         self.list(lines, Writer::Transfer);
     }
 
-    /// A file that is not known to be the same in both.
+    /// The first file that is not known to be the same in both directories.
     pub(super) fn first_difference<'a>(&'a self, other: &'a Self) -> Option<&'a str> {
         let is_same = |name: &String| {
             self.files.get(name).zip(other.files.get(name)).is_some_and(|(one, other)| {
@@ -162,7 +166,7 @@ impl Contents {
         self.files.values().map(|file| file.size).sum()
     }
 
-    /// What a script compares before it relies on these files.
+    /// The digest of the listing. A script compares it with the directory before it relies on these files.
     pub(super) fn listing(&self) -> &str {
         &self.listing
     }

@@ -1,5 +1,5 @@
-//! The move of the only voter. While it is down, nobody can read the intent in the cluster. So its new host has
-//! the last look before the stop, and that intent, for as long as the move lasts.
+//! Makes the move of the only voter resumable. While that voter is down, the intent cannot be read from the
+//! cluster. So the last observation and the intent are stored on the new host until the move ends.
 
 use crate::base::finding::Finding;
 use crate::base::text::sha256;
@@ -10,7 +10,7 @@ use crate::machines::ssh::transfer::shell::Shell;
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec};
 
-/// The data directory is not known without a look at the old host, which only this record names.
+/// A fixed folder. Finding the data directory would need a probe of the old host, which only the record names.
 const FOLDER: &str = "/var/lib/etcdplan";
 
 const WRITE: &str = r#"set -eu
@@ -27,19 +27,16 @@ const READ: &str = r#"[ ! -e "$FILE" ] || cat "$FILE""#;
 const REMOVE: &str = r#"rm -f "$FILE"; rmdir "${FILE%/*}" 2>/dev/null || true"#;
 
 impl SshDriver {
-    /// Records the cluster before its only voter is stopped.
     pub(in crate::machines) async fn record_outage(&self, last: &Recording) -> Result<(), Finding> {
-        self.work_on_record(WRITE, &last.to_json()).await.map(drop)
+        self.run_on_record(WRITE, &last.to_json()).await.map(drop)
     }
 
-    /// Removes the record, once the cluster answers again.
     pub(in crate::machines) async fn end_outage(&self) -> Result<(), Finding> {
-        self.work_on_record(REMOVE, "").await.map(drop)
+        self.run_on_record(REMOVE, "").await.map(drop)
     }
 
-    /// The cluster as it is while its only voter is down for a move. `None`: nothing shows such a move.
     pub(in crate::machines) async fn recorded_outage(&self) -> Result<Option<Recording>, Finding> {
-        let (text, entry) = (self.work_on_record(READ, "").await?, self.only_voter());
+        let (text, entry) = (self.run_on_record(READ, "").await?, self.only_voter());
         let Some(entry) = entry.filter(|_| !text.is_empty()) else {
             return Ok(None);
         };
@@ -49,7 +46,7 @@ impl SshDriver {
         let Some(voter) = base.and_then(|base| base.voters().find(is_left)) else {
             return Ok(None);
         };
-        // A member that runs there may well serve others than us.
+        // If etcd runs on the old host, it may be serving clients even though etcdplan cannot reach it.
         let start = Job::start(entry.name.clone(), self.topology.place_of(voter));
         let job = Job { live: Some(voter.clone()), ..start };
         let is_down = self.probe(&job).await?.facts.process.is_none();
@@ -61,7 +58,7 @@ impl SshDriver {
         voters.next().filter(|first| first.data == DataPolicy::Copy && voters.next().is_none())
     }
 
-    async fn work_on_record(&self, script: &str, input: &str) -> Result<String, Finding> {
+    async fn run_on_record(&self, script: &str, input: &str) -> Result<String, Finding> {
         let Some(entry) = self.only_voter() else {
             return Ok(String::new());
         };

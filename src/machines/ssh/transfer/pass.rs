@@ -9,11 +9,11 @@ use crate::machines::ssh::transfer::progress::{Meter, Stage};
 use crate::machines::ssh::transfer::shell::Shell;
 use crate::machines::ssh::transfer::{End, Transfer};
 
-/// All that this program holds of the data at a time.
+/// How many bytes of the data etcdplan holds at a time.
 const BUFFER: usize = 256 << 10;
 
 impl Transfer<'_> {
-    /// Makes the copy equal to the files that `list` prints on the old host. Returns how many bytes that took.
+    /// Makes the copy equal to the files that `list` prints on the old host. Returns the bytes sent.
     pub(super) async fn pass(
         &mut self,
         list: &'static str,

@@ -14,25 +14,25 @@ use crate::machines::script::with_stderr;
 use crate::machines::ssh::client::{FAILED, SshClient};
 use crate::machines::subprocess::without_password;
 
-/// How long nothing may move. ssh itself notices a host that is gone, so this is for a disk that hangs.
+/// How long a stream may stall. ssh itself notices a host that is gone, so this limit is for a disk that hangs.
 const STALL: Duration = Duration::from_secs(600);
 
-/// What a login script prints comes before this line.
+/// This line separates the output of a login script from the script's own output.
 const MARK: &str = "-- etcdplan --";
 
-/// How much of a script's complaints is shown.
-const MOST_WORDS: u64 = 4096;
+/// How many bytes of a script's stderr are shown.
+const MAX_STDERR: u64 = 4096;
 
 pub(super) const HELP: &str = "check the disks of both hosts, and run the same command again";
 
-/// Its connection is closed on drop.
+/// A script that runs on a host. Its connection is closed on drop.
 pub(super) struct Shell<'a> {
     ssh: &'a SshClient,
     host: String,
     child: Child,
     output: BufReader<ChildStdout>,
     /// Standard error. Unlike a pipe, a file needs no reader, and ssh's master may keep it open.
-    complaints: File,
+    stderr: File,
     /// What is reported if the script fails.
     failed: Finding,
 }
@@ -45,17 +45,18 @@ impl<'a> Shell<'a> {
         failed: Finding,
     ) -> Result<Self, Finding> {
         let spawn = || {
-            let complaints = tempfile::tempfile_in(ssh.connections.path())?;
-            let mut command = ssh.filter(host, &format!("printf '\\n%s\\n' '{MARK}'\n{script}"));
+            let stderr = tempfile::tempfile_in(ssh.connections.path())?;
+            let mut command =
+                ssh.command_with_input(host, &format!("printf '\\n%s\\n' '{MARK}'\n{script}"));
             without_password(&mut command).kill_on_drop(true).process_group(0);
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(complaints.try_clone()?);
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr.try_clone()?);
             let mut child = command.spawn()?;
             let output = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
-            Ok::<_, io::Error>((child, BufReader::new(output), complaints))
+            Ok::<_, io::Error>((child, BufReader::new(output), stderr))
         };
-        let (child, output, complaints) =
+        let (child, output, stderr) =
             spawn().map_err(|error| failed.clone().detail(format!("ssh: {error}")))?;
-        Ok(Self { ssh, host: host.to_owned(), child, output, complaints, failed })
+        Ok(Self { ssh, host: host.to_owned(), child, output, stderr, failed })
     }
 
     pub(super) async fn write(&mut self, bytes: &[u8]) -> Result<(), Finding> {
@@ -67,7 +68,8 @@ impl<'a> Shell<'a> {
         }
     }
 
-    /// Writes the last of the input, and skips to the script's own output. A script reads all before it answers.
+    /// Writes the last of the input, and skips to the script's own output. A script reads all of its
+    /// input before it answers, so this cannot deadlock.
     pub(super) async fn ask(&mut self, input: &str) -> Result<(), Finding> {
         self.write(input.as_bytes()).await?;
         self.child.stdin = None;
@@ -79,7 +81,7 @@ impl<'a> Shell<'a> {
         Err(self.failure().await)
     }
 
-    /// [`ask`](Self::ask), and all lines of a script that succeeds.
+    /// Like [`ask`](Self::ask), and returns all lines of output if the script succeeds.
     pub(super) async fn answer(
         mut self,
         input: &str,
@@ -94,7 +96,7 @@ impl<'a> Shell<'a> {
         self.finish().await.map(|()| lines)
     }
 
-    /// At least one byte, and no more than `most`.
+    /// Reads at least one byte, and no more than `most`.
     pub(super) async fn read<'b>(
         &mut self,
         buffer: &'b mut [u8],
@@ -128,14 +130,14 @@ impl<'a> Shell<'a> {
     async fn failure(&mut self) -> Finding {
         let status = timeout(STALL, self.child.wait()).await.ok().and_then(Result::ok);
         let code = status.and_then(|status| status.code()).unwrap_or(FAILED);
-        let (mut file, mut said) = (&self.complaints, Vec::new());
-        // Without its words, the status still says that it has failed.
-        let _ = file.rewind().and_then(|()| file.take(MOST_WORDS).read_to_end(&mut said));
-        let words: Vec<_> = String::from_utf8_lossy(&said).lines().map(str::to_owned).collect();
-        if let Some(obstacle) = self.ssh.obstacle(&self.host, code, &words) {
+        let (mut file, mut bytes) = (&self.stderr, Vec::new());
+        // If stderr cannot be read, the exit status still reports the failure.
+        let _ = file.rewind().and_then(|()| file.take(MAX_STDERR).read_to_end(&mut bytes));
+        let stderr: Vec<_> = String::from_utf8_lossy(&bytes).lines().map(str::to_owned).collect();
+        if let Some(obstacle) = self.ssh.diagnose(&self.host, code, &stderr) {
             return obstacle;
         }
-        let failed = with_stderr(self.failed.clone(), &words);
+        let failed = with_stderr(self.failed.clone(), &stderr);
         if !failed.help.is_empty() {
             return failed;
         }

@@ -5,7 +5,8 @@ fn contents(files: &[&str]) -> Contents {
     let mut contents = Contents::default();
     contents.list(&listing(files, 100), Writer::Etcd);
     let lines = files.iter().enumerate().map(|(number, file)| {
-        let digests = file.split_once(' ').unwrap().1.bytes().map(|it| format!("{it:x} aa"));
+        let digests =
+            file.split_once(' ').unwrap().1.bytes().map(|digest| format!("{digest:x} aa"));
         format!("batch {number} {}", digests.collect::<Vec<_>>().join(" "))
     });
     let lines: Vec<_> = lines.chain(["zero 30  -".to_owned()]).collect();
@@ -23,7 +24,7 @@ fn listing(files: &[&str], now: u64) -> Vec<String> {
 }
 
 fn blocks(batches: &[Batch]) -> Vec<(&str, u64)> {
-    batches.iter().flat_map(|it| it.blocks().map(|number| (&*it.name, number))).collect()
+    batches.iter().flat_map(|batch| batch.blocks().map(|number| (&*batch.name, number))).collect()
 }
 
 #[test]

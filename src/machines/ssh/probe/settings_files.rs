@@ -1,4 +1,4 @@
-//! The files that a start writes, from the approved changes and the files as they are.
+//! Computes the settings files that a start writes, from the approved changes and the current files.
 
 use crate::config::{FileEdit, Key, NotUnderstood, Stored, Write};
 use crate::evidence::hosts::{ManifestState, SettingChange, variables};
@@ -13,7 +13,7 @@ impl Probed<'_> {
         &self,
         changes: &[SettingChange],
     ) -> Result<Vec<FileWrite>, NotUnderstood> {
-        let Some(own) = &self.choice.installation else { return Ok(Vec::new()) };
+        let Some(own) = &self.found.installation else { return Ok(Vec::new()) };
         let secrets = self.target.entry.as_ref().map(variables).unwrap_or_default();
         let writes = changes.iter().map(|SettingChange { key, to, place, .. }| {
             let value = to
@@ -35,7 +35,7 @@ impl Probed<'_> {
         };
         let mut before: Vec<_> = edits
             .iter()
-            .map(|it| inventory.files.fetched(&it.path).and_then(|it| it.text.clone()))
+            .map(|file| inventory.files.fetched(&file.path).and_then(|file| file.text.clone()))
             .collect();
         if let Installation::Pod { manifest, text, state, .. } = own {
             if *state == ManifestState::Absent
@@ -45,7 +45,7 @@ impl Probed<'_> {
                 before.push(None);
             }
             if let Some((edit, old)) =
-                edits.iter_mut().zip(&mut before).find(|(it, _)| it.path == *manifest)
+                edits.iter_mut().zip(&mut before).find(|(edit, _)| edit.path == *manifest)
             {
                 *old = (*state != ManifestState::Absent).then(|| text.clone());
                 if *state != ManifestState::Active {
@@ -57,17 +57,21 @@ impl Probed<'_> {
             changes.iter().any(|change| change.to.as_deref() == Some(secret::WITHHELD));
         let is_private = has_secret || matches!(own, Installation::Pod { .. });
         let configuration =
-            self.facts.stored.as_ref().filter(|it| it.get(&Key::CONFIG_FILE).is_some());
+            self.facts.stored.as_ref().filter(|stored| stored.get(&Key::CONFIG_FILE).is_some());
         let files = edits.into_iter().zip(before).map(|(FileEdit { path, text }, before)| {
-            // systemd reads its files as root, and etcd its configuration file as itself.
-            let is_etcds =
-                configuration.is_some_and(|it| it.for_flags.iter().any(|place| place.file == path));
+            // systemd reads its files as root, but etcd reads its configuration file as the unit's user.
+            let is_read_by_etcd = configuration
+                .is_some_and(|stored| stored.for_flags.iter().any(|place| place.file == path));
             FileWrite {
                 before: before.map(|before| text::encode(&before)),
                 after: text::encode(&text),
                 mode: if is_private { "600" } else { "644" },
-                owner: if is_private && is_etcds { self.facts.supervisor.user() } else { "root" }
-                    .to_owned(),
+                owner: if is_private && is_read_by_etcd {
+                    self.facts.supervisor.user()
+                } else {
+                    "root"
+                }
+                .to_owned(),
                 path,
             }
         });
@@ -75,12 +79,12 @@ impl Probed<'_> {
     }
 }
 
-/// A peer's manifest ends up with the approved settings of etcd, and no others.
+/// The writes that give a copy of a peer's manifest exactly the approved settings of etcd.
 fn in_template(writes: Vec<Write>, template: &Stored) -> Vec<Write> {
     let is_extra = |key: &&Key| {
         key.as_str().starts_with("ETCD_")
             && **key != Key::CONFIG_FILE
-            && writes.iter().all(|it| it.key != **key)
+            && writes.iter().all(|write| write.key != **key)
     };
     let removed: Vec<_> =
         template.settings.keys().filter(is_extra).map(|key| (key.clone(), None)).collect();

@@ -30,11 +30,11 @@ pub(in crate::machines::ssh) struct Tool {
 /// What a restore finds in a data directory. Sizes are in bytes.
 #[derive(Debug)]
 pub(in crate::machines::ssh) struct Room {
-    /// With what an interrupted restore has left, which is deleted first.
+    /// Includes the leftovers of an interrupted restore, which are deleted first.
     pub free: Option<u64>,
     /// The largest database, in place or put aside.
     pub database: u64,
-    /// The digest of the backup that was brought there.
+    /// The digest of the uploaded backup.
     pub backup: Option<String>,
 }
 
@@ -46,7 +46,7 @@ impl Probed<'_> {
     /// Whether its unit or its manifest may start etcd by itself.
     pub(in crate::machines::ssh) fn is_supervised(&self) -> bool {
         let owns_data = self.facts.unit_to_stop().is_some() || self.facts.has_own_pod();
-        owns_data && self.choice.installation.as_ref().is_some_and(Installation::is_in_use)
+        owns_data && self.found.installation.as_ref().is_some_and(Installation::is_in_use)
     }
 
     pub(in crate::machines::ssh) async fn installed(
@@ -62,13 +62,13 @@ impl Probed<'_> {
         Ok(answer.get("path").map(installed))
     }
 
-    /// Runs a program there. The inner `Err` has what it printed when it failed.
+    /// Runs a program on the host and returns its output, in the inner `Err` if the program failed.
     pub(in crate::machines::ssh) async fn run(
         &mut self,
-        words: &[&str],
+        arguments: &[&str],
     ) -> Result<Result<String, String>, Finding> {
-        let Answer(said) = self.ask(question("outcome", words)).await?;
-        let (output, status) = said.rsplit_once('\n').unwrap_or(("", &said));
+        let Answer(answer) = self.ask(question("outcome", arguments)).await?;
+        let (output, status) = answer.rsplit_once('\n').unwrap_or(("", &answer));
         let output = output.trim().to_owned();
         Ok(if status == "0" { Ok(output) } else { Err(output) })
     }
@@ -92,7 +92,8 @@ impl Probed<'_> {
         folder: &str,
         image: &str,
     ) -> Result<(), Finding> {
-        let pid = self.facts.process.as_ref().map(|it| it.pid.to_string()).unwrap_or_default();
+        let pid =
+            self.facts.process.as_ref().map(|process| process.pid.to_string()).unwrap_or_default();
         self.ask(question("unpack", [folder, image, &pid, &self.facts.data.path])).await.map(drop)
     }
 

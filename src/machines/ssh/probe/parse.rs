@@ -16,7 +16,7 @@ pub(super) struct RawProcess {
     /// The device and inode of the database. Paths mislead in a container.
     pub database: String,
     pub is_contained: bool,
-    /// When it began, in milliseconds since 1970.
+    /// When the process started, in milliseconds since 1970.
     pub began: i64,
     /// The systemd service that it runs in.
     pub unit: Option<String>,
@@ -24,10 +24,10 @@ pub(super) struct RawProcess {
     pub environment: BTreeMap<String, String>,
 }
 
-/// What systemd says of a unit.
+/// The state of a unit, as systemd reports it.
 #[derive(Clone)]
 pub(super) struct UnitState {
-    /// Its own name first.
+    /// The name of the unit, followed by its aliases.
     pub names: Vec<String>,
     pub is_masked: bool,
     /// Whether it runs, waits for its restart, or starts at boot.
@@ -35,7 +35,7 @@ pub(super) struct UnitState {
     pub main_pid: Option<u32>,
 }
 
-/// A data directory, and its WAL directory if that is apart.
+/// A data directory, and its WAL directory if that is separate.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Directories {
     pub data: String,
@@ -74,12 +74,12 @@ pub(super) fn variables<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeMap<St
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// The unit of each path that `unit_files` prints. A template is no unit, and a pattern has found none.
+/// The unit of each path that `unit_files` prints. Templates and unmatched patterns are skipped.
 pub(super) fn unit_names(answer: &Answer) -> impl Iterator<Item = &str> {
     let names = answer.0.lines().filter_map(|path| {
         let mut parts = path.rsplit('/');
         parts.find_map(|part| {
-            Some(part.strip_suffix(".d").unwrap_or(part)).filter(|it| it.ends_with(".service"))
+            Some(part.strip_suffix(".d").unwrap_or(part)).filter(|name| name.ends_with(".service"))
         })
     });
     names.filter(|name| !name.contains('*') && !name.ends_with("@.service"))
@@ -130,15 +130,18 @@ pub(super) fn milliseconds(seconds: &str) -> Option<i64> {
 pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> RawDirectory {
     let digits = answer.get("log").unwrap_or_default().as_bytes().chunks(2);
     let log: Vec<_> =
-        digits.filter_map(|it| u8::from_str_radix(str::from_utf8(it).ok()?, 16).ok()).collect();
+        digits.filter_map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok()).collect();
     let usual_wal = format!("{}/member/wal", path.trim_end_matches('/'));
     let data = DataDirectory {
         path: path.to_owned(),
         real_path: answer.get("real").unwrap_or(path).to_owned(),
         wal_dir: wal_dir
-            .map(|it| it.trim_end_matches('/').to_owned())
-            .filter(|it| *it != usual_wal),
-        state: answer.get("state").and_then(|it| it.parse().ok()).unwrap_or(DataState::Unreadable),
+            .map(|path| path.trim_end_matches('/').to_owned())
+            .filter(|path| *path != usual_wal),
+        state: answer
+            .get("state")
+            .and_then(|state| state.parse().ok())
+            .unwrap_or(DataState::Unreadable),
         aside: answer.all("aside").map(str::to_owned).collect(),
         ..DataDirectory::default()
     };

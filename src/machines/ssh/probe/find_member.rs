@@ -1,0 +1,159 @@
+//! Finds which of a host's data directories, units and manifests belong to a member.
+
+use crate::config::{self, Key};
+use crate::evidence::hosts::{DataState, ManifestState, Supervisor};
+use crate::machines::ssh::probe::Target;
+use crate::machines::ssh::probe::installation::Installation;
+use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::parse::{Directories, RawDirectory};
+
+/// The usual data directory. It is assumed if a member's settings cannot be read.
+const USUAL_DATA_DIR: &str = "/var/lib/etcd";
+
+/// A member's installation and data.
+#[derive(Clone)]
+pub(super) struct FoundMember {
+    pub installation: Option<Installation>,
+    pub directories: Directories,
+    /// Whether the directories are only the default, because nothing names them.
+    pub is_guess: bool,
+}
+
+impl Inventory<'_> {
+    /// All places at which the target's data may be.
+    pub(super) fn candidates(&self, target: &Target) -> Vec<Directories> {
+        let of_processes = self.processes.iter().map(|process| {
+            let mut values =
+                config::of_process(&process.arguments, &process.environment, |_| false);
+            Directories { data: process.data_dir.clone(), wal: values.remove(&Key::WAL_DIR) }
+        });
+        let stored = self.installations.iter().flat_map(Installation::directories);
+        let all = stored
+            .chain(of_processes)
+            .chain([Directories { data: USUAL_DATA_DIR.to_owned(), wal: None }]);
+        all.map(|found| target.directories_or(found)).collect()
+    }
+
+    /// Chooses the installation that uses the member's data. If there is no data, chooses the installation that is
+    /// most like that of `peer`.
+    pub(super) fn find_member(&self, target: &Target, peer: Option<&Supervisor>) -> FoundMember {
+        let candidates = self.candidates(target);
+        let seen =
+            candidates.iter().filter_map(|paths| Some((paths, self.directories.get(paths)?)));
+        let own = seen.filter(|(_, directory)| {
+            directory.data.owner.is_some_and(|owner| target.owners.contains(&owner.member))
+        });
+        let own = own.min_by_key(|(_, directory)| {
+            (self.process_on(directory).is_none(), directory.data.state != DataState::Whole)
+        });
+        let installation = match &target.supervisor {
+            Some(name) => self.installations.iter().find(|candidate| candidate.is_called(name)),
+            None => match own {
+                // A wrapper script that does not name this data may belong to another cluster.
+                Some((_, data)) => self.supervisor_of(data).or_else(|| {
+                    self.likeliest(target, peer).filter(|candidate| candidate.is_understood())
+                }),
+                None => self.likeliest(target, peer),
+            },
+        };
+        let stored =
+            installation.filter(|own| own.is_understood()).and_then(|own| own.directories().pop());
+        // If no WAL has the id of the member, only the running process shows where a wrapper keeps the data.
+        let running =
+            self.processes.iter().find(|process| installation.is_some_and(|own| own.has(process)));
+        let running =
+            running.map(|process| Directories { data: process.data_dir.clone(), wal: None });
+        let found = own.map(|(directories, _)| directories.clone()).or(stored).or(running);
+        FoundMember {
+            installation: installation.cloned(),
+            is_guess: found.is_none() && target.data_dir.is_none(),
+            directories: target.directories_or(
+                found.unwrap_or(Directories { data: USUAL_DATA_DIR.to_owned(), wal: None }),
+            ),
+        }
+    }
+
+    /// Whether the settings of an installation lead to this data.
+    pub(super) fn leads_to(&self, installation: &Installation, data: &RawDirectory) -> bool {
+        installation.directories().iter().any(|own| {
+            self.directories.get(own).is_some_and(|own| own.data.real_path == data.data.real_path)
+        })
+    }
+
+    /// Whether a unit has a process on other data.
+    pub(super) fn runs_another(&self, installation: &Installation, data: &RawDirectory) -> bool {
+        self.processes.iter().any(|process| {
+            installation.has(process) && Some(&process.database) != data.database.as_ref()
+        })
+    }
+
+    /// Whether a unit with a wrapper script runs etcd on this data. The process cannot show that, because a
+    /// container runs outside of the unit. So the unit must name no other data, and must either name this data or
+    /// be the only wrapper on the host.
+    pub(super) fn hides(&self, installation: &Installation, data: &RawDirectory) -> bool {
+        let is_wrapper = |candidate: &&Installation| {
+            matches!(candidate, Installation::Unit { .. })
+                && candidate.is_for_etcd()
+                && !candidate.is_understood()
+        };
+        let names = |directory: &RawDirectory| {
+            installation.names(&directory.data.path)
+                || installation.names(&directory.data.real_path)
+        };
+        let others = self.directories.values().filter(|directory| {
+            directory.data.owner.is_some() && directory.data.real_path != data.data.real_path
+        });
+        let names_another = others.into_iter().any(names);
+        let is_alone = self.installations.iter().filter(is_wrapper).count() == 1;
+        is_wrapper(&installation)
+            && !self.runs_another(installation, data)
+            && !names_another
+            && (names(data) || is_alone)
+    }
+
+    fn supervisor_of(&self, data: &RawDirectory) -> Option<&Installation> {
+        let process = self.process_on(data);
+        let has_process =
+            |candidate: &Installation| process.is_some_and(|process| candidate.has(process));
+        let may_be = |candidate: &&Installation| {
+            has_process(candidate)
+                || (candidate.is_for_etcd()
+                    && (self.leads_to(candidate, data) || self.hides(candidate, data)))
+        };
+        self.installations.iter().filter(may_be).min_by_key(|candidate| {
+            // Prefer a pod to a unit that a package has left, and a manifest to a backup copy with a longer name.
+            let is_unit = matches!(candidate, Installation::Unit { .. });
+            (
+                !has_process(candidate),
+                !candidate.is_in_use(),
+                !self.leads_to(candidate, data),
+                is_unit,
+                candidate.name().len(),
+            )
+        })
+    }
+
+    fn likeliest(&self, target: &Target, peer: Option<&Supervisor>) -> Option<&Installation> {
+        let wants_pod = matches!(peer, Some(Supervisor::Kubelet(_)));
+        let peers_name = peer.and_then(Supervisor::name);
+        let name = target.entry.as_ref().map(|entry| &*entry.name);
+        let may_be = |candidate: &&Installation| {
+            candidate.is_for_etcd() || peers_name.is_some_and(|name| candidate.is_called(name))
+        };
+        self.installations.iter().filter(may_be).min_by_key(|candidate| {
+            let is_pod = matches!(candidate, Installation::Pod { .. });
+            let is_absent =
+                matches!(candidate, Installation::Pod { state: ManifestState::Absent, .. });
+            (
+                // A host that has no kubelet at all may get its member as a unit.
+                is_absent && self.kubelets.is_empty(),
+                peer.is_some() && is_pod != wants_pod,
+                is_absent || name.is_none() || candidate.member_name() != name,
+                !peers_name.is_some_and(|name| candidate.is_called(name)),
+                !candidate.is_in_use(),
+                !candidate.is_called("etcd.service"),
+                candidate.name().len(),
+            )
+        })
+    }
+}
