@@ -8,38 +8,6 @@ use etcdplan::action::HostTask;
 use crate::machines::{Folder, MEMBER, at, fill, job, log};
 
 #[test]
-fn every_spelling_is_found_and_false_is_harmless() {
-    let script = include_str!("../../../src/machines/scripts/start/check_force_new_cluster.sh");
-    let script = format!("{script}\nprintf %s \"$0\" | is_forced");
-    let status = |text| Command::new("sh").args(["-c", &script, text]).status().unwrap().code();
-    for text in [
-        "ETCD_FORCE_NEW_CLUSTER=true",
-        "export ETCD_FORCE_NEW_CLUSTER='1' # false",
-        "ETCD_FORCE_NEW_CLUSTER = $FORCE",
-        "etcd \\\n  --force-new-cluster \\\n  --name m1",
-        "etcd --force-new-cluster=false -force-new-cluster",
-        "force-new-cluster: yes",
-        "force-new-cluster:\n  true",
-        "{\"force-new-cluster\":true}",
-        " - name: ETCD_FORCE_NEW_CLUSTER\n   value: \"true\"",
-    ] {
-        assert_eq!(status(text), Some(0), "{text}");
-    }
-    for text in [
-        "ETCD_FORCE_NEW_CLUSTER=\"False\"\r\n",
-        "ETCD_FORCE_NEW_CLUSTER=\nETCD_NAME=m1",
-        "  #ETCD_FORCE_NEW_CLUSTER=true\n; --force-new-cluster",
-        "etcd --force-new-cluster=0 # --force-new-cluster",
-        "etcd --force-new-cluster-bump-amount=1",
-        "UnsetEnvironment=ETCD_FORCE_NEW_CLUSTER",
-        "force-new-cluster: false",
-        " - name: ETCD_FORCE_NEW_CLUSTER\n   value: 'false'",
-    ] {
-        assert_eq!(status(text), Some(1), "{text}");
-    }
-}
-
-#[test]
 fn the_file_that_a_wrapper_reads_is_named() {
     let folder = Folder::new("{ kind: process, process: { etcd: ./etcd, root: members } }");
     fill(&folder.path("members/m3/10.0.0.3/data"), &log(MEMBER, true));

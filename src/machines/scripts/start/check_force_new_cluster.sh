@@ -66,13 +66,14 @@ is_forced() {
     END {
       while (match(text, /-?force[-_]new[-_]cluster/)) {
         is_flag = substr(text, RSTART, 1) == "-"
+        is_pod_variable = substr(text, 1, RSTART - 1) ~ /name: *etcd_$/
         text = substr(text, RSTART + RLENGTH)
         # A pod has the value of a variable under a key of its own, and YAML may have one on the next line.
         sub(/^[, \t\n]*value:/, ":", text)
-        sub(/^:[ \t]*\n +/, ":", text)
+        sub(/^:[ \t\n]*\n +/, ":", text)
         if (text ~ /^[-_a-z]/ || text ~ /^= +[a-z_]+=/) continue
         if (text ~ /^[ \t]*[=:]-?[ \t]*((false|f|0|no|off|null)[^a-z0-9]|\n)/) continue
-        if (is_flag || text ~ /^[ \t]*[=:]/) exit 0
+        if (is_flag || is_pod_variable || text ~ /^[ \t]*[=:]/) exit 0
       }
       exit 1
     }'

@@ -186,7 +186,9 @@ pub(super) fn forced_in(answer: &Answer) -> Option<String> {
         text.split("force-new-cluster").skip(1).any(|rest| {
             let value = rest.trim_start_matches([' ', '=', ':']);
             let word = value.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default();
-            let is_off = ["false", "f", "0", "no", "off"].contains(&word)
+            // Go sets a boolean flag without `=` to true, whatever word follows.
+            let has_value = rest.trim_start_matches(' ').starts_with(['=', ':']);
+            let is_off = (has_value && ["false", "f", "0", "no", "off"].contains(&word))
                 || rest.starts_with("=\n")
                 || rest == "=";
             !rest.starts_with('-') && !is_off
@@ -194,3 +196,6 @@ pub(super) fn forced_in(answer: &Answer) -> Option<String> {
     };
     Some(answer.records("path").iter().find(sets_it)?.get("path")?.to_owned())
 }
+
+#[cfg(test)]
+mod tests;
