@@ -4,6 +4,7 @@
 
 pub(crate) mod format1;
 mod host_check;
+mod hosts_and_disks;
 pub(crate) mod paths;
 pub(crate) mod planning;
 pub(crate) mod reporting;

@@ -52,7 +52,7 @@ pub(crate) use alarms::Alarm;
 pub(crate) use backup::backup_source;
 pub use connection_settings::{Password, Settings};
 pub(crate) use last_apply::ApplyState;
-pub(crate) use lock::Attempt;
+pub(crate) use lock::LockAttempt;
 pub use lock::{Lock, lock_holder, lock_machine};
 
 /// A client for all members of a cluster. It does not connect until the first request.

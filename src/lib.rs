@@ -3,12 +3,12 @@
 //! This page describes how the program is built. The README is the manual.
 //!
 //! ```text
-//! topology file ── load ──> Topology ────┐                            ┌─ report ──> text, Markdown, HTML
-//!                                        ├─ diff ──> changes ──> Plan ┤
-//! live cluster ─── look ──> Observation ─┘                            └─ apply ───> etcd calls, scripts
+//! topology file ─── load ───> Topology ──┐                        ┌─ report ──> text, Markdown, HTML
+//! flags ────────────────────> Request ───┼─ make ──> the plan ────┤
+//! cluster, hosts ── gather ─> Recording ─┘                        └─ apply ───> etcd calls, scripts
 //! ```
 //!
-//! Planning is a pure function: the same topology and observation give the same plan, byte for byte.
+//! Planning is a pure function: the same topology, flags and evidence give the same plan, byte for byte.
 //!
 //! ```
 //! use etcdplan::{observation::Observation, plan, topology};
@@ -23,12 +23,24 @@
 //! # Ok::<(), Vec<etcdplan::finding::Finding>>(())
 //! ```
 //!
-//! # Two functions decide
+//! # One engine
 //!
-//! [`model::ClusterModel::after`] says what an [`action::Action`] does to a cluster, and [`safety::assess`]
-//! says whether that is safe. The planner uses both to find an order. [`apply`] uses both again on a fresh
-//! observation before each step, and to find where an interrupted run continues. Every error, refusal and
-//! warning is a [`finding::Finding`].
+//! A change of members, an upgrade, upkeep, a recovery and a bootstrap are all plans. They share five parts:
+//!
+//! | part | file | what it decides |
+//! |---|---|---|
+//! | `Op` | `cluster/op.rs` | which kinds of step exist |
+//! | `ClusterModel::after` | `cluster/model.rs` | what a step does to a cluster |
+//! | `judge` | `safety.rs` | whether a step is safe, by the model and the evidence |
+//! | `make` | `plan/make.rs` | the plan, in one list of stages |
+//! | `Progress` | `plan/progress.rs` | which steps are done, and whether the plan is stale |
+//!
+//! The planner uses the model and the gate to find an order. The run uses both again on a fresh observation before
+//! each action. None of the five does I/O, so the model check drives the real ones. Every error, refusal and warning
+//! is a [`finding::Finding`].
+//!
+//! The public items are those of earlier releases, and no new one is added. Where the engine knows more than a
+//! released type can hold, the released function is a thin front in `compat/`.
 //!
 //! # Layers
 //!
@@ -52,34 +64,61 @@
 //! | `cluster/` | members, steps, observations, and the model of a cluster |
 //! | `base/` | findings and their codes, URLs, versions, amounts and text |
 //!
-//! # Where a question is answered
+//! # Index
 //!
-//! | question | file |
+//! | topic | question | where |
+//! |---|---|---|
+//! | planning | How does evidence get into a plan? | `cli/gather.rs` collects it, `plan/make.rs` uses it |
+//! | | Is this the cluster that the file means? | `plan/target.rs` |
+//! | | Which live member is an entry of the file? | `plan/diff/pair.rs` |
+//! | | Is a member moved, or replaced? | `plan/diff/move_or_replace.rs` |
+//! | | Which steps does a change need, and in which order? | `plan/order/recipe.rs`, `plan/order.rs` |
+//! | | What happens before a step, besides the step? | `plan/preparation.rs` |
+//! | | When is a member given another health than it has? | `plan/assumed_health.rs` |
+//! | safety | How many voters may fail during a step? | `safety/quorum.rs` |
+//! | | What does a defragmentation do to the quorum? | `safety/defragmentation.rs` |
+//! | | Which certificates block a restart? | `safety/certificates.rs` |
+//! | | Which bugs of etcd are known, and which flags are gone? | `safety/known_bugs.rs`, `config/removed_flags.rs` |
+//! | progress | Is a step done? | `plan/progress/done.rs` |
+//! | | What makes a plan stale? | `plan/progress/stale/` |
+//! | | How does the same command continue an apply? | `plan/progress/resume.rs` |
+//! | | How is an interrupted move recognized? | `plan/progress/interrupted_move.rs` |
+//! | running | What does a run do next, and how long does it wait? | `apply/run.rs`, `apply/run/waiting.rs` |
+//! | | When does a run take the lock? | `apply/live/lock.rs` |
+//! | | How long may etcd take? | `etcd/timeouts.rs` |
+//! | recovery | What keeps a recovery from being planned? | `plan/recovery/blockers.rs` |
+//! | | Which survivor does it pick? | `plan/recovery/survivor.rs` |
+//! | hosts | What is checked before the first step? | `plan/preflight/checks/` |
+//! | | How does a new host inherit settings? | `plan/host_settings/inheritance.rs` |
+//! | | Which commands start and stop etcd? | `machines/scripts/start/`, `machines/scripts/stop/` |
+//! | output | What stays out of every output? | `evidence/secret.rs` |
+//! | | Which exit code? | `cli/exit.rs` |
+//!
+//! Some public and stored names are the program's own:
+//!
+//! | name | meaning |
 //! |---|---|
-//! | Which live member is an entry of the file? | `diff/pair.rs` |
-//! | Is a member moved, or replaced? | `diff/move_or_replace.rs` |
-//! | In which order? | `plan/order.rs` |
-//! | Is a step safe now? | `safety.rs` |
-//! | Is a step done? | `apply/done.rs` |
-//! | How long may etcd take? | `etcd/timeouts.rs` |
-//! | What stays out of every output? | `secret.rs` |
-//! | Which exit code? | `cli/exit.rs` |
-//!
-//! Three words are the program's own. A *look* asks all members once, and gives an observation. A *standing* is
-//! the number of voters and of healthy ones. A *finding* is an error, a refusal or a warning.
+//! | look | one observation: all members are asked once |
+//! | standing | the number of voters, and of healthy ones |
+//! | finding | an error, a refusal or a warning |
+//! | recording | an observation with its evidence |
+//! | intent | what an unfinished apply set out to do, as the cluster stores it |
+//! | put aside | renamed to `member.ID`, so that the data is kept and etcd cannot start on it |
 //!
 //! # Where a change belongs
 //!
 //! | to add | edit |
 //! |---|---|
-//! | a field of the topology file | its section in `topology/`, and `topology/check.rs` to validate it |
+//! | a field of the topology file | its section in `topology/`, and `topology/validate.rs` |
 //! | a rule | one function in `safety/`, listed in `safety.rs` |
-//! | a kind of step | `action/maintenance.rs`; the compiler then points to the model, the report and the run |
-//! | a way to reach hosts | `DriverKind` in `topology/driver.rs`, and `HostDriver` in `machines.rs` |
-//! | a place that settings are stored in | a reader and an editor in `settings/` |
-//! | a check of a host | one function in `machines/checks/`, listed in `checks.rs`; its evidence in `machines/ssh/probe/` |
-//! | something that a member reports | `observation.rs`, and `etcd/judge.rs` |
-//! | an error code | the place that decides, and a section in `errors.md` |
+//! | evidence for a rule | `evidence/recording.rs`, `safety/evidence.rs`; `cli/gather.rs` and `apply/live/evidence.rs` collect it |
+//! | a kind of step | `cluster/op.rs`; the compiler then points to the model, the rule book, the report and the run |
+//! | a kind of plan | `Task` in `plan/request.rs`, a planner in `plan/`, and `Purpose` in `plan/purpose.rs` |
+//! | a driver | `DriverKind` and its capabilities in `topology/driver.rs`, and a module in `machines/` |
+//! | a place that settings are stored in | a reader and an editor in `config/` |
+//! | a check of a host | one function in `plan/preflight/checks/`; its evidence in `machines/ssh/probe/` |
+//! | something that a member reports | `cluster/observation.rs`, and `etcd/interpret.rs` |
+//! | an error code | the place that decides, and a section in `base/errors.md` |
 
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod apply;

@@ -26,18 +26,15 @@ mod process;
 pub mod script;
 mod ssh;
 mod subprocess;
-mod upgrade;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::join_all;
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
-use crate::cluster::survey::{Disk, HostStates};
+use crate::cluster::survey::HostStates;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::hosts::Hosts;
 use crate::evidence::recording::Recording;
@@ -109,7 +106,7 @@ impl Machines {
     }
 
     /// Returns a notice for each upload to a host since the last call.
-    pub(crate) fn take_news(&self) -> Vec<Text> {
+    pub(crate) fn drain_notices(&self) -> Vec<Text> {
         match &self.driver {
             HostDriver::Ssh(ssh) => ssh.drain_notices(),
             HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Vec::new(),
@@ -117,22 +114,15 @@ impl Machines {
     }
 
     /// The facts of the hosts of all live members and all entries. `None`: this driver does not probe hosts.
-    pub(crate) async fn hosts(&self, live: &Observation) -> Option<Hosts> {
+    pub(crate) async fn host_facts(&self, live: &Observation) -> Option<Hosts> {
         match &self.driver {
             HostDriver::Ssh(ssh) => Some(ssh.host_facts(live).await),
             HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => None,
         }
     }
 
-    /// Inspects the data directory of each member in the file, and returns a finding for each failure.
-    /// `None`: the directory has no data. The map is empty if the driver cannot inspect disks.
-    pub async fn disks(&self, topology: &Topology) -> (BTreeMap<Name, Option<Disk>>, Vec<Finding>) {
-        let inspections = self.remains(topology).await;
-        (inspections.disks(), inspections.failures)
-    }
-
-    /// Like [`disks`](Self::disks), with the full inspections and the state of each host.
-    pub(crate) async fn remains(&self, topology: &Topology) -> DiskInspections {
+    /// Inspects the data directory of each member in the file.
+    pub(crate) async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {
         let inspections = topology.members.iter().map(async |entry| {
             let mut states = HostStates::default();
             let inspected = self.inspect(&Job::at_home(entry), &mut states).await;
@@ -241,7 +231,7 @@ impl Machines {
     }
 
     /// Deletes the backup that was uploaded for a run that then changed nothing.
-    pub(crate) async fn take_back(&self, plan: &Document) -> Result<(), Finding> {
+    pub(crate) async fn delete_uploaded_backup(&self, plan: &Document) -> Result<(), Finding> {
         let Some(job) = self.restore_job(plan) else { return Ok(()) };
         match &self.driver {
             HostDriver::Ssh(ssh) => ssh.delete_uploaded_backup(&job).await,

@@ -35,7 +35,6 @@ pub use disturbances::{troubles, unfinished_apply};
 pub(crate) use divergence::Trust;
 pub(crate) use evidence::NamedEvidence;
 pub use quorum::missed_floor;
-pub(crate) use v2_keys::has_v2_keys;
 pub(crate) use versions::goes_back;
 pub use versions::unreachable_version;
 

@@ -37,16 +37,10 @@ pub(crate) use backup::ends_with_digest;
 pub use backup::read_backup;
 pub(crate) use backup_contents::{Contents, contents};
 pub(crate) use salvage::Replay;
-pub use salvage::salvage;
-pub(crate) use unpacked_backup::Unpacked;
+pub(crate) use unpacked_backup::UnpackedBackup;
 
 /// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery has put aside. `None`: it has no
 /// data. `wal_dir` is etcd's `--wal-dir`, if set.
-pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<Disk>, Finding> {
-    Ok(inspection(data_dir, wal_dir)?.map(|found| found.disk))
-}
-
-/// [`inspect`], and whether there are v2 keys.
 pub(crate) fn inspection(
     data_dir: &Path,
     wal_dir: Option<&Path>,

@@ -72,7 +72,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         console.report(&by_todays_rules);
         let options = options(args, &plan)?;
         let checked = preflight::check_hosts(&plan, &cluster, &mut machines).await;
-        machines.take_news().into_iter().for_each(|line| console.note(line));
+        machines.drain_notices().into_iter().for_each(|line| console.note(line));
         let mut warnings = checked?;
         if args.plan.is_some() {
             warnings.extend(preflight::check_certificates(&plan, &cluster).await?);
@@ -110,7 +110,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         let is_over = ended.is_ok();
         if !is_over
             && !progress.has_acted
-            && let Err(why) = wanted.machines()?.take_back(&plan).await
+            && let Err(why) = wanted.machines()?.delete_uploaded_backup(&plan).await
         {
             console
                 .note(format!("The backup stays in the data directory: {}", why.message.as_str()));
@@ -152,8 +152,8 @@ async fn prepare_recovery(
     machines: &Machines,
     console: Console,
 ) -> Result<BTreeSet<Name>, Finding> {
-    let remains = machines.remains(&plan.topology).await;
-    machines.take_news().into_iter().for_each(|line| console.note(line));
+    let remains = machines.inspect_disks(&plan.topology).await;
+    machines.drain_notices().into_iter().for_each(|line| console.note(line));
     let what = "whether the data has changed since this plan was made";
     console.report(remains.unchecked(&plan.topology, what).as_slice());
     check_disks(plan, remains.disks())?;

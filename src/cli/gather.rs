@@ -84,7 +84,7 @@ async fn look_during_move(
 
 /// The facts of all hosts that a plan may work on. `None`: the file's driver cannot see them.
 pub(super) async fn hosts(wanted: &Wanted, now: &Recording) -> Result<Option<Hosts>, Finding> {
-    Ok(wanted.machines()?.hosts(&interrupted_move::members_on_hosts(now)).await)
+    Ok(wanted.machines()?.host_facts(&interrupted_move::members_on_hosts(now)).await)
 }
 
 /// Whether a plan needs the members' hashes. A run that finds a difference by hashes advises `--trust` and

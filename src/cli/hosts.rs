@@ -28,7 +28,7 @@ pub(super) async fn of_members(
         .members
         .retain(|entry| live.members.iter().any(|it| entry.peer_urls.shares_host(&it.peer_urls)));
     let machines = Machines::new(&topology, &wanted.map(Wanted::folder).unwrap_or_default())?;
-    Ok(machines.hosts(live).await.unwrap_or_default())
+    Ok(machines.host_facts(live).await.unwrap_or_default())
 }
 
 /// A flag's path, as a file in any folder can name it.

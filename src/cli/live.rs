@@ -61,7 +61,7 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
         connect.endpoints = all.into_iter().collect();
     }
     let reached = seen.as_ref().map(|hosts| Reached { ssh: &ssh, hosts });
-    let (text, warnings) = adopt::adopt_with_hosts(&live, args.name.as_deref(), &connect, reached);
+    let (text, warnings) = adopt::topology_file(&live, args.name.as_deref(), &connect, reached);
     console.report(&warnings);
     let Some(path) = &args.out else { return console.print(&text) };
     if args.force {
@@ -80,7 +80,7 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
 
 /// Looks at the hosts by the addresses that the new file gives them. If none is seen, its driver would not work.
 async fn hosts_to_adopt(login: &args::Login, live: &Observation) -> Result<Hosts, Vec<Finding>> {
-    let (text, _) = adopt::adopt(live, None, &Connect::default());
+    let (text, _) = adopt::topology_file(live, None, &Connect::default(), None);
     let wanted = file::parse_topology("-".to_owned(), text.as_bytes()).ok();
     let hosts = hosts::of_members(login, wanted.as_ref(), live).await?;
     let failures: Vec<_> = hosts.0.iter().filter_map(|site| site.facts().err()).cloned().collect();

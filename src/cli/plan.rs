@@ -202,7 +202,7 @@ pub(super) async fn plan_live(
     }
     // The other drivers check step by step, so their evidence needs a first plan.
     let (Ok(findings) | Err(findings)) =
-        wanted.machines()?.check_approved(&plan.rest(&seen.live), None).await;
+        wanted.machines()?.check_hosts(&plan.rest(&seen.live), None).await;
     let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
     seen.evidence.checks = [findings, vec![Finding::warning("W0510", message)]].concat();
     Ok(make(&wanted.topology, &seen, &request))
@@ -223,9 +223,9 @@ async fn plan_bootstrap(wanted: &Wanted) -> Result<Document, Vec<Finding>> {
     }
     let mut machines = wanted.machines()?;
     (seen.evidence.hosts, seen.evidence.listening) =
-        tokio::join!(machines.hosts(&plan.base), gather::listening(topology));
+        tokio::join!(machines.host_facts(&plan.base), gather::listening(topology));
     if seen.evidence.hosts.is_none() {
-        let (Ok(findings) | Err(findings)) = machines.check_approved(&plan, None).await;
+        let (Ok(findings) | Err(findings)) = machines.check_hosts(&plan, None).await;
         seen.evidence.checks = findings;
     }
     Ok(make(topology, &seen, &request))

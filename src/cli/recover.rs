@@ -8,7 +8,7 @@ use crate::cli::gather::remains;
 use crate::cli::output::Results;
 use crate::cli::plan::print;
 use crate::cli::{Exit, block_on, file, until_interrupted};
-use crate::evidence::v2::{self, Witness};
+use crate::evidence::v2::{self, V2KeysReport};
 use crate::plan::make::make;
 use crate::plan::request::{Request, Task};
 use crate::storage::{Replay, inspection};
@@ -59,7 +59,7 @@ pub(super) fn salvage_disk(args: &Salvage, console: Console) -> Result<Exit, Vec
         Ok(match &args.out {
             Some(file) => {
                 let found = replay.to_file(file).await?;
-                let disk = Witness { name: "this disk".to_owned(), keys: found.v2_keys };
+                let disk = V2KeysReport { name: "this disk".to_owned(), keys: found.v2_keys };
                 console.report(v2::warning("the database file", &[disk], None).as_slice());
                 found.disk
             }

@@ -2,13 +2,14 @@
 
 /// Writes a topology file for an existing cluster.
 pub mod adopt {
-    pub use crate::report::adopt::adopt;
+    pub use crate::compat::reporting::adopt;
 }
 
 /// Reads data directories and backups.
 pub mod data {
     pub use crate::cluster::aside::aside;
-    pub use crate::storage::{inspect, read_backup, salvage};
+    pub use crate::compat::hosts_and_disks::{inspect, salvage};
+    pub use crate::storage::read_backup;
 }
 
 /// What happens to each member.

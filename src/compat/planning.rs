@@ -11,7 +11,7 @@ use crate::cluster::observation::Observation;
 use crate::cluster::survey::Survey;
 use crate::evidence::recording::Recording;
 use crate::evidence::remains::Remains;
-use crate::evidence::v2::{V2Keys, Witness};
+use crate::evidence::v2::{V2Keys, V2KeysReport};
 use crate::plan::diff::{self, Change, Requests};
 use crate::plan::document::Document;
 use crate::plan::make::make;
@@ -53,7 +53,7 @@ pub fn build(topology: &Topology, live: &Observation, options: &PlanOptions) -> 
 /// ```
 pub fn recover(topology: &Topology, survey: &Survey, source: &Source) -> Plan {
     // A `Survey` says nothing about v2 keys, so the file decides. etcd does not serve them by default.
-    let v2_keys = vec![Witness { name: "etcd's default".to_owned(), keys: V2Keys::NotServed }];
+    let v2_keys = vec![V2KeysReport { name: "etcd's default".to_owned(), keys: V2Keys::NotServed }];
     let mut seen = Recording::default();
     seen.evidence.remains = Remains { survey: survey.clone(), v2_keys, ..Remains::default() };
     let task = Task::Recover { in_place: false };

@@ -78,7 +78,7 @@ impl Cluster {
 
     /// Like [`certificates`](Self::certificates), but with new handshakes and the longest timeout. A decision
     /// to restart a member uses this.
-    pub(crate) async fn certificates_now(
+    pub(crate) async fn fresh_certificates(
         &self,
         live: &Observation,
         topology: &Topology,

@@ -45,7 +45,7 @@ pub struct Lock {
 
 /// The outcome of one attempt to take the lock.
 #[derive(Debug)]
-pub(crate) enum Attempt {
+pub(crate) enum LockAttempt {
     Taken(Lock),
     /// Another run holds it. The finding names that run.
     Held(Finding),
@@ -64,9 +64,9 @@ impl Lock {
         discover_members(cluster).await?;
         loop {
             let finding = match Self::attempt(cluster, holder).await {
-                Ok(Attempt::Taken(lock)) => return Ok(lock),
-                Ok(Attempt::BlockedByAlarm(warning)) => return Err(warning),
-                Ok(Attempt::Held(finding)) | Err(finding) => finding,
+                Ok(LockAttempt::Taken(lock)) => return Ok(lock),
+                Ok(LockAttempt::BlockedByAlarm(warning)) => return Err(warning),
+                Ok(LockAttempt::Held(finding)) | Err(finding) => finding,
             };
             if finding.severity != Severity::NotYet || began.elapsed() >= wait {
                 return Err(finding);
@@ -76,12 +76,15 @@ impl Lock {
     }
 
     /// Tries once to take the lock for `holder`.
-    pub(crate) async fn attempt(cluster: &Arc<Cluster>, holder: &str) -> Result<Attempt, Finding> {
+    pub(crate) async fn attempt(
+        cluster: &Arc<Cluster>,
+        holder: &str,
+    ) -> Result<LockAttempt, Finding> {
         discover_members(cluster).await?;
         match Self::try_take(cluster, holder).await {
             Ok(attempt) => Ok(attempt),
             Err(error) if is_alarm(&error_message(&error)) => {
-                Ok(Attempt::BlockedByAlarm(unavailable(&error)))
+                Ok(LockAttempt::BlockedByAlarm(unavailable(&error)))
             }
             Err(error) => Err(unavailable(&error)),
         }
@@ -111,9 +114,9 @@ impl Lock {
         let _ = self.cluster.ask_any(timeouts::KEY, revoke).await;
     }
 
-    async fn try_take(cluster: &Arc<Cluster>, holder: &str) -> Result<Attempt, Error> {
+    async fn try_take(cluster: &Arc<Cluster>, holder: &str) -> Result<LockAttempt, Error> {
         if let Some(other) = find_holder(cluster).await? {
-            return Ok(Attempt::Held(held(&other.name)));
+            return Ok(LockAttempt::Held(held(&other.name)));
         }
         let sent = Instant::now();
         let grant =
@@ -123,9 +126,9 @@ impl Lock {
         let keeper = tokio::spawn(keep_alive(Arc::clone(cluster), lease, renew)).abort_handle();
         let lock = Self { cluster: Arc::clone(cluster), lease, renewed, keeper };
         let not_taken = match lock.write(holder).await {
-            Ok(Some(found)) if found.lease == lease => return Ok(Attempt::Taken(lock)),
-            Ok(Some(other)) => Ok(Attempt::Held(held(&other.name))),
-            Ok(None) => Ok(Attempt::Held(held("one that has just ended"))),
+            Ok(Some(found)) if found.lease == lease => return Ok(LockAttempt::Taken(lock)),
+            Ok(Some(other)) => Ok(LockAttempt::Held(held(&other.name))),
+            Ok(None) => Ok(LockAttempt::Held(held("one that has just ended"))),
             Err(error) => Err(error),
         };
         lock.release().await;

@@ -6,11 +6,11 @@ use serde_json::Value;
 use super::Cluster;
 use super::connect::Encoding;
 use crate::cluster::observation::Observation;
-use crate::evidence::v2::{V2Keys, WITHOUT_V2, Witness};
+use crate::evidence::v2::{V2Keys, V2KeysReport, WITHOUT_V2};
 
 impl Cluster {
     /// The answer of each member that responded in this observation.
-    pub(crate) async fn v2_keys(&self, live: &Observation) -> Vec<Witness> {
+    pub(crate) async fn v2_keys(&self, live: &Observation) -> Vec<V2KeysReport> {
         let answers = live.members.iter().map(async |member| {
             let endpoint = member.endpoint.as_ref()?;
             let keys = if member.version >= Some(WITHOUT_V2) {
@@ -19,7 +19,7 @@ impl Cluster {
                 let page = self.connector.page(endpoint, "/v2/keys/", Encoding::Identity).await;
                 page.map_or(V2Keys::Unknown, |page| in_listing(&page))
             };
-            Some(Witness { name: format!("`{member}`"), keys })
+            Some(V2KeysReport { name: format!("`{member}`"), keys })
         });
         join_all(answers).await.into_iter().flatten().collect()
     }

@@ -6,7 +6,7 @@ use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::member::Name;
 use crate::cluster::survey::{Disk, DiskState, HostStates};
-use crate::evidence::v2::Inspection;
+use crate::evidence::v2::{Inspection, V2Keys};
 use crate::topology::Topology;
 
 /// The result of looking at the host of each member in the file.
@@ -23,6 +23,14 @@ impl DiskInspections {
     pub(crate) fn disks(&self) -> BTreeMap<Name, Option<Disk>> {
         let disk = |found: &Option<Inspection>| found.as_ref().map(|it| it.disk.clone());
         self.inspections.iter().map(|(name, found)| (name.clone(), disk(found))).collect()
+    }
+
+    pub(crate) fn first_with_v2_keys(&self) -> Option<&Name> {
+        let has_keys = |found: &Inspection| found.v2_keys == V2Keys::Present;
+        self.inspections
+            .iter()
+            .find(|(_, found)| found.as_ref().is_some_and(has_keys))
+            .map(|(name, _)| name)
     }
 
     /// The members that were seen to serve nobody.

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::url::Url;
-use crate::cluster::member::MemberId;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{Observation, invalid_recording};
 use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::Comparison;
@@ -56,6 +56,9 @@ pub struct Evidence {
     /// What an upgrade to the file's version depends on.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) features: Features,
+    /// For an upgrade: a member whose data directory has keys of the v2 API.
+    #[serde(skip)]
+    pub(crate) disk_with_v2_keys: Option<Name>,
     /// For a recovery: what is left of the lost cluster.
     #[serde(skip)]
     pub remains: Remains,

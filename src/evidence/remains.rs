@@ -1,7 +1,7 @@
 //! What is left of a lost cluster: all the evidence that a recovery is planned from.
 
 use crate::cluster::survey::{HostStates, Survey};
-use crate::evidence::v2::Witness;
+use crate::evidence::v2::V2KeysReport;
 
 /// The survey of members and disks, with what the released [`Survey`] has no field for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -10,7 +10,7 @@ pub struct Remains {
     pub survey: Survey,
     pub(crate) hosts: HostStates,
     /// What disks and members say about v2 keys.
-    pub(crate) v2_keys: Vec<Witness>,
+    pub(crate) v2_keys: Vec<V2KeysReport>,
     /// Known if there is a backup, and a member answers.
     pub(crate) revisions: Option<Revisions>,
 }

@@ -50,7 +50,7 @@ impl Inspection {
 
 /// A disk or a member, and what it shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Witness {
+pub(crate) struct V2KeysReport {
     pub name: String,
     pub keys: V2Keys,
 }
@@ -58,7 +58,7 @@ pub(crate) struct Witness {
 /// Warns that `product` lacks the v2 keys, unless the cluster was seen to have none.
 pub(crate) fn warning(
     product: &str,
-    witnesses: &[Witness],
+    witnesses: &[V2KeysReport],
     topology: Option<&Topology>,
 ) -> Option<Finding> {
     let saying = |keys| witnesses.iter().filter(move |it| it.keys == keys).map(|it| &*it.name);

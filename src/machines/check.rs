@@ -6,11 +6,13 @@ use crate::base::finding::{Finding, permit};
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::cluster::survey::{HostStates, second_cluster};
+use crate::evidence::features::crosses;
 use crate::evidence::hosts::MemberChanges;
+use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::secret::Secrets;
+use crate::evidence::v2::WITHOUT_V2;
 use crate::machines::ssh::SshDriver;
 use crate::machines::{HostDriver, Machines, disks};
-use crate::plan::Plan;
 use crate::plan::document::Document;
 use crate::plan::job::Job;
 use crate::plan::preflight::{emptiness, review};
@@ -18,16 +20,9 @@ use crate::plan::purpose::Purpose;
 use crate::topology::Topology;
 
 impl Machines {
-    /// Checks every host that a plan touches, and refuses the plan if a step would fail there.
-    ///
-    /// Returns warnings for the operator to read before confirming, above all the etcd settings that will
-    /// change. [`perform`](Self::perform) writes exactly those settings.
-    pub async fn check(&mut self, plan: &Plan) -> Result<Vec<Finding>, Vec<Finding>> {
-        self.check_approved(&plan.clone().into(), None).await
-    }
-
-    /// Like [`check`](Self::check). If the plan already has `approved` settings, only those are written.
-    pub(crate) async fn check_approved(
+    /// Checks every host that a plan touches, and refuses the plan if a step would fail there. `Ok` has warnings for
+    /// the operator. If the plan already has `approved` settings, only those are written later.
+    pub(crate) async fn check_hosts(
         &mut self,
         plan: &Document,
         approved: Option<&[MemberChanges]>,
@@ -46,21 +41,36 @@ impl Machines {
     async fn check_without_probes(&self, plan: &Document) -> Result<Vec<Finding>, Vec<Finding>> {
         let (jobs, mut findings) = (Job::all(plan), Vec::new());
         // A dead member's disk may be the last copy of the original cluster, if a second one replaced it.
-        if jobs.iter().any(Job::is_for_the_dead) {
+        if jobs.iter().any(Job::targets_dead_member) {
             let what = "whether all data is from the same cluster";
-            let inspections = self.remains(&plan.topology).await;
+            let inspections = self.inspect_disks(&plan.topology).await;
             second_cluster(&inspections.disks())?;
             findings.extend(inspections.unchecked(&plan.topology, what));
         }
         if plan.purpose() == Purpose::Bootstrap {
-            findings.extend(emptiness::of_disks(plan, &self.remains(&plan.topology).await));
+            findings.extend(emptiness::of_disks(plan, &self.inspect_disks(&plan.topology).await));
         }
         // Check only dead members: a running member evidently has its data.
-        let dead = jobs.iter().filter(|job| job.is_for_the_dead());
+        let dead = jobs.iter().filter(|job| job.targets_dead_member());
         let data = join_all(dead.map(|job| self.check_data(job))).await;
         let forced = join_all(jobs.iter().map(|job| self.check_not_forced(job))).await;
         findings.extend(data.into_iter().chain(forced).filter_map(Result::err));
         Ok(findings)
+    }
+
+    /// Keys of the v2 API stay in the data after that API is switched off, and only the disks show them then.
+    async fn check_v2_keys(&self, plan: &Document) -> Vec<Finding> {
+        if !plan.upgrade().is_some_and(|(from, to)| crosses(from, to, WITHOUT_V2)) {
+            return Vec::new();
+        }
+        let disks = self.inspect_disks(&plan.topology).await;
+        let Some(name) = disks.first_with_v2_keys() else {
+            return Vec::from_iter(
+                disks.unchecked(&plan.topology, "whether the data has keys of the v2 API"),
+            );
+        };
+        let evidence = Evidence { disk_with_v2_keys: Some(name.clone()), ..Evidence::default() };
+        plan.judge_remaining_steps(&Recording { live: plan.base.clone(), evidence })
     }
 
     async fn check_data(&self, job: &Job) -> Result<(), Finding> {

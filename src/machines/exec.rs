@@ -120,7 +120,7 @@ impl ExecDriver {
             self.stopped().insert(job.member.clone());
         }
         let aside =
-            job.differing_suffix().and_then(|_| environment(job).remove("ETCDPLAN_ASIDE_DIR"));
+            job.quarantine_suffix().and_then(|_| environment(job).remove("ETCDPLAN_ASIDE_DIR"));
         if let Some(dir) = aside.filter(|dir| !dir.is_empty()) {
             say(format!("the data of {} is kept in {dir}", job.member).into());
         }
@@ -201,7 +201,7 @@ fn environment(job: &Job) -> BTreeMap<String, String> {
             set(&format!("ETCDPLAN_ASIDE_{name}"), renamed.unwrap_or_default());
         }
     }
-    if let Some(suffix) = job.differing_suffix() {
+    if let Some(suffix) = job.quarantine_suffix() {
         set("ETCDPLAN_CLUSTER_ID", text(job.cluster));
         for (name, dir) in [("DIR", &place.data_dir), ("WAL_DIR", &place.wal_dir)] {
             let aside = dir.as_ref().map(|dir| format!("{}.{suffix}", dir.trim_end_matches('/')));

@@ -10,7 +10,7 @@ use crate::base::finding::Finding;
 use crate::cluster::action::{HostTask, Origin};
 use crate::machines::script::{SCRIPT_TIMEOUT, Script};
 use crate::plan::job::Job;
-use crate::storage::Unpacked;
+use crate::storage::UnpackedBackup;
 
 /// The timeout of a script that only reads. It is short, in case a disk hangs.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
@@ -40,7 +40,7 @@ pub(super) fn program_path(folder: &Path, program: &str) -> PathBuf {
 /// file is deleted when the second value is dropped.
 ///
 /// A backup that is not packed is left to the script or program, because it may be on another machine.
-pub(super) async fn unpack_backup(job: &Job) -> Result<(Job, Option<Unpacked>), Finding> {
+pub(super) async fn unpack_backup(job: &Job) -> Result<(Job, Option<UnpackedBackup>), Finding> {
     let mut job = job.clone();
     let HostTask::Restore { from: Origin::Backup { path, sha256 }, .. } = &mut job.task else {
         return Ok((job, None));
@@ -48,7 +48,7 @@ pub(super) async fn unpack_backup(job: &Job) -> Result<(Job, Option<Unpacked>), 
     let (source, planned) = (PathBuf::from(&*path), sha256.clone());
     // On another thread, so that the lock is renewed meanwhile.
     let unpacking = spawn_blocking(move || {
-        let file = Unpacked::open(&source)?;
+        let file = UnpackedBackup::open(&source)?;
         if file.format().is_some() && file.read()?.sha256 != planned {
             let message = format!("`{}` is not the backup of this plan", source.display());
             return Err(Finding::refusal("E0475", message)

@@ -20,6 +20,7 @@ impl Document {
             trust: self.trust_now(&seen.evidence.data, &live),
             certificates: seen.evidence.certificates.clone(),
             features: seen.evidence.features,
+            disk_with_v2_keys: seen.evidence.disk_with_v2_keys.clone(),
             databases: Some(seen.evidence.databases.clone()),
             wanted_version: self.topology.cluster.version,
             probes_hosts: self.topology.driver.capabilities().probes_hosts,

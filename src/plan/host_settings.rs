@@ -17,7 +17,7 @@ use crate::evidence::hosts::{HostFacts, SettingChange, Supervisor, image_version
 use crate::evidence::secret;
 use crate::plan::job::Job;
 
-pub(crate) use inheritance::ModelPeer;
+pub(crate) use inheritance::SettingsSource;
 pub(crate) use listeners::{LISTENERS, urls};
 use renaming::Renaming;
 
@@ -34,7 +34,7 @@ const STARTUP_FAILURES: u32 = 8640;
 
 /// The settings that a member needs for a start. An empty value removes a setting.
 #[derive(Clone, Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct StartSettings {
     pub values: Values,
     /// The settings that `host.env` sets.
     pub asked: BTreeSet<Key>,
@@ -42,8 +42,8 @@ pub(crate) struct Wanted {
     peer_syntax: Option<Syntax>,
 }
 
-impl Wanted {
-    pub(crate) fn new(job: &Job, facts: &HostFacts, model: Option<&ModelPeer<'_>>) -> Self {
+impl StartSettings {
+    pub(crate) fn new(job: &Job, facts: &HostFacts, model: Option<&SettingsSource<'_>>) -> Self {
         let settings = job.settings().into_iter();
         let mut values: Values =
             settings.map(|(name, value)| (Key::from_variable(&name), value)).collect();
@@ -63,7 +63,8 @@ impl Wanted {
             values.entry(key).or_insert(value);
         }
         let asked = job.entry.iter().flat_map(variables).map(|(key, _)| key).collect();
-        let mut wanted = Self { values, asked, peer_syntax: model.and_then(ModelPeer::syntax) };
+        let mut wanted =
+            Self { values, asked, peer_syntax: model.and_then(SettingsSource::syntax) };
         if matches!(facts.supervisor, Supervisor::Kubelet(_)) {
             wanted.add_pod_settings(job, facts);
         }

@@ -33,8 +33,18 @@ pub struct Job {
     pub members: Vec<(Name, Urls)>,
     /// The cluster's id. `None`: these members bootstrap a new cluster.
     pub cluster: Option<ClusterId>,
-    /// In a recovery that restores data: the ids of the lost cluster and of the new one.
+    /// In a recovery that restores data: the ids of the lost cluster and of the new one. They are equal after
+    /// `--force-new-cluster`.
     pub recovery: Option<(ClusterId, ClusterId)>,
+}
+
+/// How a job's plan brings a lost cluster back. The released field `recovery` holds this as two ids.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Restoration {
+    /// A new cluster with a new id is restored from old data.
+    NewCluster,
+    /// The survivor drops the other members, and the cluster keeps this id.
+    InPlace(ClusterId),
 }
 
 impl Job {
@@ -165,11 +175,16 @@ impl Job {
 
     /// Whether its member is the first one of a restored cluster. Its host may never have had a member.
     pub(crate) fn is_restored(&self) -> bool {
-        !self.is_new() && self.recovery.is_some_and(|(lost, new)| lost != new)
+        !self.is_new() && self.restoration() == Some(Restoration::NewCluster)
+    }
+
+    fn restoration(&self) -> Option<Restoration> {
+        let (lost, new) = self.recovery?;
+        Some(if lost == new { Restoration::InPlace(lost) } else { Restoration::NewCluster })
     }
 
     /// Whether its member is listed, and known to be down.
-    pub(crate) fn is_for_the_dead(&self) -> bool {
+    pub(crate) fn targets_dead_member(&self) -> bool {
         self.live.as_ref().is_some_and(|live| live.health == Health::Dead)
     }
 
@@ -202,12 +217,12 @@ impl Job {
         matches!(self.op(), Op::Stop { .. }) || self.stop_before().is_some()
     }
 
-    /// If the job puts aside a removed member's data, which differs from the others': what the new name ends
-    /// in. It is no cluster id, so a recovery never restores from that data.
-    pub(crate) fn differing_suffix(&self) -> Option<String> {
+    /// Outside a recovery, `putAside` quarantines the data of a removed member, which may differ from the others'.
+    /// Returns the suffix of its new name. That is no cluster id, so a recovery never restores from this data.
+    pub(crate) fn quarantine_suffix(&self) -> Option<String> {
         let Op::PutAside { cluster, .. } = self.op() else { return None };
-        let differs = self.recovery.is_none() && self.cluster == Some(cluster);
-        self.live.as_ref().filter(|_| differs).map(|live| format!("differs-{}", live.id))
+        let is_quarantine = self.recovery.is_none() && self.cluster == Some(cluster);
+        self.live.as_ref().filter(|_| is_quarantine).map(|live| format!("differs-{}", live.id))
     }
 
     /// The member and cluster ids as encoded in the WAL: fields 1 and 2 of `Metadata` in etcd's
@@ -216,9 +231,9 @@ impl Job {
         let mut member = self.live.as_ref().map(|live| live.id.0);
         let mut cluster = self.cluster.filter(|_| member.is_some());
         if let Op::PutAside { cluster: lost, .. } = self.op()
-            && self.differing_suffix().is_none()
+            && self.quarantine_suffix().is_none()
             // After a restore in place, the new members have that cluster id too.
-            && self.recovery != Some((lost, lost))
+            && self.restoration() != Some(Restoration::InPlace(lost))
         {
             // Match the data of any member of the lost cluster.
             (member, cluster) = (None, Some(lost));

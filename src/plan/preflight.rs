@@ -25,7 +25,7 @@ use crate::evidence::recording::Recording;
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::host_settings::sync::SettingsSync;
-use crate::plan::host_settings::{ModelPeer, Wanted};
+use crate::plan::host_settings::{SettingsSource, StartSettings};
 use crate::plan::job::Job;
 use crate::plan::preflight::checks::Start;
 use crate::plan::progress::stale::disks::another_recovery;
@@ -218,7 +218,7 @@ impl Reviewer<'_> {
 
     /// A dead member's disk may be the last copy of the original cluster, if a second one has replaced it.
     fn of_logs(&self) -> Result<(), Finding> {
-        let sites = self.hosts.0.iter().filter(|_| self.jobs.iter().any(Job::is_for_the_dead));
+        let sites = self.hosts.0.iter().filter(|_| self.jobs.iter().any(Job::targets_dead_member));
         same_beginning(sites.filter_map(|site| {
             let data = &site.facts().ok()?.data;
             Some((
@@ -250,9 +250,9 @@ impl Reviewer<'_> {
     ) -> Vec<SettingChange> {
         let Self { plan, hosts, .. } = self;
         let entry = job.entry.as_ref().filter(|_| job.is_new() || job.is_restored());
-        let model =
-            entry.and_then(|entry| ModelPeer::choose(entry, &plan.topology, &plan.base, hosts));
-        let wanted = Wanted::new(job, facts, model.as_ref());
+        let model = entry
+            .and_then(|entry| SettingsSource::choose(entry, &plan.topology, &plan.base, hosts));
+        let wanted = StartSettings::new(job, facts, model.as_ref());
         let (mut values, mut changes) = (wanted.effective(facts), wanted.changes(facts));
         if let Some(approved) =
             approved.filter(|_| plan.topology.host.settings == SettingsPolicy::Write)
@@ -260,7 +260,9 @@ impl Reviewer<'_> {
             let own = approved.iter().find(|it| it.member == job.member);
             let own = own.map(|it| it.changes.as_slice()).unwrap_or_default();
             match still_to_write(job, facts, own) {
-                Ok(left) => (values, changes) = (Wanted::planned(own).effective(facts), left),
+                Ok(left) => {
+                    (values, changes) = (StartSettings::planned(own).effective(facts), left)
+                }
                 Err(stale) => findings.push(stale),
             }
         }

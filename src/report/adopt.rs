@@ -15,13 +15,9 @@ use crate::topology::Connect;
 
 pub(crate) use hosts::Reached;
 
-/// Writes a live cluster as a topology file. `name` is the cluster's display name.
-pub fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (String, Vec<Finding>) {
-    adopt_with_hosts(live, name, connect, None)
-}
-
-/// [`adopt`], with the driver `ssh` if the hosts were reached.
-pub(crate) fn adopt_with_hosts(
+/// Writes a live cluster as a topology file, with the driver `ssh` if the hosts were reached. `name` is the
+/// cluster's display name.
+pub(crate) fn topology_file(
     live: &Observation,
     name: Option<&str>,
     connect: &Connect,

@@ -21,6 +21,7 @@ pub(crate) struct NamedEvidence {
     pub trust: Trust,
     pub certificates: Certificates,
     pub features: Features,
+    pub disk_with_v2_keys: Option<Name>,
     /// Absent while steps are judged in advance: sizes and snapshot transfers change from one step to the next.
     pub databases: Option<Databases>,
     /// `cluster.version` of the file.

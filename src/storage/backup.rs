@@ -8,7 +8,7 @@ use std::path::Path;
 use sha2::{Digest as _, Sha256};
 
 use super::bbolt::BoltDatabase;
-use super::unpacked_backup::Unpacked;
+use super::unpacked_backup::UnpackedBackup;
 use super::unreadable;
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::survey::Backup;
@@ -16,10 +16,10 @@ use crate::cluster::survey::Backup;
 /// Reads a backup, and refuses one that is truncated or damaged. If it is packed with gzip or zip, the digest
 /// is that of the database inside.
 pub fn read_backup(path: &Path) -> Result<Backup, Finding> {
-    Unpacked::open(path)?.read()
+    UnpackedBackup::open(path)?.read()
 }
 
-impl Unpacked {
+impl UnpackedBackup {
     /// See [`read_backup`].
     pub(crate) fn read(&self) -> Result<Backup, Finding> {
         let path = self.source();

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::backup::broken;
 use super::bbolt::BoltDatabase;
 use super::protobuf::{number, part};
-use super::unpacked_backup::Unpacked;
+use super::unpacked_backup::UnpackedBackup;
 use crate::base::finding::Finding;
 
 /// The state that a restore brings back.
@@ -25,10 +25,10 @@ pub(crate) struct Contents {
 const NOSPACE: u64 = 1;
 const CORRUPT: u64 = 2;
 
-/// Reads a few pages of a backup. A compressed backup is unpacked first, so pass [`Unpacked::path`] if it is
+/// Reads a few pages of a backup. A compressed backup is unpacked first, so pass [`UnpackedBackup::path`] if it is
 /// already unpacked.
 pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
-    let file = Unpacked::open(path)?;
+    let file = UnpackedBackup::open(path)?;
     let database = BoltDatabase::open(file.path()).map_err(|error| broken(path, error))?;
     Ok(Contents {
         revision: revision(&database),

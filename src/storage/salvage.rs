@@ -54,20 +54,6 @@ pub(crate) struct Replay<'a> {
     pub may_link: bool,
 }
 
-/// Writes a stopped member's database to a new file, and returns a description of its data directory. `etcd`
-/// must be the version that wrote the data.
-///
-/// If the log is lost, the file has only what the database holds. Alarms are cleared.
-pub async fn salvage(
-    data_dir: &Path,
-    wal_dir: Option<&Path>,
-    etcd: &Path,
-    file: &Path,
-) -> Result<Disk, Finding> {
-    let replay = Replay { data_dir, wal_dir, etcd, quota: None, may_link: false };
-    replay.to_file(file).await.map(|found| found.disk)
-}
-
 /// Reads a data directory. Refuses if etcd runs on it, or if nothing can be salvaged from it.
 pub(super) fn stopped(
     data_dir: &Path,

@@ -15,7 +15,7 @@ use crate::base::state_folder::state_folder;
 
 /// A backup that etcd's programs can read. An unpacked copy is deleted when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Unpacked {
+pub(crate) struct UnpackedBackup {
     source: PathBuf,
     copy: Option<(ArchiveFormat, Temporary)>,
 }
@@ -28,7 +28,7 @@ struct Temporary {
     remover: Option<Child>,
 }
 
-impl Unpacked {
+impl UnpackedBackup {
     /// Unpacks gzip, zip and tar in gzip, and refuses the other known formats. Any other file is used as it is.
     /// Blocks until the file is unpacked.
     pub(crate) fn open(path: &Path) -> Result<Self, Finding> {

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
+use petgraph::algo::tarjan_scc;
+use petgraph::graph::DiGraph;
+
 /// A path below `crate`, such as `["plan", "order", "Order"]`.
 type ItemPath = Vec<String>;
 
@@ -26,6 +29,51 @@ fn each_folder_imports_only_those_below_it() {
         for path in imports {
             assert!(allowed.contains(&&*path[0]), "{module:?} imports {path:?}");
         }
+    }
+}
+
+/// The tables of `src/lib.rs` name files and folders that exist.
+#[test]
+fn the_index_leads_to_files() {
+    let quoted = include_str!("../../src/lib.rs").split('`');
+    let is_path = |text: &&str| {
+        !text.contains(' ') && [".rs", ".md", "/"].iter().any(|end| text.ends_with(end))
+    };
+    let exists =
+        |path: &&str| ["src", "src/apply"].iter().any(|root| Path::new(root).join(path).exists());
+    let (found, missing): (Vec<_>, Vec<_>) = quoted.filter(is_path).partition(exists);
+    assert!(!found.is_empty() && missing.is_empty(), "{missing:?}");
+}
+
+/// A file may import its own ancestors. An item that a parent exports counts for the file that defines it.
+#[test]
+fn no_files_import_each_other_in_a_circle() {
+    let modules = imports();
+    let mut graph = DiGraph::<String, ()>::new();
+    let nodes: BTreeMap<_, _> =
+        modules.keys().map(|module| (module, graph.add_node(module.join("/")))).collect();
+    for (module, imports) in &modules {
+        let files = imports.iter().map(|path| defining_file(path, &modules));
+        for file in files.filter(|file| !module.starts_with(file)) {
+            graph.add_edge(nodes[module], nodes[&file], ());
+        }
+    }
+    assert!(graph.edge_count() > graph.node_count());
+    let circles = tarjan_scc(&graph).into_iter().filter(|files| files.len() > 1);
+    let circles: Vec<Vec<_>> =
+        circles.map(|files| files.iter().map(|file| &graph[*file]).collect()).collect();
+    assert!(circles.is_empty(), "{circles:#?}");
+}
+
+fn defining_file(path: &[String], modules: &BTreeMap<ItemPath, Vec<ItemPath>>) -> ItemPath {
+    let depth = (0..=path.len()).rfind(|depth| modules.contains_key(&path[..*depth]));
+    let (file, item) = path.split_at(depth.unwrap_or_else(|| panic!("no file has {path:?}")));
+    let is_exported = |import: &&ItemPath| {
+        import.starts_with(file) && import.len() > file.len() + 1 && import.last() == item.first()
+    };
+    match modules[file].iter().find(is_exported) {
+        Some(inner) => defining_file(inner, modules),
+        None => file.to_vec(),
     }
 }
 

@@ -127,7 +127,7 @@ impl<O: Operator + Send> Live<'_, O> {
         }
         let (mut certificates, mut features) = Default::default();
         if step.op().restarts() && seen.has_tls_peers() {
-            certificates = cluster.certificates_now(seen, topology).await;
+            certificates = cluster.fresh_certificates(seen, topology).await;
         }
         if let Some(version) = step.op().started_version(topology.cluster.version) {
             features = cluster.features(seen, version).await;

@@ -9,7 +9,7 @@ use crate::apply::live::{Live, Operator};
 use crate::apply::{Event, MAX_AGE};
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::model::ClusterModel;
-use crate::etcd::{Attempt, Lock, lock_machine};
+use crate::etcd::{Lock, LockAttempt, lock_machine};
 
 /// The lock that keeps other applies out.
 #[derive(Debug, Default)]
@@ -71,9 +71,9 @@ impl<O: Operator + Send> Live<'_, O> {
         let least = if may_wait { Severity::NotYet } else { Severity::Error };
         let no_lock = |it: Finding| Finding { severity: it.severity.max(least), ..it };
         match attempt.map_err(no_lock)? {
-            Attempt::Taken(lock) => self.lock.held = Some(lock),
-            Attempt::Held(by_another) => return Err(no_lock(by_another)),
-            Attempt::BlockedByAlarm(warning) => {
+            LockAttempt::Taken(lock) => self.lock.held = Some(lock),
+            LockAttempt::Held(by_another) => return Err(no_lock(by_another)),
+            LockAttempt::BlockedByAlarm(warning) => {
                 self.lock.on_machine =
                     Some(lock_machine(self.progress.seen.cluster_id).map_err(no_lock)?);
                 self.access.lock = None;

@@ -22,7 +22,7 @@ pub(crate) async fn check_hosts(
     // If the cluster does not answer, the run reports that.
     let now = if may_be_begun { cluster.look().await.ok() } else { None };
     let left = now.map_or_else(|| plan.clone(), |now| plan.rest(&now));
-    machines.check_approved(&left, plan.settings()).await
+    machines.check_hosts(&left, plan.settings()).await
 }
 
 /// Judges the steps that are left by today's certificates, which may have expired since the plan was saved.
@@ -36,7 +36,7 @@ pub(crate) async fn check_certificates(
         && plan.steps.iter().any(starts_again);
     // If the cluster does not answer, the run reports that.
     if is_needed && let Ok(live) = cluster.look().await {
-        let certificates = cluster.certificates_now(&live, &plan.topology).await;
+        let certificates = cluster.fresh_certificates(&live, &plan.topology).await;
         let seen = Recording { live, evidence: Evidence { certificates, ..Evidence::default() } };
         return permit(plan.judge_remaining_steps(&seen));
     }

@@ -18,7 +18,7 @@ use crate::cli::args::{Backup, TextOrJson};
 use crate::cli::console::Console;
 use crate::cli::file::unreadable;
 use crate::report::{OUTPUT_VERSION, counted};
-use crate::storage::Unpacked;
+use crate::storage::UnpackedBackup;
 
 /// A backup whose digest and pages are intact.
 #[derive(Serialize)]
@@ -73,7 +73,8 @@ pub(super) async fn run(
 
 /// Checks a backup, and has `etcdutl` read it, or else the one on `PATH`.
 pub(super) async fn verify(path: &Path, etcdutl: Option<&Path>) -> Result<Verified, Finding> {
-    let file = Unpacked::open(path).map_err(|it| Finding { severity: Severity::Error, ..it })?;
+    let file =
+        UnpackedBackup::open(path).map_err(|it| Finding { severity: Severity::Error, ..it })?;
     let backup = file.verify_snapshot()?;
     let program = if let Some(given) = etcdutl { Some(given.to_owned()) } else { reader().await };
     let status = match program {
@@ -93,7 +94,7 @@ pub(super) async fn verify(path: &Path, etcdutl: Option<&Path>) -> Result<Verifi
 
 /// Has the program that would restore a backup open it.
 pub(in crate::cli) async fn read_back(
-    file: &Unpacked,
+    file: &UnpackedBackup,
     program: &Path,
 ) -> Result<SnapshotStatus, Finding> {
     let failed = |reason: &dyn Display| {

@@ -19,10 +19,10 @@ use crate::cluster::survey::{Backup, DiskState, Survey};
 use crate::etcd::{Cluster, Settings, backup_source};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::remains::{Remains, Revisions};
-use crate::evidence::v2::{Inspection, Witness};
+use crate::evidence::v2::{Inspection, V2KeysReport};
 use crate::plan::make::make;
 use crate::plan::request::Task;
-use crate::storage::{Contents, Unpacked, contents};
+use crate::storage::{Contents, UnpackedBackup, contents};
 use crate::topology::Driver;
 
 /// The evidence for `etcdplan recover`.
@@ -65,8 +65,8 @@ async fn add_disks(
     console: Console,
 ) -> Result<(), Finding> {
     let machines = wanted.machines()?.with_host_program(args.host_program.path());
-    let mut disks = machines.remains(&wanted.topology).await;
-    machines.take_news().into_iter().for_each(|line| console.note(line));
+    let mut disks = machines.inspect_disks(&wanted.topology).await;
+    machines.drain_notices().into_iter().for_each(|line| console.note(line));
     // A host that cannot be inspected is only a warning: its member counts as unseen.
     let warning = |finding| Finding { severity: Severity::Warning, ..finding };
     console.report(&disks.failures.into_iter().map(warning).collect::<Vec<_>>());
@@ -77,7 +77,9 @@ async fn add_disks(
     }
     for (member, found) in disks.inspections {
         let name = format!("the disk of `{member}`");
-        remains.v2_keys.extend(found.as_ref().map(|found| Witness { name, keys: found.v2_keys }));
+        remains
+            .v2_keys
+            .extend(found.as_ref().map(|found| V2KeysReport { name, keys: found.v2_keys }));
         remains.survey.disks.insert(member, found.map(|found| found.disk));
     }
     remains.hosts = disks.hosts;
@@ -151,10 +153,10 @@ async fn revisions(
 fn backup(args: &Recover, driver: &Driver) -> Result<Option<(Backup, Contents)>, Vec<Finding>> {
     let Some(path) = &args.backup else { return Ok(None) };
     if driver.restores_by_hand() {
-        Unpacked::refuse_packed(path)?;
+        UnpackedBackup::refuse_packed(path)?;
     }
     // Make the path absolute: scripts and programs that run elsewhere use it too.
-    let file = Unpacked::open(&absolute(path).unwrap_or(path.clone()))?;
+    let file = UnpackedBackup::open(&absolute(path).unwrap_or(path.clone()))?;
     let mut backup = file.read()?;
     if let Some(program) = &args.etcdutl {
         let refusal = |finding| Finding { severity: Severity::Refusal, ..finding };

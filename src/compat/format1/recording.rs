@@ -35,9 +35,9 @@ struct Member {
     client_urls: Urls,
     role: Role,
     condition: Condition,
-    seen_by_leader: Witness,
-    seen_by_peers: Witness,
-    peer_port: Witness,
+    seen_by_leader: V2KeysReport,
+    seen_by_peers: V2KeysReport,
+    peer_port: V2KeysReport,
 }
 
 /// What a member's client URL answered.
@@ -61,7 +61,7 @@ struct Status {
     endpoint: Url,
     version: Version,
     leader: Option<MemberId>,
-    linearizable: Witness,
+    linearizable: V2KeysReport,
     raft_index: u64,
     applied_index: u64,
     db_size: Size,
@@ -70,7 +70,7 @@ struct Status {
 
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum Witness {
+enum V2KeysReport {
     Yes,
     No,
     Unknown,
@@ -195,13 +195,17 @@ impl Member {
     }
 
     fn health(&self) -> Health {
-        let is_missed = [self.seen_by_leader, self.seen_by_peers].contains(&Witness::No);
+        let is_missed = [self.seen_by_leader, self.seen_by_peers].contains(&V2KeysReport::No);
         match &self.condition {
             Condition::Unstarted => Health::Unstarted,
             Condition::Running(status) => match (self.role, status.leader) {
-                (Role::Voter, Some(_)) if status.linearizable == Witness::Yes => Health::Healthy,
+                (Role::Voter, Some(_)) if status.linearizable == V2KeysReport::Yes => {
+                    Health::Healthy
+                }
                 (Role::Voter, _) => Health::Leaderless,
-                (Role::Learner, Some(_)) if self.seen_by_leader != Witness::No => Health::Healthy,
+                (Role::Learner, Some(_)) if self.seen_by_leader != V2KeysReport::No => {
+                    Health::Healthy
+                }
                 (Role::Learner, _) => Health::Behind,
             },
             Condition::Silent { .. } if is_missed && !self.appears_to_run() => Health::Dead,
@@ -211,6 +215,7 @@ impl Member {
 
     fn appears_to_run(&self) -> bool {
         matches!(self.condition, Condition::Barred { .. })
-            || [self.seen_by_leader, self.seen_by_peers, self.peer_port].contains(&Witness::Yes)
+            || [self.seen_by_leader, self.seen_by_peers, self.peer_port]
+                .contains(&V2KeysReport::Yes)
     }
 }

@@ -181,7 +181,7 @@ impl Recipe {
             Op::MoveData { .. } => {
                 ("move the data of", file!("move_data/main_by_hand"), SupervisorUse::OnlyData)
             }
-            Op::PutAside { .. } if job.differing_suffix().is_some() => (
+            Op::PutAside { .. } if job.quarantine_suffix().is_some() => (
                 "put aside the data of",
                 file!("remove_data/put_aside_differing"),
                 SupervisorUse::KeepsDown,

@@ -90,7 +90,7 @@ fn recovery_variables(job: &Job, host: &Host) -> Variables {
     if let Op::PutAside { cluster, .. } = job.op() {
         return vec![
             ("CLUSTER", cluster.to_string()),
-            ("SUFFIX", job.differing_suffix().unwrap_or_default()),
+            ("SUFFIX", job.quarantine_suffix().unwrap_or_default()),
         ];
     }
     if let Op::ForceNewCluster { dropped, .. } = job.op() {

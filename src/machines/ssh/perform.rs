@@ -11,7 +11,7 @@ use crate::evidence::hosts::{DataState, Drift, HostFacts, SettingChange};
 use crate::machines::script::{Host, Script};
 use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::probe::Probed;
-use crate::plan::host_settings::{CLUSTER_STATE, Wanted};
+use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
 use crate::plan::preflight::checks::Start;
 use crate::plan::progress::stale::settings::still_to_write;
@@ -94,8 +94,8 @@ impl SshDriver {
         let approved = approved.map(|all| all.iter().find(|own| own.member == job.member));
         let approved =
             approved.map(|own| own.map(|own| own.changes.as_slice()).unwrap_or_default());
-        let wanted =
-            approved.map_or_else(|| Wanted::new(job, &probed.facts, None), Wanted::planned);
+        let wanted = approved
+            .map_or_else(|| StartSettings::new(job, &probed.facts, None), StartSettings::planned);
         probed.add_readiness(&wanted).await?;
         let facts = &probed.facts;
         let mut changes = match approved {

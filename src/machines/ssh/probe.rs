@@ -32,7 +32,7 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{HostFacts, Hosts, Supervisor};
 use crate::machines::ssh::client::SshClient;
-use crate::plan::host_settings::{ModelPeer, Wanted, data_dir, wal_dir};
+use crate::plan::host_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
 use crate::topology::{MemberSpec, Topology};
 
 use find_member::FoundMember;
@@ -114,7 +114,7 @@ impl<'a> Probed<'a> {
     }
 
     /// Adds the readiness of this host for a start with these settings. Peers are not contacted.
-    pub(super) async fn add_readiness(&mut self, wanted: &Wanted) -> Result<(), Finding> {
+    pub(super) async fn add_readiness(&mut self, wanted: &StartSettings) -> Result<(), Finding> {
         let own = self.found.installation.as_ref();
         self.inventory.add_readiness(&mut self.facts, own, wanted, &BTreeSet::new()).await
     }
@@ -173,7 +173,7 @@ impl FirstRound<'_> {
         let model = target
             .entry
             .as_ref()
-            .and_then(|entry| ModelPeer::choose(entry, self.topology, self.live, &self.hosts));
+            .and_then(|entry| SettingsSource::choose(entry, self.topology, self.live, &self.hosts));
         let is_first_pod = model.is_none() && target.entry.is_some() && inventory.awaits_a_pod();
         let template = match &model {
             Some(model) => self.template(model, inventory),
@@ -192,7 +192,7 @@ impl FirstRound<'_> {
         let defaults = own.and_then(|own| Some(own.stored()?.ok()?.values())).unwrap_or_default();
         facts.defaults.clone_from(&defaults);
         let job = target.job(&facts, self.live);
-        let wanted = Wanted::new(&job, &facts, model.as_ref());
+        let wanted = StartSettings::new(&job, &facts, model.as_ref());
         let values = wanted.effective(&facts);
         if let Some(data) =
             data_dir(&values, &facts.supervisor).filter(|_| job.is_new() && facts.stored.is_some())
@@ -209,7 +209,7 @@ impl FirstRound<'_> {
     }
 
     /// The peer's manifest as it would be on this host, if the peer is a static pod.
-    fn template(&self, model: &ModelPeer<'_>, inventory: &Inventory<'_>) -> Option<Template> {
+    fn template(&self, model: &SettingsSource<'_>, inventory: &Inventory<'_>) -> Option<Template> {
         let Supervisor::Kubelet(peer) = &model.facts.supervisor else { return None };
         let text = self.manifests.get(&(model.host.to_owned(), peer.manifest.clone()))?;
         let (peers_folder, name) = peer.manifest.rsplit_once('/')?;

@@ -17,7 +17,7 @@ use crate::machines::ssh::client::SshClient;
 use crate::machines::ssh::probe::{Probed, Tool};
 use crate::machines::ssh::upload::Upload;
 use crate::plan::job::Job;
-use crate::storage::Unpacked;
+use crate::storage::UnpackedBackup;
 
 /// Space in bytes for four WAL segments: the replay and the restored member each have one and preallocate the next.
 const WAL_SPACE: u64 = 4 * 64_000_000;
@@ -189,7 +189,7 @@ async fn upload_backup(
         return Ok(());
     }
     let help = "put the backup that `recover` has read at that path";
-    let unpacked = Unpacked::open(Path::new(path)).map_err(|finding| finding.help(help))?;
+    let unpacked = UnpackedBackup::open(Path::new(path)).map_err(|finding| finding.help(help))?;
     let upload = Upload::open(unpacked.path()).map_err(|error| {
         Finding::error("E0130", format!("cannot read `{path}`: {error}")).help(help)
     })?;

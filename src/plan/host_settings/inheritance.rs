@@ -12,7 +12,7 @@ use crate::topology::{MemberSpec, Topology, identity};
 
 /// The member whose settings an entry of the topology file inherits.
 #[derive(Clone, Debug)]
-pub(crate) struct ModelPeer<'a> {
+pub(crate) struct SettingsSource<'a> {
     pub member: LiveMember,
     pub host: &'a str,
     pub facts: &'a HostFacts,
@@ -21,7 +21,7 @@ pub(crate) struct ModelPeer<'a> {
     others: Vec<Values>,
 }
 
-impl<'a> ModelPeer<'a> {
+impl<'a> SettingsSource<'a> {
     /// Chooses the peer, in this order of preference: the member that the entry replaces, a member that leaves,
     /// the leader, any other member. The choice does not depend on the plan, so that a probe can already look
     /// for the files that the entry will need.

@@ -1,7 +1,7 @@
 //! The other members, as a start finds them.
 
 use super::Reviewer;
-use crate::plan::host_settings::Wanted;
+use crate::plan::host_settings::StartSettings;
 use crate::plan::job::Job;
 use crate::plan::preflight::checks::Peer;
 use crate::plan::purpose::Purpose;
@@ -19,7 +19,7 @@ impl Reviewer<'_> {
             let (facts, values) = match its.next_back() {
                 Some(last) if last.starts() => {
                     let facts = self.facts(last).ok()?;
-                    (facts, Wanted::new(last, facts, None).effective(facts))
+                    (facts, StartSettings::new(last, facts, None).effective(facts))
                 }
                 Some(_) => return None,
                 None => {

@@ -3,7 +3,7 @@
 use crate::base::finding::Finding;
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Backup, DiskState};
-use crate::evidence::v2::{self, Witness};
+use crate::evidence::v2::{self, V2KeysReport};
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 
 /// Every acknowledged write is in the logs of a quorum. With fewer logs, some writes may be missing.
@@ -46,7 +46,7 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
 pub(super) fn v2_keys_are_lost(
     roster: &Roster<'_>,
     seed: &RosterEntry<'_>,
-    witnesses: &[Witness],
+    witnesses: &[V2KeysReport],
 ) -> Option<Finding> {
     let finding = v2::warning("the new cluster", witnesses, Some(roster.topology))?;
     let can_keep = roster.survey.backup.is_none() && seed.startable().is_some();

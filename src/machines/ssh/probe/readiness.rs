@@ -13,7 +13,7 @@ use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::parse;
 use crate::machines::ssh::probe::session::{Answer, question};
-use crate::plan::host_settings::{LISTENERS, Wanted, files, is_flag, urls};
+use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, urls};
 
 /// The shell's no-op, in place of a question that does not apply.
 const NOTHING: &str = ":";
@@ -24,7 +24,7 @@ impl Inventory<'_> {
         &mut self,
         facts: &mut HostFacts,
         own: Option<&Installation>,
-        wanted: &Wanted,
+        wanted: &StartSettings,
         peers: &BTreeSet<&str>,
     ) -> Result<(), Finding> {
         let values = wanted.effective(facts);
@@ -111,7 +111,7 @@ fn account(own: Option<&Installation>) -> String {
 
 /// The question that runs `--version` on the binary that will start, with its flags and the new settings of the
 /// file. For a pod, only the binary of the running process is available.
-fn version(facts: &HostFacts, own: Option<&Installation>, wanted: &Wanted) -> String {
+fn version(facts: &HostFacts, own: Option<&Installation>, wanted: &StartSettings) -> String {
     let of_process = facts.process.as_ref().map(|process| format!("/proc/{}/exe", process.pid));
     let program = match own {
         Some(Installation::Unit { service: Some(service), .. }) => {

@@ -3,7 +3,7 @@
 use crate::base::finding::Finding;
 use crate::config::Key;
 use crate::evidence::hosts::{HostFacts, SettingChange};
-use crate::plan::host_settings::{LISTENERS, ModelPeer};
+use crate::plan::host_settings::{LISTENERS, SettingsSource};
 use crate::plan::preflight::checks::Start;
 use crate::topology::SettingsPolicy;
 
@@ -106,7 +106,7 @@ pub(crate) fn changes_warning(host: &str, file: &str, changes: &[&SettingChange]
 
 /// Warns where a new member keeps a value of its host that differs from its peer's. Paths and listeners are not
 /// compared, because they often differ between hosts.
-pub(crate) fn unlike_its_peer(start: &Start<'_>, model: &ModelPeer<'_>) -> Option<Finding> {
+pub(crate) fn unlike_its_peer(start: &Start<'_>, model: &SettingsSource<'_>) -> Option<Finding> {
     let asked = start.job.entry.as_ref().map(|entry| &entry.host.env)?;
     let peers = model.rewritten(start.facts);
     let compared = peers.iter().filter(|(key, value)| {

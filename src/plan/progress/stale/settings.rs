@@ -3,7 +3,7 @@
 use crate::base::finding::{Finding, code};
 use crate::config::Setting;
 use crate::evidence::hosts::{HostFacts, SettingChange};
-use crate::plan::host_settings::{CLUSTER_STATE, Wanted};
+use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
 
 /// The approved changes that the host does not have yet. `Err`: the host is no longer what they were made for.
@@ -36,7 +36,7 @@ pub(crate) fn still_to_write(
         left.push(change.clone());
     }
     let after = HostFacts { stored: Some(after), ..facts.clone() };
-    for SettingChange { key, from, .. } in Wanted::new(job, &after, None).changes(&after) {
+    for SettingChange { key, from, .. } in StartSettings::new(job, &after, None).changes(&after) {
         surprises.push(format!(
             "{key} is `{}`, and the plan does not change it",
             from.unwrap_or_default()
