@@ -186,7 +186,7 @@ impl Machines {
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Text, Finding> {
         match &self.driver {
-            HostDriver::Ssh(ssh) => ssh.move_data(&self.revealed(job), on_progress).await,
+            HostDriver::Ssh(ssh) => Box::pin(ssh.move_data(&self.revealed(job), on_progress)).await,
             HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
                 Err(ssh::cannot_copy(job))
             }

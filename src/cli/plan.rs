@@ -41,7 +41,8 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
     };
     let tasks = files.iter().map(|file| OneFile { file, args, is_one });
     block_on(async {
-        let plans = iter(tasks).map(|task| async move { (task, task.plan(console).await) });
+        let plans =
+            iter(tasks).map(|task| async move { (task, Box::pin(task.plan(console)).await) });
         let (mut plans, mut exits) = (pin!(plans.buffered(AT_ONCE)), Vec::new());
         let mut results = Results::default();
         while let Some((task, made)) = plans.next().await {

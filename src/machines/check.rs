@@ -74,7 +74,8 @@ impl Machines {
     }
 
     async fn check_data(&self, job: &Job) -> Result<(), Finding> {
-        disks::check_before_start(job, self.inspect(job, &mut HostStates::default())).await
+        let states = &mut HostStates::default();
+        disks::check_before_start(job, Box::pin(self.inspect(job, states))).await
     }
 }
 

@@ -261,7 +261,7 @@ impl Reviewer<'_> {
             let own = own.map(|it| it.changes.as_slice()).unwrap_or_default();
             match still_to_write(job, facts, own) {
                 Ok(left) => {
-                    (values, changes) = (StartSettings::planned(own).effective(facts), left)
+                    (values, changes) = (StartSettings::planned(own).effective(facts), left);
                 }
                 Err(stale) => findings.push(stale),
             }

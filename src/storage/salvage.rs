@@ -74,7 +74,7 @@ pub(super) fn stopped(
 }
 
 impl Replay<'_> {
-    /// See [`salvage`].
+    /// See `salvage`.
     pub(crate) async fn to_file(self, file: &Path) -> Result<Inspection, Finding> {
         let (directories, found) = stopped(self.data_dir, self.wal_dir)?;
         let disk = &found.disk;

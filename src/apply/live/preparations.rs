@@ -18,7 +18,7 @@ impl<O: Operator + Send> Live<'_, O> {
         let mut interrupts = self.access.interrupts.clone();
         let work = async {
             match preparation {
-                Preparation::CopyAhead { member, .. } => self.copy_ahead(member).await,
+                Preparation::CopyAhead { member, .. } => Box::pin(self.copy_ahead(member)).await,
                 Preparation::ForceSnapshots { members, .. } => self.force_snapshots(members).await,
                 Preparation::VerifyHashes => {
                     self.verify_hashes().await;

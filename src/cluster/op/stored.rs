@@ -67,7 +67,7 @@ impl fmt::Display for Action {
     }
 }
 
-/// The released predicates. They are `const`, so they cannot ask [`Op`]; a test checks that both agree.
+// The released predicates are `const`, so they cannot ask `Op`. A test checks that both agree.
 impl Kind {
     /// Whether the member is unavailable during this action.
     pub const fn interrupts(&self) -> bool {

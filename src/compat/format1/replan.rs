@@ -105,7 +105,7 @@ impl<'a> Effect<'a> {
         match step.op() {
             Op::Backup { .. } => effect.target = Target::Cluster,
             Op::AddLearner { peer_urls } | Op::UpdatePeerUrls { peer_urls } => {
-                effect.peer_urls = Some(peer_urls)
+                effect.peer_urls = Some(peer_urls);
             }
             _ => {}
         }

@@ -1,4 +1,4 @@
-//! The results of a host check in the form of lines, for [`judge`](super::preflight::judge).
+//! The results of a host check in the form of lines, for [`judge`](super::judge).
 
 use std::collections::BTreeMap;
 

@@ -167,7 +167,7 @@ impl HostFacts {
                 if is_same_data =>
             {
                 after.data.state = DataState::Whole;
-                after.data.owner = Some(Owner { member: new_member, cluster: cluster });
+                after.data.owner = Some(Owner { member: new_member, cluster });
             }
             _ => {}
         }

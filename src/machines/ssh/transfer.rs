@@ -67,7 +67,7 @@ struct End<'a> {
 }
 
 impl SshDriver {
-    /// DigestCache the data of a member that runs, for the job that will move it. Returns what to tell the operator.
+    /// Copies the data of a member that runs, for the job that will move it. Returns what to tell the operator.
     pub(in crate::machines) async fn copy_ahead(
         &self,
         job: &Job,

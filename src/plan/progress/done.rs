@@ -71,7 +71,7 @@ impl Progress<'_> {
             let name = self.plan.name(live);
             let Some(member) = cluster.members.get_mut(&name) else { continue };
             member.health = assumed_health::still_lost(self.plan, live, member.health);
-            if self.seen.leader.is_none() && self.has_done(&name, |op| op.starts()) {
+            if self.seen.leader.is_none() && self.has_done(&name, Op::starts) {
                 member.health = assumed_health::started_without_leader(member.health);
             }
             member.data_moved = self.has_done(&name, |op| matches!(op, Op::MoveData { .. }))
@@ -101,7 +101,7 @@ impl Progress<'_> {
         // A restart is not visible if it happened within a second, or if there are no metrics.
         let planned_with = self.plan.base.member(live.id).and_then(|before| before.started_at);
         let is_same = live.started_at.is_some() && live.started_at == planned_with;
-        let was_started = self.has_done(&self.plan.name(live), |op| op.starts());
+        let was_started = self.has_done(&self.plan.name(live), Op::starts);
         if was_started && !is_same && !self.restarts.may_be_pending(live, self.plan, &self.done) {
             Process::StartedByThisPlan
         } else if observed.settled {
@@ -111,7 +111,7 @@ impl Progress<'_> {
         }
     }
 
-    fn has_done(&self, member: &Name, is_meant: fn(Op<'_>) -> bool) -> bool {
+    fn has_done<'s>(&'s self, member: &Name, is_meant: fn(Op<'s>) -> bool) -> bool {
         self.done.iter().any(|action| action.member == *member && is_meant(action.op()))
     }
 

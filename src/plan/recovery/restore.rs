@@ -77,7 +77,7 @@ pub(super) fn propose(
         .map(|action| Step::new(action, "the new cluster begins with it"));
     let begin: Vec<_> = stops.chain(asides).chain(begin).collect();
     let joins = joins(&wanted, spec, new_member, begin.len())?;
-    let steps = one_by_one(begin.into_iter().chain(joins));
+    let all = one_by_one(begin.into_iter().chain(joins));
 
     let mut warnings = what_may_be_lost(roster);
     if let Some(lacks) = warnings.first_mut().filter(|_| serving.is_some()) {
@@ -93,7 +93,7 @@ pub(super) fn propose(
         warnings.push(Finding::warning("W0485", message).help(help));
     }
     warnings.push(warning);
-    Ok(Proposal { steps, warnings })
+    Ok(Proposal { steps: all, warnings })
 }
 
 fn new_cluster(
