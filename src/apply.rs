@@ -23,14 +23,14 @@ use crate::plan::Plan;
 pub use crate::compat::paths::known;
 pub use crate::compat::running::{Run, World, apply};
 
-/// The maximum age of the look and the lock when an action is sent. The lock expires 15 s after its last
-/// renewal and a membership call times out after 5 s, so the call ends before another apply can start.
+/// The maximum age of the observation and the lock when an action is sent. The lock expires 15 s after its last renewal
+/// and a membership call times out after 5 s, so the call ends before another apply can start.
 const MAX_AGE: Duration = Duration::from_secs(5);
 
 /// What is known at one moment.
 #[derive(Clone, Debug)]
 pub struct Look {
-    /// When the look began or the last confirmed lock renewal was sent, whichever is earlier.
+    /// When the observation began or the last confirmed lock renewal was sent, whichever is earlier.
     pub since: Duration,
     /// The cluster and its machines, or why they cannot be seen.
     pub cluster: Result<ClusterModel, Vec<Finding>>,
@@ -41,8 +41,8 @@ pub struct Look {
 }
 
 impl Look {
-    /// Whether this look is recent enough to act on. If not, another apply may have taken the lock and
-    /// changed the cluster.
+    /// Whether this observation is recent enough to act on. If not, another apply may have taken the lock and changed
+    /// the cluster.
     pub fn is_fresh(&self, now: Duration) -> bool {
         now.saturating_sub(self.since) <= MAX_AGE
     }
@@ -70,7 +70,7 @@ impl From<&Plan> for RunOptions {
 /// An event in a run, reported to the operator and the journal.
 #[derive(Clone, Copy, Debug)]
 pub enum Event<'a> {
-    /// The result of a look: the number of steps done, and the standing if the cluster can be seen.
+    /// The result of an observation: the number of steps done, and the standing if the cluster can be seen.
     Look(usize, Option<Standing>),
     /// This action comes next: the step's own, a leadership transfer, or the rollback of a failed move.
     Act(&'a Action),
@@ -91,7 +91,7 @@ pub enum Event<'a> {
 pub enum Next {
     /// Do this.
     Act(Action),
-    /// Look again after a pause: these findings may clear.
+    /// Observe again after a pause: these findings may clear.
     Wait(Duration, Vec<Finding>),
     /// Stop. `Ok` says what is left for a person to do, `Err` why not every step is done.
     End(Result<Vec<Finding>, Vec<Finding>>),

@@ -191,7 +191,7 @@ impl Plan {
         self.base.member(change.member_id?)
     }
 
-    /// Whether this member of a recovery is only a former one, whose data is in the way of a new member.
+    /// Whether this member of a recovery is a former member, whose data occupies the location of a new member.
     pub(crate) fn is_former(&self, member: &LiveMember) -> bool {
         self.changes
             .iter()

@@ -115,8 +115,8 @@ const RULES: &[Rule] = &[
     alarms::corrupt_members_keep_their_alarm,
 ];
 
-/// The rules about what was seen besides the members. They come last, because a step may have to wait for the
-/// others first, and its evidence is then read again.
+/// The rules about evidence other than the member list. They come last, because a step may have to wait for the other
+/// rules first, and its evidence is then read again.
 const EVIDENCE_RULES: &[Rule] = &[
     certificates::member_can_come_back,
     v2_keys::none_block_the_upgrade,
@@ -144,7 +144,7 @@ pub(crate) fn judge(
     Ok(warnings)
 }
 
-/// Ends a rule that does not apply.
+/// Returns `None` if a rule does not apply, so that the rule can return early with `?`.
 fn when(applies: bool) -> Option<()> {
     applies.then_some(())
 }

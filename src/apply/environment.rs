@@ -15,10 +15,12 @@ pub trait Environment {
     /// Observes the cluster, gathers the evidence for the next step, and checks that this run still holds the lock.
     fn observe(&mut self) -> impl Future<Output = Observed>;
 
-    /// Lets the operator hold the run before an action. `Ok(true)`: it was held, so the observation is outdated.
+    /// Lets the operator pause the run before an action. `Ok(true)`: the run was paused, so the observation is
+    /// outdated.
     fn pause(&mut self, before: &Action) -> impl Future<Output = Result<bool, Finding>>;
 
-    /// Does one preparation that is due before an action. `Ok(true)`: there was one, so the observation is outdated.
+    /// Performs one preparation that is due before an action. `Ok(true)`: a preparation was performed, so the
+    /// observation is outdated.
     fn prepare(&mut self, before: &Action) -> impl Future<Output = Result<bool, Finding>>;
 
     /// Performs an action, which is safe to repeat. Only the next observation shows the outcome: after *not yet*

@@ -63,7 +63,7 @@ struct Beginning<P> {
     begin: (String, P),
 }
 
-/// Work that is no action of the plan, in words.
+/// A description of work that is not an action of the plan.
 #[derive(Serialize, Deserialize)]
 struct Remark {
     at: String,

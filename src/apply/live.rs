@@ -68,7 +68,7 @@ pub trait Operator {
     /// Asks whether the last script shown has been run. Also false if there is no operator to ask.
     fn confirm(&mut self) -> impl Future<Output = bool>;
 
-    /// Lets the operator hold the run before an action. `Ok(true)`: it was held, so the run observes again.
+    /// Lets the operator pause the run before an action. `Ok(true)`: the run was paused, so it observes again.
     fn pause(&mut self, _before: &Action) -> impl Future<Output = Result<bool, Finding>> {
         async { Ok(false) }
     }
@@ -77,7 +77,7 @@ pub trait Operator {
 /// What the command line knows besides the plan.
 #[derive(Debug, Default)]
 pub(crate) struct ApplyOverrides {
-    /// The hosts have shown that these members serve nobody, so it is no surprise if nobody answers.
+    /// The hosts have shown that these members are not serving, so the run expects no answer from them.
     pub down: BTreeSet<Name>,
     /// `--no-verify`.
     pub skips_hashes: bool,
@@ -165,7 +165,8 @@ impl<O: Operator + Send> Environment for Live<'_, O> {
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
         self.record_intent().await?;
-        // The lock has shown that no other apply is at work. It cannot be kept while its cluster is stopped.
+        // Taking the lock has proved that no other apply is running. The lock cannot be kept while its cluster is
+        // stopped.
         if self.sees_rolled_back_cluster() {
             self.lock.release().await;
         }
@@ -273,7 +274,7 @@ impl<O: Operator + Send> Live<'_, O> {
         self.access.journal.remark(line.as_str())
     }
 
-    /// Whether the last observation is of the cluster that a roll-back ends.
+    /// Whether the last observation is of the cluster that a roll-back replaces.
     fn sees_rolled_back_cluster(&self) -> bool {
         self.plan.rolls_back(self.progress.seen.cluster_id)
     }

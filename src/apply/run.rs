@@ -1,7 +1,7 @@
-//! What to do next: a pure function of looks, answers, and the time between them.
+//! What to do next: a pure function of observations, answers, and the time between them.
 //!
 //! ```text
-//! look -> which step is next? -> is it safe now? -> act -> look until its effect is seen -> next step
+//! observe -> which step is next? -> is it safe now? -> act -> observe until its effect is seen -> next step
 //! ```
 //!
 //! Anything that blocks a step is a [`Finding`]. On *not yet*, the run waits until the step times out. A
@@ -35,7 +35,7 @@ use failures::Failure;
 /// raft may drop a change that etcd has accepted.
 const ELECTION: Duration = Duration::from_secs(3);
 
-/// The interval between the two looks that must both find a learner in sync.
+/// The interval between the two observations that must both find a learner in sync.
 const TWO_LOOKS: Duration = Duration::from_millis(100);
 
 /// One observation of a run, with its evidence.
@@ -54,7 +54,7 @@ pub struct Observed {
 /// A run of a plan. Each observation shows its position, so it stores only what an observation cannot show.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Run<'p> {
-    /// It is owned only in the released `Run`, which is made from a `Plan`.
+    /// The plan is owned only in the released `Run`, which is made from a `Plan`.
     plan: Cow<'p, Document>,
     options: RunOptions,
     /// The index of the current step.
@@ -88,7 +88,7 @@ enum Condition {
     InSync,
     /// The action was sent, and its full effect is not seen yet.
     AwaitsEffect,
-    /// Another finding blocks the step. Its words may vary from look to look, but not its code.
+    /// Another finding blocks the step. Its message may vary between observations, but its code stays the same.
     Blocked { code: Cow<'static, str> },
 }
 
@@ -186,7 +186,8 @@ impl<'p> Run<'p> {
         let first = evidence.trust.move_leader_first(cluster, &wanted, later);
         let action = first.as_ref().unwrap_or(&wanted);
         self.check_answer(action, cluster, evidence)?;
-        // The step is judged as if leadership had moved, so that it does not move for a step that is then refused.
+        // The step is judged as if leadership had already moved. This avoids a transfer for a step that is then
+        // refused.
         let cluster = if first.is_some() { &cluster.after(action)? } else { cluster };
         stale::health::check_lost_members(&self.plan, self.done(), cluster)?;
         judge(cluster, &wanted, evidence, &self.plan.limits)?;
@@ -274,7 +275,7 @@ impl<'p> Run<'p> {
         left
     }
 
-    /// Ctrl-C and `--until` end the run between two steps, and a second Ctrl-C while a step waits.
+    /// Ctrl-C and `--until` end the run between two steps. A second Ctrl-C also ends it while a step is waiting.
     fn request_to_stop(&self, interrupts: u32) -> Option<Finding> {
         if interrupts >= 2 || (interrupts == 1 && self.turn.sent.is_none()) {
             return Some(
@@ -289,7 +290,7 @@ impl<'p> Run<'p> {
         )
     }
 
-    /// etcd itself promotes at 90 % of the leader's log, so two looks must find a learner in sync.
+    /// etcd itself promotes at 90 % of the leader's log, so two observations must find a learner in sync.
     fn is_confirmed(&mut self, action: &Action) -> bool {
         let is_promotion = action.op() == Op::Promote;
         !is_promotion || self.lasts(Condition::InSync) >= TWO_LOOKS

@@ -68,7 +68,8 @@ pub(crate) async fn up_named(sandbox: &Sandbox, name: &str) -> Result<PathBuf, V
 async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
     let machines = &Machines::new(topology, &absolute(folder).unwrap_or_default())?;
     let members = topology.members.iter();
-    let members: &Vec<_> = &members.map(|it| (it.name.clone(), it.peer_urls.clone())).collect();
+    let members: &Vec<_> =
+        &members.map(|member| (member.name.clone(), member.peer_urls.clone())).collect();
     try_join_all(topology.members.iter().map(|entry| async move {
         let job = Job { members: members.clone(), ..Job::at_home(entry) };
         machines.perform(&job, &mut |_| {}).await
@@ -78,7 +79,9 @@ async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
     let cluster = Cluster::new(Settings { endpoints: endpoints.collect(), ..Settings::default() })?;
     for _ in 0..PATIENCE {
         let live = cluster.look().await;
-        if live.is_ok_and(|it| it.leader.is_some() && it.standing().healthy == members.len()) {
+        if live.is_ok_and(|observation| {
+            observation.leader.is_some() && observation.standing().healthy == members.len()
+        }) {
             return Ok(());
         }
         sleep(Duration::from_millis(100)).await;
@@ -118,7 +121,8 @@ pub(crate) async fn stop(folder: &Path) -> Result<usize, Finding> {
         let message = format!("`{}` is not a sandbox", folder.display());
         return Err(Finding::refusal("E0508", message).help("name its folder: `--dir DIR`"));
     }
-    let running = || -> Vec<_> { processes(folder).iter().filter_map(|it| it.pid).collect() };
+    let running =
+        || -> Vec<_> { processes(folder).iter().filter_map(|process| process.pid).collect() };
     let count = running().len();
     for round in 0..PATIENCE {
         let left = running();
@@ -148,8 +152,8 @@ pub(crate) fn processes(folder: &Path) -> Vec<Process> {
     let running = |place: &Path| {
         let pid = fs::read_to_string(place.join("etcd.pid")).ok()?;
         let pid = Pid::from_raw(pid.split_whitespace().next()?.parse().ok()?)?;
-        // The pid may have been reused, so check the working directory. The first release did not set
-        // that: its processes are known by their log.
+        // The pid may have been reused, so check the working directory. The first release did not set the working
+        // directory, so its processes are recognized by their log file.
         let link = |name| fs::read_link(format!("/proc/{}/{name}", pid.as_raw_nonzero())).ok();
         let place = place.canonicalize().ok()?;
         (link("cwd")? == place || link("fd/2")? == place.join("etcd.log")).then_some(pid)

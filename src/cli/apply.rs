@@ -146,7 +146,7 @@ async fn without_steps(plan: &Document, cluster: Cluster, args: &Apply, console:
     if is_healthy { Exit::Done } else { Exit::Refused }
 }
 
-/// Checks the disks once more, and brings what the restore needs. Returns the members that are down.
+/// Checks the disks once more, and uploads what the restore needs. Returns the members that are down.
 async fn prepare_recovery(
     plan: &Document,
     machines: &Machines,
@@ -161,7 +161,7 @@ async fn prepare_recovery(
     Ok(remains.down().collect())
 }
 
-/// The lost members still have the old cluster's data and settings, as far as anybody knows.
+/// Warns that the lost members must be assumed to still have the old cluster's data and settings.
 fn warn_of_the_lost(plan: &Document, console: Console) {
     let names: Vec<&str> = plan.confirm_lost.iter().map(|name| &**name).collect();
     if !names.is_empty() && plan.goal().id != plan.base.cluster_id {
@@ -171,7 +171,7 @@ fn warn_of_the_lost(plan: &Document, console: Console) {
     }
 }
 
-/// Says the id of a cluster that the file does not name yet.
+/// Prints the id of a new cluster, which the file does not contain yet.
 fn name_new_cluster(plan: &Document, args: &Apply, console: Console) {
     let is_unnamed = args.requests.bootstrap && plan.topology.cluster.id.is_none();
     if let Some(id) = plan.new_cluster().or(is_unnamed.then_some(plan.base.cluster_id)) {
@@ -179,7 +179,7 @@ fn name_new_cluster(plan: &Document, args: &Apply, console: Console) {
     }
 }
 
-/// With nothing left to do, this plan takes the place of an unfinished earlier apply.
+/// If nothing is left to do, this plan supersedes an unfinished earlier apply.
 async fn settle(plan: &Document, cluster: &Arc<Cluster>) -> Result<(), Finding> {
     if plan.base.last_apply.as_ref().is_none_or(|last| last.finished) {
         return Ok(());
@@ -205,7 +205,7 @@ fn options(args: &Apply, plan: &Plan) -> Result<RunOptions, Finding> {
 
 /// Asks for the cluster's name if the plan removes a voter or lowers fault tolerance, otherwise for `yes`.
 fn confirm(plan: &Document, args: &Apply, console: Console) -> Result<(), Finding> {
-    let is_confirmed = |name: &str| args.confirm_lost.iter().any(|given| given == name);
+    let is_confirmed = |name: &str| args.confirm_lost.iter().any(|confirmed| confirmed == name);
     let unconfirmed = || plan.confirm_lost.iter().filter(|lost| !is_confirmed(lost));
     let unseen = |lost: &Name| format!("Could not inspect the machine of `{lost}`.");
     if args.yes && unconfirmed().next().is_some() {
@@ -323,7 +323,7 @@ fn conclude(
     }
     // Drop `--replace` once the old member is removed: if no intent was recorded, it would mean the new one.
     let is_removal = |step: &Step| step.op() == Op::Remove;
-    // Until its alarm is disarmed, the flag says where a corrupt member was.
+    // Until a corrupt member's alarm is disarmed, the flag is needed to identify where that member was.
     let needs_flag = |step: &Step| {
         is_removal(step) || matches!(step.op(), Op::Disarm { alarm: AlarmKind::Corrupt })
     };

@@ -46,7 +46,7 @@ struct Saved {
 pub(super) fn run(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     match &args.command {
         Some(BackupCommand::Verify { files }) => block_on(verify::run(files, args, console)),
-        None if [&args.dir, &args.out].into_iter().flatten().any(|it| it == "-") => {
+        None if [&args.dir, &args.out].into_iter().flatten().any(|path| path == "-") => {
             block_on(stream(args, console))
         }
         None => block_on(until_interrupted(save(args, console))),
@@ -146,7 +146,7 @@ async fn sources(
     Ok(live)
 }
 
-/// Says before a backup if the cluster has keys that no backup holds.
+/// Warns before a backup if the cluster has v2 keys, which no backup contains.
 pub(super) async fn warn_of_v2_keys(
     cluster: &Cluster,
     live: &Observation,
@@ -157,13 +157,13 @@ pub(super) async fn warn_of_v2_keys(
     console.report(v2::warning("the backup", &cluster.v2_keys(live).await, topology).as_slice());
 }
 
-/// Empty: the working directory.
+/// The folder for the backup. An empty path means the working directory.
 fn folder(args: &Backup, wanted: Option<&Wanted>) -> PathBuf {
     let of_file = || Some(wanted?.folder().join(wanted?.extra_policy.backup_dir.as_ref()?));
     args.dir.clone().or(args.out.clone()).or_else(of_file).unwrap_or_default()
 }
 
-/// Names have whole seconds, so a backup right after another waits for the next one.
+/// File names have a resolution of one second, so a backup right after another waits for the next second.
 async fn unused_path(folder: &Path, name_at: impl Fn(&str) -> String) -> PathBuf {
     loop {
         let path = folder.join(name_at(&now()));

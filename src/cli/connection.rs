@@ -1,6 +1,6 @@
 //! How to reach the cluster: etcdctl's flags.
 //!
-//! A flag wins over `ETCDPLAN_*`; then comes the file's `connect`, then etcdctl's own variables.
+//! The order of precedence is: flags, `ETCDPLAN_*`, the file's `connect`, and etcdctl's own variables.
 
 use std::env;
 use std::path::PathBuf;
@@ -51,16 +51,16 @@ impl Connection {
         let sources = [self.clone(), file, Self::etcdctl()];
         let mut endpoints = sources.iter().flat_map(|source| &source.endpoints);
         let gave_https = endpoints.any(|url| url.trim().starts_with("https:"));
-        let given = sources.into_iter().reduce(Self::or).unwrap_or_default();
-        let Connect { endpoints, ca_file, cert_file, key_file, user, .. } = given.references()?;
+        let merged = sources.into_iter().reduce(Self::or).unwrap_or_default();
+        let Connect { endpoints, ca_file, cert_file, key_file, user, .. } = merged.references()?;
         if endpoints.is_empty() {
             let help = "pass `-f FILE` or `--endpoints URL`, or set ETCDPLAN_ENDPOINTS";
             return Err(Finding::error("E0001", "no cluster given").help(help));
         }
-        // A file holds no password, so there `:` is part of the name.
+        // A topology file holds no password, so a `:` in its user is part of the name.
         let of_file = wanted.and_then(|wanted| wanted.topology.connect.user.clone());
         let user = of_file.filter(|_| self.user.is_none()).or(user);
-        let login = given.user.as_ref().filter(|_| given.user != user);
+        let login = merged.user.as_ref().filter(|_| merged.user != user);
         let password = match login.and_then(|login| login.split_once(':')) {
             Some((_, password)) => Some(password.to_owned()),
             None if user.is_some() => password(wanted)?,

@@ -26,7 +26,7 @@ use crate::report::label;
 /// A file with a longer line gets no excerpt: it is not hand-written, and miette would print the whole line.
 const LONGEST_LINE: usize = 400;
 
-/// Stands for a space at which no line breaks. It is one column wide, and private: no text has it.
+/// A placeholder for a non-breaking space. It is one column wide, and is a private-use character that no text contains.
 const FIXED: &str = "\u{f8fe}";
 
 /// Draws a finding, for a terminal of this width.
@@ -66,8 +66,10 @@ pub(super) fn usage(error: &clap::Error) -> Finding {
     let mut lines = paragraphs.next().unwrap_or_default().lines().map(str::trim);
     let message = match lines.next().unwrap_or_default().trim_end_matches(':') {
         // Do not echo the argument: it may be `root:secret` without `--user`.
-        it if it.starts_with("unexpected argument") && it.contains(':') => "unexpected argument",
-        it => it,
+        other if other.starts_with("unexpected argument") && other.contains(':') => {
+            "unexpected argument"
+        }
+        other => other,
     };
     let help = paragraphs.flat_map(str::lines).map(str::trim);
     let help = help.map(|line| line.trim_start_matches("tip: ").trim_start_matches("Usage: "));

@@ -30,7 +30,7 @@ const LARGEST: u64 = 64 << 20;
 pub(super) struct Wanted {
     /// The file, and its digest.
     pub(super) source: Source,
-    /// The digest of its text, which the plans of earlier releases have even where it holds secrets.
+    /// The digest of the file's text. Plans of earlier releases store this digest even if the file holds secrets.
     text_digest: String,
     /// Its contents, without the values that look secret.
     pub(super) topology: Topology,
@@ -113,7 +113,7 @@ pub(super) fn parse_topology(file: String, bytes: &[u8]) -> Result<Wanted, Vec<F
     }
     let TopologyFile { mut topology, extra_policy, warnings } = topology::load_file(&file, bytes)?;
     let (secrets, text_digest) = (Secrets::withhold(&mut topology), sha256(bytes));
-    // A secret could be guessed against the digest of its file.
+    // The digest of a file with secrets could be used to verify guesses of those secrets.
     let sha256 = match secret::first_withheld(&topology) {
         Some(_) => sha256(json::write(&topology).as_bytes()),
         None => text_digest.clone(),
@@ -289,7 +289,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, Finding> {
     }
 }
 
-/// Whether the caller names what it has opened itself, as with `<(...)`. A link to such a name does not count.
+/// Whether the path names a descriptor that the caller has opened, as with `<(...)`. A link to one does not count.
 fn is_descriptor(path: &Path) -> bool {
     let is_in = |folder: &str| path.parent() == Some(folder.as_ref());
     path == Path::new("/dev/stdin") || is_in("/dev/fd") || is_in("/proc/self/fd")
@@ -304,7 +304,8 @@ fn open(path: &Path) -> Result<File, Finding> {
     let is_regular = path.metadata().map_err(|error| unreadable(path, &error))?.is_file();
     let file = path.canonicalize().unwrap_or_default();
     let folder = path.with_file_name(".").canonicalize();
-    let stays = folder.is_ok_and(|it| file.starts_with(it)) && file.extension() == path.extension();
+    let stays =
+        folder.is_ok_and(|folder| file.starts_with(folder)) && file.extension() == path.extension();
     if !is_regular || !stays || file.starts_with("/proc") {
         return Err(unreadable(path, &"it is not a regular file in its own folder")
             .help("name the file that a link leads to; to read what a program writes, pass `-`"));

@@ -69,7 +69,7 @@ pub(super) async fn recording(
     Ok(now)
 }
 
-/// Nobody answers while the only voter is down for a move. Its new host then has the last observation.
+/// No member answers while the only voter is down for a move. The last observation is then read from its new host.
 async fn look_during_move(
     wanted: Option<&Wanted>,
     why: Vec<Finding>,

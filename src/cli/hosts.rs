@@ -24,14 +24,14 @@ pub(super) async fn of_members(
         config_file: flag.or(of_file.config_file),
     };
     topology.driver = Driver { kind: DriverKind::Ssh, ssh: Some(ssh), exec: None, process: None };
-    topology
-        .members
-        .retain(|entry| live.members.iter().any(|it| entry.peer_urls.shares_host(&it.peer_urls)));
+    topology.members.retain(|entry| {
+        live.members.iter().any(|member| entry.peer_urls.shares_host(&member.peer_urls))
+    });
     let machines = Machines::new(&topology, &wanted.map(Wanted::folder).unwrap_or_default())?;
     Ok(machines.host_facts(live).await.unwrap_or_default())
 }
 
-/// A flag's path, as a file in any folder can name it.
+/// Converts a flag's path into a form that a topology file in any folder can use.
 pub(super) fn whole_path(path: &str) -> Result<String, Finding> {
     let whole = absolute(path).map_err(|error| file::unreadable(Path::new(path), &error))?;
     Ok(whole.display().to_string())

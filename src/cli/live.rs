@@ -1,4 +1,4 @@
-//! The commands that write a live cluster down: `observe` and `adopt`.
+//! The commands that save a live cluster to a file: `observe` and `adopt`.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
@@ -78,7 +78,7 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
     Ok(Exit::Done)
 }
 
-/// Looks at the hosts by the addresses that the new file gives them. If none is seen, its driver would not work.
+/// Inspects the hosts at the addresses in the new file. If none can be inspected, the file's driver would not work.
 async fn hosts_to_adopt(login: &args::Login, live: &Observation) -> Result<Hosts, Vec<Finding>> {
     let (text, _) = adopt::topology_file(live, None, &Connect::default(), None);
     let wanted = file::parse_topology("-".to_owned(), text.as_bytes()).ok();

@@ -7,7 +7,7 @@ use crate::cli::args::{Format, Output, OutputFile};
 use crate::cli::file;
 use crate::report::{self, Depth, PlanView, Report};
 
-/// What planning gave for one or more files.
+/// The results of planning one or more files.
 #[derive(Default)]
 pub(super) struct Results {
     plans: Vec<PlanView>,
@@ -43,13 +43,13 @@ impl Results {
             Format::Json if reports.len() == 1 => plans.map(|plan| plan.json.as_str()).collect(),
             Format::Json => plans.map(|plan| plan.json_line.clone() + "\n").collect(),
             Format::Text => {
-                reports.map(|it| report::text(it, depth)).collect::<Vec<_>>().join("\n")
+                reports.map(|document| report::text(document, depth)).collect::<Vec<_>>().join("\n")
             }
             Format::Markdown => reports.map(report::markdown).collect::<Vec<_>>().join("\n"),
             Format::Html => report::html_page(&self.reports),
             Format::Github => reports.map(report::github).collect(),
             Format::Gitlab => {
-                report::gitlab_totals(&plans.map(|it| it.summary).collect::<Vec<_>>())
+                report::gitlab_totals(&plans.map(|plan| plan.summary).collect::<Vec<_>>())
             }
             Format::Dot => plans.map(|plan| report::dot_graph(&plan.steps)).collect(),
             Format::Mermaid => report::mermaid(&self.plans),
@@ -61,7 +61,7 @@ impl Results {
         for OutputFile { format, path } in &output.write {
             let text = self.render(*format, output.verbose);
             match format {
-                // As private as any saved plan: it has the hosts' settings.
+                // The JSON contains the hosts' settings, so it is as private as any saved plan.
                 Format::Json => file::replace(path, &text, 0o600)?,
                 _ => file::replace(path, &strip_str(&text).to_string(), 0o666)?,
             }

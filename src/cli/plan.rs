@@ -250,7 +250,7 @@ fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) -> Request {
     Request { allow_outage: requests.allow_outage, ..wanted.request(task) }
 }
 
-/// A member goes on defragmenting when its apply is killed. Until it is done, a plan would take it for down.
+/// A member continues to defragment after its apply is killed. Until it finishes, a plan would treat it as down.
 pub(super) async fn wait_for_defragmentation(
     cluster: &Cluster,
     requests: &Requests,

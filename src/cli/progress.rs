@@ -52,14 +52,14 @@ pub(super) struct ProgressView {
     pub(super) steps: Vec<String>,
     /// How many steps have been reported as done.
     pub(super) done: usize,
-    /// How many steps are done according to the last look.
+    /// How many steps are done according to the last observation.
     seen: usize,
-    /// The numbers of the steps that move leadership. A look cannot show whether such a step is done, so it
+    /// The numbers of the steps that move leadership. An observation cannot show whether such a step is done, so it
     /// counts as done unless the next action is that move.
     leader_moves: Vec<usize>,
     /// The numbers of the steps that promote.
     promotions: Vec<usize>,
-    /// The cluster's standing at the last look.
+    /// The cluster's standing at the last observation.
     pub(super) standing: Option<Standing>,
     /// Whether anything may have been changed.
     pub(super) has_acted: bool,
@@ -101,7 +101,7 @@ fn moves_leader(action: &Action) -> bool {
 }
 
 impl Operator for ProgressView {
-    /// Called at every look, which is also what moves the spinner.
+    /// Called at every observation, which also advances the spinner.
     fn show(&mut self, event: Event<'_>) {
         if !matches!(event, Event::Look(..) | Event::Answer(_)) {
             self.catch_up(matches!(event, Event::Act(action) if moves_leader(action)));
@@ -125,7 +125,7 @@ impl Operator for ProgressView {
             // All steps are done, so the run succeeded. These findings are follow-up work for the operator.
             Event::End(findings) if self.done == self.steps.len() => {
                 let as_warning =
-                    |it: &Finding| Finding { severity: Severity::Warning, ..it.clone() };
+                    |finding: &Finding| Finding { severity: Severity::Warning, ..finding.clone() };
                 self.console.report(&findings.iter().map(as_warning).collect::<Vec<_>>());
             }
             // A run that removes a learner again has undone some steps.
@@ -141,7 +141,7 @@ impl Operator for ProgressView {
             let done = progress.parts_done(BAR);
             let bar = full.repeat(done.into()) + &empty.repeat((BAR - done).into());
             self.console.redraw(&format!("    {:>2}  {bar}  {progress}", self.done + 1));
-        } else if time > SOON && self.logged.is_none_or(|it| it.elapsed() > COPY_INTERVAL) {
+        } else if time > SOON && self.logged.is_none_or(|logged| logged.elapsed() > COPY_INTERVAL) {
             self.logged = Some(Instant::now());
             self.log(&progress.to_string());
         }
@@ -150,7 +150,8 @@ impl Operator for ProgressView {
     /// Asks the operator to confirm a script whose effect cannot be observed in the cluster.
     async fn confirm(&mut self) -> bool {
         let question = "    When it has run, type `yes`";
-        self.console.can_ask && self.ask(question.to_owned()).await.is_some_and(|it| it == "yes")
+        self.console.can_ask
+            && self.ask(question.to_owned()).await.is_some_and(|answer| answer == "yes")
     }
 
     async fn pause(&mut self, before: &Action) -> Result<bool, Finding> {
@@ -169,7 +170,7 @@ impl Operator for ProgressView {
 }
 
 impl ProgressView {
-    /// Reports the steps that the last look has shown as done.
+    /// Reports the steps that the last observation has shown as done.
     fn catch_up(&mut self, leader_moves_next: bool) {
         let is_under_way = leader_moves_next && self.leader_moves.contains(&self.seen);
         while self.done + usize::from(is_under_way) < self.seen {
@@ -228,11 +229,18 @@ impl ProgressView {
             Some(began) => rounded(began.elapsed()).to_string(),
             None => "nothing to do".to_owned(),
         };
-        // A member needs a moment to apply its own promotion. If the quorum stays away, the next wait says so.
-        let is_settling =
-            |it: Standing| !it.has_quorum() && self.promotions.contains(&(self.done + 1));
-        let words =
-            |it: Standing| if is_settling(it) { counted(it.voters, "voter") } else { in_words(it) };
+        // A member needs a moment to apply its own promotion. If the quorum does not return, the next wait reports
+        // that.
+        let is_settling = |standing: Standing| {
+            !standing.has_quorum() && self.promotions.contains(&(self.done + 1))
+        };
+        let words = |standing: Standing| {
+            if is_settling(standing) {
+                counted(standing.voters, "voter")
+            } else {
+                in_words(standing)
+            }
+        };
         let standing = self.standing.map(words).unwrap_or_default();
         if self.console.can_redraw {
             let sign = if is_unicode() { '✓' } else { '+' };

@@ -43,11 +43,13 @@ fn journal(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
         // Entries of format 1 refer to the steps of their plan, so it is always shown.
         Some(text) if format1::is_format_of(text) => {
             let saved = format1::SavedPlan::from_journal(text).map_err(Vec::from);
-            plan(saved.map(|it| PlanView::from(&it)), args, console)?
+            plan(saved.map(|saved| PlanView::from(&saved)), args, console)?
         }
-        Some(text) if asks_for_plan => {
-            plan(Document::from_json(text).map(|it| PlanView::from(&it)), args, console)?
-        }
+        Some(text) if asks_for_plan => plan(
+            Document::from_json(text).map(|document| PlanView::from(&document)),
+            args,
+            console,
+        )?,
         _ if is_text => Exit::Done,
         _ => {
             let message = "`--format` is for plans, and this journal holds none";

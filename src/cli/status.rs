@@ -39,7 +39,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             let hosts = hosts::of_members(&args.login, wanted.as_ref(), &status.live).await?;
             status = status.with_hosts(&hosts);
             console.report(
-                &status.hosts.iter().filter_map(|it| it.failure.clone()).collect::<Vec<_>>(),
+                &status.hosts.iter().filter_map(|host| host.failure.clone()).collect::<Vec<_>>(),
             );
         }
         console.report(status.data.warning().as_slice());
@@ -54,8 +54,9 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         if !status.findings.is_empty() {
             return Ok(Exit::Refused);
         }
-        // A single voter has nobody to differ from.
-        let is_unproven = status.verification.is_some_and(|it| it.agreement.is_none());
+        // A single voter has no other member to be compared with.
+        let is_unproven =
+            status.verification.is_some_and(|verification| verification.agreement.is_none());
         Ok(if is_unproven && status.live.standing().voters > 1 { Exit::Error } else { Exit::Done })
     })
 }
@@ -83,7 +84,7 @@ async fn examine(
     Ok(status.with_certificates(certificates))
 }
 
-/// Prints a line of JSON for each look, or the text whenever it changes. A failed look is printed too.
+/// Prints a line of JSON for each observation, or the text whenever it changes. A failed observation is printed too.
 async fn watch(
     cluster: &Cluster,
     named: Option<&topology::Cluster>,

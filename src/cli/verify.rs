@@ -26,7 +26,7 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    /// Looks at the cluster and, if `verifies`, compares its data. Ctrl-C ends that.
+    /// Observes the cluster and, if `verifies`, compares its data. Ctrl-C ends the check.
     pub(super) async fn examine(
         plan: &Document,
         cluster: &Cluster,
@@ -38,13 +38,16 @@ impl Outcome {
         let live = match look(cluster).await {
             Ok(live) => live,
             Err(why) => {
-                outcome.verdict = why.first().and_then(|it| unverified(it.message.as_str()));
+                outcome.verdict =
+                    why.first().and_then(|finding| unverified(finding.message.as_str()));
                 return outcome;
             }
         };
         outcome.standing = Some(live.standing());
         let alarms = [Disturbance::NoSpace, Disturbance::Corrupt, Disturbance::Inconsistent];
-        outcome.alarms.extend(alarms.into_iter().filter(|it| live.disturbances.contains_key(it)));
+        outcome
+            .alarms
+            .extend(alarms.into_iter().filter(|alarm| live.disturbances.contains_key(alarm)));
         let alarms = outcome.alarms.iter().filter_map(|alarm| live.disturbance(*alarm));
         let as_warning = |finding| Finding { severity: Severity::Warning, ..finding };
         outcome.findings.extend(alarms.map(as_warning).chain(nearly_full(&live)));
@@ -64,11 +67,11 @@ impl Outcome {
         outcome
     }
 
-    /// Prints the verdict, the last line of a run, and what qualifies that.
+    /// Prints the verdict, the last line of a run, and the findings that qualify them.
     pub(super) fn print(&self, last_line: &str, console: Console) -> Result<Exit, Vec<Finding>> {
         console.report(&self.findings);
         let verdict = self.verdict.as_ref().map(|line| format!("{line}\n")).unwrap_or_default();
-        let differs = self.findings.iter().any(|it| it.severity > Severity::Warning);
+        let differs = self.findings.iter().any(|finding| finding.severity > Severity::Warning);
         let but = match self.alarms.first() {
             _ if differs => "But the members hold different data.\n",
             Some(Disturbance::NoSpace) => "But the NOSPACE alarm still blocks writes.\n",

@@ -146,8 +146,8 @@ impl ClusterModel {
             Op::Backup { .. } => self.has_backup = true,
             Op::Defragment { .. } => _ = self.listed(name)?,
             Op::Disarm { alarm } => drop(self.disturbances.remove(&alarm.into())),
-            // Once the new cluster exists, the first three change nothing. The model has no history and no sizes,
-            // so `plan/progress/upkeep.rs` says whether a compaction or a defragmentation is done.
+            // Once the new cluster exists, the first three change nothing. The model has no history and no sizes, so
+            // `plan/progress/done/upkeep.rs` says whether a compaction or a defragmentation is done.
             Op::PutAside { .. }
             | Op::Restore { .. }
             | Op::ForceNewCluster { .. }
@@ -218,11 +218,14 @@ impl ClusterModel {
 
     /// Models an election: if a quorum of voters is running, leaderless members become healthy.
     pub fn elect(&mut self) {
-        let votes = |it: Health| it.may_run() && !matches!(it, Health::Corrupt | Health::Unknown);
+        let votes = |health: Health| {
+            health.may_run() && !matches!(health, Health::Corrupt | Health::Unknown)
+        };
         let healthy = self.voters().filter(|(_, voter)| votes(voter.health)).count();
         let standing = Standing { healthy, ..self.standing() };
         if standing.has_quorum() {
-            let waiting = self.members.values_mut().filter(|it| it.health == Health::Leaderless);
+            let waiting =
+                self.members.values_mut().filter(|member| member.health == Health::Leaderless);
             waiting.for_each(|member| member.health = Health::Healthy);
             if self.leader.is_none() && standing.voters == 1 {
                 let sole = self.voters().next().map(|(name, _)| name.clone());
@@ -259,9 +262,10 @@ impl ClusterModel {
 
     /// Whether both have the same members, roles and locations. Only an operator can change these.
     pub fn same_members(&self, other: &Self) -> bool {
-        let listed = |it: &Self| -> Vec<_> {
-            let place = |it: &Member| (it.role, it.data_moved, it.peer_urls.clone());
-            it.members.iter().map(|(name, member)| (name.clone(), place(member))).collect()
+        let listed = |model: &Self| -> Vec<_> {
+            let place =
+                |member: &Member| (member.role, member.data_moved, member.peer_urls.clone());
+            model.members.iter().map(|(name, member)| (name.clone(), place(member))).collect()
         };
         self.id == other.id && listed(self) == listed(other)
     }
@@ -292,8 +296,8 @@ impl ClusterModel {
         }
         // A member serves reads only if it can reach a leader.
         let could_work: fn(Health) -> bool = match self.leader {
-            Some(_) => |it| matches!(it, Health::Healthy | Health::Isolated),
-            None => |it| it.may_run() && it != Health::Unknown,
+            Some(_) => |health| matches!(health, Health::Healthy | Health::Isolated),
+            None => |health| health.may_run() && health != Health::Unknown,
         };
         let finding = if !most(Health::may_run) {
             Finding::not_yet("E0301", "the cluster has no quorum")

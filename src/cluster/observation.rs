@@ -1,4 +1,4 @@
-//! The result of one look at a live cluster: everything that a plan knows about it.
+//! The result of observing a live cluster once: everything that a plan knows about the cluster.
 //!
 //! `etcdplan observe` writes it as JSON, and `plan --live` reads it back: the plan is the same, byte
 //! for byte. The time and all other external inputs are therefore recorded here.
@@ -209,7 +209,11 @@ impl Observation {
 
     /// Describes the process that answers at a URL instead of the expected member.
     pub fn stranger(&self, url: &Url) -> String {
-        let is_advertised = self.members.iter().flat_map(|it| &it.client_urls).any(|it| it == url);
+        let is_advertised = self
+            .members
+            .iter()
+            .flat_map(|member| &member.client_urls)
+            .any(|advertised| advertised == url);
         match self.strangers.get(url).and_then(|id| id.known()) {
             None => "a process that refuses our connection".to_owned(),
             Some(other) if other != self.cluster_id => {
@@ -220,7 +224,7 @@ impl Observation {
         }
     }
 
-    /// The warning for another cluster at a URL by which this one is looked for.
+    /// The warning that another cluster answers at one of the URLs used to reach this cluster.
     pub(crate) fn another_cluster(&self) -> Option<Finding> {
         let others = self.strangers.iter().filter(|(_, id)| id.is_other_than(self.cluster_id));
         let others: Vec<_> =
@@ -303,7 +307,8 @@ impl Observation {
         hosts.filter(|host| !is_localhost(host)).collect()
     }
 
-    /// The token of a cluster that begins after this observation, so that no earlier one had its ids.
+    /// The token for a cluster that is bootstrapped after this observation. It ensures that no earlier cluster had the
+    /// same ids.
     pub(crate) fn bootstrap_token(&self) -> String {
         format!("{BOOTSTRAP_TOKEN}{}", self.observed_at.replace(['-', ':'], ""))
     }

@@ -61,7 +61,8 @@ pub(crate) enum Op<'a> {
         cluster: ClusterId,
         survivor: MemberId,
         peer_urls: &'a Urls,
-        /// One of the dropped members. It is the same in all plans for one loss, and differs for a later loss.
+        /// One of the dropped members. It is the same in all plans for one loss of quorum, and differs for a later
+        /// loss.
         dropped: MemberId,
     },
 

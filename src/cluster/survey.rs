@@ -1,6 +1,6 @@
 //! What is left of a cluster that has lost its quorum, as far as it could be inspected.
 //!
-//! There are three witnesses: the members that answer, their data directories, and the operator. Anything
+//! There are three sources of evidence: the members that answer, their data directories, and the operator. Anything
 //! that none of them reports is unknown, and unknown does not mean lost.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,11 +34,11 @@ pub struct Survey {
 /// What the hosts of the file's members show besides their disks. Only the driver `ssh` sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostStates {
-    /// Their hosts do not answer.
+    /// The members whose hosts do not answer.
     pub unreachable: BTreeSet<Name>,
-    /// A unit or a kubelet may start their etcd at any moment.
+    /// The members whose etcd a unit or a kubelet may start at any moment.
     pub supervised: BTreeSet<Name>,
-    /// Their etcd runs, and their hosts can connect to none of the peers that their disks list.
+    /// The members whose etcd runs, but whose hosts can connect to none of the peers that their disks list.
     pub cut_off: BTreeSet<Name>,
 }
 
@@ -200,7 +200,7 @@ impl Disk {
         voters.contains(&self.member) && Standing { voters: voters.len(), healthy }.has_quorum()
     }
 
-    /// The disk's member, or why etcd cannot go on with it in place.
+    /// The disk's member, or why etcd cannot recover it in place.
     pub(crate) fn survivor(&self) -> Result<&ListedMember, &'static str> {
         if self.state == DiskState::PutAside {
             return Err("its data was put aside");

@@ -30,5 +30,6 @@ pub(crate) fn is_format_of(text: &str) -> bool {
     struct Header {
         format_version: String,
     }
-    json::read::<Header>(text).is_ok_and(|it| it.format_version.split('.').next() == Some("1"))
+    json::read::<Header>(text)
+        .is_ok_and(|header| header.format_version.split('.').next() == Some("1"))
 }

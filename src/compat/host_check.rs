@@ -17,7 +17,7 @@ use crate::plan::{Plan, Step};
 /// What was found on the hosts of the members.
 pub type Peers = BTreeMap<MemberId, Facts>;
 
-/// All findings about a host on which a job will start etcd, from the results of a check of one's own.
+/// All findings about a host on which a job will start etcd, from the results of the caller's own check.
 pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Finding> {
     let host = &job.place().host;
     let makes_room = |step: &Step| {

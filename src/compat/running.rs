@@ -21,15 +21,16 @@ use crate::plan::{Plan, Step};
 
 /// A run's interface to the outside world.
 pub trait World {
-    /// Looks at the cluster and its machines, and checks that this run still holds the lock.
+    /// Observes the cluster and its machines, and checks that this run still holds the lock.
     fn look(&mut self) -> impl Future<Output = Look>;
 
-    /// Lets the operator hold the run before an action. `Ok(true)`: it was held, so the look is out of date.
+    /// Lets the operator pause the run before an action. `Ok(true)`: the run was paused, so the observation is
+    /// outdated.
     fn pause(&mut self, _before: &Action) -> impl Future<Output = Result<bool, Finding>> {
         async { Ok(false) }
     }
 
-    /// Performs an action, which is safe to repeat. Only the next look shows the outcome: after *not yet* the
+    /// Performs an action, which is safe to repeat. Only the next observation shows the outcome: after *not yet* the
     /// action may still take effect; after any other error it will not, even if retried.
     fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Finding>>;
 
@@ -93,12 +94,12 @@ pub async fn perform(
     run_live(&plan.clone().into(), options, access, &ApplyOverrides::default(), operator).await
 }
 
-/// A run of a plan. Each look shows its position, so it stores only what a look cannot show.
+/// A run of a plan. Each observation shows its position, so it stores only what an observation cannot show.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Run<'p>(run::Run<'p>);
 
 impl<'p> Run<'p> {
-    /// A run that has not looked yet.
+    /// A run that has not observed the cluster yet.
     pub fn new(plan: &'p Plan, options: RunOptions) -> Self {
         Self(run::Run::new(Cow::Owned(plan.clone().into()), options))
     }
@@ -108,7 +109,7 @@ impl<'p> Run<'p> {
         self.0.done()
     }
 
-    /// Decides what to do after a look. `elapsed` is the time since the last look or answer.
+    /// Decides what to do after an observation. `elapsed` is the time since the last observation or answer.
     pub fn next(&mut self, look: &Look, elapsed: Duration) -> Next {
         self.0.next(&look.clone().into(), elapsed)
     }
@@ -131,7 +132,7 @@ pub struct Known<'p> {
 }
 
 impl Known<'_> {
-    /// Records a look. Getting no answer is expected if the plan has left too few voters running.
+    /// Records an observation. Getting no answer is expected if the plan has left too few voters running.
     pub fn take(
         &mut self,
         look: Result<Observation, Vec<Finding>>,
@@ -165,7 +166,7 @@ pub fn check_disks(plan: &Plan, disks: BTreeMap<Name, Option<Disk>>) -> Result<(
 }
 
 impl Job {
-    /// The job for a step, given the last look at the cluster. `None`: the step uses etcd's API.
+    /// The job for a step, based on the last observation of the cluster. `None`: the step uses etcd's API.
     pub fn new(plan: &Plan, step: &Step, live: &Observation) -> Option<Self> {
         Self::for_step(&plan.clone().into(), step, live)
     }

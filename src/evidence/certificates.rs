@@ -1,4 +1,4 @@
-//! When a cluster's certificates expire: evidence beside an observation, whose time it is judged by.
+//! When a cluster's certificates expire. The dates are compared with the time of the observation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,10 +16,10 @@ use crate::evidence::hosts::Certificate;
 
 const DAY: i64 = 24 * 60 * 60;
 
-/// From how many days before its end a certificate is warned of.
+/// How many days before a certificate expires the warnings begin.
 pub(crate) const WARNING_DAYS: i64 = 30;
 
-/// Running members keep the CA file of their start, so they would reject one that is restarted alone.
+/// Running members keep the CA file that they loaded at startup, so they would reject a member that is restarted alone.
 pub(crate) const AFTER_THE_CA: &str =
     "put a new CA and its certificates on all hosts, then restart all members at once, by hand";
 
@@ -105,8 +105,8 @@ pub(crate) struct Validity {
 }
 
 impl Certificates {
-    /// Adds the first certificate of a chain, and its CAs: from the chain, or from `named` with their file. Other
-    /// CAs in a bundle do not matter, and of a CA that was renewed only the newest certificate does.
+    /// Adds the first certificate of a chain, and its CAs. They come from the chain, or from `named`, which has each CA
+    /// with its file. Other CAs in a bundle are ignored. If a CA was renewed, only its newest certificate is added.
     pub(crate) fn add(
         &mut self,
         kind: Kind,
@@ -121,13 +121,17 @@ impl Certificates {
         }
         let validity = Validity::new(last, source);
         self.in_use.push(InUse { kind, member_id, signs_peers: false, validity });
-        let mut pool: Vec<_> = sent.iter().map(|it| (it, source)).collect();
-        pool.extend(named.iter().map(|(it, file)| (it, *file)));
-        // A certificate may have the name of its CA, so only the key shows that it has not signed itself.
-        pool.retain(|(it, _)| it.subject != last.subject);
+        let mut pool: Vec<_> = sent.iter().map(|candidate| (candidate, source)).collect();
+        pool.extend(named.iter().map(|(candidate, file)| (candidate, *file)));
+        // A certificate may have the same name as its CA, so only the key shows that it is not self-signed.
+        pool.retain(|(candidate, _)| candidate.subject != last.subject);
         loop {
-            let issuers = pool.extract_if(.., |(it, _)| last.issuer.may_be(&it.subject));
-            let Some((issuer, source)) = issuers.max_by_key(|(it, _)| it.expires) else { return };
+            let issuers =
+                pool.extract_if(.., |(candidate, _)| last.issuer.may_be(&candidate.subject));
+            let Some((issuer, source)) = issuers.max_by_key(|(candidate, _)| candidate.expires)
+            else {
+                return;
+            };
             self.add_ca(Validity::new(issuer, source), kind == Kind::Peer);
             if issuer.issuer.may_be(&issuer.subject) {
                 return;
@@ -137,11 +141,11 @@ impl Certificates {
     }
 
     fn add_ca(&mut self, validity: Validity, signs_peers: bool) {
-        let is_it = |it: &&mut InUse| {
-            let Validity { subject, expires, .. } = &it.validity;
-            it.kind == Kind::Ca && *subject == validity.subject && *expires == validity.expires
+        let is_same = |known: &&mut InUse| {
+            let Validity { subject, expires, .. } = &known.validity;
+            known.kind == Kind::Ca && *subject == validity.subject && *expires == validity.expires
         };
-        match self.in_use.iter_mut().find(is_it) {
+        match self.in_use.iter_mut().find(is_same) {
             Some(known) => known.signs_peers |= signs_peers,
             None => {
                 self.in_use.push(InUse { kind: Kind::Ca, member_id: None, signs_peers, validity });
@@ -153,14 +157,15 @@ impl Certificates {
     pub(crate) fn expired_peer_ca(&self, now: i64) -> Option<&Validity> {
         self.in_use
             .iter()
-            .find(|it| it.signs_peers && it.validity.expires < now)
-            .map(|it| &it.validity)
+            .find(|authority| authority.signs_peers && authority.validity.expires < now)
+            .map(|authority| &authority.validity)
     }
 
     /// The certificates that a member shows to its peers.
     pub(crate) fn of_peer(&self, id: MemberId) -> impl Iterator<Item = &Validity> {
-        let own = self.in_use.iter().filter(move |it| it.member_id == Some(id));
-        own.filter(|it| it.kind == Kind::Peer).map(|it| &it.validity)
+        let own = self.in_use.iter().filter(move |certificate| certificate.member_id == Some(id));
+        own.filter(|certificate| certificate.kind == Kind::Peer)
+            .map(|certificate| &certificate.validity)
     }
 
     /// Forgets what a member has shown to its peers.
@@ -173,9 +178,13 @@ impl Certificates {
     pub(crate) fn warnings(&self, live: &Observation) -> Vec<Finding> {
         let Some(now) = seconds(&live.observed_at) else { return Vec::new() };
         let mut groups = BTreeMap::<_, Vec<_>>::new();
-        for it in self.in_use.iter().filter(|it| it.validity.days_left(now) < WARNING_DAYS) {
-            let expires = it.validity.expires;
-            groups.entry((expires.div_euclid(DAY), expires >= now, it.kind)).or_default().push(it);
+        let expires_soon = |used: &&InUse| used.validity.days_left(now) < WARNING_DAYS;
+        for certificate in self.in_use.iter().filter(expires_soon) {
+            let expires = certificate.validity.expires;
+            groups
+                .entry((expires.div_euclid(DAY), expires >= now, certificate.kind))
+                .or_default()
+                .push(certificate);
         }
         let unusable = self.unusable.iter().filter_map(|(id, url)| {
             let message = format!("{} shows no certificate to its peers", live.member(*id)?);
@@ -209,8 +218,10 @@ impl Validity {
 }
 
 fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
-    let first = group.iter().min_by_key(|it| it.validity.expires)?;
-    let members = group.iter().filter_map(|it| Some(live.member(it.member_id?)?.to_string()));
+    let first = group.iter().min_by_key(|certificate| certificate.validity.expires)?;
+    let members = group
+        .iter()
+        .filter_map(|certificate| Some(live.member(certificate.member_id?)?.to_string()));
     let mut members: Vec<_> = members.collect();
     members.sort_by_key(|name| (name.len(), name.clone()));
     members.dedup();
@@ -229,15 +240,16 @@ fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
             ("a CA certificate".to_owned(), help)
         }
     };
-    let day: String = date(first.validity.expires).chars().take_while(|it| *it != 'T').collect();
+    let day: String =
+        date(first.validity.expires).chars().take_while(|character| *character != 'T').collect();
     let finding = match first.validity.days_left(now) {
         ..0 => Finding::warning("W0361", format!("{what} expired on {day}")),
         0 => Finding::warning("W0360", format!("{what} expires on {day}, within a day")),
         1 => Finding::warning("W0360", format!("{what} expires on {day}, in 1 day")),
         days => Finding::warning("W0360", format!("{what} expires on {day}, in {days} days")),
     };
-    let mut evidence: Vec<_> = group.iter().map(|it| &it.validity).collect();
-    evidence.sort_by_key(|it| it.source.as_str());
+    let mut evidence: Vec<_> = group.iter().map(|certificate| &certificate.validity).collect();
+    evidence.sort_by_key(|validity| validity.source.as_str());
     let evidence = evidence.into_iter().map(|Validity { source, subject, expires, .. }| {
         format!("`{}`: {}, until {}", source.as_str(), subject.as_str(), date(*expires))
     });

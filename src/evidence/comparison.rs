@@ -104,8 +104,9 @@ impl Comparison {
             return Ok(self.by_majority());
         };
         let compared = || live.voters().filter(|voter| found.group_of(voter.id).is_some());
-        let is_named =
-            |it: &&LiveMember| it.name.as_deref() == Some(name) || name.parse() == Ok(it.id);
+        let is_named = |member: &&LiveMember| {
+            member.name.as_deref() == Some(name) || name.parse() == Ok(member.id)
+        };
         let [member] = compared().filter(is_named).collect::<Vec<_>>()[..] else {
             let message =
                 format!("`--trust {name}` does not name one voter whose data was compared");
@@ -123,7 +124,8 @@ impl Comparison {
         (self.groups.len() > 1).then(|| Divergence { groups: self.groups.clone(), trust: None })
     }
 
-    /// Says that a difference at the same revision would not have shown. That is usual, so it is no warning.
+    /// Notes that a difference at the same revision would not have been detected. This is common, so it is not a
+    /// warning.
     pub(crate) fn limit(&self) -> Option<Text> {
         (self.by_revision_only && self.groups.is_empty())
             .then(|| "The members' data was compared by revision, not by content.".into())
@@ -138,10 +140,10 @@ impl Comparison {
 }
 
 impl Divergence {
-    /// The members whose data counts, if there are any. A voter that was not compared supports nobody.
+    /// The members whose data is trusted, if there are any. A voter that was not compared counts towards no majority.
     pub(crate) fn trusted<'l>(&self, live: &'l Observation) -> Vec<&'l LiveMember> {
         let is_majority = |group: &&DataGroup| {
-            let healthy = group.listed(live).filter(|it| it.role == Role::Voter).count();
+            let healthy = group.listed(live).filter(|member| member.role == Role::Voter).count();
             Standing { healthy, ..live.standing() }.has_quorum()
         };
         let group = match self.trust {
@@ -167,7 +169,7 @@ impl Divergence {
         sources
     }
 
-    /// Says who differs, and how to mend it.
+    /// Says which members have different data, and how to repair them.
     pub(crate) fn finding(&self, live: &Observation) -> Finding {
         let (trusted, differing) = (self.trusted(live), self.differing(live));
         if trusted.is_empty() {
@@ -188,8 +190,9 @@ impl Divergence {
 
     /// A line for each group.
     pub(crate) fn evidence(&self, live: &Observation) -> Vec<String> {
-        let describe =
-            |it: &DataGroup| format!("{}: {}", names(it.listed(live), ", "), it.evidence.as_str());
+        let describe = |group: &DataGroup| {
+            format!("{}: {}", names(group.listed(live), ", "), group.evidence.as_str())
+        };
         let mut lines: Vec<_> = self.groups.iter().map(describe).collect();
         lines.sort();
         lines

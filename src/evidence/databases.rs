@@ -101,11 +101,11 @@ pub(crate) fn nearly_full(live: &Observation) -> Option<Finding> {
     let finding = Finding::warning("W0383", format!("the database is at {percent} % of its quota"))
         .details(full().filter_map(LiveMember::fullness))
         .help("free space: `etcdplan apply -f FILE --free-space`");
-    // The alarm says it already.
+    // If the NOSPACE alarm is active, it already reports the problem.
     (!live.disturbances.contains_key(&Disturbance::NoSpace)).then_some(finding)
 }
 
-/// Adds the ways out for a database whose keys alone fill its quota.
+/// Adds the remedies for a database whose keys alone fill its quota.
 pub(crate) fn with_more_room(finding: Finding, Size(size): Size) -> Finding {
     let quota = size.saturating_add(size / 2).checked_next_power_of_two().unwrap_or(u64::MAX);
     finding

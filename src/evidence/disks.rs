@@ -9,7 +9,7 @@ use crate::cluster::survey::{Disk, DiskState, HostStates};
 use crate::evidence::v2::{Inspection, V2Keys};
 use crate::topology::Topology;
 
-/// The result of looking at the host of each member in the file.
+/// The result of inspecting the host of each member in the file.
 #[derive(Debug, Default)]
 pub(crate) struct DiskInspections {
     /// `None`: the directory has no data.
@@ -21,7 +21,8 @@ pub(crate) struct DiskInspections {
 
 impl DiskInspections {
     pub(crate) fn disks(&self) -> BTreeMap<Name, Option<Disk>> {
-        let disk = |found: &Option<Inspection>| found.as_ref().map(|it| it.disk.clone());
+        let disk =
+            |found: &Option<Inspection>| found.as_ref().map(|inspection| inspection.disk.clone());
         self.inspections.iter().map(|(name, found)| (name.clone(), disk(found))).collect()
     }
 
@@ -33,16 +34,18 @@ impl DiskInspections {
             .map(|(name, _)| name)
     }
 
-    /// The members that were seen to serve nobody.
+    /// The members whose inspection showed that they are not running.
     pub(crate) fn down(&self) -> impl Iterator<Item = Name> {
         let runs = |found: &Inspection| found.disk.state == DiskState::Runs;
-        let stopped = self.inspections.iter().filter(move |(_, it)| !it.as_ref().is_some_and(runs));
+        let stopped =
+            self.inspections.iter().filter(move |(_, found)| !found.as_ref().is_some_and(runs));
         stopped.map(|(name, _)| name).chain(&self.hosts.cut_off).cloned()
     }
 
-    /// The warning for a check of `what` that has to do without some disks.
+    /// The warning that the check of `what` could not include some disks.
     pub(crate) fn unchecked(&self, topology: &Topology, what: &str) -> Option<Finding> {
-        let unseen = topology.members.iter().filter(|it| !self.inspections.contains_key(&it.name));
+        let unseen =
+            topology.members.iter().filter(|entry| !self.inspections.contains_key(&entry.name));
         let unseen: Vec<_> = unseen.map(|entry| entry.name.to_string()).collect();
         let reasons = self.failures.iter().map(|failure| {
             let lines = [&failure.message].into_iter().chain(failure.details.first());

@@ -1,7 +1,7 @@
 //! What an apply set out to do. It is written to the cluster before the first action.
 //!
-//! Half-way, the members alone mislead: one that was stopped for a move looks dead, a removed one is gone
-//! although its host is not cleaned up, and a new one has the name that `--replace` gave.
+//! During an apply, the member list alone is misleading: a member that was stopped for a move looks dead, a removed
+//! member is gone although its host is not cleaned up, and a new member has the name given to `--replace`.
 
 use std::collections::BTreeMap;
 

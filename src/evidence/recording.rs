@@ -71,7 +71,7 @@ pub struct Evidence {
 }
 
 impl Recording {
-    /// Writes it. A release that would overlook differing data cannot read it.
+    /// Writes the recording as JSON, in a format that releases which would overlook differing data cannot read.
     pub fn to_json(&self) -> String {
         let mut written = self.clone();
         if self.evidence.data.by_majority().is_some() {

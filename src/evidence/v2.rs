@@ -61,7 +61,9 @@ pub(crate) fn warning(
     witnesses: &[V2KeysReport],
     topology: Option<&Topology>,
 ) -> Option<Finding> {
-    let saying = |keys| witnesses.iter().filter(move |it| it.keys == keys).map(|it| &*it.name);
+    let saying = |keys| {
+        witnesses.iter().filter(move |witness| witness.keys == keys).map(|witness| &*witness.name)
+    };
     let is_said = |keys| saying(keys).next().is_some();
     let evidence = if is_said(V2Keys::Present) {
         format!("they are on {}", saying(V2Keys::Present).collect::<Vec<_>>().join(", "))
@@ -70,7 +72,7 @@ pub(crate) fn warning(
     } else if topology.is_some_and(enables_v2) {
         "there may be some: the file sets `ETCD_ENABLE_V2`".to_owned()
     } else if is_said(V2Keys::NotServed) && !is_said(V2Keys::Unknown)
-        || topology.is_some_and(|it| it.cluster.version >= Some(WITHOUT_V2))
+        || topology.is_some_and(|topology| topology.cluster.version >= Some(WITHOUT_V2))
     {
         return None;
     } else {
@@ -81,6 +83,7 @@ pub(crate) fn warning(
 }
 
 fn enables_v2(topology: &Topology) -> bool {
-    let mut values = topology.members.iter().filter_map(|it| it.host.env.get("ETCD_ENABLE_V2"));
+    let mut values =
+        topology.members.iter().filter_map(|entry| entry.host.env.get("ETCD_ENABLE_V2"));
     values.any(|value| matches!(&*value.to_lowercase(), "1" | "t" | "true"))
 }

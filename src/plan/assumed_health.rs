@@ -1,6 +1,6 @@
-//! Where the planner or a run gives a member another health than the one that was observed, and why.
+//! The cases in which the planner or a run assumes a health that differs from the observed one, and why.
 //!
-//! The rule book judges by health alone. These functions are the only ones that put further knowledge into it.
+//! The rule book judges by health alone. Only these functions adjust a member's health to reflect other evidence.
 
 use std::collections::BTreeSet;
 
@@ -14,8 +14,8 @@ use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 use crate::topology::{DataPolicy, Topology};
 
-/// A dead member that the file moves with its data counts as stopped, once that data was seen on its host. The
-/// data of a dead member may be gone, so it could not be moved otherwise.
+/// A dead member that the file moves with its data counts as stopped, once that data was seen on its host. Without that
+/// evidence the move is refused, because the data of a dead member may be gone.
 pub(super) fn stopped_if_data_was_seen(seen: &Recording, topology: &Topology) -> Observation {
     let mut live = seen.live.clone();
     for dead in dead_members_to_move(&seen.live, topology) {
@@ -49,7 +49,7 @@ pub(super) fn caught_up(cluster: &mut ClusterModel) {
     behind.for_each(|member| member.health = Health::Healthy);
 }
 
-/// The cluster that a roll-back ends counts as one without a quorum, so the rules of a recovery apply to it.
+/// The cluster that a roll-back replaces counts as having no quorum, so that the rules of a recovery apply to it.
 pub(super) fn without_quorum(cluster: &mut ClusterModel) {
     cluster.leader = None;
     cluster.disturbances.clear();
@@ -65,8 +65,8 @@ pub(super) fn dead_if_supervised(lost: &mut Observation, supervised: &BTreeSet<M
     set(lost, supervised, Health::Dead);
 }
 
-/// The health of one of a plan's members today. A member that has been removed since counts as stopped, so that
-/// its host does not have to answer.
+/// The current health of one of a plan's members. A member that has since been removed counts as stopped, so that its
+/// host does not have to answer.
 pub(super) fn stopped_if_removed(id: MemberId, now: &Observation) -> Health {
     now.member(id).map_or(Health::Stopped, |member| member.health)
 }
@@ -85,7 +85,7 @@ pub(crate) fn before_first_answer(plan: &Document, down: &BTreeSet<Name>) -> Obs
     seen
 }
 
-/// The last observation of a run, when nobody answers any more.
+/// Adjusts the last observation of a run when no member answers any more.
 pub(super) fn after_silence(seen: &mut Observation) {
     seen.leader = None;
     for member in seen.members.iter_mut().filter(|member| member.health.may_run()) {
@@ -93,7 +93,7 @@ pub(super) fn after_silence(seen: &mut Observation) {
     }
 }
 
-/// A member that a recovery has given up stays lost, unless there is a sign that it runs.
+/// A member that a recovery treats as lost stays lost, unless there is a sign that it is running.
 pub(super) fn still_lost(plan: &Document, member: &LiveMember, observed: Health) -> Health {
     let is_silent = matches!(observed, Health::Unknown | Health::Dead) && !member.connected;
     let planned = plan.base.member(member.id).map(|lost| lost.health);

@@ -92,7 +92,7 @@ pub(crate) fn between(
     let change =
         |kind: ChangeKind, reason, wanted: Option<&MemberSpec>, old: Option<&LiveMember>| {
             let leaving = old.filter(|_| kind.removes()).map(|old| own_name(old, topology, live));
-            let (entry, reason) = (wanted.map(|it| it.name.clone()), Cow::Borrowed(reason));
+            let (entry, reason) = (wanted.map(|spec| spec.name.clone()), Cow::Borrowed(reason));
             let member = leaving.or_else(|| entry.clone()).unwrap_or_default();
             Change { kind, member, member_id: old.map(|old| old.id), entry, reason }
         };
@@ -141,7 +141,11 @@ fn refuse_version(
 fn place_is_taken(change: &Change, topology: &Topology, live: &Observation) -> Option<Finding> {
     let wanted = topology.member(change.entry.as_ref()?).filter(|_| change.arrives())?;
     let others = topology.members.iter().filter(|other| other.name != wanted.name);
-    let urls = live.members.iter().map(|it| &it.peer_urls).chain(others.map(|it| &it.peer_urls));
+    let urls = live
+        .members
+        .iter()
+        .map(|member| &member.peer_urls)
+        .chain(others.map(|entry| &entry.peer_urls));
     let (new, taken) = urls.flatten().find_map(|taken| {
         let is_alias = |new: &&Url| {
             let is_one_host = live.compare_hosts([*new], [taken]) == Machine::Same;
@@ -169,7 +173,7 @@ fn turnover<'a>(
     places.map(move |place| (missing.get(place).copied(), surplus.get(place).copied()))
 }
 
-/// What the plan calls a member that leaves: its id, if it has no name or shares it.
+/// The plan's name for a member that leaves. The member's id is used if its name is missing or not unique.
 pub(crate) fn own_name(old: &LiveMember, topology: &Topology, live: &Observation) -> Name {
     let wanted = topology.members.iter().map(|wanted| &wanted.name);
     let others = live.members.iter().filter(|other| other.id != old.id);
@@ -179,7 +183,7 @@ pub(crate) fn own_name(old: &LiveMember, topology: &Topology, live: &Observation
 }
 
 impl Change {
-    /// Whether the wanted member comes to a host where it was not before.
+    /// Whether the wanted member arrives on a host where it did not run before.
     pub fn arrives(&self) -> bool {
         self.member_id.is_none() || self.kind.removes() || self.kind == ChangeKind::Move
     }

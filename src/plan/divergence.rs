@@ -15,7 +15,7 @@ use crate::plan::request::Request;
 use crate::plan::{Plan, Step};
 use crate::safety::Trust;
 
-/// Records in the plan whose data differs and whose is trusted, and what could not be compared.
+/// Records in the plan which members have different data, which are trusted, and what could not be compared.
 pub(super) fn choose_trusted_data(
     draft: &mut Draft,
     data: &Comparison,
@@ -43,7 +43,7 @@ pub(super) fn check_consent(plan: &Document, asked: &Requests) -> Result<(), Fin
     Err(divergence.finding(&plan.base).help(help))
 }
 
-/// Says whose data the plan discards, or that the difference stays.
+/// Warns which members' data the plan discards, or that the data will still differ afterwards.
 pub(super) fn warning(plan: &Document) -> Option<Finding> {
     let (divergence, live) = (plan.requires.divergence.as_ref()?, &plan.base);
     let differing = divergence.differing(live);
@@ -59,7 +59,7 @@ pub(super) fn warning(plan: &Document) -> Option<Finding> {
 }
 
 impl Document {
-    /// Whose data counted when the plan was made.
+    /// Which members' data was trusted when the plan was made.
     pub(super) fn planned_trust(&self) -> Trust {
         let Some(divergence) = &self.requires.divergence else { return Trust::default() };
         let named =
@@ -71,8 +71,8 @@ impl Document {
         }
     }
 
-    /// Whose data counts now. Nobody has reviewed a difference that the plan does not know, so no member is
-    /// trusted then.
+    /// Which members' data is trusted now. If the data differs in a way that the plan does not record, nobody has
+    /// reviewed the difference, so no member is trusted.
     pub(super) fn trust_now(&self, data: &Comparison, live: &Observation) -> Trust {
         let Some(found) = self.unplanned_divergence(data) else { return self.planned_trust() };
         Trust {
@@ -84,20 +84,22 @@ impl Document {
 
     /// A difference among members whose data was the same when the plan was made.
     pub(crate) fn unplanned_divergence(&self, data: &Comparison) -> Option<Divergence> {
-        let known = self.requires.divergence.iter().flat_map(|it| it.differing(&self.base));
+        let known =
+            self.requires.divergence.iter().flat_map(|divergence| divergence.differing(&self.base));
         let known: BTreeSet<_> = known.map(|member| member.id).collect();
         let has_others = |group: &&DataGroup| !group.members.is_subset(&known);
         data.by_majority().filter(|found| found.groups.iter().filter(has_others).count() > 1)
     }
 }
 
-/// A member that differs leaves without waiting for its successor. Nothing that may be the only copy of some
-/// keys is wiped: that includes a dead member's data, which could not be compared.
+/// A member whose data differs is removed without waiting for its replacement. Data that may be the only copy of some
+/// keys is never wiped. That includes a dead member's data, which could not be compared.
 pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
     graph.retain_edges(|graph, edge| {
         let waiting = graph.edge_endpoints(edge).map(|(_, waiting)| &graph[waiting]);
-        !waiting
-            .is_some_and(|it| it.wanted.is_none() && trust.differing.contains(&it.change.member))
+        !waiting.is_some_and(|sequence| {
+            sequence.wanted.is_none() && trust.differing.contains(&sequence.change.member)
+        })
     });
     for sequence in graph.node_weights_mut() {
         let is_corrupt = sequence.live.is_some_and(|live| live.health == Health::Corrupt);

@@ -71,12 +71,12 @@ impl Document {
         self.plan
     }
 
-    /// Whether a finding blocks `apply`. Unlike `applyable`, this is also right for a draft.
+    /// Whether a finding blocks `apply`. Unlike `applyable`, this is also correct for a draft.
     pub(crate) fn is_refused(&self) -> bool {
         self.findings.iter().any(|finding| finding.severity > Severity::Warning)
     }
 
-    /// This document with its format, and with the digest of all else as its id.
+    /// Sets the document's format version, and sets its id to the digest of all other fields.
     pub(super) fn with_id(mut self) -> Self {
         self.requires.format_version().clone_into(&mut self.plan.format_version);
         self.plan.plan_id.clear();
@@ -84,7 +84,7 @@ impl Document {
         self
     }
 
-    /// The settings that `apply` writes. `None`: the plan was made without a look at the hosts.
+    /// The settings that `apply` writes. `None`: the plan was made without inspecting the hosts.
     pub(crate) fn settings(&self) -> Option<&[MemberChanges]> {
         Some(&self.hosts.as_ref()?.settings)
     }

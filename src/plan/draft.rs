@@ -1,4 +1,4 @@
-//! A plan while it is made. It has no id until it is sealed, and nothing changes it afterwards.
+//! A plan under construction. It gets its id when it is sealed, and cannot be changed afterwards.
 
 use std::ops::{Deref, DerefMut};
 
@@ -21,7 +21,7 @@ pub(crate) struct Draft(Document);
 #[derive(Debug, Default)]
 pub(super) struct Proposal {
     pub steps: Vec<Step>,
-    /// They are added only if the rule book allows the steps.
+    /// These warnings are added only if the rule book allows the steps.
     pub warnings: Vec<Finding>,
 }
 
@@ -65,7 +65,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Drops all steps, and puts the reasons first.
+    /// Drops all steps, and puts the refusals before the other findings.
     pub(super) fn refuse(&mut self, refusals: Vec<Finding>) {
         self.begin_with(&[]);
         self.plan.findings.splice(0..0, refusals);
@@ -96,7 +96,7 @@ impl Draft {
         self.0.with_id()
     }
 
-    /// Empties the list of steps. The steps to come decide the purpose, on which the first stage depends.
+    /// Empties the list of steps. The new steps determine the plan's purpose, on which the first stage depends.
     fn begin_with(&mut self, steps: &[Step]) {
         self.purpose = Purpose::of(&self.base, steps);
         self.plan.steps.clear();

@@ -28,8 +28,8 @@ impl Document {
         }
     }
 
-    /// Judges in advance the steps that are left, by the evidence of a recording. Returns the first refusal of each
-    /// kind or, if there is none, the kinds of warning that the plan does not have yet.
+    /// Judges the remaining steps in advance, using the evidence of a recording. Returns the first refusal of each kind
+    /// or, if there is none, the kinds of warning that the plan does not have yet.
     pub(crate) fn judge_remaining_steps(&self, seen: &Recording) -> Vec<Finding> {
         let mut evidence = NamedEvidence { databases: None, ..self.named_evidence(seen) };
         let rest = self.rest(&seen.live);

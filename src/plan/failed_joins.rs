@@ -7,7 +7,7 @@ use crate::plan::draft::Draft;
 use crate::plan::request::Request;
 use crate::plan::{Plan, Step};
 
-/// Requires of `apply` what the policy says. A plan in which no learner joins stays as it is.
+/// Records the policy as a requirement for `apply`. A plan in which no learner joins is left unchanged.
 pub(super) fn require_removal(draft: &mut Draft, request: &Request) {
     if !request.removes_failed_joins || !draft.steps.iter().any(|step| draft.is_join(step)) {
         return;
@@ -22,7 +22,7 @@ impl Plan {
     /// Whether the step starts or promotes a learner.
     pub(crate) fn is_join(&self, step: &Step) -> bool {
         let before =
-            self.stages.get(step.id - 1).and_then(|it| it.members.get(&step.action.member));
+            self.stages.get(step.id - 1).and_then(|stage| stage.members.get(&step.action.member));
         before.is_some_and(|member| member.role == Role::Learner)
             && matches!(step.op(), Op::Start { .. } | Op::Promote)
     }

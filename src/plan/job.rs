@@ -48,14 +48,14 @@ enum Restoration {
 }
 
 impl Job {
-    /// The job for a step, given the last look at the cluster. `None`: the step uses etcd's API.
+    /// The job for a step, based on the last observation of the cluster. `None`: the step uses etcd's API.
     pub(crate) fn for_step(plan: &Document, step: &Step, live: &Observation) -> Option<Self> {
         let task = step.action.host_task()?;
         let member = &step.action.member;
         let entry = plan.topology.member(member);
         // The replaced member may have the same peer URLs, so skip members that predate the plan.
         let joined = |live: &&LiveMember| {
-            let is_there = entry.is_some_and(|it| it.peer_urls == live.peer_urls);
+            let is_there = entry.is_some_and(|entry| entry.peer_urls == live.peer_urls);
             is_there && plan.base.member(live.id).is_none()
         };
         let listed = match step.member_id {
@@ -79,20 +79,21 @@ impl Job {
                 }
             },
         };
-        let restores = plan.steps.iter().take(step.id).filter(|it| it.action.member == *member);
+        let restores =
+            plan.steps.iter().take(step.id).filter(|earlier| earlier.action.member == *member);
         Some(restores.fold(job, |job, step| job.restored(step.op())))
     }
 
     /// The job for an action: a step of the plan, or the rollback of a member's join or move.
     pub(crate) fn for_action(plan: &Document, action: &Action, live: &Observation) -> Option<Self> {
-        let is_move = |it: &&Step| {
-            it.action.member == action.member && matches!(it.op(), Op::MoveData { .. })
+        let is_move = |step: &&Step| {
+            step.action.member == action.member && matches!(step.op(), Op::MoveData { .. })
         };
         if let Some(step) = plan.steps.iter().find(|step| step.action == *action) {
             return Self::for_step(plan, step, live);
         }
         if let Op::Stop { .. } = action.op() {
-            let is_join = |it: &&Step| it.action.member == action.member && plan.is_join(it);
+            let is_join = |step: &&Step| step.action.member == action.member && plan.is_join(step);
             let join = plan.steps.iter().find(is_join)?;
             return Self::for_step(plan, &Step { action: action.clone(), ..join.clone() }, live);
         }
@@ -100,7 +101,7 @@ impl Job {
         let job = Self { task: task.clone(), ..Self::for_step(plan, step, live)? };
         let before = plan.base.member(step.member_id?)?;
         let entry = job.entry.as_ref();
-        let entry = entry.map(|it| it.before_move(before, job.place(), &plan.topology));
+        let entry = entry.map(|entry| entry.before_move(before, job.place(), &plan.topology));
         Some(Self { entry, ..job })
     }
 
@@ -168,12 +169,12 @@ impl Job {
         self.live.as_ref().is_none_or(|live| live.name.is_none())
     }
 
-    /// Whether its member is the first one of a bootstrap: it has never run, and there is nobody to join.
+    /// Whether the job's member is the first one of a bootstrap: it has never run, and there is no cluster to join.
     pub(crate) fn begins_a_cluster(&self) -> bool {
         self.is_new() && matches!(self.members.as_slice(), [(only, _)] if *only == self.member)
     }
 
-    /// Whether its member is the first one of a restored cluster. Its host may never have had a member.
+    /// Whether the job's member is the first one of a restored cluster. The host may never have had a member.
     pub(crate) fn is_restored(&self) -> bool {
         !self.is_new() && self.restoration() == Some(Restoration::NewCluster)
     }
@@ -183,7 +184,7 @@ impl Job {
         Some(if lost == new { Restoration::InPlace(lost) } else { Restoration::NewCluster })
     }
 
-    /// Whether its member is listed, and known to be down.
+    /// Whether the job's member is listed, and known to be down.
     pub(crate) fn targets_dead_member(&self) -> bool {
         self.live.as_ref().is_some_and(|live| live.health == Health::Dead)
     }
@@ -193,7 +194,7 @@ impl Job {
         self.op().starts()
     }
 
-    /// If this job takes data away: the job that stops the member there.
+    /// If this job takes data away from a location, returns the job that first stops the member there.
     pub(crate) fn stop_before(&self) -> Option<Self> {
         let (Op::Wipe { at } | Op::PutAside { at, .. } | Op::MoveData { from: at, .. }) = self.op()
         else {
@@ -218,7 +219,8 @@ impl Job {
     }
 
     /// Outside a recovery, `putAside` quarantines the data of a removed member, which may differ from the others'.
-    /// Returns the suffix of its new name. That is no cluster id, so a recovery never restores from this data.
+    /// Returns the suffix of the directory's new name. The suffix is not a cluster id, so a recovery never restores
+    /// from this data.
     pub(crate) fn quarantine_suffix(&self) -> Option<String> {
         let Op::PutAside { cluster, .. } = self.op() else { return None };
         let is_quarantine = self.recovery.is_none() && self.cluster == Some(cluster);

@@ -10,8 +10,8 @@ use crate::plan::request::{ChangeRequest, Request};
 use crate::plan::{Dependency, Step, change};
 use crate::topology::{MemberSpec, Topology};
 
-/// The steps of an ordinary change that grows a cluster of `first` alone to match the file. In the whole plan,
-/// `behind` steps come before them.
+/// The steps of an ordinary change that grows a cluster whose only member is `first` until it matches the file.
+/// `behind` is the number of steps that precede them in the whole plan.
 pub(super) fn joins(
     topology: &Topology,
     first: &MemberSpec,
@@ -19,7 +19,7 @@ pub(super) fn joins(
     behind: usize,
 ) -> Result<Vec<Step>, Vec<Finding>> {
     let mut topology = topology.clone();
-    // There is nothing to save but the data that was put aside.
+    // No backup is needed: the only data worth saving is the old data, which was renamed and kept.
     topology.policy.backup_dir = None;
     let is_first = |spec: &&mut MemberSpec| spec.name == first.name;
     topology.members.iter_mut().filter(is_first).for_each(|spec| spec.role = Role::Voter);
@@ -42,7 +42,7 @@ pub(super) fn joins(
     Ok(steps)
 }
 
-/// Makes each step wait for the one before, unless it waits for another.
+/// Makes each step depend on the previous one, unless it already has a dependency.
 pub(super) fn one_by_one(steps: impl IntoIterator<Item = Step>) -> Vec<Step> {
     let chained = steps.into_iter().enumerate().map(|(before, mut step)| {
         if before > 0 && step.depends_on.is_empty() {

@@ -1,4 +1,4 @@
-//! The one way from a topology file and evidence to a plan, for every kind of plan.
+//! Turns a topology file and evidence into a plan. Every kind of plan is made here.
 //!
 //! `cli/gather.rs` collects the evidence into a [`Recording`]. From there on nothing does I/O or reads a clock, so
 //! the same inputs give the same plan, byte for byte. Each stage adds to a [`Draft`], which is sealed once.

@@ -37,7 +37,7 @@ pub(crate) fn find_safest(
     evidence: &NamedEvidence,
 ) -> Result<Order, Vec<Finding>> {
     let (base, limits, voters) = (plan.base_model(), plan.limits, plan.topology.voters().count());
-    // No order does better than the cluster that it ends with.
+    // No order can tolerate more failures than the final cluster does.
     let highest = Standing { voters, healthy: voters }.can_lose();
     let floors = (0..=highest).map(Some).filter(|floor| *floor > limits.min_can_lose);
     let classes = classes(graph, plan, &evidence.trust);
@@ -75,12 +75,12 @@ struct LiveLikeness {
     data_differs: bool,
 }
 
-/// Nodes of one class can take each other's place in an order. A [`Likeness`] is given by the index of the
-/// first node that has it.
+/// Nodes of the same class are interchangeable in an order. A [`Likeness`] is represented by the index of the first
+/// node that has it.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Class {
     own: usize,
-    /// Those of the nodes that wait for it.
+    /// The likenesses of the nodes that depend on this node.
     waiting: BTreeSet<usize>,
 }
 
@@ -155,8 +155,8 @@ impl Search<'_> {
             }
         }
         if self.obstacles.is_empty() || self.farthest < done.len() {
-            let mut told = BTreeSet::new();
-            obstacles.retain(|finding| told.insert(finding.code.clone()));
+            let mut reported = BTreeSet::new();
+            obstacles.retain(|finding| reported.insert(finding.code.clone()));
             (self.farthest, self.obstacles) = (done.len(), obstacles);
         }
         self.dead_ends.insert(done.clone());

@@ -33,7 +33,7 @@ use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::purpose::Purpose;
 use crate::topology::SettingsPolicy;
 
-/// What the hosts mean for a plan.
+/// The result of checking a plan against the facts of its hosts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Review {
     pub findings: Vec<Finding>,
@@ -52,7 +52,7 @@ pub(super) fn check_hosts(draft: &mut Draft, seen: &Recording, sync: &SettingsSy
     draft.hosts = Some(HostSection { sites, settings });
 }
 
-/// Reviews the steps that are left of a plan. With `approved`, exactly those settings must do.
+/// Reviews the remaining steps of a plan. If `approved` is set, exactly those settings must be sufficient.
 pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberChanges]>) -> Review {
     let reviewer = Reviewer { plan, hosts, jobs: moves::jobs(plan) };
     let obstacles = reviewer.of_new_cluster();
@@ -82,16 +82,18 @@ pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberCh
             let pod = reviewer
                 .facts(job)
                 .ok()
-                .filter(|it| matches!(it.supervisor, Supervisor::Kubelet(_)));
+                .filter(|facts| matches!(facts.supervisor, Supervisor::Kubelet(_)));
             let data_dir = pod.filter(|_| job.is_new()).map(|facts| facts.data.path.clone());
             let (member, host) = (job.member.clone(), job.place().host.clone());
             review.settings.push(MemberChanges { member, host, data_dir, changes });
         }
     }
-    // A host that cannot be reached is reported once, as the worst that it means.
+    // An unreachable host is reported only once, with the highest severity that applies.
     review.findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    let mut told = BTreeSet::new();
-    review.findings.retain(|it| told.insert((it.message.clone(), it.details.clone())));
+    let mut reported = BTreeSet::new();
+    review
+        .findings
+        .retain(|finding| reported.insert((finding.message.clone(), finding.details.clone())));
     review
 }
 
@@ -107,7 +109,7 @@ impl Review {
 }
 
 impl Hosts {
-    /// The site at which a job works. A member starts where its entry is, and stops where it is.
+    /// The site at which a job works. A member starts at the location in its entry, and stops at its current location.
     pub(crate) fn of_job(&self, job: &Job) -> Option<&Site> {
         let of_member = job.live.as_ref().and_then(|live| self.of_member(live.id));
         let of_entry = job.entry.as_ref().and_then(|entry| self.of_entry(&entry.name));
@@ -123,7 +125,7 @@ struct Reviewer<'a> {
 }
 
 impl Reviewer<'_> {
-    /// Data that a new cluster must not replace. Any other advice about these hosts would mislead.
+    /// Finds data that a new cluster must not replace. Any other advice about these hosts would be misleading.
     fn of_new_cluster(&self) -> Vec<Finding> {
         let Self { plan, hosts, .. } = self;
         let Some(new) = plan.new_cluster() else { return Vec::new() };
@@ -138,8 +140,8 @@ impl Reviewer<'_> {
         third.map(another_recovery).into_iter().collect()
     }
 
-    /// What the hosts of the live members show, apart from the steps. A host that is off and only has a dead
-    /// member to clean up never blocks the repair of the cluster.
+    /// Findings about the hosts of the live members that do not depend on the steps. A host that is off and only has a
+    /// dead member to clean up never blocks the repair of the cluster.
     fn of_members(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         for live in &self.plan.base.members {
@@ -154,7 +156,7 @@ impl Reviewer<'_> {
                     let is_started = jobs().any(Job::starts);
                     let forced = checks::forced(&site.host, &live.to_string(), facts)
                         .filter(|_| !is_started);
-                    findings.extend(forced.map(|it| as_warning("W0513", it)));
+                    findings.extend(forced.map(|finding| as_warning("W0513", finding)));
                     if jobs().next().is_none() && site.entry.is_some() && live.health.may_run() {
                         findings.extend(self.of_bystander(live, site, facts));
                     }
@@ -165,8 +167,8 @@ impl Reviewer<'_> {
         findings
     }
 
-    /// A member that stays as it is. etcd reads its certificate at each handshake, so this may also show why one
-    /// cannot be reached.
+    /// Checks a member that the plan does not change. etcd reads its certificate at each handshake, so this check may
+    /// also show why a member is unreachable.
     fn of_bystander(&self, live: &LiveMember, site: &Site, facts: &HostFacts) -> Vec<Finding> {
         let at = DataLocation { host: site.host.clone(), ..DataLocation::default() };
         let cluster = Some(self.plan.base.cluster_id);
@@ -229,7 +231,7 @@ impl Reviewer<'_> {
         }))
     }
 
-    /// A member's last job decides, because its data is taken after it is stopped.
+    /// Only a member's last job is checked, because its data is taken away after it is stopped.
     fn of_stops(&self) -> Vec<Finding> {
         let mut members = BTreeSet::new();
         let last =
@@ -257,8 +259,8 @@ impl Reviewer<'_> {
         if let Some(approved) =
             approved.filter(|_| plan.topology.host.settings == SettingsPolicy::Write)
         {
-            let own = approved.iter().find(|it| it.member == job.member);
-            let own = own.map(|it| it.changes.as_slice()).unwrap_or_default();
+            let own = approved.iter().find(|settings| settings.member == job.member);
+            let own = own.map(|settings| settings.changes.as_slice()).unwrap_or_default();
             match still_to_write(job, facts, own) {
                 Ok(left) => {
                     (values, changes) = (StartSettings::planned(own).effective(facts), left);
@@ -297,7 +299,7 @@ impl Reviewer<'_> {
         let mut facts = self.facts(job)?.clone();
         for earlier in self.jobs.iter().filter(|earlier| earlier.step < job.step) {
             let Ok(target) = self.facts(earlier) else { continue };
-            // No script stops or wipes another member than its own.
+            // A script only stops or wipes the member that it was written for.
             let ids = target.data.owner.zip(earlier.live.as_ref());
             let is_guarded = matches!(earlier.op(), Op::Stop { .. } | Op::Wipe { .. });
             let is_foreign = target.data.state == DataState::Unreadable

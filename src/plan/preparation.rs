@@ -93,7 +93,7 @@ impl Prepared {
         if self.is_verified || !matches!(action.op(), Op::Remove | Op::Wipe { .. }) {
             return None;
         }
-        // A member that is no longer listed counts with the health that it had.
+        // A member that is no longer listed is judged by the health that it had when the plan was made.
         let mut members = live.members.iter().chain(&plan.base.members);
         let member = members.find(|member| plan.name(member) == action.member)?;
         self.is_verified = member.health == Health::Healthy;

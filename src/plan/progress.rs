@@ -62,8 +62,8 @@ impl<'p> Progress<'p> {
         self.done.push(action.clone());
     }
 
-    /// Records an observation, and returns the model of the cluster and its hosts. It is no error that nobody
-    /// answers if the plan has left too few voters running.
+    /// Records an observation, and returns the model of the cluster and its hosts. If the plan has left too few voters
+    /// running, it is not an error that no member answers.
     pub fn observe(
         &mut self,
         answer: Result<Observation, Vec<Finding>>,
@@ -72,7 +72,7 @@ impl<'p> Progress<'p> {
         if silence.is_some() {
             assumed_health::after_silence(&mut self.seen);
         }
-        // A copy is outdated for good once its member has run again on the old host.
+        // A copy is permanently outdated once its member has run again on the old host.
         let is_kept = |action: &Action| {
             !matches!(action.op(), Op::MoveData { .. }) || self.still_holds(action)
         };
@@ -80,7 +80,7 @@ impl<'p> Progress<'p> {
         stale::health::check_starts(self.plan, &self.seen)?;
         let cluster = self.cluster();
         let running = cluster.voters().filter(|(_, voter)| voter.health.may_run()).count();
-        // A roll-back stops its members whatever they do, and an earlier run may have stopped them.
+        // A roll-back stops the members regardless of their state, and an earlier run may already have stopped them.
         let could_answer = Standing { healthy: running, ..cluster.standing() }.has_quorum()
             && !self.plan.rolls_back(cluster.id);
         // Members that reject our connection may still have a quorum.
@@ -95,8 +95,8 @@ impl<'p> Progress<'p> {
 }
 
 impl Document {
-    /// An observation of the cluster that a restore replaces, with the members that the plan knows only from disks.
-    /// A survivor does not list a former member whose data is still there, or a member of which it has not heard.
+    /// An observation of the cluster that a restore replaces, with the members that the plan knows only from disks. A
+    /// survivor lists neither a former member whose data still exists, nor a member whose addition it has missed.
     fn with_unlisted(&self, mut seen: Observation) -> Observation {
         let is_replaced = self.is_recovery()
             && seen.cluster_id == self.base.cluster_id

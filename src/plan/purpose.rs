@@ -39,12 +39,12 @@ impl Document {
         self.purpose
     }
 
-    /// Whether the plan begins without a quorum, or gives its quorum up.
+    /// Whether the plan begins without a quorum, or deliberately ends the quorum.
     pub(crate) const fn is_recovery(&self) -> bool {
         matches!(self.purpose, Purpose::Recovery | Purpose::RollBack)
     }
 
-    /// Whether this is the cluster that a roll-back ends.
+    /// Whether this is the cluster that a roll-back replaces.
     pub(crate) fn rolls_back(&self, cluster: ClusterId) -> bool {
         self.purpose == Purpose::RollBack && cluster == self.base.cluster_id
     }

@@ -42,7 +42,7 @@ pub(super) fn propose(
     // The ids in the file are those of the lost cluster and its members.
     draft.plan.topology.cluster.id = None;
     draft.plan.topology.members.iter_mut().for_each(|member| member.id = None);
-    // The quorum is lost already, or the operator gives it up.
+    // The quorum is already lost, or the operator has agreed to end it.
     draft.plan.limits = Limits { allow_outage: true, ..Limits::default() };
 
     let mut survey = remains.survey.clone();
@@ -54,8 +54,8 @@ pub(super) fn propose(
     check(&[if serving.is_some() { a_majority_is_out_of_reach } else { a_quorum_lives }], &roster)?;
     draft.plan.base = roster.observation(false);
     check(ALWAYS, &roster)?;
-    let given_up = roster.members.iter().filter(|old| old.is_given_up());
-    draft.plan.confirm_lost = given_up.map(|old| old.name.clone()).collect();
+    let lost_unseen = roster.members.iter().filter(|entry| entry.is_given_up());
+    draft.plan.confirm_lost = lost_unseen.map(|entry| entry.name.clone()).collect();
 
     let mut proposal = match restart::quorum(&roster).filter(|_| survey.backup.is_none()) {
         Some(members) => restart::propose(draft, &roster, &members)?,
@@ -65,16 +65,16 @@ pub(super) fn propose(
     Ok(proposal)
 }
 
-fn stop(old: &RosterEntry<'_>) -> Option<Step> {
-    let stop = Op::Stop { at: &old.spec?.place() };
-    Some(step(old, stop, "it must not vote or write during recovery"))
+fn stop(entry: &RosterEntry<'_>) -> Option<Step> {
+    let stop = Op::Stop { at: &entry.spec?.place() };
+    Some(step(entry, stop, "it must not vote or write during recovery"))
 }
 
-/// How the first member of the recovered cluster comes about.
+/// How the first member of the recovered cluster is created.
 struct Beginning {
     restore: Action,
     new_member: MemberId,
-    /// What that means for the cluster's id.
+    /// Explains the consequence for the cluster's id.
     warning: Finding,
 }
 
@@ -83,21 +83,22 @@ fn changes(
     roster: &Roster<'_>,
     change: impl Fn(&RosterEntry<'_>) -> (ChangeKind, &'static str),
 ) -> Vec<Change> {
-    let known = roster.members.iter().filter(|old| old.spec.is_some() || old.listed.is_some());
-    let changes = known.map(|old| {
-        let (kind, reason) = change(old);
-        let id = old.listed.as_ref().map(|listed| listed.id);
+    let known =
+        roster.members.iter().filter(|entry| entry.spec.is_some() || entry.listed.is_some());
+    let changes = known.map(|entry| {
+        let (kind, reason) = change(entry);
+        let id = entry.listed.as_ref().map(|listed| listed.id);
         Change {
             kind,
-            member: old.name.clone(),
-            member_id: id.or_else(|| old.disk.map(|disk| disk.member)),
-            entry: old.spec.map(|spec| spec.name.clone()),
+            member: entry.name.clone(),
+            member_id: id.or_else(|| entry.disk.map(|disk| disk.member)),
+            entry: entry.spec.map(|spec| spec.name.clone()),
             reason: reason.into(),
         }
     });
     changes.collect()
 }
 
-fn step(old: &RosterEntry<'_>, op: Op<'_>, reason: &'static str) -> Step {
-    Step::new(op.on(&old.name), reason)
+fn step(entry: &RosterEntry<'_>, op: Op<'_>, reason: &'static str) -> Step {
+    Step::new(op.on(&entry.name), reason)
 }

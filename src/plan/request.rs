@@ -27,7 +27,7 @@ pub enum Task {
     Change(ChangeRequest),
     /// Frees space, and changes no member.
     Upkeep(UpkeepRequest),
-    /// Creates the cluster of the file, at whose URLs nothing answers.
+    /// Creates the cluster that the file describes, when nothing answers at its URLs.
     Bootstrap,
     /// Brings back a cluster that has lost its quorum, or rolls one back to a backup.
     Recover {
@@ -45,8 +45,8 @@ pub struct ChangeRequest {
     pub trust: Option<String>,
     /// `--sync-settings`.
     pub sync_settings: bool,
-    /// The plan must do without a `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member
-    /// then disarms its alarm.
+    /// The plan must not have a `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member then disarms
+    /// its alarm.
     pub omits_disarm: bool,
 }
 

@@ -27,7 +27,7 @@ pub use crate::compat::planning::digest;
 
 const HELP: &str = "make the plan again: `etcdplan plan -o PLAN`";
 
-/// What is read first: in another format, all other fields may differ.
+/// The part that is read first, because all other fields may differ in another format.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Header {
@@ -53,8 +53,9 @@ impl Document {
         Ok(saved.consistent(text).ok_or_else(edited)?)
     }
 
-    /// The digest depends on the order of fields. The text has fields that this release may not know, and
-    /// our types have the order that `jq --sort-keys` may have changed.
+    /// The digest depends on the order of fields, and neither source alone is reliable. The text has fields that this
+    /// release may not know, and our types have the original order, which `jq --sort-keys` may have changed in the
+    /// text.
     fn is_intact(&self, text: &str) -> bool {
         // Unlike `serde_json::Map`, this keeps the order of the text.
         let Ok(mut fields) = json::read::<serde_yaml::Mapping>(text) else { return false };
@@ -70,7 +71,7 @@ impl Header {
             return Err(unsupported(format!("it has format {format}")));
         }
         let requires = self.requires.map(serde_json::from_value::<Requirements>).transpose();
-        let requires = requires.map_err(|it| unsupported(format!("in `requires`: {it}")))?;
+        let requires = requires.map_err(|error| unsupported(format!("in `requires`: {error}")))?;
         let requires = requires.unwrap_or_default();
         if requires.format_version() != format {
             return Err(unreadable(format!("its `requires` does not fit format {format}")));
@@ -89,7 +90,7 @@ impl Document {
         Ok(today.findings.iter().filter(is_new).cloned().collect())
     }
 
-    /// This plan with its stages, if the text has all that is derived from its steps.
+    /// This plan with its stages, if the derived fields in the text match what follows from the steps.
     fn consistent(&self, text: &str) -> Option<Self> {
         let mut again = self.clone();
         (again.plan.steps, again.plan.stages) = (Vec::new(), vec![self.first_stage()]);

@@ -25,7 +25,7 @@ impl Plan {
         if let Some(change) = self.changes.iter().find(is_it) {
             return change.member.clone();
         }
-        // Match only members that the plan adds: a stranger at a kept member's address is not that member.
+        // Match only members that the plan adds: an unknown member at a kept member's address is not the kept member.
         let joined = self.steps.iter().find(|step| match step.op() {
             Op::AddLearner { peer_urls }
             | Op::Restore { peer_urls, .. }
@@ -92,7 +92,7 @@ impl Plan {
             let entry = self.topology.member(&name).map(|entry| &entry.client_urls);
             let has_old_settings = |before: &LiveMember| {
                 let (old, now) = (&before.client_urls, &member.client_urls);
-                before.health.may_run() && old == now && entry.is_some_and(|it| it != now)
+                before.health.may_run() && old == now && entry.is_some_and(|wanted| wanted != now)
             };
             now.settled = before
                 .is_some_and(|before| is_same_process(before, member) || has_old_settings(before));

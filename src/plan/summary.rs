@@ -18,7 +18,7 @@ pub(crate) struct Turnover<'p> {
 }
 
 impl Document {
-    /// Saved plans are compared with these fields, so what they mean never changes.
+    /// Saved plans are compared with these fields, so their meaning must never change.
     pub(super) fn derive_fields(&mut self) {
         let plan = &mut self.plan;
         plan.created_at.clone_from(&plan.base.observed_at);

@@ -8,7 +8,7 @@ use crate::plan::draft::Draft;
 use crate::plan::request::Task;
 use crate::topology::{MemberSpec, Topology};
 
-/// Refuses a plan for another cluster than the file's.
+/// Refuses a plan if the cluster is not the one that the file describes.
 pub(super) fn check(draft: &Draft, task: &Task) -> Result<(), Finding> {
     match task {
         Task::Change(_) | Task::Upkeep(_) => is_this_cluster(&draft.topology, &draft.base),
@@ -24,7 +24,7 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
     }
     for MemberSpec { name, client_urls, peer_urls, .. } in &topology.members {
         // At a member's own address, a process with an unknown cluster id is taken to be that member.
-        let is_there = live.members.iter().any(|it| it.peer_urls.shares_any(peer_urls));
+        let is_there = live.members.iter().any(|member| member.peer_urls.shares_any(peer_urls));
         let is_ours = |id: ClusterId| id == live.cluster_id || (is_there && id.known().is_none());
         let is_taken = |url: &&Url| live.strangers.get(url).is_some_and(|id| !is_ours(*id));
         if let Some(url) = client_urls.iter().find(is_taken) {
@@ -39,7 +39,7 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
 
 /// A host whose disk is not mounted looks empty, so a file that names an existing cluster never creates one.
 fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
-    let members = topology.members.iter().filter_map(|it| Some((&it.name, it.id?)));
+    let members = topology.members.iter().filter_map(|entry| Some((&entry.name, entry.id?)));
     let members = members.map(|(name, id)| format!("`{name}` has the id {id}"));
     let cluster = topology.cluster.id.map(|id| format!("`cluster.id` is {id}"));
     let ids: Vec<_> = cluster.into_iter().chain(members).collect();

@@ -23,7 +23,7 @@ pub(super) fn findings(plan: &Document, features: Features) -> Vec<Finding> {
 }
 
 impl Plan {
-    /// The oldest version that runs and the file's, if a step starts a member with a later minor version.
+    /// The oldest running version and the version in the file, if a step starts a member with a later minor version.
     pub(crate) fn upgrade(&self) -> Option<(Version, Version)> {
         let from = self.base.members.iter().filter_map(|member| member.version).min()?;
         let to = self.topology.cluster.version.filter(|to| from.is_minor_before(*to))?;
@@ -33,7 +33,8 @@ impl Plan {
     }
 }
 
-/// 3.4 panics on the log entry of `AuthStatus`, and finds no password in those of 3.5 (etcd pull request 11943).
+/// 3.4 panics on the log entry of `AuthStatus`, and finds no password in the log entries that 3.5 writes (etcd pull
+/// request 11943).
 fn mixed_authentication(is_enabled: Option<bool>) -> Finding {
     let crash = "`etcdctl auth status` crashes the members with 3.4 while others run 3.5";
     let unsupported = "etcd does not support a rolling upgrade from 3.4 with authentication";
@@ -71,5 +72,5 @@ fn removed_variables(plan: &Plan, from: Version, to: Version) -> Vec<Finding> {
     let removed = variables
         .into_iter()
         .filter_map(|(name, value)| Removed::find(&Key::from_variable(name), value, to));
-    removed.filter_map(|it| it.finding("the file", false, Some(from))).collect()
+    removed.filter_map(|flag| flag.finding("the file", false, Some(from))).collect()
 }

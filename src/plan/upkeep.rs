@@ -148,10 +148,12 @@ impl Planner<'_> {
             return Ok(all.iter().filter(|member| can_be_defragmented(member)).collect());
         };
         let find = |name: &Name| {
-            let is_named =
-                |it: &&LiveMember| self.plan.name(it) == *name || name.parse() == Ok(it.id);
+            let is_named = |member: &&LiveMember| {
+                self.plan.name(member) == *name || name.parse() == Ok(member.id)
+            };
             all.iter().find(is_named).ok_or_else(|| {
-                let known: Vec<_> = self.plan.changes.iter().map(|it| &*it.member).collect();
+                let known: Vec<_> =
+                    self.plan.changes.iter().map(|change| &*change.member).collect();
                 Finding::refusal("E0210", format!("`--defragment {name}` names no member"))
                     .help(format!("name one of these: {}", known.join(", ")))
             })
@@ -164,7 +166,7 @@ impl Planner<'_> {
         let name = self.plan.name(member);
         let earlier = self.earlier.filter(|earlier| earlier.is_upkeep());
         let had = |is_meant: &dyn Fn(&Action) -> bool| {
-            earlier.is_some_and(|it| it.steps.iter().any(is_meant))
+            earlier.is_some_and(|intent| intent.steps.iter().any(is_meant))
         };
         // Before and during a compaction, the history counts as in use.
         let is_without_history = match self.request {
@@ -175,7 +177,7 @@ impl Planner<'_> {
                     !had(&|step| matches!(step.op(), Op::Defragment { .. }) && step.member == name);
                 let was_freed = had(&|step| matches!(step.op(), Op::Compact { .. }))
                     && (was_left_out || member.db_size < then);
-                // A full cluster records no intent.
+                // A cluster that is out of space cannot record an intent.
                 let is_compacted = self.databases.get(member).is_some_and(Database::is_compacted);
                 (was_freed || is_compacted) && !member.is_nearly_full()
             }
@@ -184,7 +186,10 @@ impl Planner<'_> {
     }
 
     fn revision(&self) -> Result<u64, Finding> {
-        let revision = self.leader_database().map(|it| it.revision).filter(|it| *it > 0);
+        let revision = self
+            .leader_database()
+            .map(|database| database.revision)
+            .filter(|revision| *revision > 0);
         revision.ok_or_else(|| {
             Finding::refusal(
                 "E0380",
@@ -212,7 +217,7 @@ impl Planner<'_> {
     }
 
     fn left_out(&self) -> Option<Finding> {
-        let members = self.plan.base.members.iter().filter(|it| !can_be_defragmented(it));
+        let members = self.plan.base.members.iter().filter(|member| !can_be_defragmented(member));
         let lines = members.map(|member| match member.role {
             Role::Learner => format!("{member} is a learner, which etcd does not defragment"),
             Role::Voter => format!("{member} is {}", member.health),
@@ -226,8 +231,9 @@ impl Planner<'_> {
     }
 
     fn unchecked(&self) -> Option<Finding> {
-        let is_silent =
-            |it: &&LiveMember| self.databases.get(it).is_some_and(|it| it.keys.is_none());
+        let is_silent = |member: &&LiveMember| {
+            self.databases.get(member).is_some_and(|database| database.keys.is_none())
+        };
         let silent = names(self.plan.base.members.iter().filter(is_silent), ", ");
         let finding = Finding::warning("W0384", format!("`/metrics` of {silent} could not be read"))
             .detail("so the run may see neither a snapshot that is under way, nor a quota that is too small");
@@ -236,7 +242,7 @@ impl Planner<'_> {
 
     fn not_enough(&self) -> Option<Finding> {
         let voters = self.plan.base.voters().filter(|_| *self.request == UpkeepRequest::FreeSpace);
-        let mut expected = voters.filter_map(|it| Some((it, self.expected_size(it)?)));
+        let mut expected = voters.filter_map(|voter| Some((voter, self.expected_size(voter)?)));
         let (member, size) = expected.find(|(member, size)| {
             LiveMember { db_size: Some(*size), ..(*member).clone() }.is_nearly_full()
         })?;

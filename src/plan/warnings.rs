@@ -15,7 +15,7 @@ use crate::topology::DataPolicy;
 
 const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
 
-/// Every warning that no single step shows. If the plan `has_hosts`, their checks compare the quota.
+/// The warnings that do not belong to a single step. If the plan `has_hosts`, the host checks compare the quota.
 pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
     let is_recovery = !plan.steps.is_empty() || plan.limits.allow_outage;
     if is_recovery && plan.first_stage().lost_quorum().is_some() {
@@ -45,7 +45,7 @@ pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
 }
 
 fn no_voter_to_spare(plan: &Plan) -> Option<Finding> {
-    // Where there is never a spare voter, the table of steps shows it.
+    // If the cluster never has a spare voter, the table of steps already shows that.
     let has_spare = |step: &Step| step.before.can_lose() > 0 || step.after.can_lose() > 0;
     plan.steps.iter().find(|step| has_spare(step))?;
     let tight = plan.steps.iter().filter(|step| step.lowest.can_lose() == 0).map(|step| step.id);
@@ -101,7 +101,7 @@ fn data_is_sent_anew(plan: &Plan, change: &Change) -> Option<Finding> {
         .into()
 }
 
-/// Over ssh the host itself is checked. Elsewhere only the file shows what a new member starts with.
+/// The ssh driver checks the host itself. With other drivers, only the file shows a new member's settings.
 fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
     let entry = plan
         .wanted(change)
@@ -128,7 +128,7 @@ fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
     (!lacking.is_empty()).then_some(finding)
 }
 
-/// The quota is the one setting of `host.env` that shows without a look at the hosts.
+/// The quota is the only setting of `host.env` that can be compared without inspecting the hosts.
 fn other_quota(plan: &Plan) -> Option<Finding> {
     let kept = plan.changes.iter().filter(|change| change.kind == ChangeKind::Keep);
     let lines = kept.filter_map(|change| {

@@ -65,7 +65,8 @@ pub fn gitlab(plan: &Plan) -> String {
 
 pub(crate) fn gitlab_totals(plans: &[Summary]) -> String {
     let sum = |of: fn(Summary) -> usize| plans.iter().copied().map(of).sum::<usize>();
-    let (add, change, destroy) = (sum(|it| it.add), sum(|it| it.change), sum(|it| it.destroy));
+    let (add, change, destroy) =
+        (sum(|summary| summary.add), sum(|summary| summary.change), sum(|summary| summary.destroy));
     format!("{}\n", serde_json::json!({ "create": add, "update": change, "delete": destroy }))
 }
 
@@ -89,13 +90,14 @@ pub fn github(report: &Report) -> String {
     let (title, headline) = (property(&bare(&report.subject)), value(report.headline.as_str()));
     let file = property(file.unwrap_or_default());
     let notice = format!("::notice file={file},title={title}::{headline}\n");
-    let diffs = report.sections.iter().filter(|it| it.title == settings::TITLE).map(|section| {
-        let rows = section.rows.iter().flat_map(|row| {
-            row.cells.iter().map(|cell| format!("{} {}", row.sign.symbol(), bare(&cell.text)))
+    let diffs =
+        report.sections.iter().filter(|section| section.title == settings::TITLE).map(|section| {
+            let rows = section.rows.iter().flat_map(|row| {
+                row.cells.iter().map(|cell| format!("{} {}", row.sign.symbol(), bare(&cell.text)))
+            });
+            let diff = value(&rows.collect::<Vec<_>>().join("\n"));
+            format!("::notice file={file},title={}::{diff}\n", section.title)
         });
-        let diff = value(&rows.collect::<Vec<_>>().join("\n"));
-        format!("::notice file={file},title={}::{diff}\n", section.title)
-    });
     findings.chain(diffs).chain([notice]).collect()
 }
 

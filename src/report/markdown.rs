@@ -26,7 +26,7 @@ pub fn markdown(report: &Report) -> String {
     comment.extend(report.notes.iter().map(|note| inline(note) + "\n\n"));
 
     let findings = report.findings.iter().map(|finding| (&*finding.code, alert(finding)));
-    let sections = report.sections.iter().map(|it| (it.title, section(it)));
+    let sections = report.sections.iter().map(|part| (part.title, section(part)));
     let mut left_out = Vec::new();
     for (name, part) in findings.chain(sections) {
         if comment.len() + part.len() <= LIMIT {

@@ -15,13 +15,13 @@ use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
 
 /// The members before and after the plan.
 pub(super) fn members(plan: &Document) -> Section {
-    let Turnover { joining: come, changing: change, leaving: leave } = plan.turnover();
+    let Turnover { joining, changing, leaving } = plan.turnover();
     let exist = plan.purpose() != Purpose::Bootstrap;
-    let there = plan.base.members.iter().filter(|_| exist).map(|live| {
+    let existing = plan.base.members.iter().filter(|_| exist).map(|live| {
         let name = plan.name(live);
-        let sign = if leave.contains(&name) {
+        let sign = if leaving.contains(&name) {
             Sign::Remove
-        } else if change.contains(&name) {
+        } else if changing.contains(&name) {
             Sign::Change
         } else {
             Sign::Same
@@ -31,12 +31,12 @@ pub(super) fn members(plan: &Document) -> Section {
         let reasons = live.reason.iter().cloned().collect();
         (shown, Row { reasons, ..Row::new(sign, cells) })
     });
-    let come = come.into_iter().filter_map(|name| {
+    let joining = joining.into_iter().filter_map(|name| {
         let new = plan.goal().members.get(name)?;
         let cells = [code(name), code(&new.peer_urls), new.role.to_string()];
         Some((name.to_string(), Row::new(Sign::Add, cells)))
     });
-    let mut rows: Vec<_> = there.chain(come).collect();
+    let mut rows: Vec<_> = existing.chain(joining).collect();
     // The shorter name first: m2 before m10.
     rows.sort_by_cached_key(|(name, row)| (name.len(), name.clone(), row.sign));
     let depth =
@@ -46,7 +46,8 @@ pub(super) fn members(plan: &Document) -> Section {
     Section { title: "Members", depth, columns, rows }
 }
 
-/// A recovery counts some members as without data that may have it, and some as learners that are no members.
+/// The state to show for a member. A recovery models some members as having no data although they may have it, and some
+/// as learners although they are not members.
 fn state_in(plan: &Plan, member: &LiveMember) -> Cell {
     let text = if plan.is_former(member) {
         "a former member's data".to_owned()
@@ -64,7 +65,7 @@ pub(super) fn state(live: &Observation, member: &LiveMember) -> Cell {
     let is_healthy = member.health == Health::Healthy;
     let health = match member.health {
         Health::Healthy => String::new(),
-        // A disk may list a member that never said where it can be asked.
+        // A disk may list a member that never published its client URLs.
         Health::Unknown if member.client_urls.is_empty() => ", client URL unknown".to_owned(),
         health => format!(", {health}"),
     };
@@ -74,9 +75,9 @@ pub(super) fn state(live: &Observation, member: &LiveMember) -> Cell {
 
 /// Where clients reach the cluster, if that changes.
 pub(super) fn endpoints(plan: &Plan) -> Option<Section> {
-    let (come, leave) = plan.endpoints();
+    let (added, removed) = plan.endpoints();
     let row = |sign| move |url| Row::new(sign, [code(url)]);
-    let rows = leave.iter().map(row(Sign::Remove)).chain(come.iter().map(row(Sign::Add)));
+    let rows = removed.iter().map(row(Sign::Remove)).chain(added.iter().map(row(Sign::Add)));
     let (columns, rows) = (vec![Column::Text("")], rows.collect::<Vec<_>>());
     let is_shown = !plan.steps.is_empty() && !rows.is_empty();
     is_shown.then_some(Section { title: "Client endpoints", depth: Depth::Normal, columns, rows })
@@ -84,7 +85,10 @@ pub(super) fn endpoints(plan: &Plan) -> Option<Section> {
 
 /// The lines of the file that differ, for members that stay.
 pub(super) fn difference(plan: &Plan) -> Option<Section> {
-    let stay = plan.changes.iter().filter(|it| !it.kind.removes() && it.kind != ChangeKind::Add);
+    let stay = plan
+        .changes
+        .iter()
+        .filter(|change| !change.kind.removes() && change.kind != ChangeKind::Add);
     let both = stay.filter_map(|change| {
         let (live, new) = (plan.live(change)?, plan.wanted(change)?);
         let before = written(live.name.as_ref(), &live.peer_urls, &live.client_urls, live.role);

@@ -33,7 +33,7 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
 /// A step's title with its diff, for a graph, which has no other place for it.
 pub(super) fn titled(plan: &Document, step: &Step, title: &Text) -> Text {
     let all = plan.settings().unwrap_or_default().iter();
-    let own = all.filter(|it| it.member == step.action.member && step.op().starts());
+    let own = all.filter(|settings| settings.member == step.action.member && step.op().starts());
     let files = own.flat_map(|own| SettingChange::by_file(&own.changes)).map(|(file, changes)| {
         let lines: Vec<_> = changes.into_iter().flat_map(SettingChange::diff).map(code).collect();
         format!("; {}: {}", code(file), lines.join(" "))
@@ -41,7 +41,7 @@ pub(super) fn titled(plan: &Document, step: &Step, title: &Text) -> Text {
     (title.as_str().to_owned() + &files.collect::<String>()).into()
 }
 
-/// "No changes" must not be taken for more than was compared.
+/// Notes what was not compared, so that "No changes" is not taken to cover it.
 pub(super) fn not_compared(plan: &Document) -> Option<Text> {
     let topology = &plan.topology;
     let has_settings = topology.members.iter().any(|entry| !entry.host.env.is_empty());

@@ -102,7 +102,8 @@ impl Status {
         let strangers = live.strangers.keys();
         let strangers =
             strangers.map(|url| format!("{} leads to {}.", code(url), live.stranger(url)).into());
-        let verdict = self.verification.as_ref().map(|it| it.verdict(live).into());
+        let verdict =
+            self.verification.as_ref().map(|verification| verification.verdict(live).into());
         let mut sorted: Vec<_> = live.members.iter().collect();
         // As in a plan: m2 before m10.
         sorted.sort_by_cached_key(|member| (member.to_string().len(), member.to_string()));
@@ -131,9 +132,11 @@ pub(super) fn problems(live: &Observation) -> Vec<Finding> {
 
 /// The first line: the cluster and its most severe problems.
 pub(super) fn subject(cluster: &str, problems: &[Finding]) -> Text {
-    let is_worst =
-        |it: &&Finding| problems.first().is_some_and(|first| first.severity == it.severity);
-    let problems: Vec<_> = problems.iter().filter(is_worst).map(|it| it.message.as_str()).collect();
+    let is_worst = |finding: &&Finding| {
+        problems.first().is_some_and(|first| first.severity == finding.severity)
+    };
+    let problems: Vec<_> =
+        problems.iter().filter(is_worst).map(|finding| finding.message.as_str()).collect();
     let colon = if problems.is_empty() { "" } else { ": " };
     (code(cluster) + colon + &problems.join("; ")).into()
 }

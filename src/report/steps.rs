@@ -84,7 +84,8 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     format!("{what}{by_hand}").into()
 }
 
-/// If the data of a step's member is copied ahead: the number of the step before which, and the new host.
+/// If the data of a step's member is copied ahead, returns the number of the step that the copy precedes, and the new
+/// host.
 fn copied_ahead(plan: &Plan, step: &Step) -> Option<(usize, String)> {
     plan.streamed_move(&step.action.member)?;
     plan.preparations().into_iter().find_map(|(before, preparation)| match preparation {

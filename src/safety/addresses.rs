@@ -28,8 +28,9 @@ pub(super) fn peer_urls_are_valid(case: &Case<'_>) -> Option<Finding> {
 /// etcd answers `Peer URLs already exists`.
 pub(super) fn peer_urls_are_free(case: &Case<'_>) -> Option<Finding> {
     let (owner, url) = new_peer_urls(case)?.iter().find_map(|url| {
-        let has_it = |(_, other): &(&Name, &Member)| other.peer_urls.iter().any(|it| it.is_at(url));
-        Some((case.other_members().find(has_it)?.0, url))
+        let has_url =
+            |(_, other): &(&Name, &Member)| other.peer_urls.iter().any(|taken| taken.is_at(url));
+        Some((case.other_members().find(has_url)?.0, url))
     })?;
     Finding::refusal("E0326", format!("the peer URL `{url}` belongs to {owner}"))
         .help(format!("give {owner} another peer URL first, or take it out of the file"))

@@ -22,7 +22,7 @@ pub(super) fn corrupt_members_keep_their_alarm(case: &Case<'_>) -> Option<Findin
     Some(Disturbance::Corrupt.finding())
 }
 
-/// The first write would raise the alarm again.
+/// If a member is still out of space, the first write would raise the alarm again.
 pub(super) fn all_have_room(case: &Case<'_>) -> Option<Finding> {
     when(case.op == Op::Disarm { alarm: AlarmKind::NoSpace })?;
     still_full(case.evidence)

@@ -35,13 +35,13 @@ pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
     let shown = |member: &LiveMember| fault_in_handshake(certificates, member, now);
     let own = match certificates.at_next_start.get(case.member) {
         Some(NextStart::Unusable(why)) => Some(why.as_str().to_owned()),
-        // etcd exits at its start if it cannot load its files, and no check of a host reads a key.
+        // etcd exits at startup if it cannot load its files, and the host checks never read a private key.
         None if certificates.unusable.contains_key(&member.id) => shown(member),
         _ if others.is_empty() => None,
         Some(NextStart::Certificate(next)) => {
             next.fault(now).map(|fault| format!("`{}` {fault}", next.source.as_str()))
         }
-        // Its new settings may name other files than it uses now. The checks of its host read those files.
+        // The member's new settings may name different files from those it uses now. The host checks read those files.
         None if *probes_hosts => None,
         None => shown(member).filter(|_| case.op.restarts()),
     };

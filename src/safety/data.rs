@@ -49,7 +49,7 @@ pub(super) fn only_a_lost_cluster_is_restored(case: &Case<'_>) -> Option<Finding
         .into()
 }
 
-/// A recovery puts aside the data of listed members. For a removed member, this takes the place of a wipe.
+/// A recovery renames and keeps the data of listed members. For a removed member, renaming replaces the wipe.
 fn puts_removed_aside(case: &Case<'_>) -> bool {
     matches!(case.op, Op::PutAside { .. }) && case.cluster.uncleared.contains(case.member)
 }

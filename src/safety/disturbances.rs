@@ -12,14 +12,16 @@ pub fn troubles(live: &Observation) -> Vec<Finding> {
         live.disturbances.keys().filter_map(|what| live.disturbance(*what)).collect();
     let cluster = ClusterModel::observed(live, u64::MAX, |member| member.id.to_string().into());
     // Do not report an election twice.
-    let lost = cluster.lost_quorum().filter(|lost| troubles.iter().all(|it| it.code != lost.code));
+    let lost = cluster
+        .lost_quorum()
+        .filter(|lost| troubles.iter().all(|trouble| trouble.code != lost.code));
     troubles.splice(0..0, lost);
     troubles
 }
 
 /// Warns if the last apply has not finished.
 pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
-    let LastApply { plan_id, by, .. } = live.last_apply.as_ref().filter(|it| !it.finished)?;
+    let LastApply { plan_id, by, .. } = live.last_apply.as_ref().filter(|last| !last.finished)?;
     let (plan, by) = (plan_id.as_str(), by.as_str());
     Finding::warning("W0420", format!("an apply has not finished: {by}, plan {plan}"))
         .help("if it no longer runs: run its command again, with the same file and flags")

@@ -1,7 +1,7 @@
-//! While members hold different data, nobody copies it, and nobody leaves who may have the right one.
+//! While members hold different data, no data is copied, and no member that may have the correct data is removed.
 //!
-//! A new member gets its data from whoever leads, and any voter may be elected. So every member that
-//! differs leaves before the first one joins.
+//! A new member gets its data from the leader, and any voter may be elected. So every member whose data differs leaves
+//! before the first new member joins.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::cluster::model::ClusterModel;
 use crate::cluster::op::Op;
 use crate::safety::{Case, NamedEvidence, when};
 
-/// Whose data counts. The default: no difference is known.
+/// Which members' data is trusted. By default, no difference is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Trust {
     /// Empty if nobody has decided whose data is right.
@@ -68,7 +68,7 @@ impl Trust {
         let must_move = action.op().takes_down() && self.differing.contains(next_leader);
         match cluster
             .healthy_voters()
-            .find(|it| self.trusted.contains(*it) && **it != action.member)
+            .find(|name| self.trusted.contains(*name) && **name != action.member)
         {
             Some(to) if must_move => Some(Op::MoveLeader { to }.on(leader)),
             _ => usual,

@@ -1,4 +1,4 @@
-//! The evidence as the rules see it. The model calls members by the plan's names, and evidence has their ids.
+//! The evidence as the rules see it. The model identifies members by the plan's names, and the evidence by their ids.
 
 use std::collections::BTreeMap;
 

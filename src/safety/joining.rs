@@ -1,4 +1,4 @@
-//! Members join one by one, and vote when they can.
+//! Members join one at a time, and become voters once they are in sync.
 
 use crate::base::finding::Finding;
 use crate::cluster::member::Health;

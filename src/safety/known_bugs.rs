@@ -25,10 +25,10 @@ fn goes_to(case: &Case<'_>, minor: u16) -> bool {
     matches!(case.op, Op::Restart { version: Some(to), .. } if to >= v(minor, 0))
 }
 
-/// Omits bugs that a rule or the run already prevents: etcd issues 9173, 15096 and 21694, and 3.4 and 3.5
-/// dropping a change right after another (14040, 15528). Also omits one that no look can detect: if a member
-/// changes its peer URL and is removed, and a new member gets the original URL, then 3.6 cannot restart until
-/// its next snapshot (`failed to nodeToMember`).
+/// Omits bugs that a rule or the run already prevents: etcd issues 9173, 15096 and 21694, and 3.4 and 3.5 dropping a
+/// change right after another (14040, 15528). Also omits one that no observation can detect: if a member changes its
+/// peer URL and is removed, and a new member gets the original URL, then 3.6 cannot restart until its next snapshot
+/// (`failed to nodeToMember`).
 const KNOWN_BUGS: &[KnownBug] = &[
     KnownBug {
         is_met_by: |case| case.promotes(),

@@ -38,7 +38,7 @@ pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
     case.cluster.lost_quorum()
 }
 
-/// etcd refuses it too: nothing would be left.
+/// etcd also refuses to remove the last voter, because no cluster would be left.
 pub(super) fn last_voter_stays(case: &Case<'_>) -> Option<Finding> {
     when(case.before.voters > 0 && case.after.voters == 0)?;
     Finding::refusal("E0313", format!("{} is the last voter", case.member))
@@ -80,7 +80,7 @@ pub(super) fn outage_is_allowed(case: &Case<'_>) -> Option<Finding> {
     Some(finding.help("accept the outage: `--allow-outage`"))
 }
 
-/// A step that makes nothing worse is allowed below the floor: it may lead back above it.
+/// Below the floor, a step that makes nothing worse is allowed, because it may bring the cluster back above the floor.
 pub(super) fn enough_can_be_lost(case: &Case<'_>) -> Option<Finding> {
     let floor = case.limits.min_can_lose?;
     let lowers = case.lowest.can_lose() < case.before.can_lose();
@@ -115,7 +115,7 @@ fn is_outage(case: &Case<'_>) -> bool {
         && (case.before.voters <= 2 || matches!(case.op, Op::Defragment { .. }))
 }
 
-/// Refused for now if a voter is down, since it may come back; otherwise for good.
+/// The refusal is temporary if a voter is down, since the voter may come back. Otherwise it is permanent.
 fn refuse(case: &Case<'_>, code: &'static str, message: String) -> Finding {
     let down: Vec<&str> = case.other_voters().filter(is_down).map(|(name, _)| &**name).collect();
     let (down, all_are_up) = (down.join(", "), down.is_empty());

@@ -40,7 +40,7 @@ pub(super) fn restart_fits_the_cluster(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// Whether a member returns to the minor version that the cluster still runs as.
+/// Whether a member returns to the minor version that is still the cluster version.
 pub(crate) fn goes_back(cluster: Version, live: Version, wanted: Version) -> bool {
     (cluster.major, cluster.minor) == (wanted.major, wanted.minor) && live.is_beside(wanted)
 }

@@ -135,7 +135,11 @@ impl FromStr for Observation {
         };
         let members = cluster.members.iter().map(member).collect();
         let leader = cluster.leader.as_ref().map(id);
-        let disturbances = cluster.disturbances.iter().map(|it| (*it, Text::default())).collect();
+        let disturbances = cluster
+            .disturbances
+            .iter()
+            .map(|disturbance| (*disturbance, Text::default()))
+            .collect();
         Ok(Self { cluster_id: OLD, members, leader, disturbances, ..Self::default() })
     }
 }
@@ -213,7 +217,9 @@ impl FromStr for Survey {
         }
         let answers =
             |member: &LiveMember| matches!(member.health, Health::Healthy | Health::Leaderless);
-        live.members.iter_mut().for_each(|it| it.connected = it.health == Health::Unknown);
+        live.members
+            .iter_mut()
+            .for_each(|member| member.connected = member.health == Health::Unknown);
         let live = Some(live).filter(|live| live.members.iter().any(answers));
         let observed_at = "2026-11-28T09:59:04Z".to_owned();
         Ok(Self { observed_at, live, disks, ..Self::default() })

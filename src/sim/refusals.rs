@@ -74,12 +74,12 @@ impl Servers {
     }
 }
 
-/// Refused for now, unless this holds.
+/// Returns a temporary refusal unless the condition holds.
 fn passes(holds: bool, words: &'static str) -> Result<(), Finding> {
     if holds { Ok(()) } else { Err(Finding::not_yet("E0427", words)) }
 }
 
-/// Refused for good, unless this holds.
+/// Returns a permanent refusal unless the condition holds.
 fn refuse(holds: bool, words: &'static str) -> Result<(), Finding> {
     if holds { Ok(()) } else { Err(Finding::refusal("E0425", words)) }
 }

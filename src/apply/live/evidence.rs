@@ -16,7 +16,7 @@ use crate::evidence::features::Features;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::Step;
 
-/// How long a comparison of the data counts while the same processes run in the same roles.
+/// How long a comparison of the data stays valid while the same processes run in the same roles.
 const COMPARISON_LASTS: Duration = Duration::from_secs(30);
 
 /// The evidence that is too costly to gather at every observation.
@@ -35,7 +35,7 @@ struct StartEvidence {
     features: Features,
 }
 
-/// Evidence counts for a limited time, and only until a member joins, leaves, restarts or is promoted.
+/// Evidence is valid for a limited time, and only until a member joins, leaves, restarts or is promoted.
 #[derive(Debug)]
 struct Dated<T> {
     value: T,
@@ -64,7 +64,7 @@ impl GatheredEvidence {
 }
 
 impl<O: Operator + Send> Live<'_, O> {
-    /// Gathers again what is outdated.
+    /// Refreshes the evidence that is outdated.
     pub(super) async fn gather_evidence(&mut self, cluster: &ClusterModel) {
         if !self.sees_rolled_back_cluster() {
             self.compare_data().await;
@@ -99,7 +99,7 @@ impl<O: Operator + Send> Live<'_, O> {
             return;
         }
         let before = self.evidence.comparison();
-        // A difference that only hashes have shown would be lost in a comparison of revisions.
+        // A difference that only the hashes revealed would be missed by a comparison of revisions.
         let now = if before.groups.is_empty() {
             cluster.compare(seen).await
         } else {

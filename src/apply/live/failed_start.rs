@@ -1,4 +1,4 @@
-//! Detects a new member that was started, and has begun a cluster of its own instead of joining.
+//! Detects a new member that was started, and has bootstrapped its own cluster instead of joining.
 
 use crate::apply::live::{Live, Operator};
 use crate::base::finding::Finding;
@@ -6,12 +6,13 @@ use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
 
 impl<O: Operator + Send> Live<'_, O> {
-    /// Such a process waits for a leader for ever. It answers no client, but its peer port names its cluster.
+    /// Such a process waits for a leader forever. It answers no client, but its peer port reports its cluster id.
     pub(super) async fn detect_foreign_cluster(&mut self) -> Option<Finding> {
         let (plan, seen) = (self.plan, &self.progress.seen);
         let start = self.progress.done.last().filter(|action| action.op().starts())?;
-        let is_waited_for =
-            |it: &&LiveMember| it.health == Health::Unstarted && plan.name(it) == start.member;
+        let is_waited_for = |member: &&LiveMember| {
+            member.health == Health::Unstarted && plan.name(member) == start.member
+        };
         let url = seen.members.iter().find(is_waited_for)?.peer_urls.first()?;
         let other = self
             .access

@@ -26,7 +26,7 @@ impl<O: Operator + Send> Live<'_, O> {
             return self.access.machines.perform(&job, &mut on_line).await;
         };
         self.note(Event::Script(&script))?;
-        // The cluster shows a new process, but not whether the script or a crash began it.
+        // The cluster shows a new process, but not whether the script started it or it was restarted after a crash.
         let is_shown = self.progress.shows(action);
         if (is_shown && !action.op().restarts()) || self.operator.confirm().await {
             return Ok(());

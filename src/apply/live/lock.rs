@@ -1,4 +1,4 @@
-//! When a run takes the cluster's lock, and when it does without.
+//! When a run takes the cluster's lock, and when it continues without the lock.
 
 use std::os::unix::net::UnixListener;
 use std::time::Duration;
@@ -17,7 +17,7 @@ pub(super) struct RunLock {
     pub held: Option<Lock>,
     /// When the wait for the lock began. It begins again after an outage, because no lease expires during one.
     pub wanted_at: Duration,
-    /// A substitute on this machine, while an alarm keeps etcd from writing the lock's key.
+    /// A local substitute for the lock, used while an alarm prevents etcd from writing the lock's key.
     on_machine: Option<UnixListener>,
 }
 
@@ -69,7 +69,8 @@ impl<O: Operator + Send> Live<'_, O> {
         let attempt = Lock::attempt(&self.access.cluster, &self.holder).await;
         let may_wait = self.now().saturating_sub(self.lock.wanted_at) < wait;
         let least = if may_wait { Severity::NotYet } else { Severity::Error };
-        let no_lock = |it: Finding| Finding { severity: it.severity.max(least), ..it };
+        let no_lock =
+            |finding: Finding| Finding { severity: finding.severity.max(least), ..finding };
         match attempt.map_err(no_lock)? {
             LockAttempt::Taken(lock) => self.lock.held = Some(lock),
             LockAttempt::Held(by_another) => return Err(no_lock(by_another)),

@@ -18,7 +18,7 @@ impl<O: Operator + Send> Live<'_, O> {
         Ok(())
     }
 
-    /// Before the only voter is stopped, records on its new host what the next run could not ask the cluster.
+    /// Before the only voter is stopped, records on its new host what the next run could not read from the cluster.
     pub(super) async fn record_outage(&mut self, before: &Action) -> Result<(), Finding> {
         let (is_stop, seen) = (matches!(before.op(), Op::Stop { .. }), &self.progress.seen);
         if !is_stop || !moves_only_voter(self.plan) || seen.leader.is_none() {
@@ -47,7 +47,7 @@ impl<O: Operator + Send> Live<'_, O> {
         let is_over =
             self.progress.seen.leader.is_some() && self.progress.done.iter().any(is_moved);
         if is_over && moves_only_voter(self.plan) {
-            // A record that stays does no harm: it counts only while nobody answers, and only for these steps.
+            // A leftover record is harmless: it is used only while no member answers, and only for these steps.
             let _ = self.access.machines.end_outage().await;
         }
     }

@@ -11,15 +11,16 @@ use crate::evidence::intent::Restarted;
 #[derive(PartialEq)]
 pub(super) enum Record {
     Unread,
-    /// It is about another change, or a finished one.
+    /// The record is about another change, or a finished one.
     Other,
     /// An earlier run began this change.
     Inherited,
-    /// It is about an unfinished change of members, which upkeep leaves for its own command to finish.
+    /// The record is about an unfinished change of members. Upkeep keeps it, so that the original command can finish
+    /// that change.
     Kept,
-    /// This run wrote it, with these restarts.
+    /// This run wrote the record, with these restarts.
     Written(Restarted),
-    /// This run has no lock, and could not write it.
+    /// This run has no lock, and could not write the record.
     Unwritable,
 }
 
@@ -28,18 +29,18 @@ impl<O: Operator + Send> Live<'_, O> {
     pub(super) async fn read_intent(&mut self, seen: &Observation) -> Result<(), Finding> {
         let (earlier, own) =
             (self.access.cluster.intent(seen).await?, self.plan.intent(Restarted::default()));
-        if let Some(earlier) = earlier.as_ref().filter(|it| it.is_same_change(&own)) {
+        if let Some(earlier) = earlier.as_ref().filter(|intent| intent.is_same_change(&own)) {
             self.progress.inherit(earlier, seen);
         }
-        if own.is_upkeep() && earlier.as_ref().is_some_and(|it| !it.is_upkeep()) {
+        if own.is_upkeep() && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
             self.record = Record::Kept;
             return Ok(());
         }
-        let is_begun = earlier.is_some_and(|it| it.steps == own.steps)
+        let is_begun = earlier.is_some_and(|intent| intent.steps == own.steps)
             || seen
                 .last_apply
                 .iter()
-                .any(|it| !it.finished && it.plan_id.as_str() == self.plan.plan_id);
+                .any(|last| !last.finished && last.plan_id.as_str() == self.plan.plan_id);
         self.record = if is_begun { Record::Inherited } else { Record::Other };
         Ok(())
     }
@@ -75,7 +76,7 @@ impl<O: Operator + Send> Live<'_, O> {
 
     /// Records that the change is finished or, for the next run, the last restart.
     pub(super) async fn record_end(&mut self, is_finished: bool) {
-        // Without the lock, the record may be another apply's by now.
+        // If this run has lost the lock, the record may now belong to another apply.
         let has_lock = self.lock.held.as_ref().is_none_or(|lock| lock.check(MAX_AGE).is_ok());
         let written = match self.record {
             Record::Inherited | Record::Written(_) if is_finished => {

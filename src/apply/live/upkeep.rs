@@ -35,7 +35,7 @@ impl<O: Operator + Send> Live<'_, O> {
         let member = self.progress.member(action);
         let call = self.access.cluster.defragment(member, action, self.step_timeout);
         let answer = unless_aborted(&self.access, action, call).await;
-        // An only voter renews no lease while it defragments. The next observation takes the lock again.
+        // A sole voter renews no lease while it defragments. The next observation takes the lock again.
         if let Some(lock) = self.lock.held.take_if(|lock| lock.check(MAX_AGE).is_err()) {
             lock.release().await;
             self.lock.wanted_at = self.began.elapsed();

@@ -1,8 +1,8 @@
 //! `policy.onFailedJoin: remove`: a learner that does not start or catch up in time is stopped and removed.
 //! The run then ends with the original failure.
 //!
-//! The process is stopped first. While the learner is listed, its id tells the script which data is its
-//! own, so another etcd that kept it from starting is left alone.
+//! The process is stopped first. While the learner is listed, the script can recognize its data by its id. So if
+//! another etcd process prevented the learner from starting, that process is left alone.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ impl Run<'_> {
         if self.failed_join.is_some() { Next::Wait(Duration::ZERO, Vec::new()) } else { next }
     }
 
-    /// Goes on with the removal, if one has begun.
+    /// Continues the removal, if one has begun.
     pub(super) fn remove_learner(&mut self, look: &Look, elapsed: Duration) -> Option<Next> {
         let next = self.failed_join.as_mut()?.next(&self.plan, look, elapsed);
         // The steps that added the learner are no longer done.
@@ -77,7 +77,7 @@ impl Run<'_> {
 }
 
 impl FailedJoin {
-    /// Decides what to do after a look.
+    /// Decides what to do after an observation.
     fn next(&mut self, plan: &Plan, look: &Look, elapsed: Duration) -> Next {
         self.waited = (self.waited + elapsed).min(PATIENCE);
         let gives_up = self.waited >= PATIENCE || look.interrupts >= 2;
@@ -113,7 +113,7 @@ impl FailedJoin {
             return Err(Finding::refusal("E0434", "it votes now").into());
         }
         let remove = Op::Remove.on(&self.learner);
-        // A learner that never joined has no data that counts, so no evidence bears on its removal.
+        // A learner that never joined has no data worth keeping, so its removal is judged without evidence.
         judge(cluster, &remove, &NamedEvidence::default(), &plan.limits)?;
         if self.stopped.is_none() {
             return Ok(Some(self.stop.clone()));

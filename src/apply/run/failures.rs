@@ -16,12 +16,12 @@ pub(super) struct Failure {
 }
 
 impl Run<'_> {
-    /// Goes on without this step, if that is possible.
+    /// Continues the run without this step, if that is possible.
     pub(super) fn go_on_without(&mut self, why: &Finding) -> bool {
         let Some(step) = self.current() else { return false };
         // A move that has not definitely failed may still take effect.
         let has_failed =
-            matches!(&self.turn.answer, Some(Err(it)) if it.code != code::MOVE_HALF_DONE);
+            matches!(&self.turn.answer, Some(Err(failure)) if failure.code != code::MOVE_HALF_DONE);
         let is_put_back = matches!(step.op(), Op::MoveData { .. }) && has_failed;
         let goes_on = is_put_back || self.is_cleaning_up();
         if !goes_on || self.failed.contains_key(&step.id) {
@@ -64,8 +64,7 @@ impl Run<'_> {
         let (Op::Stop { at } | Op::Wipe { at } | Op::PutAside { at, .. }) = step.op() else {
             return false;
         };
-        let needs_machine =
-            |later: &Step| matches!(later.op(), Op::Start { at: it } if it.host == at.host);
+        let needs_machine = |later: &Step| matches!(later.op(), Op::Start { at: location } if location.host == at.host);
         let now = self.plan.stages.get(step.id);
         let has_left = now.is_some_and(|now| !now.members.contains_key(&step.action.member));
         has_left && !self.plan.steps.iter().skip(step.id).any(needs_machine)
@@ -91,7 +90,8 @@ impl Run<'_> {
         let start = Op::Start { at: from };
         let update = Op::UpdatePeerUrls { peer_urls };
         // An isolated member is already running: only its peer URLs are wrong.
-        let runs = cluster.members.get(member).is_some_and(|it| it.health == Health::Isolated);
+        let runs =
+            cluster.members.get(member).is_some_and(|state| state.health == Health::Isolated);
         let ops = if runs { vec![update] } else { vec![start, update] };
         let mut actions = ops.into_iter().map(|op| op.on(member));
         actions.find(|action| !cluster.satisfies(action))

@@ -9,10 +9,10 @@ use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::Health;
 
-/// The shortest pause between two looks. What etcd does by itself takes about this long.
+/// The shortest pause between two observations. etcd's own background work takes about this long.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
 
-/// The pause between two looks of a long wait. Each look costs every member a few requests.
+/// The pause between two observations during a long wait. Each observation costs every member a few requests.
 pub(super) const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 
 impl Run<'_> {
@@ -38,7 +38,7 @@ impl Run<'_> {
         Next::End(Err(findings))
     }
 
-    /// More time helps only where something is under way.
+    /// A longer timeout helps only if something is still in progress.
     fn advice_after_timeout(&self, look: &Look, has_help: bool) -> Option<&'static str> {
         let member = self.current().zip(look.cluster.as_ref().ok());
         let member = member.and_then(|(step, cluster)| cluster.members.get(&step.action.member));

@@ -13,11 +13,11 @@ pub(in crate::cli) fn command_line(start: &[&str], left_out: &[&str]) -> String 
     let (command, matches) = (Cli::command(), Cli::command().get_matches());
     let target = start.first().and_then(|name| command.find_subcommand(name));
     let arguments = target.into_iter().flat_map(clap::Command::get_arguments);
-    let Some((_, given)) = matches.subcommand() else { return shell_words::join(words) };
+    let Some((_, parsed)) = matches.subcommand() else { return shell_words::join(words) };
     for argument in arguments {
         let id = argument.get_id();
-        let is_given = given.ids().any(|given| given == id)
-            && given.value_source(id.as_str()) == Some(ValueSource::CommandLine);
+        let is_given = parsed.ids().any(|present| present == id)
+            && parsed.value_source(id.as_str()) == Some(ValueSource::CommandLine);
         if !is_given || left_out.contains(&id.as_str()) {
             continue;
         }
@@ -27,7 +27,7 @@ pub(in crate::cli) fn command_line(start: &[&str], left_out: &[&str]) -> String 
             words.extend(flag);
             continue;
         }
-        for value in given.get_raw(id.as_str()).into_iter().flatten() {
+        for value in parsed.get_raw(id.as_str()).into_iter().flatten() {
             let value = value.to_string_lossy();
             let name = value.split(':').next().unwrap_or_default();
             words.extend(flag.clone());

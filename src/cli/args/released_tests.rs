@@ -11,7 +11,8 @@ use super::Cli;
 fn released(name: &str) -> BTreeSet<String> {
     let folders = fs::read_dir("tests/released").unwrap().map(|entry| entry.unwrap().path());
     let releases = folders.filter(|folder| folder.join("plans").is_dir());
-    let text: String = releases.map(|it| fs::read_to_string(it.join(name)).unwrap()).collect();
+    let text: String =
+        releases.map(|release| fs::read_to_string(release.join(name)).unwrap()).collect();
     assert!(!text.is_empty());
     text.lines().map(str::to_owned).collect()
 }
@@ -28,7 +29,11 @@ fn describe(command: &Command, path: &str, lines: &mut BTreeSet<String>) {
         for name in names {
             lines.insert(format!("{path} {name}{}", if has_value { " VALUE" } else { "" }));
             for value in arg.get_possible_values() {
-                lines.extend(value.get_name_and_aliases().map(|it| format!("{path} {name}={it}")));
+                lines.extend(
+                    value
+                        .get_name_and_aliases()
+                        .map(|spelling| format!("{path} {name}={spelling}")),
+                );
             }
         }
     }

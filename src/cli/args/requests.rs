@@ -40,9 +40,9 @@ impl Requests {
         match self.defragment.as_slice() {
             [] => self.free_space.then_some(UpkeepRequest::FreeSpace),
             [all] if all == "all" => Some(UpkeepRequest::DefragmentAll),
-            names => {
-                Some(UpkeepRequest::Defragment(names.iter().map(|it| it.as_str().into()).collect()))
-            }
+            names => Some(UpkeepRequest::Defragment(
+                names.iter().map(|name| name.as_str().into()).collect(),
+            )),
         }
     }
 }

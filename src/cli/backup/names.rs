@@ -45,7 +45,7 @@ impl Names {
         let files = entries(&folder).map_err(|error| unreadable(&folder, &error))?;
         let files = files.iter().filter(|path| path.is_file() && !path.is_symlink());
         let names = files.filter_map(|path| path.file_name()?.to_str());
-        // The other form comes from another command line, perhaps from before a recovery.
+        // A name of the other form was written by a different command line, perhaps before a recovery.
         let is_long = |name: &str| self.taken(name).map(|taken| taken.revision.is_some());
         let form = new.file_name().and_then(|name| is_long(name.to_str()?));
         let names = names.filter(|name| is_long(name) == form);

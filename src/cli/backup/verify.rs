@@ -71,12 +71,13 @@ pub(super) async fn run(
     Ok(if bad.is_empty() { Exit::Done } else { Exit::Error })
 }
 
-/// Checks a backup, and has `etcdutl` read it, or else the one on `PATH`.
+/// Checks a backup, and reads it back with the given `etcdutl`, or else with the one on `PATH`.
 pub(super) async fn verify(path: &Path, etcdutl: Option<&Path>) -> Result<Verified, Finding> {
-    let file =
-        UnpackedBackup::open(path).map_err(|it| Finding { severity: Severity::Error, ..it })?;
+    let file = UnpackedBackup::open(path)
+        .map_err(|finding| Finding { severity: Severity::Error, ..finding })?;
     let backup = file.verify_snapshot()?;
-    let program = if let Some(given) = etcdutl { Some(given.to_owned()) } else { reader().await };
+    let program =
+        if let Some(explicit) = etcdutl { Some(explicit.to_owned()) } else { reader().await };
     let status = match program {
         Some(program) => Some(read_back(&file, &program).await?),
         None => None,
@@ -92,7 +93,7 @@ pub(super) async fn verify(path: &Path, etcdutl: Option<&Path>) -> Result<Verifi
     })
 }
 
-/// Has the program that would restore a backup open it.
+/// Opens a backup with the etcd tool that would restore it.
 pub(in crate::cli) async fn read_back(
     file: &UnpackedBackup,
     program: &Path,
@@ -105,8 +106,8 @@ pub(in crate::cli) async fn read_back(
     status.args(["snapshot", "status", "--write-out", "json", "--"]).arg(file.path());
     let output = status.output().await.map_err(|error| failed(&error))?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        return Err(failed(&output.status).details(said.trim().lines().last()));
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        return Err(failed(&output.status).details(stderr.trim().lines().last()));
     }
     serde_json::from_slice(&output.stdout).map_err(|error| failed(&error))
 }
@@ -114,14 +115,17 @@ pub(in crate::cli) async fn read_back(
 /// etcdctl reads backups up to 3.5, and etcdutl from 3.5 on.
 async fn reader() -> Option<PathBuf> {
     let folders = env::var_os("PATH")?;
-    let find = |name| env::split_paths(&folders).map(|it| it.join(name)).find(|it| it.is_file());
+    let find = |name| {
+        env::split_paths(&folders).map(|folder| folder.join(name)).find(|path| path.is_file())
+    };
     if let Some(etcdutl) = find("etcdutl") {
         return Some(etcdutl);
     }
     let etcdctl = find("etcdctl")?;
-    let said = command(&etcdctl).arg("version").output().await.ok()?.stdout;
-    let said = String::from_utf8_lossy(&said);
-    let version: Version = said.lines().next()?.strip_prefix("etcdctl version: ")?.parse().ok()?;
+    let stdout = command(&etcdctl).arg("version").output().await.ok()?.stdout;
+    let stdout = String::from_utf8_lossy(&stdout);
+    let version: Version =
+        stdout.lines().next()?.strip_prefix("etcdctl version: ")?.parse().ok()?;
     (version < Version::new(3, 6, 0)).then_some(etcdctl)
 }
 
@@ -141,7 +145,7 @@ impl Verified {
         };
         let size = row("size", format!("{} ({} bytes)", Size(self.bytes), self.bytes));
         let path = Text::from(&self.path);
-        let packed = self.packed.as_ref().map(|it| row("packed", it)).unwrap_or_default();
+        let packed = self.packed.as_ref().map(|packing| row("packed", packing)).unwrap_or_default();
         format!("{}\n{packed}{size}{content}{}", path.as_str(), row("sha256", &self.sha256))
     }
 }

@@ -34,7 +34,7 @@ impl Op<'_> {
         matches!(self.on_process(), OnProcess::Restarts)
     }
 
-    /// This match has no wildcard: a new kind of step that interrupts nobody by default would pass the quorum rules.
+    /// This match has no wildcard: a new kind of step would otherwise count as harmless, and pass the quorum rules.
     const fn on_process(self) -> OnProcess {
         match self {
             Self::Start { .. } => OnProcess::Starts,

@@ -1,7 +1,7 @@
 //! How an [`Op`] is stored in an [`Action`]. No other file knows that.
 //!
-//! `Action` is released, and its enums cannot grow without breaking the programs that match on them. So the later
-//! kinds of step travel inside earlier ones:
+//! `Action` is released, and its enums cannot grow without breaking the programs that match on them. So the later kinds
+//! of step are encoded inside earlier ones:
 //!
 //! | `Op` | in an `Action` | in JSON |
 //! |---|---|---|
@@ -25,7 +25,7 @@ use crate::cluster::op::{AlarmKind, Op};
 
 const FORCE_NEW_CLUSTER: &str = "in-place-without-";
 
-/// The second byte is `!` if the step interrupts its member, which is all that a `const fn` can read.
+/// The second byte is `!` if the step interrupts its member. A `const fn` can test a byte, but cannot parse the text.
 const COMPACT: &str = "\0.compact";
 const DEFRAGMENT: &str = "\0!defragment";
 const DISARM: &str = "\0.disarm";
@@ -83,7 +83,7 @@ impl Kind {
         matches!(self, Self::Host(HostTask::Start { .. } | HostTask::Restart { .. }))
     }
 
-    /// Whether it brings data to another machine.
+    /// Whether the action copies data to another machine.
     pub const fn moves_data(&self) -> bool {
         matches!(self, Self::Host(HostTask::MoveData { .. }))
     }
@@ -275,7 +275,7 @@ impl<'a> Maintenance<&'a str> {
     }
 }
 
-/// The step that a text stands for, behind any number of escapes. Only the spelling that is written below counts.
+/// The step that a text encodes, after any number of escapes. Only the exact spelling that is written below matches.
 fn carried(dir: &str) -> Option<Maintenance<&'static str>> {
     let text = dir.trim_start_matches(ESCAPE);
     let work = match text.split_once(' ')? {

@@ -283,8 +283,8 @@ impl SavedPlan {
             observed_at: self.created_at.clone(),
             cluster_id: self.cluster.id.unwrap_or_default(),
             version: *version,
-            // The plan has no index, and only later releases record an apply. So that it undoes none of
-            // them, it counts as older than all.
+            // A plan of format 1 has no raft index, and only later releases record an apply. The plan counts as older
+            // than every recorded apply, so that it cannot undo one.
             raft_index: Some(0),
             members: members.iter().map(member).collect(),
             leader: members.iter().find(|member| member.leader).map(|member| member.live.id),
@@ -301,8 +301,9 @@ impl SavedPlan {
     /// Its refusals, then its warnings.
     pub(super) fn findings(&self) -> Vec<Finding> {
         let file = &self.source.file;
-        let refusals = self.refusals.iter().map(|it| it.finding(Severity::Refusal, file));
-        let warnings = self.diagnostics.iter().map(|it| it.finding(Severity::Warning, file));
+        let refusals = self.refusals.iter().map(|refusal| refusal.finding(Severity::Refusal, file));
+        let warnings =
+            self.diagnostics.iter().map(|warning| warning.finding(Severity::Warning, file));
         refusals.chain(warnings).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! A recording of format 1. It holds what each witness said, where format 2 holds the verdict.
+//! A recording of format 1. It holds the raw answers, whereas format 2 holds the conclusions drawn from them.
 
 use serde::Deserialize;
 
@@ -178,12 +178,14 @@ impl Member {
             health: self.health(),
             connected: status.is_none() && self.appears_to_run(),
             reason,
-            version: status.map(|it| it.version),
-            endpoint: status.map(|it| it.endpoint.clone()),
-            lag: status.zip(leader_index).map(|(it, index)| index.saturating_sub(it.applied_index)),
-            db_size: status.map(|it| it.db_size),
+            version: status.map(|status| status.version),
+            endpoint: status.map(|status| status.endpoint.clone()),
+            lag: status
+                .zip(leader_index)
+                .map(|(status, index)| index.saturating_sub(status.applied_index)),
+            db_size: status.map(|status| status.db_size),
             quota: None,
-            started_at: status.and_then(|it| it.started_at),
+            started_at: status.and_then(|status| status.started_at),
         }
     }
 

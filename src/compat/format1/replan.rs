@@ -22,9 +22,10 @@ impl SavedPlan {
     /// Today's plan with the same steps. Without one, this plan is stale.
     pub(crate) fn planned_again(&self) -> Result<Document, Vec<Finding>> {
         if !self.applyable {
-            let refusals = self.findings().into_iter().filter(|it| it.severity > Severity::Warning);
+            let refusals =
+                self.findings().into_iter().filter(|finding| finding.severity > Severity::Warning);
             let refused = Finding::refusal("E0415", "this plan was refused when it was made");
-            return Err(refused.details(refusals.map(|it| it.message)).help(HELP).into());
+            return Err(refused.details(refusals.map(|refusal| refusal.message)).help(HELP).into());
         }
         if self.recovery.is_some() {
             return Err(stale()
@@ -33,7 +34,8 @@ impl SavedPlan {
                 .into());
         }
         let TopologyFile { topology, mut warnings, extra_policy } =
-            load_values(&self.source.file, &as_file(&self.topology)).map_err(|it| refused(&it))?;
+            load_values(&self.source.file, &as_file(&self.topology))
+                .map_err(|findings| refused(&findings))?;
         let id = &self.plan_id;
         let message = format!("plan {id} has format 1, and was planned again with the same steps");
         warnings.push(Finding::warning("W0410", message));
@@ -70,7 +72,7 @@ impl SavedPlan {
     }
 }
 
-/// What is compared of a step. Any healthy voter is as good a next leader as the one that was saved.
+/// The part of a step that is compared. Any healthy voter can be the next leader, not only the one that was saved.
 #[derive(PartialEq, Eq)]
 struct Effect<'a> {
     kind: &'static str,
@@ -152,16 +154,17 @@ fn without_nulls(value: Value) -> Value {
     match value {
         Value::Array(items) => items.into_iter().map(without_nulls).collect(),
         Value::Object(fields) => {
-            let given = fields.into_iter().filter(|(_, value)| !value.is_null());
-            given.map(|(name, value)| (name, without_nulls(value))).collect()
+            let present = fields.into_iter().filter(|(_, value)| !value.is_null());
+            present.map(|(name, value)| (name, without_nulls(value))).collect()
         }
         other => other,
     }
 }
 
 fn refused(findings: &[Finding]) -> Finding {
-    let refusals = findings.iter().filter(|it| it.severity > Severity::Warning);
-    let reasons = refusals.map(|it| format!("now: {} [{}]", it.message.as_str(), it.code));
+    let refusals = findings.iter().filter(|finding| finding.severity > Severity::Warning);
+    let reasons =
+        refusals.map(|refusal| format!("now: {} [{}]", refusal.message.as_str(), refusal.code));
     stale().details(reasons).help(HELP)
 }
 

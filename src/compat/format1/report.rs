@@ -57,8 +57,10 @@ impl SavedPlan {
     fn graph(&self) -> Vec<GraphStep> {
         let steps = self.steps.iter().map(|step| {
             let earlier = step.depends_on.iter();
-            let earlier =
-                earlier.map(|it| Dependency { step: it.step.0, reason: it.why.clone().into() });
+            let earlier = earlier.map(|dependency| Dependency {
+                step: dependency.step.0,
+                reason: dependency.why.clone().into(),
+            });
             GraphStep { id: step.id.0, title: step.title(), depends_on: earlier.collect() }
         });
         steps.collect()
@@ -67,15 +69,16 @@ impl SavedPlan {
     fn members(&self) -> Section {
         let mut live = self.observation();
         live.members.sort_by_cached_key(ToString::to_string);
-        let rows = live.members.iter().map(|it| {
-            let role = if live.leads(it) { "leader".to_owned() } else { it.role.to_string() };
-            let state = match it.health {
+        let rows = live.members.iter().map(|member| {
+            let role =
+                if live.leads(member) { "leader".to_owned() } else { member.role.to_string() };
+            let state = match member.health {
                 Health::Healthy => role,
                 // In format 1, this includes members that answer but have no leader.
                 Health::Unknown => format!("{role}, not healthy"),
                 health => format!("{role}, {health}"),
             };
-            Row::new(Sign::Same, [code(it), code(&it.peer_urls), state])
+            Row::new(Sign::Same, [code(member), code(&member.peer_urls), state])
         });
         section("Members", ["member", "peer URL", "state"].map(Column::Text), rows)
     }
@@ -98,8 +101,8 @@ impl SavedPlan {
         for Change { member, action, reason, before, after } in &self.changes {
             rows.push(Row::new(Sign::Same, [format!("{action} {}: {reason}", code(member))]));
             if before != after {
-                rows.extend(before.iter().map(|it| it.row(Sign::Remove)));
-                rows.extend(after.iter().map(|it| it.row(Sign::Add)));
+                rows.extend(before.iter().map(|side| side.row(Sign::Remove)));
+                rows.extend(after.iter().map(|side| side.row(Sign::Add)));
             }
         }
         section("Changes", [Column::Text("")], rows)
@@ -171,8 +174,10 @@ impl Step {
             StepKind::Remove => Sign::Remove,
             _ => Sign::Same,
         };
-        let order =
-            self.depends_on.iter().map(|it| format!("after step {}: {}", it.step.0, it.why));
+        let order = self
+            .depends_on
+            .iter()
+            .map(|dependency| format!("after step {}: {}", dependency.step.0, dependency.why));
         let reasons = [self.reason.clone()].into_iter().chain(order.map(Text::from)).collect();
         Row { reasons, ..Row::new(sign, [self.id.0.into(), self.title()]).at(self.lowest) }
     }

@@ -1,11 +1,11 @@
-//! The CORRUPT alarm outlasts its member and goes on blocking all writes, so a step disarms it.
+//! The CORRUPT alarm remains after its member is removed and keeps blocking all writes, so a step disarms it.
 
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{AlarmKind, Op};
 use crate::plan::{Dependency, Plan, Step};
 
-/// Adds that step where the last corrupt member has left, unless one stays.
+/// Adds the `disarm` step after the last corrupt member has left. Adds nothing if a corrupt member stays.
 pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan) {
     let Some(at) = first_chance(steps, plan) else { return };
     let before = at.checked_sub(1).and_then(|before| steps.get(before));
@@ -25,10 +25,10 @@ pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan) {
     steps.insert(at, step);
 }
 
-/// How many steps must be done before.
+/// How many steps must be done before the alarm can be disarmed.
 fn first_chance(steps: &[Step], plan: &Plan) -> Option<usize> {
     plan.base.disturbances.get(&Disturbance::Corrupt)?;
-    // The alarm may name a member that does not answer, which a look cannot call corrupt.
+    // The alarm may name a member that does not answer, which an observation cannot classify as corrupt.
     let is_suspect = |member: &&LiveMember| {
         !matches!(
             member.health,
@@ -44,7 +44,8 @@ fn first_chance(steps: &[Step], plan: &Plan) -> Option<usize> {
 }
 
 impl Plan {
-    /// Whether it has that step. In a plan without it, a removal disarms the alarms of its member.
+    /// Whether the plan has a step that disarms the CORRUPT alarm. Otherwise, a removal disarms the alarms of its
+    /// member.
     pub(crate) fn disarms_corruption(&self) -> bool {
         self.steps.iter().any(|step| matches!(step.op(), Op::Disarm { alarm: AlarmKind::Corrupt }))
     }

@@ -25,11 +25,11 @@ pub(super) fn difference(
     let versions = live.version.zip(topology.cluster.version);
     let upgraded = versions.is_some_and(|(old, new)| old != new);
     let is_copied = machine == Machine::Other && wanted.data == DataPolicy::Copy;
-    // With three voters or more, the peer URLs change after the copy: only the start is left then.
+    // With three voters or more, the peer URLs change after the data is copied. At that point only the start remains.
     let is_down = matches!(live.health, Health::Dead | Health::Unknown);
     let has_moved = is_down && !readdressed && topology.voters().count() > 2;
     let has_data_to_move = live.health != Health::Corrupt && !has_moved;
-    // A learner and an unstarted member have nothing to lose: a new one takes their place.
+    // A learner or an unstarted member has no data worth keeping, so it is replaced by a new member.
     let stays = votes && started;
     let differences = [
         (started && asked.replace.contains(&wanted.name), Replace, "asked for by --replace"),

@@ -22,7 +22,7 @@ pub struct Pairing<'a> {
 /// A test of whether an entry matches a live member.
 type Criterion = fn(&MemberSpec, &LiveMember) -> bool;
 
-/// The strongest first.
+/// The criteria for a match, from the strongest to the weakest.
 const CRITERIA: [(&str, Criterion); 5] = [
     ("id", |wanted, live| wanted.id.as_ref() == Some(&live.id)),
     ("peer URLs", |wanted, live| wanted.peer_urls == live.peer_urls),

@@ -16,13 +16,13 @@ pub(crate) struct SettingsSync {
     /// Without the flag, both lists are empty.
     pub is_asked: bool,
     pub restarts: BTreeSet<Name>,
-    /// The running members whose settings were not seen, so that nobody knows whether they differ.
+    /// Refusals for the running members whose settings could not be read, and so cannot be compared.
     pub refusals: Vec<Finding>,
 }
 
 impl SettingsSync {
-    /// Every member that differs. One that is down is started only if an unfinished apply has restarted it: its
-    /// new settings may be why it is down.
+    /// Selects every member whose settings differ. A member that is down is started only if an unfinished apply has
+    /// restarted it, because its new settings may be why it is down.
     pub(crate) fn new(topology: &Topology, recording: &Recording, request: &Request) -> Self {
         let is_asked = request.change().is_some_and(|change| change.sync_settings);
         if !is_asked {
@@ -50,7 +50,7 @@ impl SettingsSync {
                                 facts
                                     .not_understood
                                     .iter()
-                                    .map(|it| format!("`{}`: {}", it.file, it.why)),
+                                    .map(|unread| format!("`{}`: {}", unread.file, unread.why)),
                             )
                             .help("make them yourself, and restart the members: `--restart all`"),
                     );
@@ -60,8 +60,8 @@ impl SettingsSync {
                 Err(why) => sync.refusals.push(why.clone()),
             }
         }
-        // The same command continues the same change, also where the settings are written by now.
-        if intent.is_some_and(|it| it.topology_digest == json::digest(topology)) {
+        // Repeating the command continues the same change, even for members whose settings are already written.
+        if intent.is_some_and(|intent| intent.topology_digest == json::digest(topology)) {
             sync.restarts.extend(begun.into_iter().cloned());
         }
         sync

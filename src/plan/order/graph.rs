@@ -123,10 +123,11 @@ fn vote_before_the_old_one_leaves(graph: &mut Graph<'_>) {
     }
 }
 
-/// A new member connects to the peer URLs in the member list, and never joins if the leader is not there.
-/// Adds no edge if the correction itself waits for the new member.
+/// A new member connects to the peer URLs in the member list, and never joins if the leader's URLs are wrong. Adds no
+/// edge if the correction itself waits for the new member.
 fn correct_addresses_first(graph: &mut Graph<'_>, plan: &Plan) {
-    let is_unstarted = |it: &LiveMember| it.role == Role::Learner && it.health == Health::Unstarted;
+    let is_unstarted =
+        |member: &LiveMember| member.role == Role::Learner && member.health == Health::Unstarted;
     for corrected in graph.node_indices() {
         if !may_be_listed_wrongly(&graph[corrected], plan) {
             continue;
@@ -141,15 +142,15 @@ fn correct_addresses_first(graph: &mut Graph<'_>, plan: &Plan) {
     }
 }
 
-/// Whether a voter that stays on its machine gets other peer URLs, and those of today may lead nowhere. If
-/// they work, the change waits: its restart costs less in a larger cluster.
+/// Whether a voter that stays on its machine gets new peer URLs, and its current ones may be unreachable. If they work,
+/// the change is postponed, because a restart is less risky in a larger cluster.
 fn may_be_listed_wrongly(sequence: &Sequence<'_>, plan: &Plan) -> bool {
     let Some((new, old)) = sequence.wanted.zip(sequence.live) else { return false };
     let stays = sequence.change.kind != ChangeKind::Move && old.role == Role::Voter;
     let seen_at = old.endpoint.as_ref().or(old.client_urls.first()).map(Url::canonical_host);
     let is_at_old_host = old.peer_urls.iter().any(|url| Some(url.canonical_host()) == seen_at);
     let is_renumbered = !is_at_old_host && !new.peer_urls.shares_host(&old.peer_urls);
-    // No peer has ever tried the URLs of an only voter. Its restart is an outage, which must be allowed.
+    // No peer has ever connected to the URLs of a sole voter. Restarting it is an outage, which must be allowed.
     let is_untried = plan.base.voters().count() == 1 && plan.limits.allow_outage;
     let is_doubtful = old.health == Health::Isolated || is_renumbered || is_untried;
     stays && new.peer_urls != old.peer_urls && is_doubtful
@@ -209,7 +210,7 @@ pub(crate) fn backup(plan: &Plan) -> Option<Step> {
     Some(Step::new(action, "`policy.backupDir` wants one before anything else"))
 }
 
-/// Why a node comes after another though nothing requires it.
+/// Why a node comes after another although no dependency requires that order.
 fn preference(graph: &Graph<'_>, before: NodeIndex, after: NodeIndex, plan: &Plan) -> &'static str {
     let (earlier, later) = (phase(graph[before].change, plan), phase(graph[after].change, plan));
     if after < before {

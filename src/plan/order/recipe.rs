@@ -15,7 +15,7 @@ use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::{Plan, Step};
 use crate::topology::{MemberSpec, Topology};
 
-/// The steps of one member. Nothing comes between them, so no member is left half-way.
+/// The steps of one member. No other step comes between them, so no member is left with a half-finished change.
 #[derive(Clone, Debug)]
 pub struct Sequence<'a> {
     /// The change that these steps belong to.

@@ -1,4 +1,4 @@
-//! A bootstrap needs every host to be seen empty. Silence is not emptiness.
+//! A bootstrap needs proof that every host is empty. A host that does not answer does not count as empty.
 
 use crate::base::finding::Finding;
 use crate::cluster::member::ClusterId;
@@ -10,7 +10,7 @@ use crate::plan::Plan;
 use crate::plan::host_settings::CLUSTER_STATE;
 use crate::topology::MemberSpec;
 
-/// What stands against a bootstrap, from the facts of the hosts.
+/// The findings that block a bootstrap, based on the facts of the hosts.
 pub(crate) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
     let problem = |entry: &MemberSpec| {
         let facts = match hosts.of_entry(&entry.name).map(|site| site.facts()) {
@@ -20,8 +20,8 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
         };
         let (data, path) = (&facts.data, &facts.data.path);
         // A first start that fails leaves an empty database, which the next one renames.
-        let is_retry =
-            is_unborn(facts) || data.owner.is_some_and(|it| it.cluster == plan.base.cluster_id);
+        let is_retry = is_unborn(facts)
+            || data.owner.is_some_and(|owner| owner.cluster == plan.base.cluster_id);
         if facts.has_other_data {
             return Some(has_data(
                 entry,
@@ -29,7 +29,7 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
             ));
         }
         if let Some(aside) =
-            data.aside.iter().find(|it| !(is_retry && it.starts_with("member.old-")))
+            data.aside.iter().find(|name| !(is_retry && name.starts_with("member.old-")))
         {
             return Some(has_data(entry, format!("`{path}/{aside}` was put aside there")));
         }
@@ -46,9 +46,9 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
     plan.topology.members.iter().filter_map(problem).collect()
 }
 
-/// The same from the data directories alone.
+/// Like [`of_hosts`], but based only on the data directories.
 pub(crate) fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
-    // Without its data, the first member would begin the same cluster a second time.
+    // If the first member has lost its data, it would bootstrap the same cluster a second time.
     let first = plan.steps.first().and_then(|step| remains.inspections.get(&step.action.member));
     let is_begun = first.is_some_and(Option::is_some);
     let problem = |entry: &MemberSpec| match remains.inspections.get(&entry.name) {
@@ -76,13 +76,13 @@ pub(crate) fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
 
 const NOT_SEEN: &str = "a new cluster is made only if every host was seen to be empty";
 
-/// Whether a bootstrap has set this host up for its first start, and that has not succeeded.
+/// Whether a bootstrap has configured this host for its first start, and that start has not succeeded.
 fn is_unborn(facts: &HostFacts) -> bool {
     let settings = facts.settings().unwrap_or_default();
     settings.get(&CLUSTER_STATE).is_some_and(|state| state == "new")
         && settings
             .get("ETCD_INITIAL_CLUSTER_TOKEN")
-            .is_some_and(|it| it.starts_with(BOOTSTRAP_TOKEN))
+            .is_some_and(|token| token.starts_with(BOOTSTRAP_TOKEN))
 }
 
 /// An earlier run of this plan may have started members.

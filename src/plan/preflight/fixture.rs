@@ -40,8 +40,9 @@ impl Bed {
         let mut topology: Topology = wanted.parse().unwrap();
         let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
         topology.driver.kind = DriverKind::Ssh;
-        let secure =
-            |urls: &mut Urls| *urls = urls.iter().map(|it| it.with_scheme(Scheme::Https)).collect();
+        let secure = |urls: &mut Urls| {
+            *urls = urls.iter().map(|url| url.with_scheme(Scheme::Https)).collect()
+        };
         for entry in &mut topology.members {
             secure(&mut entry.peer_urls);
             secure(&mut entry.client_urls);
@@ -72,8 +73,9 @@ impl Bed {
         for number in 1..=4 {
             let facts = self.host(number);
             let state = if number == 4 { ManifestState::Absent } else { ManifestState::Active };
-            let mounts =
-                ["/data", "/pki"].map(|it| Mount { host: it.into(), container: it.into() }).into();
+            let mounts = ["/data", "/pki"]
+                .map(|path| Mount { host: path.into(), container: path.into() })
+                .into();
             let manifest = "/pods/etcd.yaml".to_owned();
             facts.supervisor = Supervisor::Kubelet(Kubelet {
                 runs: true,
@@ -102,7 +104,8 @@ impl Bed {
     pub(super) fn store(&mut self, number: usize, key: &str, value: &str) {
         let (facts, key) = (self.host(number), Key::from_variable(key));
         facts.stored.as_mut().unwrap().settings.insert(key.clone(), setting(value));
-        if let Some(running) = facts.process.as_mut().and_then(|it| it.settings.as_mut()) {
+        if let Some(running) = facts.process.as_mut().and_then(|process| process.settings.as_mut())
+        {
             running.insert(key, value.to_owned());
         }
     }
@@ -130,8 +133,8 @@ impl Bed {
 
     /// The new lines of all files.
     pub(super) fn written(&self) -> Vec<String> {
-        let changes = self.review().settings.into_iter().flat_map(|it| it.changes);
-        changes.map(|it| format!("{}={}", it.key, it.to.unwrap_or_default())).collect()
+        let changes = self.review().settings.into_iter().flat_map(|member| member.changes);
+        changes.map(|change| format!("{}={}", change.key, change.to.unwrap_or_default())).collect()
     }
 }
 

@@ -1,4 +1,4 @@
-//! A move with data. Its new host is judged as for a new member, who takes after the old host.
+//! Checks a move with data. The new host is checked as for a new member that inherits the old host's settings.
 
 use crate::base::finding::Finding;
 use crate::cluster::member::Name;
@@ -14,7 +14,7 @@ use crate::plan::preflight::Reviewer;
 /// The member that a plan moves under this name.
 pub(super) fn moved<'a>(plan: &'a Plan, name: &Name) -> Option<&'a LiveMember> {
     let mut changes = plan.changes.iter();
-    plan.live(changes.find(|it| it.kind == ChangeKind::Move && it.member == *name)?)
+    plan.live(changes.find(|change| change.kind == ChangeKind::Move && change.member == *name)?)
 }
 
 /// The jobs of a plan, in which a member that has moved starts as a new one.
@@ -26,7 +26,8 @@ pub(super) fn jobs(plan: &Document) -> Vec<Job> {
     jobs
 }
 
-/// A site without a member's data: the one that it has left, or the one to which an earlier run has brought it.
+/// The facts of a site without the member's data. The site is either the one that the member has left, or the one to
+/// which an earlier run has copied the data.
 pub(super) fn without_data_of(member: &LiveMember, mut facts: HostFacts) -> HostFacts {
     if facts.data.owner.is_some_and(|owner| owner.member == member.id) {
         (facts.data.state, facts.data.owner) = (DataState::Empty, None);
@@ -36,7 +37,7 @@ pub(super) fn without_data_of(member: &LiveMember, mut facts: HostFacts) -> Host
 }
 
 impl Reviewer<'_> {
-    /// What stands against each move itself.
+    /// The findings that block the moves themselves.
     pub(super) fn of_moves(&self) -> Vec<Finding> {
         let moves = self.jobs.iter().filter(|job| matches!(job.op(), Op::MoveData { .. }));
         moves.filter_map(|job| self.of_move(job).err()).collect()
@@ -64,7 +65,7 @@ impl Reviewer<'_> {
                 .help("mount its disk, or write where its data is: `host.dataDir`, `host.walDir`")
                 .help(format!("if its data is lost, replace it: `--replace {member}`")));
         }
-        // An upgrade has rules of its own, which a move would get round.
+        // An upgrade has its own rules, which a move to a host with another version would bypass.
         let versions = live.version.or(source.readiness.version).zip(target.readiness.version);
         if let Some((old, new)) = versions.filter(|(old, new)| old.is_minor_before(*new)) {
             return Err(refusal

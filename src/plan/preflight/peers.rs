@@ -1,4 +1,4 @@
-//! The other members, as a start finds them.
+//! The state of the other members at the time when a member starts.
 
 use super::Reviewer;
 use crate::plan::host_settings::StartSettings;
@@ -7,16 +7,19 @@ use crate::plan::preflight::checks::Peer;
 use crate::plan::purpose::Purpose;
 
 impl Reviewer<'_> {
-    /// The members that run now and still do at this job, with their new settings if an earlier step restarts them.
+    /// The members that run now and will still run at this job. Those that an earlier step restarts have their new
+    /// settings.
     pub(super) fn peers_at(&self, job: &Job) -> Vec<Peer<'_>> {
         let is_change = self.plan.purpose() == Purpose::Change;
-        let running = self.plan.base.members.iter().filter(|it| is_change && it.health.may_run());
-        let others = running.filter(|it| job.live.as_ref().is_none_or(|own| own.id != it.id));
+        let running =
+            self.plan.base.members.iter().filter(|member| is_change && member.health.may_run());
+        let others =
+            running.filter(|member| job.live.as_ref().is_none_or(|own| own.id != member.id));
         let peers = others.filter_map(|member| {
-            let earlier = self.jobs.iter().filter(|it| it.step < job.step);
-            let mut its =
-                earlier.filter(|it| it.live.as_ref().is_some_and(|it| it.id == member.id));
-            let (facts, values) = match its.next_back() {
+            let earlier = self.jobs.iter().filter(|other| other.step < job.step);
+            let mut member_jobs = earlier
+                .filter(|other| other.live.as_ref().is_some_and(|live| live.id == member.id));
+            let (facts, values) = match member_jobs.next_back() {
                 Some(last) if last.starts() => {
                     let facts = self.facts(last).ok()?;
                     (facts, StartSettings::new(last, facts, None).effective(facts))

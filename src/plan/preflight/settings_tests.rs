@@ -16,7 +16,7 @@ fn a_new_member_is_like_its_peers() {
         bed.store(number, "ETCD_INITIAL_ELECTION_TICK_ADVANCE", "false");
         bed.store(number, "ETCD_INITIAL_CLUSTER_TOKEN", "(secret)");
         bed.store(number, "ETCD_S3_PASSWORD", "(secret)");
-        // All have this, so it names no member.
+        // All members have this value, so it does not refer to a particular member.
         bed.store(number, "ETCD_LOG_OUTPUTS", "/var/log/m3.log");
     }
     insta::assert_snapshot!(bed.written().join("\n"), @"
@@ -59,7 +59,7 @@ fn the_defaults_of_a_package_give_way_and_what_somebody_has_set_stays() {
 #[test]
 fn a_restart_writes_only_what_the_file_asks_for() {
     let mut bed = Bed::restart();
-    // Behind NAT, it listens elsewhere than it advertises.
+    // Behind NAT, the member listens on a different address from the one that it advertises.
     bed.store(3, "ETCD_LISTEN_PEER_URLS", "https://192.168.0.3:2380");
     bed.store(3, "ETCD_ENABLE_V2", "true");
     assert_eq!(bed.written(), [""; 0]);
@@ -135,7 +135,7 @@ fn only_approved_settings_are_written() {
     assert_eq!(codes(&bed), "");
     bed.store(3, "GOGC", "75");
     assert_eq!(codes(&bed), "E0422");
-    // An earlier run has written it.
+    // An earlier run has already written the setting.
     bed.store(3, "GOGC", "50");
     assert_eq!(codes(&bed), "");
     bed.store(3, Key::NAME.as_str(), "other");

@@ -1,4 +1,4 @@
-//! Each fault of a host is refused with its cause. Without the fault, as its help says, the plan passes.
+//! Each fault of a host is refused with its cause. Once the fault is fixed as the help says, the plan passes.
 
 use std::fmt::Write as _;
 
@@ -87,7 +87,7 @@ const OF_A_POD: [Fault; 4] = [
 
 #[test]
 fn every_fault_is_refused_with_its_cause() {
-    let mut told = String::new();
+    let mut transcript = String::new();
     let mut tell = |make: fn() -> Bed, at, faults: &[Fault]| {
         assert_eq!(make().findings(), "");
         for fault in faults {
@@ -95,16 +95,16 @@ fn every_fault_is_refused_with_its_cause() {
             fault(&mut bed, at);
             let findings = bed.review().findings;
             let refusals: Vec<_> =
-                findings.iter().filter(|it| it.severity == Severity::Refusal).collect();
-            assert_eq!(refusals.len(), 1, "after:\n{told}\n{findings:?}");
-            writeln!(told, "{}", refusals[0]).unwrap();
+                findings.iter().filter(|finding| finding.severity == Severity::Refusal).collect();
+            assert_eq!(refusals.len(), 1, "after:\n{transcript}\n{findings:?}");
+            writeln!(transcript, "{}", refusals[0]).unwrap();
         }
     };
     tell(Bed::replacement, 4, &OF_ANY_START);
     tell(Bed::restart, 3, &OF_ANY_START);
     tell(Bed::restart, 3, &OF_A_RESTART);
     tell(|| Bed::restart().with_pods(), 3, &OF_A_POD);
-    insta::assert_snapshot!(told);
+    insta::assert_snapshot!(transcript);
 }
 
 #[test]
@@ -114,16 +114,16 @@ fn a_step_is_judged_on_the_host_that_the_earlier_steps_leave() {
     let listener =
         Listener { address: "10.0.0.3".into(), port: 2380, program: "etcd".into(), pid: Some(7) };
     bed.host(3).readiness.listeners.push(listener.clone());
-    // It has room only once the old data is gone.
+    // The host has enough free space only after the old data is wiped.
     bed.host(3).readiness.free_kib = Some(150_000);
     assert_eq!(bed.findings(), "");
-    // Neither `stop` nor `wipe` takes away what is not the old member's.
+    // Neither `stop` nor `wipe` removes a process or data that does not belong to the old member.
     bed.host(3).readiness.listeners.push(Listener { pid: Some(8), ..listener });
     bed.host(3).data.owner = bed.host(1).data.owner;
-    let told = bed.findings();
+    let findings = bed.findings();
     assert!(
-        told.contains("listens on port 2380") && told.contains("data of another member"),
-        "{told}"
+        findings.contains("listens on port 2380") && findings.contains("data of another member"),
+        "{findings}"
     );
 }
 

@@ -1,11 +1,11 @@
-//! The steps from http to https, and those to a new CA, are refused out of their order.
+//! The steps from http to https, and those to a new CA, are refused if they are taken in the wrong order.
 
 use super::fixture::Bed;
 use crate::evidence::hosts::{Certificate, FileState};
 
 const CA: &str = "ETCD_PEER_TRUSTED_CA_FILE";
 
-/// All have the same name: only their keys differ.
+/// All CAs in these tests have the same name: only their keys differ.
 fn signed_by(key: &str, expires: i64) -> Certificate {
     let mut certificate = Certificate { expires, is_for_clients: true, ..Certificate::default() };
     (certificate.issuer.name, certificate.issuer.key_id) = ("CN=ca".into(), Some(key.into()));
@@ -33,7 +33,7 @@ fn bed(trusted: &str) -> Bed {
         bed.host(at)
             .readiness
             .files
-            .extend(files.map(|(path, it)| (path, FileState::Certificate(it))));
+            .extend(files.map(|(path, certificate)| (path, FileState::Certificate(certificate))));
     }
     bed
 }
@@ -51,9 +51,9 @@ fn members_trust_a_ca_before_it_is_used() {
 
 #[test]
 fn what_another_member_lacks_forbids_a_restart() {
-    let told = bed("/expired-ca").findings();
-    assert!(told.contains("`CN=ca` in `/expired-ca` of m1 has expired"), "{told}");
-    assert!(told.contains("restart all members at once"), "{told}");
+    let findings = bed("/expired-ca").findings();
+    assert!(findings.contains("`CN=ca` in `/expired-ca` of m1 has expired"), "{findings}");
+    assert!(findings.contains("restart all members at once"), "{findings}");
 
     let mut chained = bed("/old-ca");
     let between = Certificate { subject: ca("between", 0).subject, ..signed_by("old", 99) };

@@ -1,4 +1,4 @@
-//! What the hosts mean for an upgrade from 3.5.30.
+//! The checks of the hosts for an upgrade from 3.5.30.
 
 use super::fixture::Bed;
 use crate::config::{Key, Syntax};
@@ -58,7 +58,7 @@ fn an_experimental_flag_is_told_its_successor() {
         bed.ask_for(&format!("ETCD_EXPERIMENTAL_{old}"), "");
         bed.ask_for(new, value);
     }
-    // The program that runs is of the old image.
+    // The running etcd binary comes from the old image.
     bed.host(1).readiness.rejection = Some("flag provided but not defined: -feature-gates".into());
     assert_eq!(codes(&bed), [""; 0]);
 }
@@ -67,8 +67,11 @@ fn an_experimental_flag_is_told_its_successor() {
 fn no_start_skips_a_minor_version() {
     let mut bed = upgrade(Bed::new("m1 m2 m3"), "3.6.16");
     bed.host(2).readiness.version = "3.7.3".parse().ok();
-    let told = bed.findings();
-    assert!(told.contains("3.7.3 is installed") && !told.contains("to plan that"), "{told}");
+    let findings = bed.findings();
+    assert!(
+        findings.contains("3.7.3 is installed") && !findings.contains("to plan that"),
+        "{findings}"
+    );
 
     let mut bed = Bed::replacement();
     bed.host(4).readiness.version = "3.7.3".parse().ok();

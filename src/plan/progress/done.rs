@@ -28,11 +28,12 @@ use crate::plan::progress::interrupted_move::has_moved;
 /// Who started the process that a member runs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Process {
-    /// It is the one that the plan was made with, or it shows the settings of that one.
+    /// The process is the one that ran when the plan was made, or it still shows that process's settings.
     AsBefore,
-    /// A step of this plan, so it has the settings of the file.
+    /// A step of this plan started the process, so it has the settings of the file.
     StartedByThisPlan,
-    /// A service manager after a crash, or a run that left no evidence. Its settings are unknown.
+    /// A service manager started the process after a crash, or a run did and left no evidence. Its settings are
+    /// unknown.
     StartedOtherwise,
 }
 
@@ -40,7 +41,7 @@ impl Progress<'_> {
     /// Whether etcd would show that this action is done. If not, the driver or operator must confirm it.
     pub(crate) fn shows(&self, action: &Action) -> bool {
         let member = self.member(action);
-        // A new process has a new start time, but a busy member may not report it on every look.
+        // A new process has a new start time, but a busy member may not report it in every observation.
         let before = member.and_then(|live| self.plan.base.member(live.id));
         let is_dated = before.is_some_and(|before| before.started_at.is_some());
         match action.op() {
@@ -79,7 +80,7 @@ impl Progress<'_> {
             member.settled = match self.process(live, member) {
                 Process::AsBefore => true,
                 Process::StartedByThisPlan => false,
-                // Any process does for a start. A restart is there for its settings, so it is repeated.
+                // Any new process completes a start. A restart exists to apply settings, so it is repeated.
                 Process::StartedOtherwise => {
                     self.plan.steps_of(&name).any(|step| step.op().restarts())
                 }

@@ -68,7 +68,7 @@ pub(crate) fn needs_hosts(now: &Recording, topology: &Topology) -> bool {
         .any(|dead| before_move(now, dead).is_none())
 }
 
-/// A member as it was, if an unfinished apply moves it and it has not started on its new host.
+/// A member's state before its move, if an unfinished apply moves it and it has not started on its new host.
 fn before_move<'a>(now: &'a Recording, live: &LiveMember) -> Option<&'a LiveMember> {
     let intent = now.evidence.intent.as_ref()?;
     let moves_it = |step: &Action| {
@@ -78,7 +78,7 @@ fn before_move<'a>(now: &'a Recording, live: &LiveMember) -> Option<&'a LiveMemb
     old.filter(|_| intent.steps.iter().any(moves_it))
 }
 
-/// Whether the plan streams the data of the only voter. While that is down, nobody can read the cluster's intent.
+/// Whether the plan streams the data of the only voter. While that voter is down, the intent cannot be read.
 pub(crate) fn moves_only_voter(plan: &Plan) -> bool {
     plan.steps.iter().zip(&plan.stages).any(|(step, before)| {
         matches!(step.op(), Op::MoveData { .. })
@@ -87,7 +87,7 @@ pub(crate) fn moves_only_voter(plan: &Plan) -> bool {
     })
 }
 
-/// What the new host of the only voter keeps for the next run: the last observation, and the intent.
+/// The record that the only voter's new host keeps for the next run: the last observation, and the intent.
 pub(crate) fn outage_record(plan: &Document, seen: &Observation) -> Recording {
     let intent = Some(plan.intent(Restarted::default()));
     let live = Observation { last_apply: None, ..seen.clone() };

@@ -9,7 +9,7 @@ use crate::plan::{Plan, Step, assumed_health};
 impl Plan {
     /// The index of the first step that is not done; `None` if the cluster matches no stage of this plan.
     ///
-    /// A run passes a model that also has what it has done on hosts, which etcd does not show.
+    /// A run passes a model that includes its completed work on hosts, which etcd does not show.
     pub fn position(&self, live: &ClusterModel) -> Option<usize> {
         // Leadership can change at any time. The run moves it whenever a step requires that.
         let is_done = |step: &&Step| {
@@ -21,9 +21,9 @@ impl Plan {
 }
 
 impl Document {
-    /// The rest of the plan, from the last change of members that the cluster shows. Hosts and certificates are
-    /// checked against this. In the whole plan, a new member's own data would be in its way, and the host of a
-    /// removed member would have to answer.
+    /// The rest of the plan, from the last change of members that the cluster shows. Hosts and certificates are checked
+    /// against this part only. A check of the whole plan would report a new member's own data as an obstacle, and would
+    /// require the host of a removed member to answer.
     ///
     /// The rest has a purpose of its own: once the first member of a bootstrap runs, the others simply join it.
     pub(crate) fn rest(&self, now: &Observation) -> Self {

@@ -21,10 +21,10 @@ use crate::plan::progress::interrupted_move::is_between_hosts;
 use crate::plan::request::{Request, Task};
 use crate::plan::{Plan, Step};
 
-/// The draft that a plan goes on with.
+/// The draft with which planning continues.
 pub(crate) struct Resumption {
     pub draft: Draft,
-    /// Says that the draft continues an unfinished apply, or what it leaves undone of one.
+    /// Tells the operator that the draft continues an unfinished apply, or which of that apply's work it leaves undone.
     pub notice: Option<Finding>,
 }
 
@@ -36,7 +36,8 @@ pub(crate) fn interrupted_or_new(
     find_steps: impl Fn(&Recording, &Request) -> Draft,
 ) -> Resumption {
     let fresh = find_steps(now, request);
-    // Upkeep leaves out the members that are done, and a bootstrap or a recovery has no cluster to record it.
+    // Upkeep skips finished members by itself, and a bootstrap or a recovery has no cluster in which to record an
+    // intent.
     let Some(replace) = request.change().map(|change| &change.members.replace) else {
         return Resumption { draft: fresh, notice: None };
     };
@@ -67,8 +68,8 @@ pub(crate) fn interrupted_or_new(
     Resumption { notice: Some(interrupted.notice(&now.live)), draft: interrupted.plan }
 }
 
-/// The cluster before a corrupt member was removed for `--replace`. Its alarm has kept that apply from recording
-/// an intent, and names the member itself.
+/// The cluster before a corrupt member was removed for `--replace`. The CORRUPT alarm prevented that apply from
+/// recording an intent, but the alarm itself identifies the member.
 fn before_removal(
     now: &Recording,
     fresh: &Document,
@@ -79,7 +80,7 @@ fn before_removal(
     let entry = fresh
         .topology
         .member(name)
-        .filter(|entry| !now.live.members.iter().any(|it| fits(entry, it)))?;
+        .filter(|entry| !now.live.members.iter().any(|member| fits(entry, member)))?;
     let mut then = now.live.clone();
     then.members.push(LiveMember {
         id: *id,
@@ -94,8 +95,8 @@ fn before_removal(
     Some(then)
 }
 
-/// The cluster that the interrupted apply was planned for. With today's index, that apply does not make the
-/// plan stale, and any later one does.
+/// The cluster that the interrupted apply was planned for. It gets the current raft index, so that the interrupted
+/// apply does not make the plan stale, but any later apply does.
 fn recording_then(intent: &Intent, now: &Observation) -> Recording {
     let live = Observation { raft_index: now.raft_index, last_apply: None, ..intent.base.clone() };
     let mut recording = Recording::from(live);
@@ -103,7 +104,7 @@ fn recording_then(intent: &Intent, now: &Observation) -> Recording {
         .evidence
         .data
         .groups
-        .extend(intent.divergence.iter().flat_map(|it| it.groups.clone()));
+        .extend(intent.divergence.iter().flat_map(|divergence| divergence.groups.clone()));
     recording
 }
 
@@ -130,7 +131,7 @@ fn work(steps: &[Step]) -> impl Iterator<Item = &Action> {
     actions.filter(|action| !action.op().is_upkeep())
 }
 
-/// Warns of what the unfinished apply has left, where neither the members nor this plan show it.
+/// Warns about work that the unfinished apply has left undone, if neither the members nor this plan show it.
 fn work_left(plan: &Plan, intent: &Intent, now: &Observation) -> Option<Finding> {
     let mut left = Vec::new();
     for step in intent.steps.iter().filter(|step| step.op().interrupts()) {
@@ -138,9 +139,11 @@ fn work_left(plan: &Plan, intent: &Intent, now: &Observation) -> Option<Finding>
             old.name.as_ref() == Some(&step.member) || old.id.to_string() == *step.member
         };
         let Some(old) = intent.base.members.iter().find(is_its) else { continue };
-        let is_planned =
-            plan.steps.iter().any(|it| it.member_id == Some(old.id) && it.op().takes_down());
-        // The file goes back from that upgrade.
+        let is_planned = plan
+            .steps
+            .iter()
+            .any(|planned| planned.member_id == Some(old.id) && planned.op().takes_down());
+        // The file now asks for a lower version, which withdraws that upgrade.
         let is_withdrawn = matches!(step.op(), Op::Restart { version: Some(to), .. }
             if Some(to) != old.version && plan.topology.cluster.version == old.version);
         if now.member(old.id).is_none() {
@@ -167,7 +170,7 @@ struct Interrupted {
 }
 
 impl Interrupted {
-    /// `None`: the operator asks for something else, or the cluster no longer fits.
+    /// `None`: the operator asks for a different change, or the cluster no longer matches the interrupted plan.
     fn find(
         plan: Draft,
         intent: &Intent,
@@ -217,7 +220,7 @@ impl Interrupted {
             self.cluster
                 .members
                 .get(name)
-                .is_some_and(|it| it.health.may_run() != planned.health.may_run())
+                .is_some_and(|member| member.health.may_run() != planned.health.may_run())
         })
     }
 

@@ -1,4 +1,4 @@
-//! Whether a plan is stale: something is neither as the plan found it, nor as this very plan has left it.
+//! Whether a plan is stale: something has changed since the plan was made, and the plan's own steps did not change it.
 //!
 //! | what has changed | file | checked |
 //! |---|---|---|

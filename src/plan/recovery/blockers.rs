@@ -46,7 +46,8 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
     if let Some(second) = live.disturbance(Disturbance::SecondCluster) {
         return second.into();
     }
-    let serves = |it: &&LiveMember| it.role == Role::Voter && it.health == Health::Healthy;
+    let serves =
+        |member: &&LiveMember| member.role == Role::Voter && member.health == Health::Healthy;
     if let Some(member) = live.members.iter().find(serves) {
         let message = format!("the cluster has a quorum: `{member}` serves linearizable reads");
         let help = "replace members that are down by an ordinary plan: `etcdplan plan -f FILE`";
@@ -76,7 +77,7 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
 }
 
 fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
-    let names: Vec<&str> = roster.members.iter().map(|old| &*old.name).collect();
+    let names: Vec<&str> = roster.members.iter().map(|entry| &*entry.name).collect();
     let unknown = roster.survey.lost.iter().filter(|name| !names.contains(&&***name));
     let finding = |name: &Name| {
         Finding::refusal("E0484", format!("`--lost {name}`: there is no such member"))
@@ -88,16 +89,16 @@ fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
 fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
     // A member whose etcd does not start may be declared lost if the others have a quorum without it.
     let is_needed = restart::quorum(roster).is_none();
-    let has_data = |old: &RosterEntry<'_>| is_needed && old.data().is_some();
+    let has_data = |entry: &RosterEntry<'_>| is_needed && entry.data().is_some();
     let is_there =
-        |old: &&RosterEntry<'_>| old.is_lost && (old.health().may_run() || has_data(old));
-    each(roster, is_there, |old| {
-        let name = &old.name;
+        |entry: &&RosterEntry<'_>| entry.is_lost && (entry.health().may_run() || has_data(entry));
+    each(roster, is_there, |entry| {
+        let name = &entry.name;
         let finding = |what| {
             Finding::refusal("E0483", format!("`{name}` is not lost: {what}"))
                 .help(format!("leave out `--lost {name}`"))
         };
-        match old.health() {
+        match entry.health() {
             Health::Unknown => finding("members that run are connected to it").help(
                 "if its host is gone for good: stop the members that still run, and run this again",
             ),
@@ -108,12 +109,12 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
     })
 }
 
-/// The host of such a member is not inspected, and the member may be part of a quorum.
+/// The host of a member that the file omits is not inspected, and the member may be part of a quorum.
 fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
     let is_missing =
-        |old: &&RosterEntry<'_>| old.listed.is_some() && old.spec.is_none() && !old.is_lost;
-    each(roster, is_missing, |old| {
-        let name = &old.name;
+        |entry: &&RosterEntry<'_>| entry.listed.is_some() && entry.spec.is_none() && !entry.is_lost;
+    each(roster, is_missing, |entry| {
+        let name = &entry.name;
         let message = format!("`{name}` is a member that the file does not have: it may be alive");
         Finding::refusal("E0486", message)
             .help(format!("write `{name}` into the file until the cluster is back"))
@@ -123,31 +124,34 @@ fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
 
 /// The disks may be older than the last change of members.
 fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
-    let is_new = |old: &&RosterEntry<'_>| old.spec.is_some() && old.listed.is_none();
-    let is_unheard_of = |old: &&RosterEntry<'_>| is_new(old) && !old.is_seen() && !old.is_lost;
-    each(roster, is_unheard_of, |old| {
-        let name = &old.name;
+    let is_new = |entry: &&RosterEntry<'_>| entry.spec.is_some() && entry.listed.is_none();
+    let is_unheard_of =
+        |entry: &&RosterEntry<'_>| is_new(entry) && !entry.is_seen() && !entry.is_lost;
+    each(roster, is_unheard_of, |entry| {
+        let name = &entry.name;
         let message = format!("`{name}` is in the file, and no disk lists it: it may be alive");
         look_there(Finding::refusal("E0486", message), name)
             .help(format!("if it never ran, or is gone for good: `--lost {name}`"))
     })
 }
 
-/// Such a member does not know that it was removed, and could win the votes of members with older disks.
+/// A former member that still runs does not know that it was removed, and could win the votes of members with older
+/// disks.
 fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
-    let runs = |old: &&RosterEntry<'_>| match old.disk {
-        Some(disk) => disk.state == DiskState::Runs && old.data().is_none(),
-        None => old.listed.is_none() && old.answers(),
+    let runs = |entry: &&RosterEntry<'_>| match entry.disk {
+        Some(disk) => disk.state == DiskState::Runs && entry.data().is_none(),
+        None => entry.listed.is_none() && entry.answers(),
     };
-    each(roster, runs, |old| {
-        Finding::refusal("E0486", format!("`{}` runs, but is no longer a member", old.name))
+    each(roster, runs, |entry| {
+        Finding::refusal("E0486", format!("`{}` runs, but is no longer a member", entry.name))
             .help("stop its process for good: `systemctl disable --now etcd`")
     })
 }
 
 fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
-    let place =
-        |old: &RosterEntry<'_>| Some((old.disk?.cluster, format!("the data of `{}`", old.name)));
+    let place = |entry: &RosterEntry<'_>| {
+        Some((entry.disk?.cluster, format!("the data of `{}`", entry.name)))
+    };
     let live = roster.survey.live.as_ref().map(|live| (live.cluster_id, "live members".to_owned()));
     let file = roster.topology.cluster.id.map(|id| (id, "`cluster.id` in the file".to_owned()));
     let found: Vec<_> = roster.members.iter().filter_map(place).chain(live).chain(file).collect();
@@ -156,27 +160,32 @@ fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     }
     let finding = Finding::refusal("E0487", "the data comes from more than one cluster")
         .help("move data that does not belong here to another place, or correct the file");
-    vec![found.iter().fold(finding, |it, (id, what)| it.detail(format!("cluster {id}: {what}")))]
+    vec![
+        found
+            .iter()
+            .fold(finding, |finding, (id, what)| finding.detail(format!("cluster {id}: {what}"))),
+    ]
 }
 
 /// A member whose data was not found counts as lost only when the operator says so.
 pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
-    let is_unseen =
-        |old: &&RosterEntry<'_>| old.listed.is_some() && old.data().is_none() && !old.is_lost;
-    each(roster, is_unseen, |old| {
-        let name = &old.name;
-        let finding = if let Some(address) = old.elsewhere() {
+    let is_unseen = |entry: &&RosterEntry<'_>| {
+        entry.listed.is_some() && entry.data().is_none() && !entry.is_lost
+    };
+    each(roster, is_unseen, |entry| {
+        let name = &entry.name;
+        let finding = if let Some(address) = entry.elsewhere() {
             let message = format!("`{name}` may be alive at {address}, not where the file says");
             Finding::refusal("E0486", message).help("correct its address in the file")
-        } else if old.is_seen() && old.answers() {
+        } else if entry.is_seen() && entry.answers() {
             return Finding::refusal("E0482", format!("`{name}` runs, and its data is elsewhere"))
                 .help("write where it is: `host.dataDir`")
                 .help("if it was deleted: `etcdctl snapshot save FILE`, stop it, and use `--backup FILE`");
-        } else if old.is_seen() {
+        } else if entry.is_seen() {
             let finding = Finding::refusal("E0482", format!("`{name}` has no data"))
                 .help("check that its disk is mounted where the file says");
             let other = |disk: &Disk| format!("the data there belongs to member {}", disk.member);
-            finding.details(old.disk.map(other))
+            finding.details(entry.disk.map(other))
         } else {
             let message = format!("`{name}` may be alive: its disk was not inspected");
             look_there(Finding::refusal("E0482", message), name)
@@ -185,19 +194,20 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
     })
 }
 
-/// Such a member is stopped, unless it may form a quorum with members that are unreachable from here.
+/// A member that runs but does not answer is stopped, unless it may form a quorum with members that are unreachable
+/// from here.
 fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
-    let voters = || roster.members.iter().filter(|old| old.votes());
-    let may_vote = || voters().filter(|old| old.health().may_run());
+    let voters = || roster.members.iter().filter(|entry| entry.votes());
+    let may_vote = || voters().filter(|entry| entry.health().may_run());
     let standing = Standing { voters: voters().count(), healthy: may_vote().count() };
     let are_apart =
-        standing.voters > 1 && may_vote().all(|old| roster.hosts.cut_off.contains(&old.name));
+        standing.voters > 1 && may_vote().all(|entry| roster.hosts.cut_off.contains(&entry.name));
     if !standing.has_quorum() || are_apart {
         return Vec::new();
     }
-    let is_silent = |old: &&RosterEntry<'_>| old.votes() && old.runs() && !old.answers();
-    each(roster, is_silent, |old| {
-        let message = format!("`{}` runs, but did not answer the quorum check", old.name);
+    let is_silent = |entry: &&RosterEntry<'_>| entry.votes() && entry.runs() && !entry.answers();
+    each(roster, is_silent, |entry| {
+        let message = format!("`{}` runs, but did not answer the quorum check", entry.name);
         Finding::refusal("E0482", message)
             .detail("enough voters may be running for a quorum")
             .help("run this from where it can be reached, or name an address: `--endpoints`")

@@ -6,7 +6,7 @@ use crate::plan::recovery::Beginning;
 use crate::plan::recovery::roster::RosterEntry;
 use crate::topology::MemberSpec;
 
-/// Makes `seed` the only member, unless etcd could not go on with its data.
+/// Makes `seed` the only member, unless etcd could not continue with its data.
 pub(super) fn beginning(seed: &RosterEntry<'_>, spec: &MemberSpec) -> Result<Beginning, Finding> {
     let refusal = |reason: &str| {
         Finding::refusal("E0490", format!("`{}` cannot go on in place: {reason}", seed.name))

@@ -26,21 +26,21 @@ pub(super) fn propose(
     roster: &Roster<'_>,
     members: &[&RosterEntry<'_>],
 ) -> Result<Proposal, Vec<Finding>> {
-    let has_part = |old: &RosterEntry<'_>| members.iter().any(|member| member.name == old.name);
+    let has_part = |entry: &RosterEntry<'_>| members.iter().any(|member| member.name == entry.name);
     let stopped =
-        |old: &&&RosterEntry<'_>| old.disk.is_some_and(|disk| disk.state == DiskState::Stopped);
-    let starts = members.iter().filter(stopped).filter_map(|old| {
-        let start = Op::Start { at: &old.spec?.place() };
-        Some(step(old, start, "the newest log first, so that it leads"))
+        |entry: &&&RosterEntry<'_>| entry.disk.is_some_and(|disk| disk.state == DiskState::Stopped);
+    let starts = members.iter().filter(stopped).filter_map(|entry| {
+        let start = Op::Start { at: &entry.spec?.place() };
+        Some(step(entry, start, "the newest log first, so that it leads"))
     });
-    // Members that take no part could still vote or be elected.
-    let others = roster.members.iter().filter(|old| old.runs() && !has_part(old));
+    // Running members that are not part of the restart could still vote or be elected.
+    let others = roster.members.iter().filter(|entry| entry.runs() && !has_part(entry));
     let steps: Vec<_> = others.filter_map(stop).chain(starts).collect();
     if steps.is_empty() {
         return Err(kept_apart().into());
     }
-    draft.plan.changes = changes(roster, |old| match old.health() {
-        Health::Stopped if has_part(old) => (ChangeKind::Restart, "its data is there"),
+    draft.plan.changes = changes(roster, |entry| match entry.health() {
+        Health::Stopped if has_part(entry) => (ChangeKind::Restart, "its data is there"),
         _ => (ChangeKind::Keep, "as it is"),
     });
     Ok(Proposal { steps: one_by_one(steps), warnings: who_is_left_out(roster, members) })
@@ -49,30 +49,34 @@ pub(super) fn propose(
 /// The members that can run on their existing data, in start order; `None` if they would elect no leader.
 pub(super) fn quorum<'r>(roster: &'r Roster<'_>) -> Option<Vec<&'r RosterEntry<'r>>> {
     let is_complete = |disk: &Disk| roster.survey.is_complete(&disk.log);
-    let disks = roster.members.iter().filter_map(|old| Some((old, old.startable()?)));
+    let disks = roster.members.iter().filter_map(|entry| Some((entry, entry.startable()?)));
     let mut disks: Vec<_> = disks.collect();
-    let leaders = disks.iter().filter(|(old, disk)| old.votes() && is_complete(disk));
+    let leaders = disks.iter().filter(|(entry, disk)| entry.votes() && is_complete(disk));
     let farthest = leaders.map(|(_, disk)| disk.log.end()).max()?;
-    disks.retain(|(old, disk)| disk.log.end() <= farthest && !old.is_lost);
+    disks.retain(|(entry, disk)| disk.log.end() <= farthest && !entry.is_lost);
     // Members that are already running come first.
     let runs = |disk: &Disk| disk.state == DiskState::Runs;
-    disks.sort_by_key(|(old, disk)| (!runs(disk), !old.votes(), Reverse(disk.log.end())));
+    disks.sort_by_key(|(entry, disk)| (!runs(disk), !entry.votes(), Reverse(disk.log.end())));
 
     let (mut members, mut voting, mut is_led) = (Vec::new(), Vec::new(), false);
-    for (old, disk) in disks {
+    for (entry, disk) in disks {
         // Members that have a leader do not vote for another candidate.
         let mut now = if is_led { Vec::new() } else { voting.clone() };
         now.push(disk);
-        let may_win = |it: &&&Disk| it.lists.iter().any(|list| it.is_elected(list, &now));
-        let will_win = |it: &&Disk| it.lists.iter().all(|list| it.is_elected(list, &now));
+        let may_win = |candidate: &&&Disk| {
+            candidate.lists.iter().any(|list| candidate.is_elected(list, &now))
+        };
+        let will_win =
+            |candidate: &&Disk| candidate.lists.iter().all(|list| candidate.is_elected(list, &now));
         if now.iter().filter(may_win).any(|winner| is_led || !is_complete(winner)) {
             continue;
         }
         is_led |= now.iter().any(will_win);
         voting = now;
-        members.push(old);
+        members.push(entry);
     }
-    // Do not give up entries that exist only on a member that cannot be started.
-    let has_all = |old: &&RosterEntry<'_>| old.disk.is_some_and(|disk| disk.log.end() == farthest);
+    // Do not discard entries that exist only on a member that cannot be started.
+    let has_all =
+        |entry: &&RosterEntry<'_>| entry.disk.is_some_and(|disk| disk.log.end() == farthest);
     (is_led && members.iter().any(has_all)).then_some(members)
 }

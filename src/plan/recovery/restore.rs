@@ -21,8 +21,8 @@ use crate::topology::{MemberSpec, MinCanLose, Topology};
 /// By how much a new cluster raises its revisions, so that no watcher goes back in time.
 const REVISIONS: u64 = 1_000_000_000;
 
-/// Plans a new cluster: one member restores the remaining data, and the others join as new members. `serving`
-/// is the cluster that a roll-back gives up.
+/// Plans a new cluster: one member restores the remaining data, and the others join as new members. `serving` is the
+/// cluster that a roll-back replaces.
 pub(super) fn propose(
     draft: &mut Draft,
     roster: &Roster<'_>,
@@ -34,38 +34,43 @@ pub(super) fn propose(
     let Survivor { member: seed, spec, from } = survivor::choose(roster, in_place)?;
     let plan = &mut draft.plan;
     plan.base = roster.observation(true);
-    let may_return = |old: &RosterEntry<'_>| {
-        old.listed.is_some()
-            && !old.health().may_run()
-            && roster.hosts.supervised.contains(&old.name)
+    let may_return = |entry: &RosterEntry<'_>| {
+        entry.listed.is_some()
+            && !entry.health().may_run()
+            && roster.hosts.supervised.contains(&entry.name)
     };
     // A `putAside` step names the lost cluster. After a total loss, no disk records its id.
     if plan.base.cluster_id.known().is_none() && roster.members.iter().any(may_return) {
         plan.base.cluster_id = ClusterId::of_lost_cluster(roster.topology.cluster.id);
     }
-    let returning = roster.members.iter().filter(|old| may_return(old));
-    let ids = returning.filter_map(|old| Some(old.listed.as_ref()?.id));
+    let returning = roster.members.iter().filter(|entry| may_return(entry));
+    let ids = returning.filter_map(|entry| Some(entry.listed.as_ref()?.id));
     assumed_health::dead_if_supervised(&mut plan.base, &ids.collect());
     if let Some(live) = serving {
         plan.base = roll_back::as_it_serves(plan.base.clone(), live);
     }
     let mut wanted = plan.topology.clone();
     let left_out = leave_out(&mut wanted, roster, &seed.name);
-    plan.changes = changes(roster, |old| match (wanted.member(&old.name), &old.listed) {
-        _ if old.name == seed.name => (ChangeKind::Restart, "the new cluster begins with it"),
-        (None, _) if old.spec.is_some() => (ChangeKind::Remove, "it cannot join now"),
+    plan.changes = changes(roster, |entry| match (wanted.member(&entry.name), &entry.listed) {
+        _ if entry.name == seed.name => (ChangeKind::Restart, "the new cluster begins with it"),
+        (None, _) if entry.spec.is_some() => (ChangeKind::Remove, "it cannot join now"),
         (None, _) => (ChangeKind::Remove, "not in the file"),
         (Some(_), None) => (ChangeKind::Add, "not in the cluster"),
         _ => (ChangeKind::Replace, "it joins the new cluster as a new member"),
     });
 
-    let stops = roster.members.iter().filter(|old| old.runs() || may_return(old)).filter_map(stop);
-    let leaving = roster.members.iter().filter(|old| !in_place || old.name != seed.name);
-    let asides = leaving.filter_map(|old| {
-        let disk = old.disk.filter(|disk| disk.state != DiskState::PutAside);
+    let stops =
+        roster.members.iter().filter(|entry| entry.runs() || may_return(entry)).filter_map(stop);
+    let leaving = roster.members.iter().filter(|entry| !in_place || entry.name != seed.name);
+    let asides = leaving.filter_map(|entry| {
+        let disk = entry.disk.filter(|disk| disk.state != DiskState::PutAside);
         let cluster =
-            disk.map(|it| it.cluster).or(may_return(old).then_some(plan.base.cluster_id))?;
-        Some(step(old, Op::PutAside { at: &old.spec?.place(), cluster }, "nothing old is deleted"))
+            disk.map(|disk| disk.cluster).or(may_return(entry).then_some(plan.base.cluster_id))?;
+        Some(step(
+            entry,
+            Op::PutAside { at: &entry.spec?.place(), cluster },
+            "nothing old is deleted",
+        ))
     });
     let Beginning { restore, new_member, warning } = if in_place {
         force_new_cluster::beginning(seed, spec)?
@@ -115,7 +120,7 @@ fn new_cluster(
     Beginning { restore, new_member, warning: Finding::warning("W0484", message).help(help) }
 }
 
-/// Takes those entries out of the file that cannot join now, since the cluster must not wait for them. Returns a
+/// Drops the entries that cannot join now from the topology, since the cluster must not wait for them. Returns a
 /// warning for each.
 fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<Finding> {
     let (mut warnings, mut has_learner) = (Vec::new(), false);

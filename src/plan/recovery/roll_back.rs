@@ -8,7 +8,7 @@ use crate::cluster::survey::DiskState;
 use crate::evidence::remains::Revisions;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 
-/// The live cluster, if it has a quorum and is the one of the file.
+/// The live cluster, if it has a quorum and is the cluster that the file describes.
 pub(super) fn cluster_to_give_up<'a>(roster: &Roster<'a>) -> Option<&'a Observation> {
     let live = roster.survey.live.as_ref().filter(|_| roster.survey.backup.is_some())?;
     let serves = |member: &LiveMember| {
@@ -20,14 +20,16 @@ pub(super) fn cluster_to_give_up<'a>(roster: &Roster<'a>) -> Option<&'a Observat
     (is_one && live.voters().any(serves)).then_some(live)
 }
 
-/// A majority that is not stopped would go on beside the restored cluster.
+/// A majority that is not stopped would keep serving alongside the restored cluster.
 pub(super) fn a_majority_is_out_of_reach(roster: &Roster<'_>) -> Vec<Finding> {
     let live = roster.survey.live.iter().flat_map(Observation::voters);
     let can_stop = |voter: &&LiveMember| {
-        let is_its = |old: &RosterEntry<'_>| {
-            old.data().is_some_and(|it| it.member == voter.id && it.state == DiskState::Runs)
+        let runs_voter = |entry: &RosterEntry<'_>| {
+            entry
+                .data()
+                .is_some_and(|disk| disk.member == voter.id && disk.state == DiskState::Runs)
         };
-        voter.health == Health::Healthy && roster.members.iter().any(is_its)
+        voter.health == Health::Healthy && roster.members.iter().any(runs_voter)
     };
     let (reached, others): (Vec<_>, Vec<_>) = live.partition(can_stop);
     if (Standing { voters: reached.len() + others.len(), healthy: reached.len() }).has_quorum() {

@@ -41,13 +41,13 @@ pub(super) struct RosterEntry<'a> {
     pub is_lost: bool,
 }
 
-/// Which member list has a member.
+/// Which member list contains a member.
 enum Membership {
-    /// That of the lost cluster.
+    /// The member list of the lost cluster.
     Listed(LiveMember),
-    /// Only one on an older disk.
+    /// Only a member list on an older disk.
     Former(LiveMember),
-    /// It is only an entry of the file.
+    /// No member list: the member is only an entry of the file.
     None,
 }
 
@@ -90,7 +90,7 @@ impl<'a> Roster<'a> {
 
     /// The lost cluster before the first step. With `all`, it includes non-members that have data.
     pub(super) fn observation(&self, all: bool) -> Observation {
-        let members = self.members.iter().filter(|old| old.listed.is_some() || all);
+        let members = self.members.iter().filter(|entry| entry.listed.is_some() || all);
         let mut members: Vec<_> = members.filter_map(RosterEntry::observed).collect();
         members.sort_by_key(|member| member.id);
         let seen = self.survey.live.as_ref().map(|live| live.cluster_id);
@@ -114,19 +114,22 @@ pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
         let disk = survey.disks.get_mut(&spec.name).and_then(Option::as_mut);
         if let Some(disk) = disk.filter(|disk| disk.member == MemberId::default()) {
             let (unlisted, _) = first_member(&spec.peer_urls, "");
-            disk.member = listed.iter().find(|it| fits(spec, it)).map_or(unlisted, |it| it.id);
+            disk.member = listed
+                .iter()
+                .find(|member| fits(spec, member))
+                .map_or(unlisted, |member| member.id);
             disk.cluster = cluster;
         }
     }
     survey
 }
 
-/// A host whose member has lost its data may still have what an earlier recovery put aside. Returns a warning
-/// if such data is overlooked: nothing on a disk says which of two clusters is the later one.
+/// A host whose member has lost its data may still have data that an earlier recovery renamed and kept. Returns a
+/// warning if such data is ignored, because nothing on a disk shows which of two clusters is the later one.
 pub(super) fn forget_other_clusters(topology: &Topology, survey: &mut Survey) -> Option<Finding> {
     let is_of_the_file = |disk: &&Disk| {
         let is_entry =
-            |it: &ListedMember| topology.members.iter().any(|spec| fits(spec, &it.into()));
+            |listed: &ListedMember| topology.members.iter().any(|spec| fits(spec, &listed.into()));
         disk.state != DiskState::PutAside && disk.current_list().iter().any(is_entry)
     };
     let in_place = survey.disks().find(is_of_the_file).map(|disk| disk.cluster);
@@ -169,11 +172,11 @@ fn outside(
         topology.members.iter().any(|spec| spec.peer_urls.shares_any(&member.peer_urls))
     };
     let outside = others.flat_map(|other| other.members);
-    let outside = outside.filter(|it| list.member(it.id).is_none() && !has_place(it));
+    let outside = outside.filter(|member| list.member(member.id).is_none() && !has_place(member));
     outside.map(|member| (member.id, member)).collect()
 }
 
-/// etcd 3.4 keeps the members of the lost cluster in a restored database, beside those that took their places.
+/// etcd 3.4 keeps the members of the lost cluster in a restored database, alongside the members that replaced them.
 fn one_at_each_address(list: &[ListedMember]) -> Vec<ListedMember> {
     let mut kept = Vec::<ListedMember>::new();
     for member in list {
@@ -231,7 +234,7 @@ impl<'a> RosterEntry<'a> {
         }
     }
 
-    /// Whether a process works on the data at its location.
+    /// Whether a process is using the data at this member's location.
     pub(super) fn runs(&self) -> bool {
         self.disk.is_some_and(|disk| disk.state == DiskState::Runs)
     }

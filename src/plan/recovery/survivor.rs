@@ -20,43 +20,45 @@ pub(super) struct Survivor<'r> {
 }
 
 pub(super) fn choose<'r>(roster: &'r Roster<'_>, in_place: bool) -> Result<Survivor<'r>, Finding> {
-    let in_file = roster.members.iter().filter_map(|old| Some((old, old.spec?)));
+    let in_file = roster.members.iter().filter_map(|entry| Some((entry, entry.spec?)));
     let nothing = || {
-        let logs = roster.members.iter().filter(|old| old.disk.is_some());
+        let logs = roster.members.iter().filter(|entry| entry.disk.is_some());
         Finding::refusal("E0485", "there is nothing to restore the cluster from")
-            .details(logs.map(|old| format!("`{}` has a log, but no intact database", old.name)))
+            .details(
+                logs.map(|entry| format!("`{}` has a log, but no intact database", entry.name)),
+            )
             .help("give a backup: `--backup FILE`")
             .help("bring the disk of any member to a host in the file")
     };
     if let Some(backup) = &roster.survey.backup {
         let voters = in_file.filter(|(_, spec)| spec.role == Role::Voter);
-        let (old, spec) = voters
-            .min_by_key(|(old, _)| (!old.is_seen(), !old.is_looked_at))
+        let (entry, spec) = voters
+            .min_by_key(|(entry, _)| (!entry.is_seen(), !entry.is_looked_at))
             .ok_or_else(nothing)?;
         let (path, sha256) = (backup.path.clone(), backup.sha256.clone());
-        return Ok(Survivor { member: old, spec, from: Origin::Backup { path, sha256 } });
+        return Ok(Survivor { member: entry, spec, from: Origin::Backup { path, sha256 } });
     }
     let whole = |disk: &&Disk| disk.flaw != Some(Flaw::LostData);
-    let disks = in_file.filter_map(|(old, spec)| Some((old, spec, old.disk.filter(whole)?)));
+    let disks = in_file.filter_map(|(entry, spec)| Some((entry, spec, entry.disk.filter(whole)?)));
     let mut disks: Vec<_> = disks.collect();
     if disks.is_empty() {
         return Err(nothing());
     }
-    disks.sort_by_key(|(old, _, disk)| {
-        let can_go_on = in_place && old.startable().is_some();
-        Reverse((disk.log.end(), can_go_on, disk.flaw.is_none(), old.votes()))
+    disks.sort_by_key(|(entry, _, disk)| {
+        let can_go_on = in_place && entry.startable().is_some();
+        Reverse((disk.log.end(), can_go_on, disk.flaw.is_none(), entry.votes()))
     });
     let complete = disks.iter().find(|(.., disk)| roster.survey.is_complete(&disk.log));
-    let (old, spec, _) = complete.ok_or_else(|| nobody_has_everything(roster))?;
-    Ok(Survivor { member: old, spec, from: Origin::Log })
+    let (entry, spec, _) = complete.ok_or_else(|| nobody_has_everything(roster))?;
+    Ok(Survivor { member: entry, spec, from: Origin::Log })
 }
 
 /// The logs have diverged, or the only complete disk cannot be restored.
 fn nobody_has_everything(roster: &Roster<'_>) -> Finding {
     let message = "no disk that can be restored has everything that was committed";
-    let details = roster.members.iter().filter_map(|old| {
-        let log = &old.disk?.log;
-        Some(format!("`{}`: has {}, committed up to {}", old.name, log.end(), log.proves()))
+    let details = roster.members.iter().filter_map(|entry| {
+        let log = &entry.disk?.log;
+        Some(format!("`{}`: has {}, committed up to {}", entry.name, log.end(), log.proves()))
     });
     Finding::refusal("E0487", message)
         .details(details)

@@ -11,14 +11,14 @@ pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     if let Some(backup) = &roster.survey.backup {
         return what_a_backup_lacks(roster, backup);
     }
-    let is_read = |old: &&RosterEntry<'_>| old.data().is_some_and(|disk| disk.flaw.is_none());
+    let is_read = |entry: &&RosterEntry<'_>| entry.data().is_some_and(|disk| disk.flaw.is_none());
     let (read, unread): (Vec<_>, Vec<_>) =
-        roster.members.iter().filter(|old| old.votes()).partition(is_read);
+        roster.members.iter().filter(|entry| entry.votes()).partition(is_read);
     let standing = Standing { voters: read.len() + unread.len(), healthy: read.len() };
-    let damaged = unread.iter().filter_map(|old| {
-        Some(format!("what is left of `{}` ends at index {}", old.name, old.data()?.log.last))
+    let damaged = unread.iter().filter_map(|entry| {
+        Some(format!("what is left of `{}` ends at index {}", entry.name, entry.data()?.log.last))
     });
-    let mut names: Vec<&str> = unread.iter().map(|old| &*old.name).collect();
+    let mut names: Vec<&str> = unread.iter().map(|entry| &*entry.name).collect();
     names.sort_unstable();
     let message = format!("the last writes may be lost, if only {} had them", names.join(", "));
     let finding = Finding::warning("W0481", message).details(damaged);
@@ -26,13 +26,13 @@ pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
 }
 
 fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
-    let newer = roster.members.iter().filter_map(|old| {
-        let more = old.disk?.log.last.saturating_sub(backup.index);
-        (more > 0).then(|| format!("`{}` has {more} later entries", old.name))
+    let newer = roster.members.iter().filter_map(|entry| {
+        let more = entry.disk?.log.last.saturating_sub(backup.index);
+        (more > 0).then(|| format!("`{}` has {more} later entries", entry.name))
     });
     let message = "whatever was written after the backup will be lost";
     let lacks = Finding::warning("W0482", message).details(newer);
-    let mut listed = roster.members.iter().filter_map(|old| Some(old.listed.as_ref()?.id));
+    let mut listed = roster.members.iter().filter_map(|entry| Some(entry.listed.as_ref()?.id));
     let is_foreign = !listed.any(|id| backup.members.iter().any(|member| member.id == id));
     let names: Vec<_> = backup.members.iter().filter_map(|member| member.name.as_deref()).collect();
     let foreign = is_foreign.then(|| {
@@ -42,7 +42,7 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
     [lacks].into_iter().chain(foreign).collect()
 }
 
-/// A restore takes the database alone.
+/// A restore uses only the database, which does not contain the v2 keys.
 pub(super) fn v2_keys_are_lost(
     roster: &Roster<'_>,
     seed: &RosterEntry<'_>,
@@ -55,18 +55,18 @@ pub(super) fn v2_keys_are_lost(
 
 /// Warns about members that have data but are not started, and says what to do about each.
 pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&RosterEntry<'_>]) -> Vec<Finding> {
-    let farthest = started.iter().filter_map(|old| Some(old.disk?.log.end())).max();
-    let finding = |old: &RosterEntry<'_>| {
-        let disk = old.data().filter(|disk| disk.state != DiskState::PutAside)?;
-        let name = &old.name;
+    let farthest = started.iter().filter_map(|entry| Some(entry.disk?.log.end())).max();
+    let finding = |entry: &RosterEntry<'_>| {
+        let disk = entry.data().filter(|disk| disk.state != DiskState::PutAside)?;
+        let name = &entry.name;
         let because = |why| Finding::warning("W0483", format!("`{name}` is not started: {why}"));
         let then = |flag: &str| format!("when the cluster is back: `etcdplan plan -f FILE{flag}`");
         let replace = then(&format!(" --replace {name}"));
         let is_later = Some(disk.log.end()) > farthest;
         Some(match disk.flaw {
             Some(_) => because("its data is damaged").help(replace),
-            None if old.is_lost => because("you named it with `--lost`").help(replace),
-            None if old.startable().is_none() => {
+            None if entry.is_lost => because("you named it with `--lost`").help(replace),
+            None if entry.startable().is_none() => {
                 because("the other members look for it at its old address").help(then(""))
             }
             None if is_later && roster.survey.is_complete(&disk.log) => {
@@ -81,14 +81,17 @@ pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&RosterEntry<'_>])
             None => because("its outdated member list could make it leader").help(replace),
         })
     };
-    let others = roster.members.iter().filter(|old| started.iter().all(|it| it.name != old.name));
+    let others = roster
+        .members
+        .iter()
+        .filter(|entry| started.iter().all(|member| member.name != entry.name));
     others.filter_map(finding).collect()
 }
 
 /// Warns about former members that an old disk still lists.
 pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
-    let finding = |old: &RosterEntry<'_>| {
-        let (id, former) = (&old.name, old.former.as_ref()?);
+    let finding = |entry: &RosterEntry<'_>| {
+        let (id, former) = (&entry.name, entry.former.as_ref()?);
         let message = format!("an old disk lists `{former}`, which is no longer a member");
         Finding::warning("W0486", message)
             .detail(format!("its id: {id}, its address: {}", former.peer_urls))

@@ -1,4 +1,4 @@
-//! What `adopt --hosts` adds to the file: the driver, and what cannot be found out on each host.
+//! What `adopt --hosts` adds to the file: the driver, and the host fields that cannot be discovered automatically.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +46,7 @@ impl File {
             Some(Ok(facts)) => {
                 let shared = shared_needs(hosts);
                 if let Some(fields) =
-                    flow(needs(facts).into_iter().filter(|it| !shared.contains(it)))
+                    flow(needs(facts).into_iter().filter(|setting| !shared.contains(setting)))
                 {
                     self.line(&format!("    host: {fields}"));
                 }
@@ -62,7 +62,7 @@ impl File {
     }
 }
 
-/// The fields of `host` that a member needs. Whatever its settings show stays out, so that it cannot go stale.
+/// The fields of `host` that a member needs. Values that its settings show are omitted, so that they cannot go stale.
 fn needs(facts: &HostFacts) -> BTreeSet<(&'static str, &str)> {
     let unit = facts.unit_to_stop().filter(|unit| *unit != "etcd.service");
     let is_hidden = facts.stored.is_none() && !facts.data.is_guess;

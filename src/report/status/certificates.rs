@@ -27,15 +27,15 @@ pub(super) struct CertificateStatus<'s> {
 impl Status {
     pub(super) fn listed_certificates(&self) -> Vec<CertificateStatus<'_>> {
         let now = seconds(&self.live.observed_at);
-        let all = self.certificates.in_use.iter().map(|it| CertificateStatus {
-            kind: it.kind,
-            member_id: it.member_id,
-            member: it.member_id.and_then(|id| self.live.member(id)?.name.as_ref()),
-            source: &it.validity.source,
-            subject: &it.validity.subject,
-            expires_at: date(it.validity.expires),
-            days_left: now.map(|now| it.validity.days_left(now)),
-            expires: it.validity.expires,
+        let all = self.certificates.in_use.iter().map(|certificate| CertificateStatus {
+            kind: certificate.kind,
+            member_id: certificate.member_id,
+            member: certificate.member_id.and_then(|id| self.live.member(id)?.name.as_ref()),
+            source: &certificate.validity.source,
+            subject: &certificate.validity.subject,
+            expires_at: date(certificate.validity.expires),
+            days_left: now.map(|now| certificate.validity.days_left(now)),
+            expires: certificate.validity.expires,
         });
         all.collect()
     }

@@ -103,9 +103,9 @@ impl Status {
             reasons: member.reason.as_slice(),
             version: member.version,
             db_size_bytes: member.db_size.map(|size| size.0),
-            db_size_in_use_bytes: self.databases.get(member).map(|it| it.in_use.0),
+            db_size_in_use_bytes: self.databases.get(member).map(|database| database.in_use.0),
             quota_bytes: member.quota.map(|quota| quota.0),
-            revision: self.databases.get(member).map(|it| it.revision),
+            revision: self.databases.get(member).map(|database| database.revision),
             lag: member.lag,
             endpoint: member.endpoint.as_ref(),
             client_urls: &member.client_urls,
@@ -124,7 +124,10 @@ impl Status {
             certificates: self.listed_certificates(),
             findings: &self.findings,
             warnings: &self.warnings,
-            verified: self.verification.as_ref().and_then(|it| it.agreement.as_ref()),
+            verified: self
+                .verification
+                .as_ref()
+                .and_then(|verification| verification.agreement.as_ref()),
         }
     }
 

@@ -35,10 +35,11 @@ pub(crate) struct HostStatus {
 
 impl HostStatus {
     pub(super) fn all(live: &Observation, hosts: &Hosts) -> Vec<Self> {
-        let members = live.members.iter().filter_map(|it| Some((it, hosts.of_member(it.id)?)));
+        let members =
+            live.members.iter().filter_map(|member| Some((member, hosts.of_member(member.id)?)));
         let mut all: Vec<_> =
             members.map(|(member, site)| Self::new(member.to_string(), site)).collect();
-        all.sort_by_key(|it| (it.member.len(), it.member.clone()));
+        all.sort_by_key(|status| (status.member.len(), status.member.clone()));
         all
     }
 
@@ -62,22 +63,22 @@ impl HostStatus {
 pub(super) fn section(hosts: &[HostStatus]) -> Option<Section> {
     let texts = ["member", "host", "supervisor"].map(Column::Text);
     let numbers = ["installed", "free", "cert days"].map(Column::Number);
-    let rows = hosts.iter().map(|it| {
+    let rows = hosts.iter().map(|status| {
         let known = |value: Option<String>| Cell::from(value.unwrap_or_else(|| "-".to_owned()));
-        let supervisor = match it.supervisor.as_deref() {
+        let supervisor = match status.supervisor.as_deref() {
             Some(manifest) if manifest.starts_with('/') => "static pod".to_owned(),
             Some(unit) => code(unit),
-            None if it.failure.is_some() => "not seen".to_owned(),
+            None if status.failure.is_some() => "not seen".to_owned(),
             None => "unknown".to_owned(),
         };
-        let is_alarming = it.certificate_days.is_some_and(|days| days < WARNING_DAYS);
+        let is_alarming = status.certificate_days.is_some_and(|days| days < WARNING_DAYS);
         let cells = [
-            code(&it.member).into(),
-            code(&it.host).into(),
+            code(&status.member).into(),
+            code(&status.host).into(),
             supervisor.into(),
-            known(it.installed_version.map(|version| version.to_string())),
-            known(it.free_bytes.map(|bytes| Size(bytes).to_string())),
-            Cell { is_alarming, ..known(it.certificate_days.map(|days| days.to_string())) },
+            known(status.installed_version.map(|version| version.to_string())),
+            known(status.free_bytes.map(|bytes| Size(bytes).to_string())),
+            Cell { is_alarming, ..known(status.certificate_days.map(|days| days.to_string())) },
         ];
         Row::new(Sign::Same, cells)
     });

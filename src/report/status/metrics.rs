@@ -112,15 +112,18 @@ impl Gauges {
         if !all.is_empty() {
             self.gauge("certificate_expiry_timestamp_seconds", "When a certificate expires.");
         }
-        for it in all {
+        for certificate in all {
             let labels = [
-                label("kind", it.kind),
-                label("member_id", it.member_id.map(|id| id.to_string()).unwrap_or_default()),
-                label("name", it.member.map_or("", |name| name)),
-                label("source", it.source.as_str()),
-                label("subject", it.subject.as_str()),
+                label("kind", certificate.kind),
+                label(
+                    "member_id",
+                    certificate.member_id.map(|id| id.to_string()).unwrap_or_default(),
+                ),
+                label("name", certificate.member.map_or("", |name| name)),
+                label("source", certificate.source.as_str()),
+                label("subject", certificate.subject.as_str()),
             ];
-            self.sample(&labels, it.expires);
+            self.sample(&labels, certificate.expires);
         }
     }
 

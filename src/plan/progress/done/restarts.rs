@@ -1,8 +1,8 @@
-//! Evidence that a process is the one that a planned restart began.
+//! Evidence that a process was started by a planned restart.
 //!
-//! A new start time proves nothing, since the member may have crashed. A restart is done when a run asked
-//! for it, and then saw another process. The intent hands that on to the next run. Without evidence, a
-//! restart is repeated.
+//! A new start time proves nothing, since the member may have crashed. A restart is done when a run requested it, and
+//! then saw a different process. The intent passes this evidence to the next run. Without evidence, a restart is
+//! repeated.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -12,7 +12,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::intent::{Intent, Restarted};
 use crate::plan::{Performer, Plan, Step};
 
-/// An older restart is repeated: the same command may have another purpose by now, such as new certificates.
+/// A restart older than this is repeated: by then the same command may have another purpose, such as new certificates.
 const VALID_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// What a run knows about its restarts.
@@ -51,7 +51,8 @@ impl Restarts {
         self.0.clone()
     }
 
-    /// Notes the process that an action replaces, once a driver has performed it or a person has its script.
+    /// Records the process that an action replaces, once a driver has performed the action or the operator has its
+    /// script.
     pub(crate) fn asked(&mut self, action: &Action, plan: &Plan, seen: &Observation) {
         for (_, live) in restarts(plan, seen).filter(|(step, _)| step.action == *action) {
             let planned = || plan.base.member(live.id)?.started_at;
@@ -87,7 +88,7 @@ impl Restarts {
     }
 }
 
-/// The restarts that a driver has performed, or whose script a person has.
+/// The restarts that a driver has performed, or whose script was printed for the operator.
 fn reported<'p>(plan: &'p Plan, done: &[Action]) -> impl Iterator<Item = &'p Step> {
     plan.steps.iter().filter(|step| step.op().restarts() && done.contains(&step.action))
 }
@@ -110,7 +111,7 @@ fn may_be(started_at: Option<u64>, live: &LiveMember) -> bool {
 fn shows_old_settings(plan: &Plan, step: &Step, live: &LiveMember) -> bool {
     let Some(entry) = plan.topology.member(&step.action.member) else { return false };
     let quota =
-        entry.host.env.get("ETCD_QUOTA_BACKEND_BYTES").and_then(|it| it.parse::<u64>().ok());
+        entry.host.env.get("ETCD_QUOTA_BACKEND_BYTES").and_then(|bytes| bytes.parse::<u64>().ok());
     live.name.as_ref() != Some(&entry.name)
         || live.client_urls != entry.client_urls
         || quota.zip(live.quota).is_some_and(|(wanted, has)| wanted != 0 && wanted != has.0)
@@ -119,7 +120,7 @@ fn shows_old_settings(plan: &Plan, step: &Step, live: &LiveMember) -> bool {
 fn has_expired(live: &LiveMember, seen: &Observation) -> bool {
     let now = humantime::parse_rfc3339(&seen.observed_at)
         .ok()
-        .and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+        .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     now.zip(live.started_at)
         .is_some_and(|(now, then)| now.saturating_sub(Duration::from_millis(then)) > VALID_FOR)
 }

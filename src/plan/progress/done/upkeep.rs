@@ -1,4 +1,4 @@
-//! Which compactions and defragmentations are done. The model of a cluster has no sizes, so it cannot say.
+//! Which compactions and defragmentations are done. The model of a cluster cannot tell, as it has no database sizes.
 
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;

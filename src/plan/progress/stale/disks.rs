@@ -17,9 +17,9 @@ pub(crate) fn check_disks(
     mut disks: BTreeMap<Name, Option<Disk>>,
 ) -> Result<(), Finding> {
     let (old, new) = (plan.base.cluster_id, plan.goal().id);
-    // What an earlier recovery has put aside says nothing about these clusters.
+    // Data that an earlier recovery has renamed and kept says nothing about these clusters.
     for disk in disks.values_mut() {
-        disk.take_if(|it| it.state == DiskState::PutAside && it.cluster.is_other_than(old));
+        disk.take_if(|disk| disk.state == DiskState::PutAside && disk.cluster.is_other_than(old));
     }
     let survey = Survey { disks, ..Survey::default() };
     let disks = || survey.disks.iter().filter_map(|(name, disk)| Some((name, disk.as_ref()?)));
@@ -27,7 +27,7 @@ pub(crate) fn check_disks(
     let is_new = |disk: &Disk| {
         disk.cluster == new
             || (plan.survivor() == Some(disk.member)
-                && plan.has_dropped_others(disk.list_after_log().iter().map(|it| it.id)))
+                && plan.has_dropped_others(disk.list_after_log().iter().map(|member| member.id)))
     };
     if old != new && disks().any(|(_, disk)| is_new(disk)) {
         return Ok(());
@@ -43,15 +43,16 @@ pub(crate) fn check_disks(
     };
     let had_none = |name: &Name| {
         let before = plan.stages.first().and_then(|base| base.members.get(name));
-        before.is_some_and(|it| !it.health.may_run() && it.health != Health::Stopped)
+        before.is_some_and(|member| !member.health.may_run() && member.health != Health::Stopped)
             && !is_stopped(name)
     };
     // When restoring a backup, the plan has already warned of lost writes: there is no disk to compare with.
     let reads_backup =
         |step: &Step| matches!(step.op(), Op::Restore { from: Origin::Backup { .. }, .. });
     let first = plan.steps.iter().find(|step| step.op().starts());
-    let first = first.filter(|_| !plan.steps.iter().any(reads_backup)).map(|it| &it.action.member);
-    let begin = disks().filter(|(name, it)| first == Some(name) || it.state == DiskState::Runs);
+    let first =
+        first.filter(|_| !plan.steps.iter().any(reads_backup)).map(|step| &step.action.member);
+    let begin = disks().filter(|(name, disk)| first == Some(name) || disk.state == DiskState::Runs);
     let lost_its_data = |name: &&Name| survey.disks.get(*name).is_some_and(Option::is_none);
     if let Some(name) = first.filter(lost_its_data) {
         let message = format!("`{name}` no longer has the data that this plan begins with");
@@ -62,7 +63,7 @@ pub(crate) fn check_disks(
     let farthest = begin.map(|(_, disk)| disk.log.end()).max().filter(|_| first.is_some());
     let has_part = |name: &Name| plan.steps.iter().any(|step| step.action.member == *name);
     let is_stale = |(name, disk): &(&Name, &Disk)| {
-        let is_later = has_part(name) && farthest.is_some_and(|it| disk.log.end() > it);
+        let is_later = has_part(name) && farthest.is_some_and(|end| disk.log.end() > end);
         let is_whole = disk.flaw.is_none() && survey.is_complete(&disk.log);
         (disk.state != DiskState::PutAside && had_none(name)) || (is_later && is_whole)
     };
@@ -71,7 +72,8 @@ pub(crate) fn check_disks(
     Err(Finding::refusal(code::STALE_PLAN, message).help("look again: `etcdplan recover`"))
 }
 
-/// For a cluster that is neither the lost one nor the one that this plan restores. Clients may write to it already.
+/// The refusal for a cluster that is neither the lost one nor the one that this plan restores. Clients may already be
+/// writing to it.
 pub(crate) fn another_recovery(evidence: impl Display) -> Finding {
     Finding::refusal(code::STALE_PLAN, "a cluster is there that this plan did not restore")
         .detail(evidence)

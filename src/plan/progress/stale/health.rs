@@ -9,7 +9,7 @@ use crate::cluster::op::Op;
 use crate::plan::diff::ChangeKind;
 use crate::plan::{Plan, Step};
 
-/// Refuses a step that would leave fewer voters to spare than the plan has shown.
+/// Refuses a step during which the cluster could lose fewer voters than the plan has shown.
 pub(crate) fn check_margin(
     step: &Step,
     action: &Action,

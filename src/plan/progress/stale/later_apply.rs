@@ -28,7 +28,8 @@ impl Progress<'_> {
             if leaves_no_trace { was_applied } else { !self.shows(&step.action) }
         };
         self.done = plan.steps.iter().filter(is_assumed).map(|step| step.action.clone()).collect();
-        // What this run has asked for says nothing about the processes that the other apply has left.
+        // The restarts that this run has requested say nothing about the processes that the other apply has left
+        // running.
         let cluster = Self { restarts: Restarts::default(), ..self.clone() }.cluster();
         // The model does not show a defragmentation.
         let is_left = |step: &Step| matches!(step.op(), Op::Defragment { .. }) && !was_applied;

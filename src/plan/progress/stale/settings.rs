@@ -6,7 +6,7 @@ use crate::evidence::hosts::{HostFacts, SettingChange};
 use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
 
-/// The approved changes that the host does not have yet. `Err`: the host is no longer what they were made for.
+/// The approved changes that the host does not have yet. `Err`: the host has changed since they were approved.
 pub(crate) fn still_to_write(
     job: &Job,
     facts: &HostFacts,
@@ -20,7 +20,7 @@ pub(crate) fn still_to_write(
         if key.is_same(now, change.to.as_deref()) {
             continue;
         }
-        // The first start of a bootstrap has this value, until there is data.
+        // A bootstrap uses this value temporarily for the first start, until the member has data.
         let is_passing = job.begins_a_cluster() && *key == CLUSTER_STATE && now == Some("new");
         if !is_passing && !key.is_same(now, change.from.as_deref()) {
             let [now, then] = [now, change.from.as_deref()].map(Option::unwrap_or_default);
