@@ -73,7 +73,7 @@
 //! | | Which live member is an entry of the file? | `plan/diff/pair.rs` |
 //! | | Is a member moved, or replaced? | `plan/diff/move_or_replace.rs` |
 //! | | Which steps does a change need, and in which order? | `plan/order/recipe.rs`, `plan/order.rs` |
-//! | | What happens before a step, besides the step? | `plan/preparation.rs` |
+//! | | When are hashes compared, and data copied ahead? | `plan/preparation.rs` |
 //! | | When is a member given another health than it has? | `plan/assumed_health.rs` |
 //! | safety | How many voters may fail during a step? | `safety/quorum.rs` |
 //! | | What does a defragmentation do to the quorum? | `safety/defragmentation.rs` |
@@ -102,6 +102,7 @@
 //! | standing | the number of voters, and of healthy ones |
 //! | finding | an error, a refusal or a warning |
 //! | recording | an observation with its evidence |
+//! | known | what a run knows of its cluster; the engine calls it progress |
 //! | intent | what an unfinished apply set out to do, as the cluster stores it |
 //! | put aside | renamed to `member.ID`, so that the data is kept and etcd cannot start on it |
 //!

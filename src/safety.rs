@@ -16,6 +16,7 @@ mod joining;
 mod known_bugs;
 mod leader;
 mod quorum;
+mod trust;
 mod v2_keys;
 mod versions;
 
@@ -32,9 +33,9 @@ use crate::topology::{MinCanLose, Policy};
 
 pub(crate) use alarms::alarm_is_back;
 pub use disturbances::{troubles, unfinished_apply};
-pub(crate) use divergence::Trust;
 pub(crate) use evidence::NamedEvidence;
 pub use quorum::missed_floor;
+pub(crate) use trust::Trust;
 pub(crate) use versions::goes_back;
 pub use versions::unreachable_version;
 

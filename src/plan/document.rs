@@ -66,6 +66,15 @@ impl Document {
         Self { purpose: Purpose::of(&plan.base, &plan.steps), plan, requires, hosts }
     }
 
+    pub(crate) const fn purpose(&self) -> Purpose {
+        self.purpose
+    }
+
+    /// Whether the plan begins without a quorum, or deliberately ends the quorum.
+    pub(crate) const fn is_recovery(&self) -> bool {
+        matches!(self.purpose, Purpose::Recovery | Purpose::RollBack)
+    }
+
     /// The part that formats 2 and 3 have in common.
     pub(crate) fn into_plan(self) -> Plan {
         self.plan

@@ -1,4 +1,4 @@
-//! How the evidence of an observation reaches the rule book, for the planner and for the run.
+//! Puts the steps of a plan before the rule book, together with the evidence of an observation.
 
 use std::collections::BTreeSet;
 

@@ -1,0 +1,37 @@
+//! What the plans that end one cluster or begin another know about these clusters.
+
+use crate::cluster::member::{ClusterId, MemberId};
+use crate::cluster::op::Op;
+use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+
+impl Document {
+    /// Whether this is the cluster that a roll-back replaces.
+    pub(crate) fn rolls_back(&self, cluster: ClusterId) -> bool {
+        self.purpose == Purpose::RollBack && cluster == self.base.cluster_id
+    }
+
+    /// The id of the cluster that this plan creates. `--force-new-cluster` creates none: it keeps the id.
+    pub(crate) fn new_cluster(&self) -> Option<ClusterId> {
+        let id = self.goal().id;
+        let is_restored = id != self.base.cluster_id && self.survivor().is_none();
+        (is_restored || self.purpose == Purpose::Bootstrap).then_some(id)
+    }
+
+    /// The token from which etcd derives the ids of a bootstrap.
+    pub(crate) fn bootstrap_token(&self) -> Option<String> {
+        (self.purpose == Purpose::Bootstrap).then(|| self.base.bootstrap_token())
+    }
+
+    /// The member that continues alone by `--force-new-cluster`.
+    pub(crate) fn survivor(&self) -> Option<MemberId> {
+        self.steps.iter().find(|step| matches!(step.op(), Op::ForceNewCluster { .. }))?.member_id
+    }
+
+    /// Whether the survivor is the only member of the lost cluster in this list. etcd never reuses a member's id,
+    /// so this tells the recovered cluster from the lost one, which has the same cluster id.
+    pub(super) fn has_dropped_others(&self, listed: impl Iterator<Item = MemberId>) -> bool {
+        let old = listed.filter(|id| self.base.member(*id).is_some());
+        self.survivor().is_some_and(|survivor| old.eq([survivor]))
+    }
+}
