@@ -12,12 +12,15 @@ use crate::plan::document::Document;
 
 /// The cluster, its hosts, the operator and the clock.
 pub trait Environment {
-    /// Observes the cluster, gathers the evidence for the next step, and checks that this run still holds the lock.
+    /// Observes the cluster, and checks that this run still holds the lock.
     fn observe(&mut self) -> impl Future<Output = Observed>;
 
     /// Lets the operator pause the run before an action. `Ok(true)`: the run was paused, so the observation is
     /// outdated.
     fn pause(&mut self, before: &Action) -> impl Future<Output = Result<bool, Finding>>;
+
+    /// Gathers the evidence that only this action needs. `true`: there was some, and the next observation carries it.
+    fn gather(&mut self, before: &Action) -> impl Future<Output = bool>;
 
     /// Performs one preparation that is due before an action. `Ok(true)`: a preparation was performed, so the
     /// observation is outdated.
@@ -53,7 +56,7 @@ pub async fn run_plan(
         let standing = observed.look.cluster.as_ref().ok().map(ClusterModel::standing);
         world.note(Event::Look(run.done(), standing))?;
         if let Next::Act(action) = &next {
-            match pause_and_prepare(world, action).await {
+            match get_ready(world, action).await {
                 Ok(false) => {}
                 Ok(true) => {
                     before = world.now();
@@ -89,6 +92,6 @@ pub async fn run_plan(
 }
 
 /// `Ok(true)`: time has passed, so the action must be judged again.
-async fn pause_and_prepare(world: &mut impl Environment, action: &Action) -> Result<bool, Finding> {
-    Ok(world.pause(action).await? || world.prepare(action).await?)
+async fn get_ready(world: &mut impl Environment, action: &Action) -> Result<bool, Finding> {
+    Ok(world.pause(action).await? || world.gather(action).await || world.prepare(action).await?)
 }

@@ -1,7 +1,7 @@
 //! A run on real servers and machines.
 
 mod evidence;
-mod failed_start;
+mod foreign_cluster;
 mod hosts;
 mod lock;
 mod moves;
@@ -134,8 +134,8 @@ impl<O: Operator + Send> Environment for Live<'_, O> {
     async fn observe(&mut self) -> Observed {
         let mut since = self.now();
         let cluster = self.see().await;
-        if let Ok(cluster) = &cluster {
-            self.gather_evidence(cluster).await;
+        if cluster.is_ok() {
+            self.refresh_evidence().await;
         }
         let (seen, failed_start) = (self.recording(), self.detect_foreign_cluster().await);
         let is_continued = self.record == Record::Inherited;
@@ -155,6 +155,10 @@ impl<O: Operator + Send> Environment for Live<'_, O> {
         self.operator.pause(before).await
     }
 
+    async fn gather(&mut self, before: &Action) -> bool {
+        Box::pin(self.gather_for_start(before)).await
+    }
+
     async fn prepare(&mut self, before: &Action) -> Result<bool, Finding> {
         let (seen, features) = (&self.progress.seen, self.evidence.features());
         let Some(preparation) = self.prepared.take_next(self.plan, before, seen, features) else {
@@ -164,6 +168,7 @@ impl<O: Operator + Send> Environment for Live<'_, O> {
     }
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
+        self.evidence.forget_start();
         self.record_intent().await?;
         // Taking the lock has proved that no other apply is running. The lock cannot be kept while its cluster is
         // stopped.

@@ -54,6 +54,10 @@ impl<W: World> Environment for W {
         World::pause(self, before)
     }
 
+    async fn gather(&mut self, _before: &Action) -> bool {
+        false
+    }
+
     async fn prepare(&mut self, _before: &Action) -> Result<bool, Finding> {
         Ok(false)
     }

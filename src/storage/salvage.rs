@@ -74,7 +74,7 @@ pub(super) fn stopped(
 }
 
 impl Replay<'_> {
-    /// See `salvage`.
+    /// Writes the database of a stopped member to a new file, with the entries of its log applied.
     pub(crate) async fn to_file(self, file: &Path) -> Result<Inspection, Finding> {
         let (directories, found) = stopped(self.data_dir, self.wal_dir)?;
         let disk = &found.disk;

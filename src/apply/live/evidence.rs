@@ -1,4 +1,6 @@
 //! The evidence that each observation of a run carries, and when it is gathered again. The rule book judges it.
+//!
+//! Hashes are compared only before some steps, as a preparation: `plan/preparation.rs`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,14 +9,13 @@ use tokio::time::Instant;
 
 use crate::apply::live::{Live, Operator};
 use crate::apply::{Event, MAX_AGE};
+use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Role};
-use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
 use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::Comparison;
 use crate::evidence::features::Features;
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::Step;
 
 /// How long a comparison of the data stays valid while the same processes run in the same roles.
 const COMPARISON_LASTS: Duration = Duration::from_secs(30);
@@ -29,8 +30,7 @@ pub(super) struct GatheredEvidence {
 /// What the rule book needs before a step starts a member.
 #[derive(Debug)]
 struct StartEvidence {
-    /// The number of that step.
-    step: usize,
+    action: Action,
     certificates: Certificates,
     features: Features,
 }
@@ -58,23 +58,23 @@ impl GatheredEvidence {
         self.for_start.as_ref().map(|start| start.value.features).unwrap_or_default()
     }
 
+    /// An action may change certificates and versions without a new start time that would show it.
+    pub(super) fn forget_start(&mut self) {
+        self.for_start = None;
+    }
+
     pub(super) fn set_comparison(&mut self, comparison: Comparison, seen: &Observation) {
         self.data = Some(Dated::new(comparison, seen));
     }
 }
 
 impl<O: Operator + Send> Live<'_, O> {
-    /// Refreshes the evidence that is outdated.
-    pub(super) async fn gather_evidence(&mut self, cluster: &ClusterModel) {
+    /// Keeps the comparison of the data current, and drops the evidence for a start once it is outdated.
+    pub(super) async fn refresh_evidence(&mut self) {
         if !self.sees_rolled_back_cluster() {
             self.compare_data().await;
         }
-        let plan = self.plan;
-        let next = plan.position(cluster).and_then(|done| plan.steps.get(done));
-        match next.filter(|step| step.op().starts() && !self.progress.done.contains(&step.action)) {
-            Some(step) => Box::pin(self.gather_for_start(step)).await,
-            None => self.evidence.for_start = None,
-        }
+        self.evidence.for_start.take_if(|start| !start.is_current(MAX_AGE, &self.progress.seen));
     }
 
     /// The last observation with its evidence.
@@ -115,25 +115,34 @@ impl<O: Operator + Send> Live<'_, O> {
         self.evidence.set_comparison(now, seen);
     }
 
+    /// Gathers what the rule book needs for an action that starts a member, and returns whether there was any.
     /// Certificates may have expired, and clients may have written v2 keys, since the plan was made.
-    async fn gather_for_start(&mut self, step: &Step) {
+    pub(super) async fn gather_for_start(&mut self, action: &Action) -> bool {
         let (topology, cluster, seen) =
             (&self.plan.topology, &self.access.cluster, &self.progress.seen);
-        let is_current = |last: &Dated<StartEvidence>| {
-            last.value.step == step.id && last.is_current(MAX_AGE, seen)
-        };
-        if self.evidence.for_start.as_ref().is_some_and(is_current) {
-            return;
+        let needs_certificates = action.op().restarts() && seen.has_tls_peers();
+        let mut versions = seen.members.iter().filter_map(|member| member.version);
+        let upgrade = action
+            .op()
+            .started_version(topology.cluster.version)
+            .filter(|to| versions.any(|from| from.is_minor_before(*to)));
+        let is_gathered =
+            self.evidence.for_start.as_ref().is_some_and(|start| start.value.action == *action);
+        if is_gathered || (!needs_certificates && upgrade.is_none()) {
+            return false;
         }
         let (mut certificates, mut features) = Default::default();
-        if step.op().restarts() && seen.has_tls_peers() {
+        if needs_certificates {
             certificates = cluster.fresh_certificates(seen, topology).await;
         }
-        if let Some(version) = step.op().started_version(topology.cluster.version) {
+        if let Some(version) = upgrade {
             features = cluster.features(seen, version).await;
         }
-        self.evidence.for_start =
-            Some(Dated::new(StartEvidence { step: step.id, certificates, features }, seen));
+        self.evidence.for_start = Some(Dated::new(
+            StartEvidence { action: action.clone(), certificates, features },
+            seen,
+        ));
+        true
     }
 }
 

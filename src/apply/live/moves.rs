@@ -1,5 +1,6 @@
 //! How a run streams the data of a move, and keeps a record that can be read while the only voter is down.
 
+use crate::apply::live::record::Record;
 use crate::apply::live::{Live, Operator};
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
@@ -44,8 +45,9 @@ impl<O: Operator + Send> Live<'_, O> {
     /// Deletes that record once this run has worked on the move, and the cluster has a leader.
     pub(super) async fn end_outage(&mut self) {
         let is_moved = |action: &Action| self.plan.streamed_move(&action.member).is_some();
-        let is_over =
-            self.progress.seen.leader.is_some() && self.progress.done.iter().any(is_moved);
+        let has_acted =
+            matches!(self.record, Record::Written(_)) || self.progress.done.iter().any(is_moved);
+        let is_over = has_acted && self.progress.seen.leader.is_some();
         if is_over && moves_only_voter(self.plan) {
             // A leftover record is harmless: it is used only while no member answers, and only for these steps.
             let _ = self.access.machines.end_outage().await;

@@ -1,5 +1,6 @@
 //! `policy.onFailedJoin: remove`: a learner that does not start or catch up in time is stopped and removed.
 //! The run then ends with the original failure.
+//! Without that policy the step times out (`waiting.rs`), and the learner stays listed.
 //!
 //! The process is stopped first. While the learner is listed, the script can recognize its data by its id. So if
 //! another etcd process prevented the learner from starting, that process is left alone.
