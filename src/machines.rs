@@ -217,7 +217,7 @@ impl Machines {
         }
     }
 
-    /// Uploads what the plan's restore needs to its host, and reports each upload to `say`.
+    /// Makes sure that the plan's restore has what it needs, before any member is stopped. Reports each upload to `say`.
     pub(crate) async fn prepare_restore(
         &self,
         plan: &Document,
@@ -226,7 +226,18 @@ impl Machines {
         let Some(job) = self.restore_job(plan) else { return Ok(()) };
         match &self.driver {
             HostDriver::Ssh(ssh) => ssh.prepare_restore(&job, say).await,
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(()),
+            // The script reads a copy on another machine, and checks its digest there.
+            HostDriver::Manual(_) => Ok(()),
+            HostDriver::Process(_) | HostDriver::Exec(_) => {
+                // A run that continues after the restore no longer needs the backup.
+                let is_needed = match self.inspect(&job, &mut HostStates::default()).await {
+                    Ok(Inspected::Found(found)) => found.disk.cluster != plan.goal().id,
+                    Ok(Inspected::Empty) => true,
+                    Ok(Inspected::NotPossible) | Err(_) => false,
+                };
+                let runs_locally = plan.topology.driver.capabilities().runs_locally;
+                if is_needed { local::check_backup(&job, runs_locally) } else { Ok(()) }
+            }
         }
     }
 

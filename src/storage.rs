@@ -119,6 +119,7 @@ impl Directories {
         let whole =
             database.as_ref().filter(|database| state == DiskState::Runs || database.is_whole());
         let flaw = self.flaw(begin, &wal, whole).filter(is_seen);
+        let revision = whole.map(backup_contents::revision);
         let v2_keys = v2_keys(begin, v2_names, &wal, flaw);
         let (member, cluster) = wal.owner.unwrap_or_default();
         let disk = Disk { member, cluster, state, flaw, ..Disk::default() };
@@ -128,12 +129,12 @@ impl Directories {
             let log = Log { terms, last: index, committed: index, beginning: None };
             let members = database.members();
             let disk = Disk { log, lists: [members.clone(), members], ..disk };
-            return Ok(Some(Inspection { disk, v2_keys }));
+            return Ok(Some(Inspection { disk, v2_keys, revision }));
         }
         // The WAL's commit index can lag. Every entry applied to the database is committed too.
         wal.log.committed = wal.log.committed.max(index).min(wal.log.last);
         let disk = Disk { lists: lists(begin, members, &wal), log: wal.log, ..disk };
-        Ok(Some(Inspection { disk, v2_keys }))
+        Ok(Some(Inspection { disk, v2_keys, revision }))
     }
 
     /// The index and content of the newest readable snapshot that the log refers to. Older entries may be

@@ -26,8 +26,8 @@ use crate::base::text::Text;
 use crate::cluster::action::Action;
 use crate::cluster::member::Name;
 use crate::cluster::model::{self, ClusterModel};
-use crate::cluster::observation::Disturbance;
-use crate::cluster::op::{AlarmKind, Op};
+use crate::cluster::observation::{Disturbance, LiveMember};
+use crate::cluster::op::Op;
 use crate::etcd::{Cluster, lock_holder};
 use crate::machines::{CopyProgress, Machines};
 use crate::plan::assumed_health;
@@ -105,6 +105,7 @@ pub(crate) async fn run_live(
         progress: Progress::new(plan, assumed_health::before_first_answer(plan, &overrides.down)),
         evidence: GatheredEvidence::default(),
         prepared: Prepared::new(overrides.skips_hashes),
+        last_defragmented: None,
     };
     live.read_outage().await?;
     let end = run_plan(plan, options, &mut live).await;
@@ -128,6 +129,8 @@ struct Live<'a, O> {
     progress: Progress<'a>,
     evidence: GatheredEvidence,
     prepared: Prepared,
+    /// The member that was last asked to defragment, as it was then.
+    last_defragmented: Option<LiveMember>,
 }
 
 impl<O: Operator + Send> Environment for Live<'_, O> {
@@ -200,8 +203,8 @@ impl<O: Operator + Send> Environment for Live<'_, O> {
             self.access.cluster.wait_for_start(&entry.client_urls).await;
         }
         self.progress.record(action);
-        // The alarm was the last trace of the removed member, whose host is not cleaned up yet.
-        if action.op() == (Op::Disarm { alarm: AlarmKind::Corrupt }) {
+        // The alarm has kept this run from being recorded.
+        if matches!(action.op(), Op::Disarm { .. }) {
             self.record_intent().await?;
         }
         Ok(())

@@ -127,7 +127,10 @@ async fn sources(
 ) -> Result<Observation, Vec<Finding>> {
     let mut live = look(cluster).await?;
     wanted.map(|wanted| wanted.topology.cluster.check_id(&live)).transpose()?;
-    let data = cluster.compare(&live).await;
+    let data = match args.trust {
+        Some(_) => cluster.verify(&live).await.comparison,
+        None => cluster.compare(&live).await,
+    };
     console.report(data.warning().as_slice());
     if let Some(divergence) = data.divergence(&live, args.trust.as_deref())? {
         let evidence = divergence.evidence(&live);

@@ -244,6 +244,7 @@ fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) -> Request {
         members: diff::Requests { restart, replace: named(&requests.replace) },
         trust: requests.trust.clone(),
         sync_settings: flags.sync_settings,
+        continues_bootstrap: requests.bootstrap,
         omits_disarm: false,
     };
     let task = requests.upkeep().map_or(Task::Change(change), Task::Upkeep);

@@ -19,7 +19,7 @@ use super::login::is_auth_error;
 use super::timeouts;
 use super::{Cluster, error_message};
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::member::ClusterId;
 
 /// The lock's key. The etcd user that applies a plan needs read and write permission on it.
@@ -228,7 +228,7 @@ pub(super) fn unavailable(error: &Error) -> Finding {
             .help("grant its role the keys: `etcdctl role grant-permission ROLE readwrite etcdplan/ --prefix`")
     } else if is_alarm(&message) {
         Finding::warning(
-            "W0441",
+            code::ALARM_BLOCKS_WRITE,
             "an alarm is active, so the lock only stops other applies on this machine",
         )
     } else {

@@ -100,10 +100,16 @@ impl Comparison {
         live: &Observation,
         trust: Option<&str>,
     ) -> Result<Option<Divergence>, Finding> {
-        let (Some(found), Some(name)) = (self.by_majority(), trust) else {
-            return Ok(self.by_majority());
+        let Some(name) = trust else { return Ok(self.by_majority()) };
+        let found = self.by_majority();
+        if found.is_none() {
+            self.check_is_complete(name)?;
+        }
+        let was_compared = |voter: &&LiveMember| match &found {
+            Some(found) => found.group_of(voter.id).is_some(),
+            None => voter.health.may_run(),
         };
-        let compared = || live.voters().filter(|voter| found.group_of(voter.id).is_some());
+        let compared = || live.voters().filter(was_compared);
         let is_named = |member: &&LiveMember| {
             member.name.as_deref() == Some(name) || name.parse() == Ok(member.id)
         };
@@ -116,7 +122,20 @@ impl Comparison {
                 Finding::refusal("E0210", message).help(format!("name one of these: {voters}"))
             );
         };
-        Ok(Some(Divergence { trust: Some(member.id), ..found }))
+        let trust = Some(member.id);
+        Ok(found.map(|found| Divergence { trust, ..found }))
+    }
+
+    /// `--trust` says that the data differs. Unless a full comparison disproves that, nobody knows who may lead.
+    fn check_is_complete(&self, trusted: &str) -> Result<(), Finding> {
+        if !self.by_revision_only && self.unchecked.is_empty() {
+            return Ok(());
+        }
+        let message =
+            format!("`--trust {trusted}` needs the members' hashes, which were not compared");
+        Err(Finding::refusal("E0339", message)
+            .details(self.unchecked.iter().map(Text::as_str))
+            .help("run it against the live cluster, without `--no-verify`, as a user with the role `root`"))
     }
 
     /// The difference that was found, if the majority is to be trusted.

@@ -33,18 +33,22 @@ pub(crate) struct Inspection {
     #[serde(flatten)]
     pub disk: Disk,
     pub v2_keys: V2Keys,
+    /// The revision of the database, which may lag behind the log. Absent if there is no readable database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
 }
 
 impl Inspection {
-    /// Like [`Disk::from_json`]. Earlier releases print nothing about v2 keys.
+    /// Like [`Disk::from_json`]. Earlier releases print nothing about v2 keys, or no revision.
     pub(crate) fn from_json(member: &Name, text: &str) -> Result<Option<Self>, Finding> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Field {
+        #[derive(Default, Deserialize)]
+        #[serde(default, rename_all = "camelCase")]
+        struct Fields {
             v2_keys: V2Keys,
+            revision: Option<u64>,
         }
-        let v2_keys = json::read::<Field>(text).map_or(V2Keys::Unknown, |field| field.v2_keys);
-        Ok(Disk::from_json(member, text)?.map(|disk| Self { disk, v2_keys }))
+        let Fields { v2_keys, revision } = json::read(text).unwrap_or_default();
+        Ok(Disk::from_json(member, text)?.map(|disk| Self { disk, v2_keys, revision }))
     }
 }
 

@@ -5,6 +5,7 @@ use futures_util::future::join_all;
 use crate::base::finding::{Finding, permit};
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
 use crate::cluster::survey::{HostStates, second_cluster};
 use crate::evidence::features::crosses;
 use crate::evidence::hosts::MemberChanges;
@@ -55,6 +56,16 @@ impl Machines {
         let data = join_all(dead.map(|job| self.check_data(job))).await;
         let forced = join_all(jobs.iter().map(|job| self.check_not_forced(job))).await;
         findings.extend(data.into_iter().chain(forced).filter_map(Result::err));
+        // The other drivers' scripts recognize a member's data by themselves.
+        if let HostDriver::Exec(_) = self.driver {
+            let stops_running = |job: &&Job| {
+                matches!(job.op(), Op::Stop { .. })
+                    && job.live.as_ref().is_some_and(|live| live.health.may_run())
+            };
+            let owners =
+                join_all(jobs.iter().filter(stops_running).map(|job| self.check_owner(job))).await;
+            findings.extend(owners.into_iter().filter_map(Result::err));
+        }
         Ok(findings)
     }
 
@@ -71,6 +82,10 @@ impl Machines {
         };
         let evidence = Evidence { disk_with_v2_keys: Some(name.clone()), ..Evidence::default() };
         plan.judge_remaining_steps(&Recording { live: plan.base.clone(), evidence })
+    }
+
+    async fn check_owner(&self, job: &Job) -> Result<(), Finding> {
+        disks::check_owner(job, Box::pin(self.inspect(job, &mut HostStates::default()))).await
     }
 
     async fn check_data(&self, job: &Job) -> Result<(), Finding> {

@@ -1,7 +1,8 @@
-//! What a driver finds in the data directory of a member, and whether the member may start on that data.
+//! What a driver finds in the data directory of a member, and whether a job may work on that data.
 
 use crate::base::finding::Finding;
 use crate::cluster::member::Name;
+use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState, HostStates};
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::v2::Inspection;
@@ -38,6 +39,41 @@ pub(super) fn collect(
         }
     }
     all
+}
+
+/// Refuses to stop another member than the job's, or to take away its data. `inspection` is awaited only for a job
+/// that stops or removes. A recovery works on the data of former members too, and `check_disks` has compared those.
+pub(super) async fn check_owner(
+    job: &Job,
+    inspection: impl Future<Output = Result<Inspected, Finding>>,
+) -> Result<(), Finding> {
+    let takes_data = matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. });
+    let is_guarded = job.recovery.is_none() && (takes_data || matches!(job.op(), Op::Stop { .. }));
+    let Some(live) = job.live.as_ref().filter(|_| is_guarded) else { return Ok(()) };
+    let Disk { member, cluster, state, .. } = match inspection.await {
+        Ok(Inspected::Found(found)) => found.disk,
+        Err(unread) if takes_data => {
+            return Err(unread
+                .detail("the data stays, because `check` does not show whose it is")
+                .help(
+                    "if it is this member's: move it away by hand, and run the same command again",
+                ));
+        }
+        // A stop can be undone, so it does not wait for a host that cannot be inspected.
+        Ok(Inspected::NotPossible | Inspected::Empty) | Err(_) => return Ok(()),
+    };
+    let is_harmed = state == DiskState::Runs || (takes_data && state == DiskState::Stopped);
+    let is_foreign = cluster.known().is_some() && (member, Some(cluster)) != (live.id, job.cluster);
+    if !(is_harmed && is_foreign) {
+        return Ok(());
+    }
+    let message = format!("`{}` has the data of another member than {live}", job.place().host);
+    Err(Finding::refusal("E0344", message)
+        .detail(format!(
+            "it is that of member {member} of cluster {cluster}, and {live} has the id {}",
+            live.id
+        ))
+        .help("correct `host.address` and `host.dataDir` in the file"))
 }
 
 /// Refuses to start an existing member without its data, because it would have forgotten its votes.

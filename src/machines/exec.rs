@@ -110,6 +110,7 @@ impl ExecDriver {
         };
         self.check_not_forced(job).await?;
         disks::check_before_start(job, self.inspect(job)).await?;
+        disks::check_owner(job, self.inspect(job)).await?;
         let is_long = matches!(job.op(), Op::MoveData { .. } | Op::Restore { .. });
         let limit = if is_long { exec.move_data_timeout } else { exec.timeout };
         let action: &'static str = (&job.task).into();

@@ -8,6 +8,7 @@ use tokio::task::spawn_blocking;
 
 use crate::base::finding::Finding;
 use crate::cluster::action::{HostTask, Origin};
+use crate::cluster::op::Op;
 use crate::machines::script::{SCRIPT_TIMEOUT, Script};
 use crate::plan::job::Job;
 use crate::storage::UnpackedBackup;
@@ -49,15 +50,35 @@ pub(super) async fn unpack_backup(job: &Job) -> Result<(Job, Option<UnpackedBack
     // On another thread, so that the lock is renewed meanwhile.
     let unpacking = spawn_blocking(move || {
         let file = UnpackedBackup::open(&source)?;
-        if file.format().is_some() && file.read()?.sha256 != planned {
-            let message = format!("`{}` is not the backup of this plan", source.display());
-            return Err(Finding::refusal("E0475", message)
-                .detail(format!("the plan has the SHA-256 digest {planned}"))
-                .help("take another backup, or copy this one again"));
+        if file.format().is_some() {
+            check_digest(&file, &planned)?;
         }
-        Ok(file)
+        Ok::<_, Finding>(file)
     });
     let file = unpacking.await.map_err(|error| Finding::error("E0511", error))??;
     *path = file.path().display().to_string();
     Ok((job, Some(file)))
+}
+
+/// Refuses a restore whose backup has changed since the plan was made. Unless the restore `runs_locally`, the file may
+/// exist only on the member's host.
+pub(super) fn check_backup(job: &Job, runs_locally: bool) -> Result<(), Finding> {
+    match job.op() {
+        Op::Restore { from: Origin::Backup { path, sha256 }, .. }
+            if runs_locally || Path::new(path).exists() =>
+        {
+            check_digest(&UnpackedBackup::open(Path::new(path))?, sha256)
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_digest(file: &UnpackedBackup, planned: &str) -> Result<(), Finding> {
+    let found = file.read()?;
+    if found.sha256 == planned {
+        return Ok(());
+    }
+    Err(Finding::refusal("E0475", format!("`{}` is not the backup of this plan", found.path))
+        .detail(format!("the plan has the SHA-256 digest {planned}"))
+        .help("put the backup that `recover` has read at that path"))
 }

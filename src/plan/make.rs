@@ -54,7 +54,9 @@ fn find_steps(
         Task::Bootstrap => bootstrap::propose(draft)?,
         Task::Recover { in_place } => recovery::propose(draft, &seen.evidence.remains, *in_place)?,
     };
+    target::check_changes(draft, &request.task)?;
     draft.follow(steps)?;
+    draft.add(target::warning(draft, &request.task));
     draft.add(warnings);
     draft.add(divergence::warning(draft));
     Ok(())

@@ -19,7 +19,8 @@ pub(crate) enum Preparation {
     /// Makes these members write a raft snapshot, so that the newer etcd replays none of their old log. The newer
     /// etcd is installed by then, and a member that crashes would start with it too. So all are prepared at once.
     ForceSnapshots { members: Vec<LiveMember>, version: Version },
-    /// Compares hashes before the data of a healthy member is first discarded.
+    /// Compares hashes before the first new member copies the leader's data, and before the data of a healthy member
+    /// is first discarded.
     VerifyHashes,
 }
 
@@ -28,13 +29,24 @@ pub(crate) enum Preparation {
 pub(crate) struct Prepared {
     copied: BTreeSet<Name>,
     snapshotted: BTreeSet<MemberId>,
-    is_verified: bool,
+    verified: VerifiedFor,
+}
+
+/// What the last comparison of hashes is good for. Each variant includes those before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum VerifiedFor {
+    #[default]
+    Nothing,
+    Joins,
+    /// A removal after a join compares again, which includes the new member.
+    Removals,
 }
 
 impl Prepared {
     /// `skips_hashes` is `--no-verify`.
     pub(crate) fn new(skips_hashes: bool) -> Self {
-        Self { is_verified: skips_hashes, ..Self::default() }
+        let verified = if skips_hashes { VerifiedFor::Removals } else { VerifiedFor::Nothing };
+        Self { verified, ..Self::default() }
     }
 
     /// The next preparation that is due before an action. It then counts as done: if it fails, the run ends.
@@ -90,14 +102,8 @@ impl Prepared {
         action: &Action,
         live: &Observation,
     ) -> Option<Preparation> {
-        if self.is_verified || !matches!(action.op(), Op::Remove | Op::Wipe { .. }) {
-            return None;
-        }
-        // A member that is no longer listed is judged by the health that it had when the plan was made.
-        let mut members = live.members.iter().chain(&plan.base.members);
-        let member = members.find(|member| plan.name(member) == action.member)?;
-        self.is_verified = member.health == Health::Healthy;
-        self.is_verified.then_some(Preparation::VerifyHashes)
+        self.verified = plan.needs_hashes(action, live).filter(|needed| *needed > self.verified)?;
+        Some(Preparation::VerifyHashes)
     }
 }
 
@@ -122,6 +128,21 @@ impl Plan {
         }
         let mut own = self.steps.iter().filter(|step| step.action.member == *member);
         own.find(|step| matches!(step.op(), Op::MoveData { .. }))
+    }
+
+    /// What an action needs the members' hashes for.
+    fn needs_hashes(&self, action: &Action, live: &Observation) -> Option<VerifiedFor> {
+        if matches!(action.op(), Op::AddLearner { .. }) {
+            // All data of a new cluster comes from its first member.
+            let has_copies =
+                self.base.standing().healthy > 1 && self.goal().id == self.base.cluster_id;
+            return has_copies.then_some(VerifiedFor::Joins);
+        }
+        // A member that is no longer listed is judged by the health that it had when the plan was made.
+        let mut members = live.members.iter().chain(&self.base.members);
+        let member = members.find(|member| self.name(member) == action.member)?;
+        let discards = matches!(action.op(), Op::Remove | Op::Wipe { .. });
+        (discards && member.health == Health::Healthy).then_some(VerifiedFor::Removals)
     }
 
     /// The new host of a member, if this action leads up to its streamed move and the member still serves. The copy

@@ -52,6 +52,9 @@ pub(super) fn propose(
     second_cluster(&survey.disks)?;
     let serving = roll_back::cluster_to_give_up(&roster).filter(|_| may_roll_back);
     check(&[if serving.is_some() { a_majority_is_out_of_reach } else { a_quorum_lives }], &roster)?;
+    if let Some(live) = serving.filter(|_| !remains.accepts_foreign_backup) {
+        roll_back::check_backup_is_own(&roster, live)?;
+    }
     draft.plan.base = roster.observation(false);
     check(ALWAYS, &roster)?;
     let lost_unseen = roster.members.iter().filter(|entry| entry.is_given_up());

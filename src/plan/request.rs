@@ -45,6 +45,8 @@ pub struct ChangeRequest {
     pub trust: Option<String>,
     /// `--sync-settings`.
     pub sync_settings: bool,
+    /// `--bootstrap`, and a cluster answers: the plan may only finish that bootstrap.
+    pub continues_bootstrap: bool,
     /// The plan must not have a `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member then disarms
     /// its alarm.
     pub omits_disarm: bool,

@@ -3,7 +3,8 @@
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
-use crate::cluster::observation::{Disturbance, Observation};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::Draft;
 use crate::plan::request::Task;
 use crate::topology::{MemberSpec, Topology};
@@ -11,11 +12,37 @@ use crate::topology::{MemberSpec, Topology};
 /// Refuses a plan if the cluster is not the one that the file describes.
 pub(super) fn check(draft: &Draft, task: &Task) -> Result<(), Finding> {
     match task {
-        Task::Change(_) | Task::Upkeep(_) => is_this_cluster(&draft.topology, &draft.base),
+        Task::Change(asked) if asked.continues_bootstrap => {
+            is_this_cluster(&draft.topology, &draft.base)?;
+            has_only_entries(draft)
+        }
+        Task::Change(_) => is_this_cluster(&draft.topology, &draft.base),
+        Task::Upkeep(_) => {
+            is_this_cluster(&draft.topology, &draft.base)?;
+            if is_tied_to_file(draft) { Ok(()) } else { Err(unrelated_cluster(draft)) }
+        }
         Task::Bootstrap => is_not_pinned(&draft.topology),
         // The disks say which cluster was lost, so `recovery/blockers.rs` compares them with the file.
         Task::Recover { .. } => Ok(()),
     }
+}
+
+/// Refuses a plan with `--bootstrap` that would take a member away from the cluster that answers.
+pub(super) fn check_changes(draft: &Draft, task: &Task) -> Result<(), Finding> {
+    let is_bootstrap = matches!(task, Task::Change(asked) if asked.continues_bootstrap);
+    let is_harmful = |change: &&Change| change.kind.removes() || change.kind == ChangeKind::Rename;
+    let harmful = draft.changes.iter().filter(|change| is_bootstrap && is_harmful(change));
+    refuse_bootstrap(harmful.map(|change| {
+        let member = draft.live(change).map_or(change.member.to_string(), ToString::to_string);
+        format!("the file would {} {member}", change.kind)
+    }))
+}
+
+/// A change may replace every member. But a file with another cluster's endpoints gives the same plan.
+pub(super) fn warning(draft: &Draft, task: &Task) -> Option<Finding> {
+    let is_unproven = matches!(task, Task::Change(_)) && !is_tied_to_file(draft);
+    let Finding { message, details, help, .. } = is_unproven.then(|| unrelated_cluster(draft))?;
+    Some(Finding { details, help, ..Finding::warning("W0544", message.as_str()) })
 }
 
 pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result<(), Finding> {
@@ -35,6 +62,42 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
         }
     }
     topology.cluster.check_id(live)
+}
+
+/// Whether the file has the cluster's id, or a peer URL of it. A shared name proves nothing.
+fn is_tied_to_file(draft: &Draft) -> bool {
+    let is_listed = |entry: &MemberSpec| {
+        draft.base.members.iter().any(|member| member.peer_urls.shares_any(&entry.peer_urls))
+    };
+    draft.topology.cluster.id.is_some() || draft.topology.members.iter().any(is_listed)
+}
+
+fn unrelated_cluster(draft: &Draft) -> Finding {
+    Finding::refusal("E0544", "the cluster that answers has none of the file's peer URLs")
+        .details(draft.base.members.iter().map(located))
+        .help(format!("if it is the right one, set `cluster.id` to `{}`", draft.base.cluster_id))
+        .help("if it is another cluster: correct the endpoints")
+}
+
+/// A bootstrap creates only members that the file has.
+fn has_only_entries(draft: &Draft) -> Result<(), Finding> {
+    let is_stranger = |member: &&LiveMember| {
+        draft.topology.members.iter().all(|entry| entry.peer_urls != member.peer_urls)
+    };
+    let strangers = draft.base.members.iter().filter(is_stranger);
+    refuse_bootstrap(strangers.map(|member| format!("{}, and not in the file", located(member))))
+}
+
+fn refuse_bootstrap(reasons: impl Iterator<Item = String>) -> Result<(), Finding> {
+    let finding = Finding::refusal("E0545", "a cluster answers that this file has not created")
+        .details(reasons)
+        .help("if it is another cluster: correct the endpoints")
+        .help("to change this cluster: leave out `--bootstrap`");
+    if finding.details.is_empty() { Ok(()) } else { Err(finding) }
+}
+
+fn located(member: &LiveMember) -> String {
+    format!("{member} is at `{}`", member.peer_urls)
 }
 
 /// A host whose disk is not mounted looks empty, so a file that names an existing cluster never creates one.

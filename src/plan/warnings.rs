@@ -25,6 +25,7 @@ pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
     let of_the_plan = [
         no_voter_to_spare(plan),
         unfinished_apply(&plan.base),
+        programs_run_unchecked(plan),
         other_quota(plan).filter(|_| !has_hosts),
         plan.base.another_cluster().filter(|_| !plan.is_refused()),
     ];
@@ -64,6 +65,19 @@ fn no_voter_to_spare(plan: &Plan) -> Option<Finding> {
         return Some(finding);
     }
     Some(finding.detail("the cluster is in this state already: waiting does not make it safer"))
+}
+
+/// A script recognizes its member's data. An operator's program works on whichever host the file names.
+fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
+    let driver = &plan.topology.driver;
+    let is_unchecked = |step: &Step| {
+        matches!(step.op(), Op::Stop { .. } | Op::Wipe { .. } | Op::PutAside { .. })
+            && step.action.host_task().is_some_and(|task| driver.program(task).is_some())
+    };
+    let finding =
+        Finding::warning("W0346", "nothing checks which member your programs stop or wipe")
+            .help("add the program `check` to `driver.exec`");
+    (!driver.has_check() && plan.steps.iter().any(is_unchecked)).then_some(finding)
 }
 
 /// A plan starts an unchanged member only on request. The disk of a dead member may be gone.

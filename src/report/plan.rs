@@ -90,9 +90,11 @@ fn notes(plan: &Document, is_well: bool) -> Vec<Text> {
         }
         _ => outlook(plan.summary),
     };
-    let preparations = plan.preparations().into_iter().map(|(step, work)| preparation(step, &work));
-    let notes =
-        [outlook].into_iter().chain(preparations).chain(departure(plan)).chain(given_up(plan));
+    let notes = [outlook]
+        .into_iter()
+        .chain(preparations(plan))
+        .chain(departure(plan))
+        .chain(given_up(plan));
     notes.map(Text::from).collect()
 }
 
@@ -112,8 +114,18 @@ fn state(summary: Summary) -> String {
     }
 }
 
-fn preparation(step: &Step, preparation: &Preparation) -> String {
-    let work = match preparation {
+/// A line for each preparation. One that is done twice in a row names both steps.
+fn preparations(plan: &Plan) -> Vec<String> {
+    let line = |same: &[(&Step, Preparation)]| {
+        let steps: Vec<_> = same.iter().map(|(step, _)| format!("step {}", step.id)).collect();
+        let (_, preparation) = same.first()?;
+        Some(format!("Before {}, `apply` {}.", steps.join(" and "), work(preparation)))
+    };
+    plan.preparations().chunk_by(|(_, one), (_, next)| one == next).filter_map(line).collect()
+}
+
+fn work(preparation: &Preparation) -> String {
+    match preparation {
         Preparation::CopyAhead { member, .. } => {
             format!("copies the data of {} while it still serves", code(member))
         }
@@ -122,8 +134,7 @@ fn preparation(step: &Step, preparation: &Preparation) -> String {
         }
         Preparation::ForceSnapshots { .. } => "makes the members write a raft snapshot".to_owned(),
         Preparation::VerifyHashes => "compares the hashes of the members' data".to_owned(),
-    };
-    format!("Before step {}, `apply` {work}.", step.id)
+    }
 }
 
 /// Clients keep lists of endpoints: they need the new ones before the old ones are gone.

@@ -41,7 +41,7 @@ pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
 
 /// The current revision of a database. The revision of a compaction counts too, because a compaction removes
 /// the last revision if that was a deletion (`restore` in etcd's `kvstore.go`).
-fn revision(database: &BoltDatabase) -> u64 {
+pub(super) fn revision(database: &BoltDatabase) -> u64 {
     let compactions = [&b"finishedCompactRev"[..], b"scheduledCompactRev"];
     let compactions = compactions.map(|key| database.get(b"meta", key));
     let revisions = compactions.into_iter().chain([database.last_key(b"key")]).flatten();

@@ -78,7 +78,7 @@ pub struct Exec {
     pub move_data: Option<Vec<String>>,
     /// Clears a member's data directory.
     pub wipe: Option<Vec<String>>,
-    /// Prints the output of `etcdplan inspect DIR` on the host; used in a recovery and before a restart.
+    /// Prints the output of `etcdplan inspect DIR` on the host; used in a recovery, and before a stop, wipe or restart.
     pub check: Option<Vec<String>>,
     /// Renames a member's data directory to `ETCDPLAN_ASIDE_DIR`.
     pub put_aside: Option<Vec<String>>,
@@ -116,6 +116,11 @@ impl Driver {
             DriverKind::Process => Capabilities { runs_locally: true, ..none },
             DriverKind::Manual | DriverKind::Exec => none,
         }
+    }
+
+    /// Whether the operator has a program that inspects a data directory.
+    pub(crate) fn has_check(&self) -> bool {
+        self.exec.as_ref().is_some_and(|exec| exec.check.is_some())
     }
 
     /// The operator's program for a task, if there is one.

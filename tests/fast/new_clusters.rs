@@ -4,16 +4,25 @@ use etcdplan::internal::{Document, Recording, Request, Task, make};
 use etcdplan::json;
 use etcdplan::member::ClusterId;
 use etcdplan::observation::Observation;
-use etcdplan::plan::{Plan, PlanOptions, build};
-use etcdplan::recovery::check_disks;
+use etcdplan::plan::{Plan, PlanOptions, Source, build};
+use etcdplan::recovery::{check_disks, recover};
 use etcdplan::sim::notation::split_logs;
-use etcdplan::survey::{Backup, ListedMember, Survey};
+use etcdplan::survey::{Backup, Disk, DiskState, ListedMember, Survey};
 use etcdplan::topology::{DriverKind, SettingsPolicy, Topology};
 
 use crate::recovery::same_as;
 
 /// `recover --backup FILE`, on a survey in the notation.
 pub fn roll_back(left: &str, lost: &[&str], allow_outage: bool) -> Document {
+    roll_back_with(left, lost, allow_outage, |_| {})
+}
+
+fn roll_back_with(
+    left: &str,
+    lost: &[&str],
+    allow_outage: bool,
+    edit: impl Fn(&mut Recording),
+) -> Document {
     let list: Observation = split_logs(left).0.parse().unwrap();
     let mut survey: Survey = left.parse().unwrap();
     let members = list.members.iter().map(ListedMember::from).collect();
@@ -21,6 +30,7 @@ pub fn roll_back(left: &str, lost: &[&str], allow_outage: bool) -> Document {
     survey.lost = lost.iter().map(|name| (*name).into()).collect();
     let mut seen = Recording::default();
     seen.evidence.remains.survey = survey;
+    edit(&mut seen);
     let task = Task::Recover { in_place: false };
     make(&same_as(&list), &seen, &Request { task, allow_outage, ..Request::default() })
 }
@@ -66,6 +76,50 @@ fn a_roll_back_gives_up_a_minority_at_most() {
         let refusal = roll_back(left, &["m2", "m3"], true).findings[0].to_string();
         assert!(refusal.starts_with("E0480: a roll-back must stop a majority"), "{refusal}");
     }
+}
+
+#[test]
+fn a_roll_back_to_a_foreign_backup_needs_its_flag() {
+    let plan = |backed_up: &str, has_flag: bool| {
+        let backed_up: Observation = backed_up.parse().unwrap();
+        roll_back_with("voters=(m1*@15 m2@15 m3@15)", &[], true, |seen| {
+            let remains = &mut seen.evidence.remains;
+            remains.survey.backup.as_mut().unwrap().members =
+                backed_up.members.iter().map(ListedMember::from).collect();
+            remains.accepts_foreign_backup = has_flag;
+        })
+    };
+    assert_eq!(plan("voters=(m4 m5 m6)", false).findings[0].code, "E0495");
+    assert!(plan("voters=(m4 m5 m6)", true).applyable);
+    assert!(plan("voters=(m3 m4 m5)", false).applyable);
+}
+
+#[test]
+fn a_finished_restore_does_not_act_in_a_later_outage() {
+    let left = "voters=(m1*@15 m2@15 m3@15)";
+    let plan = roll_back(left, &[], true);
+    let check = |state: DiskState, lost_disk: Option<&str>| {
+        let mut disks = left.parse::<Survey>().unwrap().disks;
+        for (name, disk) in &mut disks {
+            let restored = |disk| Disk { cluster: plan.goal().id, state, ..disk };
+            *disk = disk.take().map(restored).filter(|_| lost_disk != Some(name));
+        }
+        check_disks(&plan, disks).map_err(|finding| finding.to_string())
+    };
+    assert_eq!(check(DiskState::Runs, None), Ok(()));
+    assert!(check(DiskState::Stopped, None).unwrap_err().contains("none of its members runs"));
+    for state in [DiskState::Runs, DiskState::Stopped] {
+        assert!(check(state, Some("m1")).unwrap_err().contains("`m1` no longer has"));
+    }
+}
+
+#[test]
+fn data_that_was_put_aside_is_restored_with_a_warning() {
+    let left = "voters=(m1-@15 m2-@15 m3-@15)";
+    let mut survey: Survey = left.parse().unwrap();
+    survey.disks.values_mut().flatten().for_each(|disk| disk.state = DiskState::PutAside);
+    let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
+    assert!(plan.applyable && plan.findings.iter().any(|finding| finding.code == "W0491"));
 }
 
 #[test]

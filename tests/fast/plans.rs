@@ -66,6 +66,7 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
         let names = || value.split(' ').map(Into::into).collect();
         match flag {
             "allow-outage" => request.allow_outage = true,
+            "bootstrap" => change.continues_bootstrap = true,
             "restart" => change.members.restart = names(),
             "replace" => change.members.replace = names(),
             "trust" => change.trust = Some(value.to_owned()),
@@ -108,6 +109,7 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
                     evidence.data.groups.push(serde_json::from_value(group).unwrap());
                 }
             }
+            "no-verify" => evidence.data.by_revision_only = true,
             "database" => live.members[0].db_size = Some(value.parse().unwrap()),
             // Each database has this many MiB, all in use, of a quota of 100; and this many keys in 1000 revisions.
             "filled" => {

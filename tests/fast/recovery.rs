@@ -284,7 +284,7 @@ fn a_plan_made_without_a_disk_is_stale() {
         );
     }
     // Data that belongs to the new cluster does not make the plan stale.
-    let mut survey: Survey = "voters=(m1-@15 m2-@10 m3--)".parse().unwrap();
+    let mut survey: Survey = "voters=(m1^@15 m2-@10 m3--)".parse().unwrap();
     survey.disks.values_mut().flatten().for_each(|disk| disk.cluster = survivor.goal().id);
     assert_eq!(check_disks(&survivor, survey.disks), Ok(()));
 }

@@ -99,9 +99,9 @@ fn a_survivor_goes_on_in_place_with_all_keys() {
     assert_is_back(&stage, 2, &before);
     assert!(stage.run("apply plan.json --yes", 0).contains("No changes."));
 
-    // With no member to ask, any plan for that loss begins again. It must not touch the new members.
+    // With no member to ask, only the disks show that this loss was recovered from.
     crash(&stage, &[2, 3, 4]);
-    stage.run("apply twin.json --yes --until 4", 0);
+    assert!(stage.run("apply twin.json --yes", 3).contains("has restored the cluster before"));
     assert_eq!(disk(&stage, 4).state, DiskState::Stopped);
     stage.run("recover -f test.yaml -o start.json", 0);
     stage.run("apply start.json --yes", 0);

@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::TcpListener;
 
+use serde_json::Value;
 use support::{Program, Servers};
 use tempfile::TempDir;
 
@@ -43,11 +44,40 @@ fn a_cluster_is_created_once_and_rolled_back() {
         fs::read_dir(stage.folder.path().join("backups")).unwrap().next().unwrap().unwrap();
     let recover = format!("recover -f test.yaml --backup {} -o back.json", backup.path().display());
     assert!(stage.run(&format!("{recover} --allow-outage"), 0).contains("1 revision is given up"));
+    // A nightly job overwrites the backup: the cluster goes on serving.
+    let planned = fs::read(backup.path()).unwrap();
+    etcdctl(&stage, 2, &format!("snapshot save {}", backup.path().display()));
+    assert!(stage.run("apply back.json --yes", 3).contains("is not the backup of this plan"));
+    etcdctl(&stage, 2, "put still served");
+    fs::write(backup.path(), planned).unwrap();
     stage.run("apply back.json --yes --until 2", 0);
     // All members are down, and their data is still there.
     assert!(stage.run("plan -f test.yaml --bootstrap", 3).contains("E0541"));
     stage.run("apply back.json --yes", 0);
     assert_eq!(etcdctl(&stage, 3, "get key --print-value-only"), "kept\n");
+}
+
+#[test]
+fn a_second_restore_does_not_lower_the_revision() {
+    let stage = empty(&Program::all().pop().unwrap(), "m2");
+    stage.run("apply -f test.yaml --bootstrap --yes", 0);
+    let backup = stage.run("backup -q -f test.yaml .", 0);
+    let restore = || {
+        stage.kill(&["m2"]);
+        stage.run(&format!("recover -f test.yaml -o back.json --backup {backup}"), 0);
+        stage.run("apply back.json --yes", 0);
+    };
+    let revision = || {
+        let answer: Value = serde_json::from_str(&etcdctl(&stage, 2, "get key -w json")).unwrap();
+        answer["header"]["revision"].as_u64().unwrap()
+    };
+    restore();
+    for value in 0..10 {
+        etcdctl(&stage, 2, &format!("put key {value}"));
+    }
+    let seen = revision();
+    restore();
+    assert!(revision() > seen, "{} after {seen}", revision());
 }
 
 #[test]

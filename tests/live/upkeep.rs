@@ -136,6 +136,7 @@ async fn a_full_cluster_takes_writes_again() {
 #[tokio::test]
 async fn keys_that_fill_the_quota_need_a_larger_one() {
     let stage = with_small_quota(&newest(), "m2 m3 m4");
+    stage.run("plan -f test.yaml --restart all -o small.json", 0);
     fill(&stage, |n| format!("large/{n}")).await;
     let told = stage.run("apply -f test.yaml --defragment m2 --yes", 0);
     assert!(told.contains("destroyed.\nBut the NOSPACE alarm still blocks writes."), "{told}");
@@ -155,7 +156,27 @@ async fn keys_that_fill_the_quota_need_a_larger_one() {
     set_quota(&stage, 32 * MIB);
     stage.run("apply -f test.yaml --restart all --yes", 0);
     stage.run("apply -f test.yaml --free-space --yes", 0);
+    // The applies during the alarm count: the older plan would bring back the small quota.
+    assert!(stage.run("apply small.json --yes", 3).contains("changed since this plan was made"));
     client(&stage).await.put("after", "", None).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_rolling_restart_goes_on_when_the_database_becomes_full() {
+    let stage = Stage::new(&newest(), "m2 m3 m4");
+    let acts = || stage.journals().iter().filter(|line| line.contains("\"act\":")).count();
+    let (before, mut client) = (acts(), client(&stage).await);
+    let mut apply = stage.command("apply -f test.yaml --restart all --yes --step-timeout 60s");
+    let mut apply = apply.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    while acts() == before
+        || client.alarm(AlarmAction::Activate, AlarmType::Nospace, None).await.is_err()
+    {
+        assert_eq!(apply.try_wait().unwrap(), None, "the run has ended before the alarm");
+        sleep(Duration::from_millis(50));
+    }
+    let apply = apply.wait_with_output().unwrap();
+    let told = String::from_utf8(apply.stderr).unwrap();
+    assert!(apply.status.success() && told.contains("the cluster did not record"), "{told}");
 }
 
 #[tokio::test]
@@ -262,12 +283,14 @@ async fn with_altered_byte(program: &Program) -> Stage {
 const M2_DIFFERS: &str = "the data of m2 differs from that of m3, m4";
 
 #[tokio::test]
-async fn no_healthy_member_leaves_beside_an_altered_byte() {
+async fn no_member_joins_or_leaves_beside_an_altered_byte() {
     let stage = with_altered_byte(&newest()).await;
     stage.run("status -f test.yaml", 0);
-    stage.write("m2 m3");
-    let told = stage.run("apply -f test.yaml --yes", 3);
-    assert!(told.contains(M2_DIFFERS) && told.contains("Nothing was changed."), "{told}");
+    for members in ["m2 m3 m4 m5", "m2 m3"] {
+        stage.write(members);
+        let told = stage.run("apply -f test.yaml --yes", 3);
+        assert!(told.contains(M2_DIFFERS) && told.contains("Nothing was changed."), "{told}");
+    }
     assert!(!stage.run("apply -f test.yaml --yes --no-verify", 0).contains("verified"));
 }
 

@@ -14,8 +14,11 @@ pub(crate) async fn check_hosts(
     cluster: &Cluster,
     machines: &mut Machines,
 ) -> Result<Vec<Finding>, Vec<Finding>> {
+    let driver = &plan.topology.driver;
     let may_be_begun = match plan.purpose() {
-        Purpose::Change | Purpose::Upkeep => plan.topology.driver.capabilities().probes_hosts,
+        Purpose::Change | Purpose::Upkeep => {
+            driver.capabilities().probes_hosts || driver.has_check()
+        }
         Purpose::Bootstrap => true,
         Purpose::Recovery | Purpose::RollBack => false,
     };

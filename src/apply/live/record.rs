@@ -2,7 +2,7 @@
 
 use crate::apply::live::{Live, Operator};
 use crate::apply::{Event, MAX_AGE};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cluster::observation::Observation;
 use crate::etcd::ApplyState;
 use crate::evidence::intent::Restarted;
@@ -20,7 +20,7 @@ pub(super) enum Record {
     Kept,
     /// This run wrote the record, with these restarts.
     Written(Restarted),
-    /// This run has no lock, and could not write the record.
+    /// This run could not write the record: it has no lock, or an alarm is active.
     Unwritable,
 }
 
@@ -58,8 +58,13 @@ impl<O: Operator + Send> Live<'_, O> {
         let intent = self.plan.intent(self.progress.restarts.done());
         match self.write_record(ApplyState::Begun(Some(&intent))).await {
             Ok(()) => self.record = written,
-            // A run that could write the lock must be able to write this record too.
-            Err(finding) if self.lock.held.is_some() => return Err(finding),
+            // A run that could write the lock must be able to write this record too, unless an alarm has been raised
+            // since. The plan may be the remedy for that alarm.
+            Err(finding)
+                if self.lock.held.is_some() && finding.code != code::ALARM_BLOCKS_WRITE =>
+            {
+                return Err(finding);
+            }
             Err(_) if self.record == Record::Unwritable => {}
             Err(finding) => {
                 self.record = Record::Unwritable;

@@ -7,6 +7,7 @@ use crate::apply::live::{Access, Live, Operator};
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::op::AlarmKind;
+use crate::plan::progress::stale::health::check_survived;
 
 impl<O: Operator + Send> Live<'_, O> {
     /// Saves the database, once for each plan. If members hold different data, it comes from a trusted one.
@@ -33,6 +34,10 @@ impl<O: Operator + Send> Live<'_, O> {
 
     pub(super) async fn defragment(&mut self, action: &Action) -> Result<(), Finding> {
         let member = self.progress.member(action);
+        if let Some((then, now)) = self.last_defragmented.as_ref().zip(member) {
+            check_survived(action, then, now)?;
+        }
+        self.last_defragmented = member.cloned();
         let call = self.access.cluster.defragment(member, action, self.step_timeout);
         let answer = unless_aborted(&self.access, action, call).await;
         // A sole voter renews no lease while it defragments. The next observation takes the lock again.

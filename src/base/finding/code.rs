@@ -26,3 +26,5 @@ pub(crate) const MOVE_HALF_DONE: &str = "E0533";
 pub(crate) const OTHER_QUOTA: &str = "W0344";
 /// A member's host shows other settings than the file has.
 pub(crate) const OTHER_SETTINGS: &str = "W0515";
+/// An alarm keeps etcd from writing one of etcdplan's keys.
+pub(crate) const ALARM_BLOCKS_WRITE: &str = "W0441";

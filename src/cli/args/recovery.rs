@@ -33,8 +33,8 @@ pub(in crate::cli) struct Recover {
     pub allow_outage: bool,
     #[command(flatten)]
     pub host_program: HostProgram,
-    /// The backup is another cluster's: ignore the members that it lists
-    #[arg(long, hide = true, requires = "backup")]
+    /// The backup is another cluster's: accept it, and ignore the members that it lists
+    #[arg(long, requires = "backup")]
     pub foreign_backup: bool,
     /// A program that must be able to read the backup
     #[arg(long, hide = true, value_name = "PROGRAM")]

@@ -38,18 +38,15 @@ pub(in crate::cli) fn gather(
         contents.as_ref().map(|contents| contents.warnings(settings.user.as_deref(), password));
     let lost = args.lost.iter().map(|name| name.as_str().into()).collect();
     let survey = Survey { observed_at: now(), backup, lost, ..Survey::default() };
-    let mut remains = Remains { survey, ..Remains::default() };
+    let mut remains =
+        Remains { survey, accepts_foreign_backup: args.foreign_backup, ..Remains::default() };
     block_on(async {
         let began = Instant::now();
-        add_disks(&mut remains, args, wanted, console).await?;
-        add_members(
-            &mut remains,
-            wanted,
-            settings,
-            contents.map(|contents| contents.revision),
-            began,
-        )
-        .await
+        let on_disks = add_disks(&mut remains, args, wanted, console).await?;
+        let served = add_members(&mut remains, wanted, settings, began).await?;
+        let revisions = served.or(on_disks).zip(contents.map(|contents| contents.revision));
+        remains.revisions = revisions.map(|(live, backup)| Revisions { live, backup });
+        Ok(())
     })?;
     let checks = about_backup.unwrap_or_default();
     Ok(Recording {
@@ -58,12 +55,13 @@ pub(in crate::cli) fn gather(
     })
 }
 
+/// Returns the highest revision on any disk.
 async fn add_disks(
     remains: &mut Remains,
     args: &Recover,
     wanted: &Wanted,
     console: Console,
-) -> Result<(), Finding> {
+) -> Result<Option<u64>, Finding> {
     let machines = wanted.machines()?.with_host_program(args.host_program.path());
     let mut disks = machines.inspect_disks(&wanted.topology).await;
     machines.drain_notices().into_iter().for_each(|line| console.note(line));
@@ -75,6 +73,7 @@ async fn add_disks(
         let disk = Inspection::from_json(&name, &file::text(path)?)?;
         disks.inspections.insert(name, disk);
     }
+    let revision = disks.inspections.values().flatten().filter_map(|found| found.revision).max();
     for (member, found) in disks.inspections {
         let name = format!("the disk of `{member}`");
         remains
@@ -83,17 +82,17 @@ async fn add_disks(
         remains.survey.disks.insert(member, found.map(|found| found.disk));
     }
     remains.hosts = disks.hosts;
-    Ok(())
+    Ok(revision)
 }
 
-/// Asks every member that a disk or the backup lists: it may have moved, or be missing from the file.
+/// Asks every member that a disk or the backup lists: it may have moved, or be missing from the file. Returns the
+/// revision of the cluster, if a member tells it.
 async fn add_members(
     remains: &mut Remains,
     wanted: &Wanted,
     mut settings: Settings,
-    backup_revision: Option<u64>,
     mut began: Instant,
-) -> Result<(), Vec<Finding>> {
+) -> Result<Option<u64>, Vec<Finding>> {
     settings.lost = lost_cluster(wanted, &remains.survey);
     let on_disks = remains.survey.disks().flat_map(|disk| disk.lists.iter().flatten());
     let listed = on_disks.flat_map(|member| &member.client_urls);
@@ -111,13 +110,14 @@ async fn add_members(
     let live = match look_until_settled(&cluster, began).await {
         Ok(live) => live,
         // Continue only if no member answers. A member that rejects us may be alive.
-        Err(findings) if findings.iter().all(is_silence) => return Ok(()),
+        Err(findings) if findings.iter().all(is_silence) => return Ok(None),
         Err(findings) => return Err(findings),
     };
     remains.v2_keys.extend(cluster.v2_keys(&live).await);
-    remains.revisions = revisions(&cluster, &live, backup_revision).await;
+    let revision =
+        if remains.survey.backup.is_some() { revision(&cluster, &live).await } else { None };
     remains.survey.live = Some(live);
-    Ok(())
+    Ok(revision)
 }
 
 /// Whether so many hosts have no process that it is pointless to wait for members that are starting.
@@ -140,13 +140,9 @@ fn lost_cluster(wanted: &Wanted, survey: &Survey) -> Observation {
         .base
 }
 
-async fn revisions(
-    cluster: &Cluster,
-    live: &Observation,
-    backup: Option<u64>,
-) -> Option<Revisions> {
-    let (backup, (_, endpoint)) = (backup?, backup_source(live).ok()?);
-    Some(Revisions { backup, live: cluster.revision(endpoint).await.ok()?.try_into().ok()? })
+async fn revision(cluster: &Cluster, live: &Observation) -> Option<u64> {
+    let (_, endpoint) = backup_source(live).ok()?;
+    cluster.revision(endpoint).await.ok()?.try_into().ok()
 }
 
 /// The backup to restore, verified, and what it holds.

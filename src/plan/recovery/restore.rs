@@ -13,7 +13,7 @@ use crate::plan::joins::{joins, one_by_one};
 use crate::plan::recovery::blockers::{RESTORE, a_disk_is_unseen, check};
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::survivor::{self, Survivor};
-use crate::plan::recovery::warnings::{v2_keys_are_lost, what_may_be_lost};
+use crate::plan::recovery::warnings::{data_was_put_aside, v2_keys_are_lost, what_may_be_lost};
 use crate::plan::recovery::{Beginning, changes, force_new_cluster, roll_back, step, stop};
 use crate::plan::{Step, assumed_health};
 use crate::topology::{MemberSpec, MinCanLose, Topology};
@@ -88,6 +88,7 @@ pub(super) fn propose(
     if let Some(lacks) = warnings.first_mut().filter(|_| serving.is_some()) {
         *lacks = roll_back::warning(remains.revisions);
     }
+    warnings.extend(data_was_put_aside(roster, seed));
     warnings.extend(left_out);
     if !in_place {
         warnings.extend(v2_keys_are_lost(roster, seed, &remains.v2_keys));
@@ -111,7 +112,7 @@ fn new_cluster(
     let time = lost.observed_at.replace(['-', ':'], "");
     let token = format!("{}-{time}", lost.cluster_id);
     let (new_member, cluster) = first_member(&spec.peer_urls, &token);
-    let raise_revisions = REVISIONS + revisions.map_or(0, Revisions::given_up);
+    let raise_revisions = REVISIONS.saturating_add(revisions.map_or(0, Revisions::given_up));
     let (at, peer_urls, token) = (&spec.place(), &spec.peer_urls, &token);
     let restore = Op::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions }
         .on(&spec.name);

@@ -42,6 +42,19 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
     [lacks].into_iter().chain(foreign).collect()
 }
 
+/// Nothing on a disk shows whether the recovery that renamed this data was interrupted, or its cluster has served since.
+pub(super) fn data_was_put_aside(roster: &Roster<'_>, seed: &RosterEntry<'_>) -> Option<Finding> {
+    let disk = seed
+        .disk
+        .filter(|disk| disk.state == DiskState::PutAside && roster.survey.backup.is_none())?;
+    let message =
+        format!("the data of `{}` was put aside by an earlier recovery or roll-back", seed.name);
+    Finding::warning("W0491", message)
+        .detail(format!("it is that of cluster {}", disk.cluster))
+        .detail("if a restored cluster has served since, its writes will be lost")
+        .into()
+}
+
 /// A restore uses only the database, which does not contain the v2 keys.
 pub(super) fn v2_keys_are_lost(
     roster: &Roster<'_>,

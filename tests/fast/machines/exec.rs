@@ -9,7 +9,7 @@ use etcdplan::machines::Job;
 use etcdplan::member::{ClusterId, MemberId};
 
 use crate::machines::{CLUSTER, Folder, MEMBER, at, block_on, job};
-use crate::plans::planned;
+use crate::plans::{inputs, planned};
 
 fn folder(program: &str) -> Folder {
     let driver = "{ kind: exec, exec: { start: [./start, a b, $HOME], restore: [./start], \
@@ -231,4 +231,41 @@ fn the_last_disk_of_a_cluster_is_not_wiped() {
         let checked = block_on(folder.machines().check(&plan));
         assert_eq!(checked.is_err_and(|it| it[0].code == "E0487"), is_refused);
     }
+}
+
+#[test]
+fn another_member_is_neither_stopped_nor_wiped() {
+    let mut folder =
+        Folder::new("{ kind: exec, exec: { stop: [./act], wipe: [./act], check: [./check] } }");
+    folder.program("act", "touch acted");
+    let owned_by = |member: MemberId| {
+        format!(
+            r#"echo '{{ "memberID": "{member}", "clusterID": "{CLUSTER}", "state": "runs",
+            "log": {{ "terms": {{"1": 1}}, "last": 7, "committed": 5 }}, "lists": [[], []] }}'"#
+        )
+    };
+    for task in [HostTask::Stop { at: at("10.0.0.3") }, HostTask::Wipe { at: at("10.0.0.3") }] {
+        let job = job(&folder.topology, task);
+        folder.program("check", &owned_by(MemberId(7)));
+        assert_eq!(folder.perform(&job).0.unwrap_err().code, "E0344");
+        assert!(!folder.path("acted").exists());
+        folder.program("check", &owned_by(MEMBER));
+        assert_eq!(folder.perform(&job).0, Ok(()));
+        fs::remove_file(folder.path("acted")).unwrap();
+    }
+
+    let wipe = job(&folder.topology, HostTask::Wipe { at: at("10.0.0.3") });
+    folder.program("check", "exit 1");
+    assert!(folder.perform(&wipe).0.unwrap_err().to_string().contains("the data stays"));
+    folder.program("check", "echo null");
+    assert_eq!(folder.perform(&wipe).0, Ok(()));
+
+    let mut removal = inputs("voters=(m1* m2 m3)", "m1 m2");
+    let mut warns = |driver| {
+        removal.topology.driver = driver;
+        removal.document().findings.iter().any(|finding| finding.code == "W0346")
+    };
+    assert!(!warns(folder.topology.driver.clone()));
+    folder.topology.driver.exec.as_mut().unwrap().check = None;
+    assert!(warns(folder.topology.driver.clone()));
 }

@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::Origin;
-use crate::cluster::member::{Health, Name};
+use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState, Survey};
 use crate::plan::Step;
@@ -30,7 +30,7 @@ pub(crate) fn check_disks(
                 && plan.has_dropped_others(disk.list_after_log().iter().map(|member| member.id)))
     };
     if old != new && disks().any(|(_, disk)| is_new(disk)) {
-        return Ok(());
+        return check_restored_cluster(plan, &survey, is_new);
     }
     let is_third =
         |disk: &Disk| disk.state != DiskState::PutAside && disk.cluster.is_other_than(old);
@@ -70,6 +70,36 @@ pub(crate) fn check_disks(
     let Some((name, _)) = disks().find(is_stale) else { return Ok(()) };
     let message = format!("`{name}` has data that this plan does not know");
     Err(Finding::refusal(code::STALE_PLAN, message).help("look again: `etcdplan recover`"))
+}
+
+/// The plan may continue the cluster that it has restored, but must not begin it again: a second restore would get
+/// the same ids, and serve beside the first.
+fn check_restored_cluster(
+    plan: &Document,
+    survey: &Survey,
+    is_new: impl Fn(&Disk) -> bool,
+) -> Result<(), Finding> {
+    let stale = |detail: String| {
+        Finding::refusal(code::STALE_PLAN, "this plan has restored the cluster before")
+            .detail(detail)
+            .help("look again: `etcdplan recover`")
+    };
+    let restore = plan.steps.iter().find(|step| step.op().replaces_cluster());
+    let first = restore.and_then(|step| survey.disks.get_key_value(&step.action.member));
+    if let Some((name, _)) = first.filter(|(_, disk)| !disk.as_ref().is_some_and(&is_new)) {
+        return Err(stale(format!(
+            "`{name}` no longer has the data of that cluster, and others do"
+        )));
+    }
+    // With a second voter, the start of the first member no longer brings a quorum.
+    let has_grown = |disk: &Disk| {
+        is_new(disk)
+            && disk.list_after_log().iter().filter(|member| member.role == Role::Voter).count() > 1
+    };
+    if survey.disks().any(has_grown) && survey.disks().all(|disk| disk.state != DiskState::Runs) {
+        return Err(stale("it has grown since, and none of its members runs now".to_owned()));
+    }
+    Ok(())
 }
 
 /// The refusal for a cluster that is neither the lost one nor the one that this plan restores. Clients may already be

@@ -3,8 +3,8 @@
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
-use crate::cluster::model::{ClusterModel, Member};
-use crate::cluster::observation::Observation;
+use crate::cluster::model::{ClusterModel, Member, is_same_process};
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::plan::diff::ChangeKind;
 use crate::plan::{Plan, Step};
@@ -25,6 +25,19 @@ pub(crate) fn check_margin(
             .help("bring every member back, or plan again"));
     }
     Ok(())
+}
+
+/// An action that has taken its member down is not sent again. `then` is the member when the action was last sent.
+pub(crate) fn check_survived(
+    action: &Action,
+    then: &LiveMember,
+    now: &LiveMember,
+) -> Result<(), Finding> {
+    if then.id != now.id || is_same_process(then, now) {
+        return Ok(());
+    }
+    Err(Finding::error("E0437", format!("{now} went down during `{action}`"))
+        .detail("it runs again, and the request is not repeated; its log has the cause, such as a memory limit"))
 }
 
 /// A new cluster may start only while the lost members are still gone, or two clusters would serve. `done` is the
@@ -73,4 +86,22 @@ pub(crate) fn check_starts(plan: &Plan, seen: &Observation) -> Result<(), Findin
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_new_process_of_the_same_member_ends_the_run() {
+        let live: Observation = "voters=(m1* m2)".parse().unwrap();
+        let started =
+            |index: usize, at| LiveMember { started_at: Some(at), ..live.members[index].clone() };
+        let action = Op::Remove.on(&"m2".into());
+        let check =
+            |now| check_survived(&action, &started(1, 5000), &now).map_err(|finding| finding.code);
+        assert_eq!(check(started(1, 5000)), Ok(()));
+        assert_eq!(check(started(0, 9000)), Ok(()));
+        assert_eq!(check(started(1, 9000)), Err("E0437".into()));
+    }
 }
