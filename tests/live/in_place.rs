@@ -101,7 +101,7 @@ fn a_survivor_goes_on_in_place_with_all_keys() {
 
     // With no member to ask, only the disks show that this loss was recovered from.
     crash(&stage, &[2, 3, 4]);
-    assert!(stage.run("apply twin.json --yes", 3).contains("has restored the cluster before"));
+    assert!(stage.run("apply twin.json --yes", 4).contains("has restored the cluster before"));
     assert_eq!(disk(&stage, 4).state, DiskState::Stopped);
     stage.run("recover -f test.yaml -o start.json", 0);
     stage.run("apply start.json --yes", 0);

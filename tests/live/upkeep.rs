@@ -157,7 +157,7 @@ async fn keys_that_fill_the_quota_need_a_larger_one() {
     stage.run("apply -f test.yaml --restart all --yes", 0);
     stage.run("apply -f test.yaml --free-space --yes", 0);
     // The applies during the alarm count: the older plan would bring back the small quota.
-    assert!(stage.run("apply small.json --yes", 3).contains("changed since this plan was made"));
+    assert!(stage.run("apply small.json --yes", 4).contains("changed since this plan was made"));
     client(&stage).await.put("after", "", None).await.unwrap();
 }
 

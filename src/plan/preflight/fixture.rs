@@ -41,7 +41,7 @@ impl Bed {
         let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
         topology.driver.kind = DriverKind::Ssh;
         let secure = |urls: &mut Urls| {
-            *urls = urls.iter().map(|url| url.with_scheme(Scheme::Https)).collect()
+            *urls = urls.iter().map(|url| url.with_scheme(Scheme::Https)).collect();
         };
         for entry in &mut topology.members {
             secure(&mut entry.peer_urls);
