@@ -41,6 +41,7 @@ use tonic::Status;
 use connect::Connector;
 use login::Login;
 use metrics::Metrics;
+use timeouts::Patience;
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
@@ -82,6 +83,7 @@ struct ClientState {
     /// When each member last refused a change because it considers a peer inactive. That state can last until
     /// the member restarts.
     refusals: BTreeMap<MemberId, Instant>,
+    patience: Patience,
 }
 
 impl Cluster {
@@ -159,6 +161,11 @@ impl Cluster {
         let login = Login::new(&self.settings).ok().flatten().map(Arc::new);
         let client = self.connector.client(endpoint, login.clone()).await?;
         Ok(self.state().clients.entry(endpoint.clone()).or_insert((client, login)).clone())
+    }
+
+    /// How long a question of an observation may take at this endpoint.
+    fn limit(&self, endpoint: &Url) -> Duration {
+        self.state().patience.limit(endpoint)
     }
 
     /// The member endpoints from the last observation, or the configured endpoints before the first one.

@@ -29,7 +29,7 @@ use crate::topology::Topology;
 
 /// The minimum and maximum time to wait for a port to accept a connection. A firewall often hides the peer
 /// ports.
-const WAIT: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(300));
+const WAIT: (Duration, Duration) = (Duration::from_millis(3), timeouts::CONNECT);
 
 /// How long the result of a handshake is reused. etcd logs every incomplete handshake, and `status --watch`
 /// observes the cluster often.
@@ -93,7 +93,7 @@ impl Cluster {
         let tls = &self.connector.tls;
         let name = ServerName::try_from(url.host().to_owned()).ok()?;
         let addresses =
-            timeout(timeouts::ANSWER, lookup_host((url.host(), url.port()?))).await.ok()?.ok()?;
+            timeout(timeouts::CONNECT, lookup_host((url.host(), url.port()?))).await.ok()?.ok()?;
         let attempts: Vec<_> =
             addresses.map(|address| Box::pin(TcpStream::connect(address))).collect();
         let attempts = Some(attempts).filter(|attempts| !attempts.is_empty())?;

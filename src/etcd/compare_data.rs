@@ -192,7 +192,7 @@ impl Cluster {
         // Revision 0 requests the current revision. If that revision is requested by number, etcd refuses once
         // it is compacted.
         let is_past = self.sample(replica).await?.revision > revision;
-        let limit = if is_small { 3 * timeouts::ANSWER } else { HASH_LIMIT };
+        let limit = if is_small { timeouts::ANSWER } else { HASH_LIMIT };
         let at = async |asked: u64| {
             let ask = async |mut client: Client| client.hash_kv(asked.cast_signed()).await;
             let answer = self

@@ -51,6 +51,7 @@ impl Connector {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(timeouts::CONNECT));
         // Without this timeout the kernel retransmits a request for minutes, until the network recovers. A
         // membership change could then take effect long after another apply has started.
         tcp.set_tcp_user_timeout(Some(timeouts::CHANGE));
@@ -87,13 +88,10 @@ impl Connector {
         timeout(timeouts::ANSWER, self.read_page(endpoint, path, encoding)).await?
     }
 
-    /// The value of one response header of a page.
+    /// The value of one response header of a page. There is no time limit.
     pub(super) async fn header(&self, url: &Url, path: &str, name: &str) -> Option<String> {
         let request = Request::get(format!("{}{path}", url.as_str().trim_end_matches('/')));
-        let page = timeout(timeouts::ANSWER, self.pages.request(request.body(Empty::new()).ok()?))
-            .await
-            .ok()?
-            .ok()?;
+        let page = self.pages.request(request.body(Empty::new()).ok()?).await.ok()?;
         Some(page.headers().get(name)?.to_str().ok()?.to_owned())
     }
 

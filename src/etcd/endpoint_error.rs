@@ -9,7 +9,8 @@ use tonic::Code;
 use super::connect::Encoding;
 use super::connection_settings::is_https;
 use super::login::is_auth_error;
-use super::{Cluster, error_message};
+use super::{Cluster, error_message, timeouts};
+use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, code};
 use crate::base::url::{Scheme, Url};
 
@@ -45,6 +46,10 @@ impl Cluster {
         {
             return unreachable(endpoint, &message);
         }
+        if matches!(error, ClientError::GRpcStatus(status) if causes(status).any(is_timeout)) {
+            let limit = TimeSpan(timeouts::CONNECT);
+            return unreachable(endpoint, &format!("no answer within {limit}"));
+        }
         match self.connector.page(endpoint, "/version", Encoding::Identity).await {
             Ok(page) if page.contains("etcdserver") => rejected(
                 Finding::error("E0409", format!("`{endpoint}` does not serve gRPC"))
@@ -61,6 +66,17 @@ impl Cluster {
             }
             Err(error) => self.explain_connection(endpoint, &*error),
         }
+    }
+
+    /// Diagnoses a failed request for the status, for which the metrics page could not stand in.
+    pub(super) async fn explain_status(&self, endpoint: &Url, error: &ClientError) -> EndpointError {
+        let mut explained = self.explain(endpoint, error).await;
+        if explained.finding.code == code::NOT_PERMITTED && self.settings.user.is_some() {
+            let why = "other users need the page `/metrics`, which this URL does not serve \
+                       (as with `--listen-client-http-urls`)";
+            explained.finding = explained.finding.detail(why);
+        }
+        explained
     }
 
     /// Explains an error that etcd itself returned.
@@ -155,6 +171,10 @@ fn without_tls(endpoint: &Url) -> Finding {
 pub(super) fn not_etcd(endpoint: &Url) -> Finding {
     Finding::error("E0409", format!("`{endpoint}` is not an etcd server"))
         .help("name a client URL of a member; its port is 2379 by default")
+}
+
+fn is_timeout(error: &(dyn Error + 'static)) -> bool {
+    error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut)
 }
 
 fn tls_error<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e rustls::Error> {

@@ -11,7 +11,6 @@ use tokio::time::{Instant, timeout};
 
 use super::Cluster;
 use super::connect::Encoding;
-use super::timeouts;
 use crate::base::amount::Size;
 use crate::base::url::Url;
 use crate::base::version::Version;
@@ -56,7 +55,7 @@ impl Cluster {
         if let Some((_, metrics)) = cached.filter(|(read_at, _)| read_at.elapsed() < max_age) {
             return Some(metrics);
         }
-        timeout(timeouts::ANSWER, self.read_metrics(endpoint, encoding)).await.ok()?
+        timeout(self.limit(endpoint), self.read_metrics(endpoint, encoding)).await.ok()?
     }
 
     /// Reads a member's metrics, without a timeout.

@@ -7,11 +7,11 @@ use etcd_client::proto::{PbMember, PbStatusResponse};
 use etcd_client::{Client, Error, GetOptions, MemberListResponse};
 use futures_util::future::{join, join_all};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::answers::{Answer, Answers};
 use super::connect::Encoding;
-use super::endpoint_error::{EndpointError, not_etcd, rejected};
+use super::endpoint_error::{EndpointError, Presence, not_etcd, rejected};
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
 use super::timeouts;
@@ -44,7 +44,7 @@ struct VoterAnswer {
 impl Cluster {
     /// Observes the whole cluster once, without writing to it.
     ///
-    /// An observation takes milliseconds, or about a second if a member does not answer. A second observation
+    /// An observation takes milliseconds, or up to three seconds if a member hangs. A second observation
     /// may show more after a [`Disturbance::Election`](crate::cluster::observation::Disturbance::Election) or a
     /// *not yet* error.
     pub async fn look(&self) -> Result<Observation, Vec<Finding>> {
@@ -84,7 +84,9 @@ impl Cluster {
 
     /// The cluster id of the process at a peer URL. `None`: nothing answers, or it requires a peer certificate.
     pub(crate) async fn cluster_at_peer_url(&self, url: &Url) -> Option<ClusterId> {
-        self.connector.header(url, "/members", "x-etcd-cluster-id").await?.parse().ok()
+        let limit = self.state().patience.short_limit();
+        let header = self.connector.header(url, "/members", "x-etcd-cluster-id");
+        timeout(limit, header).await.ok()??.parse().ok()
     }
 
     async fn ask_undecided(&self, answers: &mut Answers) {
@@ -119,6 +121,8 @@ impl Cluster {
         // Reconnect to endpoints that did not answer: a broken connection can hang forever.
         state.clients.retain(|url, _| answered(url));
         state.removed.retain(|_, url| !answered(url));
+        let late = answers.clients.iter().filter(|(_, answer)| is_late(answer));
+        state.patience.late = late.map(|(url, _)| url.clone()).collect();
         state.databases = seen.map(|seen| databases(answers, seen)).unwrap_or_default();
         if let Some(seen) = seen {
             let mut members: Vec<_> = seen.members.iter().collect();
@@ -144,7 +148,7 @@ impl Cluster {
     }
 
     async fn ask_member(&self, endpoint: &Url) -> Result<Answer, EndpointError> {
-        let mut status = Box::pin(self.status(endpoint));
+        let mut status = Box::pin(self.timed_status(endpoint));
         let early = timeout(NEAR, &mut status).await.ok();
         let encoding = if early.is_some() { Encoding::Identity } else { Encoding::Gzip };
         let queried = async {
@@ -158,7 +162,7 @@ impl Cluster {
         {
             // The metrics page can replace the status, so try it once more. If the page is merely slow, report
             // the timeout and not a missing permission.
-            let again = with_timeout(timeouts::ANSWER, async {
+            let again = with_timeout(self.limit(endpoint), async {
                 Ok(self.read_metrics(endpoint, encoding).await)
             });
             match again.await {
@@ -174,7 +178,7 @@ impl Cluster {
                     self.state().pages.remove(endpoint);
                     self.ask_by_page(endpoint, status).await
                 }
-                None => return Err(self.explain(endpoint, &error).await),
+                None => return Err(self.explain_status(endpoint, &error).await),
             },
         };
         let from = status.header.unwrap_or_default();
@@ -211,9 +215,19 @@ impl Cluster {
         }
     }
 
+    /// Asks for the status, and records how long the answer took.
+    async fn timed_status(&self, endpoint: &Url) -> Result<PbStatusResponse, Error> {
+        let began = Instant::now();
+        let status = self.status(endpoint).await;
+        if status.as_ref().err().is_none_or(|error| is_auth_error(&error_message(error))) {
+            self.state().patience.record_answer(endpoint, began.elapsed());
+        }
+        status
+    }
+
     pub(super) async fn status(&self, endpoint: &Url) -> Result<PbStatusResponse, Error> {
         let status = async |mut client: Client| client.status().await;
-        Ok(self.ask(endpoint, timeouts::ANSWER, status).await?.0)
+        Ok(self.ask(endpoint, self.limit(endpoint), status).await?.0)
     }
 
     /// Sends a read, and then asks for the member list. A learner serves neither.
@@ -225,7 +239,7 @@ impl Cluster {
         let has_leader = !status.errors.iter().any(|error| error.contains(NO_LEADER));
         let read = self.read(endpoint, has_leader).await;
         let list = async |mut client: Client| client.member_list().await;
-        Some(VoterAnswer { read, list: self.ask(endpoint, timeouts::ANSWER, list).await })
+        Some(VoterAnswer { read, list: self.ask(endpoint, self.limit(endpoint), list).await })
     }
 
     /// Like [`Self::ask_voter`], for a status that was built from the metrics. Before 3.6 the metrics miss a
@@ -264,7 +278,7 @@ impl Cluster {
     pub(super) async fn read(&self, endpoint: &Url, has_leader: bool) -> ReadOutcome {
         let own = (!has_leader).then(|| GetOptions::new().with_serializable());
         let read = async |mut client: Client| client.get(last_apply::KEY, own.clone()).await;
-        match self.ask(endpoint, timeouts::ANSWER, read).await {
+        match self.ask(endpoint, self.limit(endpoint), read).await {
             Ok(found) => {
                 let note = found.kvs().first().map(|note| serde_json::from_slice(note.value()));
                 ReadOutcome { is_linearizable: has_leader, last_apply: note.and_then(Result::ok) }
@@ -275,6 +289,14 @@ impl Cluster {
                 last_apply: None,
             },
         }
+    }
+}
+
+/// Whether a request to an endpoint may have timed out.
+fn is_late(answer: &Result<Answer, EndpointError>) -> bool {
+    match answer {
+        Ok(answer) => !answer.reads && !answer.status.is_learner,
+        Err(error) => error.presence == Presence::Unknown,
     }
 }
 
@@ -315,7 +337,7 @@ fn endpoints(member: &LiveMember) -> Vec<Url> {
 async fn open_ports(urls: BTreeSet<Url>) -> BTreeSet<Url> {
     let attempts = urls.into_iter().map(async |url| {
         let address = (url.host(), url.port()?);
-        let connected = timeout(timeouts::ANSWER, TcpStream::connect(address)).await;
+        let connected = timeout(timeouts::CONNECT, TcpStream::connect(address)).await;
         connected.is_ok_and(|stream| stream.is_ok()).then_some(url)
     });
     join_all(attempts).await.into_iter().flatten().collect()

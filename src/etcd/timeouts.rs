@@ -1,13 +1,24 @@
 //! How long etcd may take for each kind of request.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// How long a member may take to answer. This is ten times the slowest round trip around the earth. It is also
-/// etcd's default election timeout, after which the member's peers give up on it too.
-pub(super) const ANSWER: Duration = Duration::from_secs(1);
+use crate::base::url::Url;
+
+/// How long a host may take to accept a connection. That needs one round trip and no work of etcd, so a host that
+/// is switched off costs no more than this.
+pub(super) const CONNECT: Duration = Duration::from_secs(1);
+
+/// How long a member may take to answer. A first request needs three round trips with TLS, and a busy member may
+/// stand still for a second.
+pub(super) const ANSWER: Duration = Duration::from_secs(3);
+
+/// How long a member that is known to be slow may take, besides the round trips. This is etcd's default election
+/// timeout, after which the member's peers give up on it too.
+const ANSWER_AGAIN: Duration = Duration::from_secs(1);
 
 /// How long one member may take to read or write the lock, or the record of an apply.
-pub(super) const KEY: Duration = Duration::from_secs(2);
+pub(super) const KEY: Duration = Duration::from_secs(3);
 
 /// The login timeout. A login takes 60 ms, longer during an election, and never succeeds without a quorum.
 pub(super) const LOGIN: Duration = Duration::from_secs(3);
@@ -15,3 +26,46 @@ pub(super) const LOGIN: Duration = Duration::from_secs(3);
 /// The timeout of a membership call. etcd sets none, so without a quorum a call would wait forever. A
 /// successful call takes milliseconds, and five seconds is longer than an election.
 pub(super) const CHANGE: Duration = Duration::from_secs(5);
+
+/// How long an observation waits for each endpoint. A member that hangs gets the full [`ANSWER`] only once, or it
+/// would hold up every observation of a run.
+#[derive(Debug, Default)]
+pub(super) struct Patience {
+    /// The quickest answer of each endpoint, which is at least one round trip.
+    quickest: BTreeMap<Url, Duration>,
+    /// The endpoints that let a request of the last observation time out.
+    pub(super) late: BTreeSet<Url>,
+}
+
+impl Patience {
+    pub(super) fn limit(&self, endpoint: &Url) -> Duration {
+        if self.late.contains(endpoint) { self.short_limit() } else { ANSWER }
+    }
+
+    /// The limit for a process that may well hang. It leaves time for a new connection to the farthest member.
+    pub(super) fn short_limit(&self) -> Duration {
+        let round_trip = self.quickest.values().max().copied().unwrap_or_default();
+        ANSWER.min(ANSWER_AGAIN + 3 * round_trip)
+    }
+
+    pub(super) fn record_answer(&mut self, endpoint: &Url, took: Duration) {
+        let quickest = self.quickest.entry(endpoint.clone()).or_insert(took);
+        *quickest = took.min(*quickest);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_member_gets_a_second_and_its_round_trips() {
+        let [late, other] = ["http://a:2379", "http://b:2379"].map(Url::observed);
+        let mut patience = Patience { late: [late.clone()].into(), ..Patience::default() };
+        assert_eq!((patience.limit(&late), patience.limit(&other)), (ANSWER_AGAIN, ANSWER));
+        patience.record_answer(&other, Duration::from_millis(1200));
+        assert_eq!(patience.limit(&late), ANSWER);
+        patience.record_answer(&other, Duration::from_millis(400));
+        assert_eq!(patience.limit(&late), Duration::from_millis(2200));
+    }
+}

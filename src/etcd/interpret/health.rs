@@ -150,7 +150,7 @@ impl ClusterView<'_> {
                 "it has received {unapplied} entries that it has not applied: its disk is slow, or it is defragmenting"
             )
         } else {
-            "it follows the leader, but served no read within 1s: a disk, a CPU or the network may be slow".to_owned()
+            "it follows the leader, but served no read in time: a disk, a CPU or the network may be slow".to_owned()
         }
     }
 }
