@@ -11,4 +11,5 @@ pub use crate::plan::document::Document;
 pub use crate::plan::make::make;
 pub use crate::plan::progress::Progress;
 pub use crate::plan::progress::done::restarts::Restarts;
+pub use crate::plan::purpose::Purpose;
 pub use crate::plan::request::{ChangeRequest, Request, Task, UpkeepRequest};

@@ -42,6 +42,19 @@
 //! The public items are those of earlier releases, and no new one is added. Where the engine knows more than a
 //! released type can hold, the released function is a thin front in `compat/`.
 //!
+//! # Six laws
+//!
+//! They hold for every kind of plan and every driver. `tests/live/laws.rs` runs them as a matrix.
+//!
+//! | law | where |
+//! |---|---|
+//! | The cluster and the host are the ones that the file means. | `plan/target.rs`, `machines/disks.rs` |
+//! | A plan acts only on what it has found or left. | `plan/progress/stale/` |
+//! | Missing evidence is not good news. | `plan/divergence.rs`, `plan/preparation.rs` |
+//! | What can be known is checked before a member stops. | `apply/live/preflight.rs`, `Machines::prepare_restore` |
+//! | A surprise stops the run. | `plan/progress/stale/health.rs` |
+//! | No guard blocks its own remedy. | `tests/fast/advice.txt` follows each help |
+//!
 //! # Layers
 //!
 //! A folder imports only the folders below it in this table. A test checks that.
@@ -85,7 +98,7 @@
 //! | | How is an interrupted move recognized? | `plan/progress/interrupted_move.rs` |
 //! | running | What does a run do next, and how long does it wait? | `apply/run.rs`, `apply/run/waiting.rs` |
 //! | | When does a run take the lock? | `apply/live/lock.rs` |
-//! | | How long may etcd take? | `etcd/timeouts.rs` |
+//! | | How long may etcd take, and other work? | `etcd/timeouts.rs`, `apply/live/deadline.rs` |
 //! | recovery | What keeps a recovery from being planned? | `plan/recovery/blockers.rs` |
 //! | | Which survivor does it pick? | `plan/recovery/survivor.rs` |
 //! | hosts | What is checked before the first step? | `plan/preflight/checks/` |
@@ -114,7 +127,7 @@
 //! | a rule | one function in `safety/`, listed in `safety.rs` |
 //! | evidence for a rule | `evidence/recording.rs`, `safety/evidence.rs`; `cli/gather.rs` and `apply/live/evidence.rs` collect it |
 //! | a kind of step | `cluster/op.rs`; the compiler then points to the model, the rule book, the report and the run |
-//! | a kind of plan | `Task` in `plan/request.rs`, a planner in `plan/`, and `Purpose` in `plan/purpose.rs` |
+//! | a kind of plan | `Task` in `plan/request.rs`, a planner in `plan/`, and `Purpose` in `plan/purpose.rs`, and its row in the matrix of laws |
 //! | a driver | `DriverKind` and its capabilities in `topology/driver.rs`, and a module in `machines/` |
 //! | a place that settings are stored in | a reader and an editor in `config/` |
 //! | a check of a host | one function in `plan/preflight/checks/`; its evidence in `machines/ssh/probe/` |

@@ -226,17 +226,19 @@ impl Machines {
         let Some(job) = self.restore_job(plan) else { return Ok(()) };
         match &self.driver {
             HostDriver::Ssh(ssh) => ssh.prepare_restore(&job, say).await,
-            // The script reads a copy on another machine, and checks its digest there.
-            HostDriver::Manual(_) => Ok(()),
-            HostDriver::Process(_) | HostDriver::Exec(_) => {
-                // A run that continues after the restore no longer needs the backup.
-                let is_needed = match self.inspect(&job, &mut HostStates::default()).await {
-                    Ok(Inspected::Found(found)) => found.disk.cluster != plan.goal().id,
-                    Ok(Inspected::Empty) => true,
-                    Ok(Inspected::NotPossible) | Err(_) => false,
-                };
-                let runs_locally = plan.topology.driver.capabilities().runs_locally;
-                if is_needed { local::check_backup(&job, runs_locally) } else { Ok(()) }
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
+                // A run that continues after the restore no longer needs anything for it.
+                let inspected = self.inspect(&job, &mut HostStates::default()).await;
+                if matches!(inspected, Ok(Inspected::Found(found)) if found.disk.cluster == plan.goal().id)
+                {
+                    return Ok(());
+                }
+                let backup =
+                    local::check_backup(&job, plan.topology.driver.capabilities().runs_locally)?;
+                match &self.driver {
+                    HostDriver::Process(process) => process.check_restore(&job, backup).await,
+                    HostDriver::Ssh(_) | HostDriver::Manual(_) | HostDriver::Exec(_) => Ok(()),
+                }
             }
         }
     }

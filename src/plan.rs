@@ -31,7 +31,7 @@ pub mod saved;
 mod stages;
 pub(crate) mod summary;
 pub(crate) mod target;
-mod upgrade;
+pub(crate) mod upgrade;
 mod upkeep;
 mod warnings;
 

@@ -107,6 +107,7 @@ const RULES: &[Rule] = &[
     versions::versions_fit_together,
     versions::restart_fits_the_cluster,
     data::nobody_starts_without_data,
+    data::no_restart_cures_corruption,
     data::data_is_used_once,
     data::only_data_of_nobody_is_cleared,
     data::only_a_lost_cluster_is_restored,

@@ -24,7 +24,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use crate::base::finding::Finding;
-use crate::cluster::member::ClusterId;
+use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log};
 use crate::evidence::hosts::{DataDirectory, Owner};
 use crate::evidence::v2::{Inspection, V2Keys};
@@ -124,17 +124,21 @@ impl Directories {
         let (member, cluster) = wal.owner.unwrap_or_default();
         let disk = Disk { member, cluster, state, flaw, ..Disk::default() };
         let index = database.as_ref().map(BoltDatabase::index).unwrap_or_default();
+        let members_in_database = whole.map(BoltDatabase::members).unwrap_or_default();
         if let Some(database) = database.filter(|_| flaw == Some(Flaw::LostLog)) {
             let terms = [(index, database.term().unwrap_or_default())].into();
             let log = Log { terms, last: index, committed: index, beginning: None };
             let members = database.members();
             let disk = Disk { log, lists: [members.clone(), members], ..disk };
-            return Ok(Some(Inspection { disk, v2_keys, revision }));
+            return Ok(Some(Inspection { disk, v2_keys, revision, stale_members: Vec::new() }));
         }
         // The WAL's commit index can lag. Every entry applied to the database is committed too.
         wal.log.committed = wal.log.committed.max(index).min(wal.log.last);
         let disk = Disk { lists: lists(begin, members, &wal), log: wal.log, ..disk };
-        Ok(Some(Inspection { disk, v2_keys, revision }))
+        let is_stale = |id: &MemberId| disk.lists.iter().flatten().all(|listed| listed.id != *id);
+        let stale_members =
+            members_in_database.iter().map(|member| member.id).filter(is_stale).collect();
+        Ok(Some(Inspection { disk, v2_keys, revision, stale_members }))
     }
 
     /// The index and content of the newest readable snapshot that the log refers to. Older entries may be

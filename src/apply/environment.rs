@@ -59,6 +59,7 @@ pub async fn run_plan(
             match get_ready(world, action).await {
                 Ok(false) => {}
                 Ok(true) => {
+                    run.pass_between_steps(world.now().saturating_sub(before));
                     before = world.now();
                     continue;
                 }

@@ -1,8 +1,8 @@
 //! The journal of a run: what was done and when. Each entry is one line, and is synced to disk before the run
 //! continues.
 //!
-//! The file is `$XDG_STATE_HOME/etcdplan/<cluster id>/<plan id>.jsonl`. It is only for operators: no run
-//! reads it, so losing it does not affect safety.
+//! The file is `$XDG_STATE_HOME/etcdplan/<cluster id>/<plan id>.jsonl`. A run reads only whether its plan has
+//! finished before, which no member can tell it during an outage. No run needs the journal to continue.
 
 use std::fmt;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -28,6 +28,8 @@ pub struct Journal {
     file: File,
     /// The entries written since the last successful action.
     unclear: Vec<Fact>,
+    /// When an earlier run has done every step.
+    finished_at: Option<String>,
 }
 
 /// A line of a journal.
@@ -93,14 +95,21 @@ impl Journal {
                 return Err(io::Error::other("somebody else can write it"));
             }
             // A crash may have cut off the last line.
-            if !fs::read(&path)?.ends_with(b"\n") && about.len() > 0 {
+            let earlier = fs::read(&path)?;
+            if !earlier.ends_with(b"\n") && about.len() > 0 {
                 file.write_all(b"\n")?;
             }
             File::open(&folder)?.sync_all()?;
-            Ok(file)
+            Ok((file, JournalEntry::read(&String::from_utf8_lossy(&earlier))))
         };
-        let file = open().map_err(|error| unwritten(&path, &error))?;
-        Ok(Self { path, file, unclear: Vec::new() })
+        let (file, earlier) = open().map_err(|error| unwritten(&path, &error))?;
+        let end = earlier.into_iter().find(|entry| entry.fact == Fact::End(Vec::new()));
+        Ok(Self { path, file, unclear: Vec::new(), finished_at: end.map(|entry| entry.at) })
+    }
+
+    /// When an earlier run on this machine has finished the plan.
+    pub(crate) fn finished_at(&self) -> Option<&str> {
+        self.finished_at.as_deref()
     }
 
     /// Writes an entry and syncs it to disk. A call that is retried until etcd accepts it is recorded once.

@@ -1,5 +1,6 @@
 //! A run on real servers and machines.
 
+mod deadline;
 mod evidence;
 mod foreign_cluster;
 mod hosts;
@@ -27,7 +28,7 @@ use crate::cluster::action::Action;
 use crate::cluster::member::Name;
 use crate::cluster::model::{self, ClusterModel};
 use crate::cluster::observation::{Disturbance, LiveMember};
-use crate::cluster::op::Op;
+use crate::cluster::op::{Channel, Op};
 use crate::etcd::{Cluster, lock_holder};
 use crate::machines::{CopyProgress, Machines};
 use crate::plan::assumed_health;
@@ -35,6 +36,8 @@ use crate::plan::document::Document;
 use crate::plan::preparation::Prepared;
 use crate::plan::progress::Progress;
 
+pub(crate) use deadline::Deadline;
+use deadline::unless_aborted;
 use evidence::GatheredEvidence;
 use lock::RunLock;
 use record::Record;
@@ -93,6 +96,8 @@ pub(crate) async fn run_live(
 ) -> Result<(), Vec<Finding>> {
     let holder = lock_holder();
     access.journal.begin(&holder, plan)?;
+    let finished_at = access.journal.finished_at().map(str::to_owned);
+    let seen = assumed_health::before_first_answer(plan, &overrides.down);
     let mut live = Live {
         plan,
         access,
@@ -100,14 +105,16 @@ pub(crate) async fn run_live(
         holder,
         began: Instant::now(),
         step_timeout: options.step_timeout,
+        deadline: Deadline::after(None),
         lock: RunLock::default(),
         record: Record::Unread,
-        progress: Progress::new(plan, assumed_health::before_first_answer(plan, &overrides.down)),
+        progress: Progress { finished_at, ..Progress::new(plan, seen) },
         evidence: GatheredEvidence::default(),
         prepared: Prepared::new(overrides.skips_hashes),
         last_defragmented: None,
     };
     live.read_outage().await?;
+    live.deadline = Deadline::after(options.timeout);
     let end = run_plan(plan, options, &mut live).await;
     live.record_end(end.is_ok()).await;
     live.end_outage().await;
@@ -124,6 +131,7 @@ struct Live<'a, O> {
     holder: String,
     began: Instant,
     step_timeout: Duration,
+    deadline: Deadline,
     lock: RunLock,
     record: Record,
     progress: Progress<'a>,
@@ -178,25 +186,12 @@ impl<O: Operator + Send> Environment for Live<'_, O> {
         if self.sees_rolled_back_cluster() {
             self.lock.release().await;
         }
-        match action.op() {
-            Op::AddLearner { .. }
-            | Op::Promote
-            | Op::MoveLeader { .. }
-            | Op::UpdatePeerUrls { .. }
-            | Op::Remove => return self.change_members(action).await,
-            Op::Start { .. }
-            | Op::Stop { .. }
-            | Op::Restart { .. }
-            | Op::MoveData { .. }
-            | Op::Wipe { .. }
-            | Op::PutAside { .. }
-            | Op::Restore { .. }
-            | Op::ForceNewCluster { .. } => self.work_on_host(action).await?,
-            Op::Backup { dir } => self.back_up(action, dir).await?,
-            Op::Compact { revision } => self.compact(action, revision).await?,
-            Op::Defragment { .. } => self.defragment(action).await?,
-            Op::Disarm { alarm } => self.disarm(action, alarm).await?,
+        // A membership call ends within seconds, and must do so while this run holds the lock.
+        if action.op().channel() == Channel::Membership {
+            return self.perform(action).await;
         }
+        let (interrupts, deadline) = (self.access.interrupts.clone(), self.deadline);
+        unless_aborted(action, Box::pin(self.perform(action)), interrupts, deadline).await?;
         if let Some(entry) =
             self.plan.topology.member(&action.member).filter(|_| action.op().starts())
         {
@@ -234,6 +229,30 @@ impl<O: Operator + Send> Environment for Live<'_, O> {
 }
 
 impl<O: Operator + Send> Live<'_, O> {
+    async fn perform(&mut self, action: &Action) -> Result<(), Finding> {
+        match action.op() {
+            Op::AddLearner { .. }
+            | Op::Promote
+            | Op::MoveLeader { .. }
+            | Op::UpdatePeerUrls { .. }
+            | Op::Remove => self.change_members(action).await,
+            Op::Start { .. }
+            | Op::Stop { .. }
+            | Op::Restart { .. }
+            | Op::MoveData { .. }
+            | Op::Wipe { .. }
+            | Op::PutAside { .. }
+            | Op::Restore { .. }
+            | Op::ForceNewCluster { .. } => self.work_on_host(action).await,
+            Op::Backup { dir } => self.back_up(dir).await,
+            Op::Compact { revision } => self.compact(action, revision).await,
+            Op::Defragment { .. } => self.defragment(action).await,
+            Op::Disarm { alarm } => {
+                self.access.cluster.disarm(&self.progress.seen, action, alarm).await
+            }
+        }
+    }
+
     /// Sends a call of etcd's membership API.
     async fn change_members(&mut self, action: &Action) -> Result<(), Finding> {
         let call = action

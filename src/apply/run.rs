@@ -30,6 +30,7 @@ use crate::safety::{NamedEvidence, alarm_is_back, judge};
 
 use failed_join::FailedJoin;
 use failures::Failure;
+pub(crate) use waiting::out_of_time;
 
 /// Longer than an election takes. During one, a healthy member may look dead, leadership may move back, and
 /// raft may drop a change that etcd has accepted.
@@ -146,6 +147,9 @@ impl<'p> Run<'p> {
                 let awaited = awaited.into_iter().map(|finding| finding.message);
                 Next::End(Err(stop.details(awaited).into()))
             }
+            (Ok(Decision::Perform(_)), None) if self.is_out_of_time() => {
+                Next::End(Err([vec![out_of_time()], self.failures()].concat()))
+            }
             (Ok(Decision::Perform(action)), None) if self.is_confirmed(&action) => {
                 Next::Act(action)
             }
@@ -171,6 +175,11 @@ impl<'p> Run<'p> {
     /// Each clock stops at its limit, so that the model check can visit every state of a run.
     fn pass(&mut self, time: Duration) {
         self.turn.lasted = (self.turn.lasted + time).min(ELECTION);
+        self.pass_between_steps(time);
+    }
+
+    /// Counts time towards the limit of the whole run, and not towards that of a step.
+    pub(super) fn pass_between_steps(&mut self, time: Duration) {
         self.taken = (self.taken + time).min(self.options.timeout.unwrap_or_default());
     }
 

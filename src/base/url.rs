@@ -130,6 +130,13 @@ impl Url {
         address.is_ok_and(|address| address.to_canonical().is_unspecified())
     }
 
+    /// Whether this is a Unix socket, which only clients on the member's own host can use.
+    pub(crate) fn is_socket(&self) -> bool {
+        let is_odd = |c: char| c.is_whitespace() || c.is_control() || matches!(c, ',' | '@');
+        let path = self.written.strip_prefix("unix:").or(self.written.strip_prefix("unixs:"));
+        path.is_some_and(|path| !path.trim_matches('/').is_empty() && !path.contains(is_odd))
+    }
+
     /// Whether the host is localhost, which etcd advertises by default.
     pub fn is_localhost(&self) -> bool {
         is_localhost(&self.canonical_host())

@@ -9,7 +9,9 @@ use tokio::sync::watch;
 
 use crate::apply::RunOptions;
 use crate::apply::journal::{self, Journal};
-use crate::apply::live::{Access, ApplyOverrides, preflight, run_live};
+use crate::apply::live::{Access, ApplyOverrides, Deadline, preflight, run_live};
+use crate::apply::run::out_of_time;
+use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, code};
 use crate::cli::args::{Apply, Format, Lock, command_line};
 use crate::cli::backup::warn_of_v2_keys;
@@ -21,6 +23,7 @@ use crate::cli::verify::Outcome;
 use crate::cli::{Exit, block_on};
 use crate::cluster::member::Name;
 use crate::cluster::op::{AlarmKind, Op};
+use crate::cluster::quorum::Standing;
 use crate::etcd::{self, ApplyState, Cluster};
 use crate::machines::Machines;
 use crate::plan::document::Document;
@@ -54,6 +57,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             plan
         } else {
             let limit = args.step_timeout.unwrap_or(wanted.topology.policy.step_timeout);
+            let limit = args.timeout.map_or(limit, |timeout| TimeSpan(limit.0.min(timeout.0)));
             wait_for_defragmentation(&cluster, &args.requests, limit, console).await;
             plan_live(&wanted, &cluster, &args.requests, args.hosts, !args.no_verify).await?
         };
@@ -70,7 +74,8 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         }
         let by_todays_rules = plan.check_safe_now()?;
         console.report(&by_todays_rules);
-        let options = options(args, &plan)?;
+        let mut options = options(args, &plan)?;
+        preflight::check_rights(&plan, &cluster).await?;
         let checked = preflight::check_hosts(&plan, &cluster, &mut machines).await;
         machines.drain_notices().into_iter().for_each(|line| console.note(line));
         let mut warnings = checked?;
@@ -88,10 +93,15 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         let mut overrides =
             ApplyOverrides { skips_hashes: args.no_verify, ..ApplyOverrides::default() };
         if plan.is_recovery() {
-            overrides.down = prepare_recovery(&plan, &machines, console).await?;
             // Surviving members may be unable to return the member list, so take it from the plan.
             settings.lost = plan.base.clone();
             cluster = Cluster::new(settings)?;
+            let deadline = Deadline::after(options.timeout);
+            overrides.down = tokio::select! {
+                down = prepare_recovery(&plan, &cluster, &machines, console) => down?,
+                () = deadline.passed() => return Err(out_of_time().into()),
+            };
+            options.timeout = deadline.time_left();
         }
 
         // Until now, Ctrl-C ended the program at once.
@@ -149,6 +159,7 @@ async fn without_steps(plan: &Document, cluster: Cluster, args: &Apply, console:
 /// Checks the disks once more, and uploads what the restore needs. Returns the members that are down.
 async fn prepare_recovery(
     plan: &Document,
+    cluster: &Cluster,
     machines: &Machines,
     console: Console,
 ) -> Result<BTreeSet<Name>, Finding> {
@@ -157,7 +168,12 @@ async fn prepare_recovery(
     let what = "whether the data has changed since this plan was made";
     console.report(remains.unchecked(&plan.topology, what).as_slice());
     check_disks(plan, remains.disks())?;
-    machines.prepare_restore(plan, &mut |line| console.note(line)).await?;
+    // Where disks cannot be read, only the restored cluster shows that the backup is no longer needed.
+    if let Err(lacking) = machines.prepare_restore(plan, &mut |line| console.note(line)).await
+        && !cluster.look().await.is_ok_and(|live| Some(live.cluster_id) == plan.new_cluster())
+    {
+        return Err(lacking);
+    }
     Ok(remains.down().collect())
 }
 
@@ -292,12 +308,14 @@ fn conclude(
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     let cluster = &plan.topology.cluster.name;
-    let standing = progress.standing.map(in_words).unwrap_or_default();
+    let state = |standing: Option<Standing>| match standing {
+        Some(standing) => format!("`{cluster}` has {}", in_words(standing)),
+        None => format!("`{cluster}` could not be observed at the end"),
+    };
     console.note("");
     let findings = match ended {
         Ok(outcome) => {
-            let standing = outcome.standing.map_or(standing, in_words);
-            console.note(format!("`{cluster}` has {standing}"));
+            console.note(state(outcome.standing));
             let Summary { add, change, destroy, .. } = plan.summary;
             let last_line = if progress.has_acted {
                 format!("Apply complete! {add} added, {change} changed, {destroy} destroyed.")
@@ -317,7 +335,8 @@ fn conclude(
         return Ok(Exit::after(&findings));
     }
     let (done, all) = (progress.done, progress.steps.len());
-    console.note(format!("Stopped after {done} of {all} steps. `{cluster}` has {standing}. Left:"));
+    console
+        .note(format!("Stopped after {done} of {all} steps. {}. Left:", state(progress.standing)));
     for (number, step) in (1..).zip(&progress.steps).skip(done) {
         console.note(format!("   {number:>2}  {step}"));
     }

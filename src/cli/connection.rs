@@ -109,6 +109,7 @@ impl Connection {
             path.as_ref().map(|path| wanted.folder().join(path).to_string_lossy().into_owned())
         };
         let members = wanted.topology.members.iter().flat_map(|member| &member.client_urls);
+        let members = members.filter(|url| !url.is_socket());
         let endpoints: Vec<_> =
             if endpoints.is_empty() { members.collect() } else { endpoints.iter().collect() };
         Self {

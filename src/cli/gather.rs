@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::{OptionFuture, join_all};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, timeout};
 
@@ -22,7 +22,7 @@ use crate::evidence::hosts::Hosts;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::progress::interrupted_move;
 use crate::plan::request::ChangeRequest;
-use crate::topology::Topology;
+use crate::topology::{MemberSpec, Topology};
 
 /// An observation with its evidence. Host names are resolved too, because two names may point to one machine.
 pub(super) async fn recording(
@@ -36,11 +36,16 @@ pub(super) async fn recording(
     };
     let certificates =
         cluster.certificates(&live, wanted.map(|wanted| &wanted.topology), began.elapsed());
-    let (certificates, data) = join(certificates, cluster.compare(&live)).await;
+    // A driver that probes the hosts sees their listeners, and names the programs.
+    let unprobed = wanted.filter(|wanted| !wanted.topology.driver.capabilities().probes_hosts);
+    let listening = OptionFuture::from(unprobed.map(|wanted| listening(&wanted.topology, &live)));
+    let (certificates, data, listening) =
+        tokio::join!(certificates, cluster.compare(&live), listening);
     let evidence = Evidence {
         databases: cluster.databases(),
         data,
         certificates,
+        listening: listening.unwrap_or_default(),
         removed_corrupt: cluster.removed_corrupt(&live).await,
         intent: cluster.intent(&live).await?,
         features: match wanted.and_then(|wanted| wanted.topology.cluster.version) {
@@ -96,12 +101,21 @@ pub(super) fn needs_hashes(asked: &ChangeRequest, live: &Observation) -> bool {
     asked.trust.is_some() || live.members.iter().any(is_replaced)
 }
 
-/// The URLs of the file's members at which something accepts connections.
-pub(super) async fn listening(topology: &Topology) -> Vec<Url> {
+/// The URLs of the file at which something accepts connections, although no live member has them.
+pub(super) async fn listening(topology: &Topology, live: &Observation) -> Vec<Url> {
     let services = topology.services();
-    let own =
-        topology.members.iter().flat_map(|entry| entry.peer_urls.iter().chain(&entry.client_urls));
-    let attempts = own.filter(|url| !services.contains(url)).map(async |url| {
+    let listed = || {
+        live.members.iter().flat_map(|member| member.peer_urls.iter().chain(&member.client_urls))
+    };
+    let is_new =
+        |entry: &&MemberSpec| !listed().any(|url| entry.peer_urls.iter().any(|own| own.is_at(url)));
+    let own = topology
+        .members
+        .iter()
+        .filter(is_new)
+        .flat_map(|entry| entry.peer_urls.iter().chain(&entry.client_urls));
+    let is_free = |url: &&Url| !services.contains(url) && !listed().any(|taken| taken.is_at(url));
+    let attempts = own.filter(is_free).map(async |url| {
         let connection = TcpStream::connect((url.host(), url.port()?));
         timeout(Duration::from_secs(1), connection).await.ok()?.ok().map(|_| url.clone())
     });

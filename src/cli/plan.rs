@@ -224,7 +224,7 @@ async fn plan_bootstrap(wanted: &Wanted) -> Result<Document, Vec<Finding>> {
     }
     let mut machines = wanted.machines()?;
     (seen.evidence.hosts, seen.evidence.listening) =
-        tokio::join!(machines.host_facts(&plan.base), gather::listening(topology));
+        tokio::join!(machines.host_facts(&plan.base), gather::listening(topology, &seen.live));
     if seen.evidence.hosts.is_none() {
         let (Ok(findings) | Err(findings)) = machines.check_hosts(&plan, None).await;
         seen.evidence.checks = findings;

@@ -59,7 +59,7 @@ pub(super) struct ProgressView {
     leader_moves: Vec<usize>,
     /// The numbers of the steps that promote.
     promotions: Vec<usize>,
-    /// The cluster's standing at the last observation.
+    /// The cluster's standing at the last observation. `None`: that observation failed.
     pub(super) standing: Option<Standing>,
     /// Whether anything may have been changed.
     pub(super) has_acted: bool,
@@ -108,7 +108,7 @@ impl Operator for ProgressView {
         }
         match event {
             Event::Look(done, standing) => {
-                (self.seen, self.standing) = (done, standing.or(self.standing));
+                (self.seen, self.standing) = (done, standing);
             }
             Event::Act(_) => {
                 self.has_acted = true;

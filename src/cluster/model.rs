@@ -305,6 +305,12 @@ impl ClusterModel {
                 .help("if their data is lost for good: `etcdplan recover`")
         } else if most(could_work) {
             kept_apart()
+        } else if self.leader.is_some()
+            && most(|health| matches!(health, Health::Healthy | Health::Corrupt))
+        {
+            Finding::not_yet("E0301", "too few voters are healthy without the corrupt one")
+                .help("start a member that is down, which `--restart NAME` does")
+                .help("if those are lost: `etcdctl alarm disarm`, then `--trust NAME --replace OTHERS`")
         } else if self.leader.is_some() {
             look_elsewhere(Finding::not_yet("E0303", "too few voters can be reached from here"))
         } else {

@@ -364,7 +364,8 @@ impl Disturbance {
                 .help("try again: it takes 2 s, and longer where `--election-timeout` is larger")
                 .help("if it lasts, check the members' network, clocks, certificates"),
             Self::ListsDiffer => Finding::not_yet("E0335", "members disagree on the member list")
-                .help("wait until they agree"),
+                .help("wait until they agree")
+                .help("if it lasts during an upgrade to 3.6: set `cluster.version` back, and apply that"),
             Self::SecondCluster => Finding::refusal("E0337", "two clusters have the same id")
                 .detail("one was split off by `--force-new-cluster`, or restarted on old data")
                 .help(

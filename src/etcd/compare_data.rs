@@ -22,13 +22,14 @@ use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::comparison::{Comparison, DataGroup, Verification};
 use divergence::{
-    FEWEST_SAMPLES, Hash, Replica, Sample, agreement, are_hashed, are_level, groups, suspects,
+    FEWEST_SAMPLES, Hash, Replica, Sample, agreement, are_hashed, are_level, groups, matched,
+    suspects,
 };
 
 /// Up to this size a database is always hashed.
 const SMALL: Size = Size(16 << 20);
 
-/// How long a hash may take: enough for the largest database that etcd recommends, on a slow disk.
+/// How long a hash may take for each GiB or part of one: enough for a slow disk.
 const HASH_LIMIT: Duration = Duration::from_secs(120);
 
 /// Under write load, the sampling of members ends after this many rounds or this much time.
@@ -115,6 +116,7 @@ impl Cluster {
         }
         Verification {
             agreement: agreement(&replicas).filter(|_| groups.is_empty()),
+            matched: matched(&replicas),
             is_denied: replicas.iter().any(|replica| replica.is_denied),
             comparison: Comparison { groups, unchecked, by_revision_only: !are_hashed(&replicas) },
         }
@@ -192,7 +194,12 @@ impl Cluster {
         // Revision 0 requests the current revision. If that revision is requested by number, etcd refuses once
         // it is compacted.
         let is_past = self.sample(replica).await?.revision > revision;
-        let limit = if is_small { timeouts::ANSWER } else { HASH_LIMIT };
+        let gib = replica.member.db_size.map_or(1, |Size(bytes)| bytes.div_ceil(1 << 30).max(1));
+        let limit = if is_small {
+            timeouts::ANSWER
+        } else {
+            HASH_LIMIT.saturating_mul(gib.try_into().unwrap_or(u32::MAX))
+        };
         let at = async |asked: u64| {
             let ask = async |mut client: Client| client.hash_kv(asked.cast_signed()).await;
             let answer = self

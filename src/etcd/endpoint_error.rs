@@ -69,7 +69,11 @@ impl Cluster {
     }
 
     /// Diagnoses a failed request for the status, for which the metrics page could not stand in.
-    pub(super) async fn explain_status(&self, endpoint: &Url, error: &ClientError) -> EndpointError {
+    pub(super) async fn explain_status(
+        &self,
+        endpoint: &Url,
+        error: &ClientError,
+    ) -> EndpointError {
         let mut explained = self.explain(endpoint, error).await;
         if explained.finding.code == code::NOT_PERMITTED && self.settings.user.is_some() {
             let why = "other users need the page `/metrics`, which this URL does not serve \

@@ -20,6 +20,7 @@ use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::v2::WITHOUT_V2;
 
 use target_cluster::{cluster, no_members};
 
@@ -94,9 +95,13 @@ impl<'a> ClusterView<'a> {
         let ours = || answered(answers).filter(|(_, answer)| is_ours(answer));
         // Applied entries are committed, so the highest applied index has the latest member list. The term is
         // no guide, because any member raises it by starting an election.
+        // During an upgrade to 3.6, only the older members have a list without stale members (etcd issue 20967).
         let lists = ours().filter(|(_, answer)| !answer.members.is_empty());
-        let (_, best) =
-            lists.max_by_key(|(_, answer)| (answer.reads, answer.status.raft_applied_index))?;
+        let (_, best) = lists.max_by_key(|(_, answer)| {
+            let version = answer.status.version.parse::<Version>();
+            let is_older = answer.reads && version.is_ok_and(|version| version < WITHOUT_V2);
+            (answer.reads, is_older, answer.status.raft_applied_index)
+        })?;
         let all: Vec<_> = ours().map(|(_, answer)| answer).collect();
         let listed = by_id(&best.members).into_iter();
         let listed: Vec<_> =

@@ -140,10 +140,11 @@ impl Cluster {
         &self,
         endpoints: BTreeSet<Url>,
     ) -> BTreeMap<Url, Result<Answer, EndpointError>> {
-        let questions = endpoints.into_iter().map(async |endpoint| {
-            let answer = self.ask_member(&endpoint).await;
-            (endpoint, answer)
-        });
+        let questions =
+            endpoints.into_iter().filter(|url| !url.is_socket()).map(async |endpoint| {
+                let answer = self.ask_member(&endpoint).await;
+                (endpoint, answer)
+            });
         join_all(questions).await.into_iter().collect()
     }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::text::Text;
-use crate::cluster::member::{MemberId, Role};
+use crate::cluster::member::{Health, MemberId, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 
@@ -51,6 +51,8 @@ pub(crate) struct Verification {
     pub comparison: Comparison,
     /// Absent unless all voters that answer, and at least two, gave the same hash of the same revisions.
     pub agreement: Option<Agreement>,
+    /// The voters whose hash equals that of another voter.
+    pub matched: BTreeSet<MemberId>,
     /// Whether etcd refused a hash to this user.
     pub is_denied: bool,
 }
@@ -77,7 +79,8 @@ impl Verification {
         format!("verified: {agree} of {all} members agree at revision {revision}{others}")
     }
 
-    fn obstacle(&self, live: &Observation) -> String {
+    /// Why there is no agreement.
+    pub(crate) fn obstacle(&self, live: &Observation) -> String {
         let Comparison { groups, unchecked, .. } = &self.comparison;
         if groups.len() > 1 {
             "the members hold different data".to_owned()
@@ -107,7 +110,7 @@ impl Comparison {
         }
         let was_compared = |voter: &&LiveMember| match &found {
             Some(found) => found.group_of(voter.id).is_some(),
-            None => voter.health.may_run(),
+            None => matches!(voter.health, Health::Healthy | Health::Isolated | Health::Corrupt),
         };
         let compared = || live.voters().filter(was_compared);
         let is_named = |member: &&LiveMember| {
@@ -196,11 +199,16 @@ impl Divergence {
                 .details(self.evidence(live))
                 .help("name the member with the right data, and replace the others: `--trust NAME --replace OTHERS`");
         }
+        let has_alarm = trusted.iter().all(|member| member.health == Health::Corrupt);
         let (others, flag) = (names(differing.clone(), ", "), names(differing, ","));
         let message = format!("the data of {others} differs from that of {}", names(trusted, ", "));
         let finding = Finding::refusal("E0338", message).details(self.evidence(live)).help(
             format!("replace what differs while it runs, which keeps its data: `--replace {flag}`"),
         );
+        if has_alarm {
+            return finding
+                .help("the alarm names the trusted data, so end it first: `etcdctl alarm disarm`");
+        }
         if self.trust.is_some() {
             return finding;
         }

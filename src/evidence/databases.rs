@@ -112,3 +112,14 @@ pub(crate) fn with_more_room(finding: Finding, Size(size): Size) -> Finding {
         .help(format!("write `ETCD_QUOTA_BACKEND_BYTES: \"{quota}\"` into `host.env`, apply that with `--restart all`, then run `--free-space` again"))
         .help("or delete keys, which etcd still allows, then run `--free-space` again")
 }
+
+/// The setting that limits the size of the database.
+pub(crate) const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
+
+/// The quota that etcd has with this value of [`QUOTA`]. `None`: it has no limit, which a negative value means.
+pub(crate) fn quota_setting(value: Option<&String>) -> Option<Size> {
+    match value.and_then(|bytes| bytes.parse::<i64>().ok()) {
+        None | Some(0) => Some(Size(2 << 30)),
+        Some(bytes) => bytes.try_into().ok().map(Size),
+    }
+}

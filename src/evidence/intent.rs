@@ -3,7 +3,7 @@
 //! During an apply, the member list alone is misleading: a member that was stopped for a move looks dead, a removed
 //! member is gone although its host is not cleaned up, and a new member has the name given to `--replace`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -37,6 +37,9 @@ pub struct Intent {
     pub(crate) steps: Vec<Action>,
     /// Its restarts.
     pub(crate) restarted: Restarted,
+    /// The members whose hash has matched another member's, so that their data may be wiped.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) hashed: BTreeSet<MemberId>,
 }
 
 /// Whether there are steps, and these change no member.

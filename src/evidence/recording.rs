@@ -62,8 +62,8 @@ pub struct Evidence {
     /// For a recovery: what is left of the lost cluster.
     #[serde(skip)]
     pub remains: Remains,
-    /// For a bootstrap: the URLs of the file at which something accepts connections.
-    #[serde(skip)]
+    /// The URLs of new members at which something accepts connections.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) listening: Vec<Url>,
     /// The findings of checks that need I/O of their own: those of a backup, and of a driver that probes no hosts.
     #[serde(skip)]

@@ -1,5 +1,8 @@
 //! What is left of a lost cluster: all the evidence that a recovery is planned from.
 
+use crate::base::amount::Size;
+use crate::base::finding::Finding;
+use crate::base::version::Version;
 use crate::cluster::survey::{HostStates, Survey};
 use crate::evidence::v2::V2KeysReport;
 
@@ -13,8 +16,42 @@ pub struct Remains {
     pub(crate) hosts: HostStates,
     /// What disks and members say about v2 keys.
     pub(crate) v2_keys: Vec<V2KeysReport>,
-    /// Known if there is a backup, and a member or a disk shows the revision of the cluster.
-    pub(crate) revisions: Option<Revisions>,
+    /// The highest revision that a member or a disk shows. Members are asked only if there is a backup.
+    pub(crate) revision: Option<u64>,
+    pub(crate) backup: Option<BackupFacts>,
+}
+
+/// What decides whether etcd can serve a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BackupFacts {
+    /// The revision that etcd has when it starts on this database.
+    pub revision: u64,
+    /// The version of the cluster that wrote it.
+    pub version: Option<Version>,
+    pub size: Size,
+}
+
+impl Remains {
+    pub(crate) fn revisions(&self) -> Option<Revisions> {
+        Some(Revisions { live: self.revision?, backup: self.backup?.revision })
+    }
+}
+
+impl BackupFacts {
+    /// From 3.6 on, a restore keeps the cluster version, and an older etcd panics with `invalid downgrade`. The restore
+    /// of 3.4 and 3.5 resets that version.
+    pub(crate) fn check_etcd(self, etcd: Option<Version>) -> Result<(), Finding> {
+        let Some((etcd, wrote)) = etcd.zip(self.version) else { return Ok(()) };
+        if etcd < Version::new(3, 6, 0) || !etcd.is_minor_before(wrote) {
+            return Ok(());
+        }
+        let wrote = format!("{}.{}", wrote.major, wrote.minor);
+        Err(Finding::refusal(
+            "E0496",
+            format!("etcd {etcd} does not start on a backup of etcd {wrote}"),
+        )
+        .help(format!("restore it with etcd {wrote}, or take a backup from before the upgrade")))
+    }
 }
 
 /// The revisions of the cluster and of the backup.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::version::Version;
-use crate::cluster::member::Name;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::survey::Disk;
 use crate::topology::Topology;
 
@@ -36,19 +36,28 @@ pub(crate) struct Inspection {
     /// The revision of the database, which may lag behind the log. Absent if there is no readable database.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
+    /// The members that the database lists, although raft has removed them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub stale_members: Vec<MemberId>,
 }
 
 impl Inspection {
-    /// Like [`Disk::from_json`]. Earlier releases print nothing about v2 keys, or no revision.
+    /// Like [`Disk::from_json`]. Earlier releases print fewer of the other fields.
     pub(crate) fn from_json(member: &Name, text: &str) -> Result<Option<Self>, Finding> {
         #[derive(Default, Deserialize)]
         #[serde(default, rename_all = "camelCase")]
         struct Fields {
             v2_keys: V2Keys,
             revision: Option<u64>,
+            stale_members: Vec<MemberId>,
         }
-        let Fields { v2_keys, revision } = json::read(text).unwrap_or_default();
-        Ok(Disk::from_json(member, text)?.map(|disk| Self { disk, v2_keys, revision }))
+        let Fields { v2_keys, revision, stale_members } = json::read(text).unwrap_or_default();
+        Ok(Disk::from_json(member, text)?.map(|disk| Self {
+            disk,
+            v2_keys,
+            revision,
+            stale_members,
+        }))
     }
 }
 

@@ -18,6 +18,7 @@ use crate::plan::document::Document;
 use crate::plan::job::Job;
 use crate::plan::preflight::{emptiness, review};
 use crate::plan::purpose::Purpose;
+use crate::plan::upgrade;
 use crate::topology::Topology;
 
 impl Machines {
@@ -34,7 +35,7 @@ impl Machines {
                 self.check_without_probes(plan).await?
             }
         };
-        findings.extend(self.check_v2_keys(plan).await);
+        findings.extend(self.check_data_for_upgrade(plan).await);
         permit(findings)
     }
 
@@ -56,6 +57,11 @@ impl Machines {
         let data = join_all(dead.map(|job| self.check_data(job))).await;
         let forced = join_all(jobs.iter().map(|job| self.check_not_forced(job))).await;
         findings.extend(data.into_iter().chain(forced).filter_map(Result::err));
+        if let HostDriver::Process(process) = &self.driver
+            && jobs.iter().any(Job::starts)
+        {
+            findings.extend(process.check_etcd().await.err());
+        }
         // The other drivers' scripts recognize a member's data by themselves.
         if let HostDriver::Exec(_) = self.driver {
             let stops_running = |job: &&Job| {
@@ -69,23 +75,37 @@ impl Machines {
         Ok(findings)
     }
 
-    /// Keys of the v2 API stay in the data after that API is switched off, and only the disks show them then.
-    async fn check_v2_keys(&self, plan: &Document) -> Vec<Finding> {
+    /// Only the disks show stale members, and the keys of a v2 API that is switched off. Both matter to etcd 3.6.
+    async fn check_data_for_upgrade(&self, plan: &Document) -> Vec<Finding> {
         if !plan.upgrade().is_some_and(|(from, to)| crosses(from, to, WITHOUT_V2)) {
             return Vec::new();
         }
         let disks = self.inspect_disks(&plan.topology).await;
-        let Some(name) = disks.first_with_v2_keys() else {
-            return Vec::from_iter(
-                disks.unchecked(&plan.topology, "whether the data has keys of the v2 API"),
+        let mut findings = Vec::from_iter(upgrade::stale_members(&disks));
+        if let Some(name) = disks.first_with_v2_keys() {
+            let evidence =
+                Evidence { disk_with_v2_keys: Some(name.clone()), ..Evidence::default() };
+            findings.extend(
+                plan.judge_remaining_steps(&Recording { live: plan.base.clone(), evidence }),
             );
-        };
-        let evidence = Evidence { disk_with_v2_keys: Some(name.clone()), ..Evidence::default() };
-        plan.judge_remaining_steps(&Recording { live: plan.base.clone(), evidence })
+        } else {
+            let what = "whether the data has keys of the v2 API, or lists removed members";
+            findings.extend(disks.unchecked(&plan.topology, what));
+        }
+        findings
     }
 
     async fn check_owner(&self, job: &Job) -> Result<(), Finding> {
-        disks::check_owner(job, Box::pin(self.inspect(job, &mut HostStates::default()))).await
+        match Box::pin(self.inspect(job, &mut HostStates::default())).await {
+            Err(unread) => {
+                let message = format!(
+                    "not checked on {}: whose data its program `stop` works on",
+                    job.member
+                );
+                Err(Finding::warning("W0514", message).detail(unread.message.as_str()))
+            }
+            inspected => disks::check_owner(job, async { inspected }).await,
+        }
     }
 
     async fn check_data(&self, job: &Job) -> Result<(), Finding> {

@@ -1,5 +1,6 @@
 //! What a driver finds in the data directory of a member, and whether a job may work on that data.
 
+use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
@@ -7,6 +8,9 @@ use crate::cluster::survey::{Disk, DiskState, HostStates};
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::v2::Inspection;
 use crate::plan::job::Job;
+
+/// Space in bytes for four WAL segments: the replay and the restored member each have one and preallocate the next.
+pub(super) const WAL_SPACE: u64 = 4 * 64_000_000;
 
 /// What a driver finds in a data directory.
 pub(super) enum Inspected {
@@ -104,4 +108,23 @@ pub(super) async fn check_before_start(
         Some(_) => return Ok(()),
     };
     Err(Finding::refusal("E0342", format!("`{}` {problem}", job.member)).help(help))
+}
+
+/// Refuses a restore into a data directory with too little room. Sizes are in bytes.
+pub(super) fn check_room_for_restore(
+    host: &str,
+    path: &str,
+    free: u64,
+    needed: u64,
+) -> Result<(), Finding> {
+    if free >= needed {
+        return Ok(());
+    }
+    let (free, needed) = (Size(free), Size(needed));
+    Err(Finding::refusal(
+        "E0489",
+        format!("`{host}`: {free} are free in `{path}`, and the restore needs {needed}"),
+    )
+    .detail("the old data is kept, and the restore makes two copies")
+    .help("make room for etcd's data, or mount a larger disk"))
 }

@@ -9,9 +9,10 @@ use tokio::task::spawn_blocking;
 use crate::base::finding::Finding;
 use crate::cluster::action::{HostTask, Origin};
 use crate::cluster::op::Op;
-use crate::machines::script::{SCRIPT_TIMEOUT, Script};
+use crate::evidence::remains::BackupFacts;
+use crate::machines::script::{Script, UNLIMITED};
 use crate::plan::job::Job;
-use crate::storage::UnpackedBackup;
+use crate::storage::{UnpackedBackup, contents};
 
 /// The timeout of a script that only reads. It is short, in case a disk hangs.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,7 +22,7 @@ pub(super) async fn run(
     script: &Script,
     on_line: &mut (dyn FnMut(String) + Send),
 ) -> Result<(), Finding> {
-    script.run(Command::new("sh"), SCRIPT_TIMEOUT, on_line, |_, _| None).await
+    script.run(Command::new("sh"), UNLIMITED, on_line, |_, _| None).await
 }
 
 /// Runs a script that only reads, and returns its stdout.
@@ -61,15 +62,17 @@ pub(super) async fn unpack_backup(job: &Job) -> Result<(Job, Option<UnpackedBack
 }
 
 /// Refuses a restore whose backup has changed since the plan was made. Unless the restore `runs_locally`, the file may
-/// exist only on the member's host.
-pub(super) fn check_backup(job: &Job, runs_locally: bool) -> Result<(), Finding> {
+/// exist only on the member's host. `None`: there is no backup on this machine.
+pub(super) fn check_backup(job: &Job, runs_locally: bool) -> Result<Option<BackupFacts>, Finding> {
     match job.op() {
         Op::Restore { from: Origin::Backup { path, sha256 }, .. }
             if runs_locally || Path::new(path).exists() =>
         {
-            check_digest(&UnpackedBackup::open(Path::new(path))?, sha256)
+            let file = UnpackedBackup::open(Path::new(path))?;
+            check_digest(&file, sha256)?;
+            Ok(Some(contents(file.path())?.facts))
         }
-        _ => Ok(()),
+        _ => Ok(None),
     }
 }
 

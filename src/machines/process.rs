@@ -6,12 +6,18 @@
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use rustix::fs::statvfs;
+use tokio::process::Command;
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::Urls;
+use crate::base::version::Version;
 use crate::cluster::op::Op;
-use crate::machines::disks::Inspected;
+use crate::evidence::remains::BackupFacts;
+use crate::machines::disks::{self, Inspected, WAL_SPACE};
 use crate::machines::script::{Host, MoveSource, Runner, Script};
 use crate::machines::{force_new_cluster, local};
 use crate::plan::job::Job;
@@ -67,6 +73,53 @@ impl ProcessDriver {
             return Ok(());
         }
         force_new_cluster::check(job, &self.host(job)).await
+    }
+
+    /// Refuses a plan that starts a member if etcd does not run. Returns its version, unless a wrapper hides that.
+    pub(super) async fn check_etcd(&self) -> Result<Option<Version>, Finding> {
+        let output = Command::new(&self.etcd).arg("--version").stdin(Stdio::null()).output().await;
+        let output = output.map_err(|error| {
+            Finding::refusal("E0512", format!("cannot run `{}`: {error}", self.etcd.display()))
+                .help("install etcd at that path")
+        })?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        Ok(text.lines().find_map(|line| line.strip_prefix("etcd Version: ")?.parse().ok()))
+    }
+
+    /// Refuses a restore that lacks its program or room, or whose backup the installed etcd cannot serve.
+    pub(super) async fn check_restore(
+        &self,
+        job: &Job,
+        backup: Option<BackupFacts>,
+    ) -> Result<(), Finding> {
+        if !matches!(job.op(), Op::Restore { .. }) {
+            return Ok(());
+        }
+        let etcd = self.check_etcd().await?;
+        self.check_restorer(etcd)?;
+        let Some(backup) = backup else { return Ok(()) };
+        backup.check_etcd(etcd)?;
+        let folder = self.folders(job).current;
+        let Some(disk) = folder.ancestors().find_map(|folder| statvfs(folder).ok()) else {
+            return Ok(());
+        };
+        let (free, needed) =
+            (disk.f_bavail.saturating_mul(disk.f_frsize), backup.size.0 + WAL_SPACE / 2);
+        disks::check_room_for_restore(&job.place().host, &folder.to_string_lossy(), free, needed)
+    }
+
+    /// Searches where `recover/restore.sh` does. From 3.6 on, etcdctl cannot restore.
+    fn check_restorer(&self, etcd: Option<Version>) -> Result<(), Finding> {
+        let path = env::var_os("PATH").unwrap_or_default();
+        let beside = self.etcd.parent().filter(|folder| *folder != Path::new(""));
+        let folders: Vec<_> =
+            beside.map(Path::to_owned).into_iter().chain(env::split_paths(&path)).collect();
+        let has = |name: &str| folders.iter().any(|folder| folder.join(name).is_file());
+        if has("etcdutl") || (etcd < Some(Version::new(3, 6, 0)) && has("etcdctl")) {
+            return Ok(());
+        }
+        Err(Finding::refusal("E0489", "there is no `etcdutl` for the restore")
+            .help(format!("put it beside `{}`, or on `PATH`", self.etcd.display())))
     }
 
     /// After a change of name or address, stops the member and moves its data to the new folder.

@@ -17,7 +17,7 @@ use crate::plan::job::Job;
 use parts::{Part, Recipe};
 
 pub(super) use host::{FileWrite, Host, MoveSource, Runner};
-pub(super) use run::{SCRIPT_TIMEOUT, with_stderr};
+pub(super) use run::{UNLIMITED, with_stderr};
 
 /// What runs on a host, as root.
 #[derive(Clone, Debug, PartialEq, Eq)]

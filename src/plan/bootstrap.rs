@@ -3,7 +3,6 @@
 //! `preflight/emptiness.rs` checks that all hosts are empty.
 
 use crate::base::finding::Finding;
-use crate::base::url::Url;
 use crate::cluster::member::{Health, first_member};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
@@ -34,14 +33,6 @@ pub(super) fn propose(draft: &mut Draft) -> Result<Proposal, Vec<Finding>> {
     let start = Step::new(start, "the cluster begins with it");
     let steps = one_by_one([start].into_iter().chain(joins(topology, first, id, 1)?));
     Ok(Proposal { steps, warnings: Vec::new() })
-}
-
-/// An etcd without a leader accepts connections and answers nothing, so an open port may be a cluster.
-pub(super) fn ports_in_use(listening: &[Url]) -> Option<Finding> {
-    let finding = Finding::refusal("E0542", "something listens where the new cluster is to run")
-        .details(listening.iter().map(|url| format!("`{url}` accepts connections")))
-        .help("if it is an etcd that has lost its quorum: `etcdplan recover`");
-    (!listening.is_empty()).then_some(finding)
 }
 
 fn may_write_settings(topology: &Topology) -> Result<(), Finding> {

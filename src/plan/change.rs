@@ -33,7 +33,7 @@ pub(super) fn propose(
 
     divergence::back_up_trusted(&mut steps, &evidence.trust);
     if !asked.omits_disarm {
-        corruption::disarm(&mut steps, draft);
+        corruption::disarm(&mut steps, draft, &seen.evidence.removed_corrupt);
     }
     Ok(Proposal { steps, warnings: Vec::new() })
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, Severity};
-use crate::cluster::member::Health;
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::member::{Health, Role};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::comparison::{Comparison, DataGroup, Divergence, names};
 use crate::plan::diff::{Change, Requests};
@@ -93,7 +93,8 @@ impl Document {
 }
 
 /// A member whose data differs is removed without waiting for its replacement. Data that may be the only copy of some
-/// keys is never wiped. That includes a dead member's data, which could not be compared.
+/// keys is never wiped. That is the data of a member that may be alive and gives no hash and, once a difference or an alarm
+/// is known, also that of a dead member.
 pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
     graph.retain_edges(|graph, edge| {
         let waiting = graph.edge_endpoints(edge).map(|(_, waiting)| &graph[waiting]);
@@ -102,12 +103,17 @@ pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
         })
     });
     for sequence in graph.node_weights_mut() {
-        let is_corrupt = sequence.live.is_some_and(|live| live.health == Health::Corrupt);
+        let gives_no_hash = |live: &LiveMember| match live.health {
+            Health::Healthy => live.role == Role::Learner,
+            Health::Dead => plan.base.disturbances.contains_key(&Disturbance::Corrupt),
+            health => health.may_run(),
+        };
+        let has_no_hash = sequence.live.is_some_and(gives_no_hash);
         let is_unproven =
             trust.refusal.is_some() && !trust.trusted.contains(&sequence.change.member);
         for step in &mut sequence.steps {
             if let Op::Wipe { at } = step.op()
-                && (is_corrupt || is_unproven)
+                && (has_no_hash || is_unproven)
             {
                 step.action =
                     Op::PutAside { at, cluster: plan.base.cluster_id }.on(&step.action.member);

@@ -1,5 +1,6 @@
 //! The plan document: a [`Plan`], and what it requires of the program that performs it.
 
+use std::collections::BTreeSet;
 use std::ops::Deref;
 
 use schemars::JsonSchema;
@@ -66,7 +67,8 @@ impl Document {
         Self { purpose: Purpose::of(&plan.base, &plan.steps), plan, requires, hosts }
     }
 
-    pub(crate) const fn purpose(&self) -> Purpose {
+    /// What the plan is for.
+    pub const fn purpose(&self) -> Purpose {
         self.purpose
     }
 
@@ -111,6 +113,7 @@ impl Document {
             topology_digest: json::digest(&self.topology),
             steps: self.steps.iter().map(|step| step.action.clone()).collect(),
             restarted,
+            hashed: BTreeSet::new(),
         }
     }
 }

@@ -33,7 +33,7 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
     draft.add(seen.evidence.certificates.warnings(&seen.live));
     draft.add(draft.judge_remaining_steps(seen));
     draft.add(upgrade::findings(&draft, seen.evidence.features));
-    draft.add(bootstrap::ports_in_use(&seen.evidence.listening));
+    draft.add(target::ports_in_use(&draft, &request.task, &seen.evidence.listening));
     preflight::check_hosts(&mut draft, seen, &sync);
     draft.add(seen.evidence.checks.clone());
     draft.seal()

@@ -63,8 +63,6 @@ pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberCh
     review.findings.extend(reviewer.of_stops());
     review.findings.extend(reviewer.of_moves());
     review.findings.extend(reviewer.of_logs().err());
-    let seen = reviewer.jobs.iter().filter_map(|job| Some((job, reviewer.facts(job).ok()?)));
-    review.findings.extend(seen.filter_map(|(job, facts)| checks::can_be_put_aside(job, facts)));
     for job in reviewer.jobs.iter().filter(|job| job.starts()) {
         let changes = match reviewer.facts_before(job) {
             Ok(facts) => reviewer.of_start(job, &facts, approved, &mut review.findings),

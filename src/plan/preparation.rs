@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
+use crate::evidence::comparison::Verification;
 use crate::evidence::features::Features;
 use crate::evidence::v2::V2Keys;
 use crate::plan::{Plan, Step};
@@ -30,6 +32,10 @@ pub(crate) struct Prepared {
     copied: BTreeSet<Name>,
     snapshotted: BTreeSet<MemberId>,
     verified: VerifiedFor,
+    /// `--no-verify`.
+    skips_hashes: bool,
+    /// The members whose hash has matched another member's when they were last compared.
+    pub(crate) hashed: BTreeSet<MemberId>,
 }
 
 /// What the last comparison of hashes is good for. Each variant includes those before it.
@@ -45,8 +51,40 @@ enum VerifiedFor {
 impl Prepared {
     /// `skips_hashes` is `--no-verify`.
     pub(crate) fn new(skips_hashes: bool) -> Self {
-        let verified = if skips_hashes { VerifiedFor::Removals } else { VerifiedFor::Nothing };
-        Self { verified, ..Self::default() }
+        Self { skips_hashes, ..Self::default() }
+    }
+
+    /// Records the result of [`Preparation::VerifyHashes`]. A cluster does not grow from a leader whose data nobody could
+    /// check: the copies would outvote the other members.
+    pub(crate) fn record_hashes(
+        &mut self,
+        plan: &Plan,
+        hashes: &Verification,
+        live: &Observation,
+    ) -> Result<(), Finding> {
+        self.hashed.retain(|id| live.member(*id).is_none());
+        self.hashed.extend(&hashes.matched);
+        let grows = self.verified == VerifiedFor::Joins
+            && plan.goal().standing().voters > plan.base.standing().voters;
+        // The rule book reports a difference, and etcd a missing permission.
+        let is_reported = !hashes.comparison.groups.is_empty() || hashes.is_denied;
+        let is_unchecked = live.standing().healthy > 1
+            && live.leader.is_some_and(|leader| !self.hashed.contains(&leader));
+        if !grows || is_reported || !is_unchecked {
+            return Ok(());
+        }
+        Err(Finding::refusal(
+            "E0339",
+            "new members copy the leader's data, which could not be compared",
+        )
+        .detail(hashes.obstacle(live))
+        .help("to go on without that check: `--no-verify`"))
+    }
+
+    /// Whether a member's data is renamed although the plan wipes it: it was to be compared first, and gave no hash.
+    pub(crate) fn keeps_data_of(&self, plan: &Plan, member: MemberId) -> bool {
+        let was_alive = plan.base.member(member).is_some_and(|member| member.health.may_run());
+        was_alive && !self.skips_hashes && !self.hashed.contains(&member)
     }
 
     /// The next preparation that is due before an action. It then counts as done: if it fails, the run ends.
@@ -89,7 +127,10 @@ impl Prepared {
         };
         let members: Vec<_> = live.members.iter().filter(is_due).cloned().collect();
         let oldest = members.iter().filter_map(|member| member.version).min()?;
-        if !features.need_raft_snapshots(oldest, version) {
+        // A member that does not tell may serve the v2 API.
+        let v2_keys =
+            if features.v2_keys == V2Keys::Unknown { V2Keys::Absent } else { features.v2_keys };
+        if !(Features { v2_keys, ..features }).need_raft_snapshots(oldest, version) {
             return None;
         }
         self.snapshotted.extend(members.iter().map(|member| member.id));
@@ -102,7 +143,8 @@ impl Prepared {
         action: &Action,
         live: &Observation,
     ) -> Option<Preparation> {
-        self.verified = plan.needs_hashes(action, live).filter(|needed| *needed > self.verified)?;
+        let needed = plan.needs_hashes(action, live).filter(|_| !self.skips_hashes);
+        self.verified = needed.filter(|needed| *needed > self.verified)?;
         Some(Preparation::VerifyHashes)
     }
 }
@@ -110,8 +152,8 @@ impl Prepared {
 impl Plan {
     /// The preparations that a run may do if the cluster stays as planned, each with the step that it precedes.
     pub(crate) fn preparations(&self) -> Vec<(&Step, Preparation)> {
-        // A plan does not record whether members serve the v2 API, so this assumes the case with more work.
-        let features = Features { v2_keys: V2Keys::Absent, ..Features::default() };
+        // A plan does not record whether members serve the v2 API.
+        let features = Features::default();
         let (mut prepared, mut all) = (Prepared::default(), Vec::new());
         for step in &self.steps {
             while let Some(next) = prepared.take_next(self, &step.action, &self.base, features) {

@@ -18,6 +18,7 @@ use done::restarts::Restarts;
 
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
+use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -42,13 +43,15 @@ pub struct Progress<'p> {
     pub restarts: Restarts,
     /// The compactions and defragmentations that were seen to be done. Later writes do not undo that.
     pub finished_upkeep: Vec<Action>,
+    /// When an earlier run has finished the plan, if its journal says so.
+    pub finished_at: Option<String>,
 }
 
 impl<'p> Progress<'p> {
     /// A run that has done nothing yet, and assumes the cluster to be as `seen`.
     pub fn new(plan: &'p Document, seen: Observation) -> Self {
         let (done, restarts, finished_upkeep) = Default::default();
-        Self { plan, seen, done, restarts, finished_upkeep }
+        Self { plan, seen, done, restarts, finished_upkeep, finished_at: None }
     }
 
     /// Takes over the restarts that an earlier run of the same change has recorded.
@@ -79,7 +82,8 @@ impl<'p> Progress<'p> {
         self.done = self.done.iter().filter(|action| is_kept(action)).cloned().collect();
         stale::health::check_starts(self.plan, &self.seen)?;
         let cluster = self.cluster();
-        let running = cluster.voters().filter(|(_, voter)| voter.health.may_run()).count();
+        let expected = cluster.voters().filter(|(name, _)| !self.plan.does_without(name));
+        let running = expected.filter(|(_, voter)| voter.health.may_run()).count();
         // A roll-back stops the members regardless of their state, and an earlier run may already have stopped them.
         let could_answer = Standing { healthy: running, ..cluster.standing() }.has_quorum()
             && !self.plan.rolls_back(cluster.id);
@@ -95,6 +99,17 @@ impl<'p> Progress<'p> {
 }
 
 impl Document {
+    /// Whether a recovery starts enough members without this one, which it could not see. The first of them answers
+    /// nobody until the next has started, so the run must not wait for a quorum with the unseen member.
+    fn does_without(&self, name: &Name) -> bool {
+        let only_starts =
+            self.steps.iter().all(|step| matches!(step.op(), Op::Start { .. } | Op::Stop { .. }));
+        let planned = self.stages.first().and_then(|base| base.members.get(name));
+        self.is_recovery()
+            && only_starts
+            && planned.is_some_and(|member| member.health == Health::Unknown)
+    }
+
     /// An observation of the cluster that a restore replaces, with the members that the plan knows only from disks. A
     /// survivor lists neither a former member whose data still exists, nor a member whose addition it has missed.
     fn with_unlisted(&self, mut seen: Observation) -> Observation {

@@ -6,8 +6,8 @@ use crate::evidence::intent::is_upkeep;
 use crate::plan::Step;
 
 /// What a plan is for. Saved plans have no field for it, so it is derived when a plan is made or read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Purpose {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, strum::EnumIter)]
+pub enum Purpose {
     /// It adds, removes, moves, restarts or upgrades members of a cluster that has a quorum.
     Change,
     /// It frees space or ends an alarm, and changes no member.

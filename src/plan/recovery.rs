@@ -7,6 +7,7 @@
 //!
 //! Both begin with the most up-to-date log that contains every entry that any disk proves committed.
 
+mod backup;
 mod blockers;
 mod force_new_cluster;
 mod restart;
@@ -48,7 +49,7 @@ pub(super) fn propose(
     let mut survey = remains.survey.clone();
     draft.add(forget_other_clusters(topology, &mut survey));
     let survey = &identified(topology, survey);
-    let roster = Roster::new(topology, survey, &remains.hosts)?;
+    let roster = Roster::new(topology, survey, remains)?;
     second_cluster(&survey.disks)?;
     let serving = roll_back::cluster_to_give_up(&roster).filter(|_| may_roll_back);
     check(&[if serving.is_some() { a_majority_is_out_of_reach } else { a_quorum_lives }], &roster)?;
@@ -64,6 +65,7 @@ pub(super) fn propose(
         Some(members) => restart::propose(draft, &roster, &members)?,
         None => restore::propose(draft, &roster, serving, remains, in_place)?,
     };
+    proposal.warnings.extend(backup::check(topology, remains, serving)?);
     proposal.warnings.extend(who_was_a_member(&roster));
     Ok(proposal)
 }

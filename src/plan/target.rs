@@ -1,9 +1,10 @@
-//! Whether the cluster that answers is the one that the topology file means.
+//! Whether the cluster that answers is the one that the topology file means, and the addresses are its own.
 
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::Draft;
 use crate::plan::request::Task;
@@ -43,6 +44,40 @@ pub(super) fn warning(draft: &Draft, task: &Task) -> Option<Finding> {
     let is_unproven = matches!(task, Task::Change(_)) && !is_tied_to_file(draft);
     let Finding { message, details, help, .. } = is_unproven.then(|| unrelated_cluster(draft))?;
     Some(Finding { details, help, ..Finding::warning("W0544", message.as_str()) })
+}
+
+/// Reports what already listens where a new member is to start. A proxy may do that, so it is only a warning. But an etcd
+/// without a leader accepts connections and answers nothing, so before a bootstrap an open port may be a cluster.
+pub(super) fn ports_in_use(draft: &Draft, task: &Task, listening: &[Url]) -> Option<Finding> {
+    let (finding, urls): (_, Vec<_>) = if matches!(task, Task::Bootstrap) {
+        let finding =
+            Finding::refusal("E0542", "something listens where the new cluster is to run")
+                .help("if it is an etcd that has lost its quorum: `etcdplan recover`");
+        (finding, listening.iter().collect())
+    } else {
+        // A plan that continues an apply may still have to stop the process of a removed member.
+        let stops_there = |url: &Url| {
+            draft
+                .steps
+                .iter()
+                .any(|step| matches!(step.op(), Op::Stop { at } if at.host == url.host()))
+        };
+        let starts_there = |url: &Url| {
+            let mut started = draft.steps.iter().filter(|step| step.op().starts());
+            started.any(|step| {
+                let entry = draft.topology.member(&step.action.member);
+                entry.is_some_and(|entry| {
+                    entry.peer_urls.contains(url) || entry.client_urls.contains(url)
+                })
+            })
+        };
+        let finding =
+            Finding::warning("W0542", "something already listens where a member is to start")
+                .help("if it is the process of a removed member: stop it, and move its data away");
+        (finding, listening.iter().filter(|url| starts_there(url) && !stops_there(url)).collect())
+    };
+    let details = urls.iter().map(|url| format!("`{url}` accepts connections"));
+    (!urls.is_empty()).then(|| finding.details(details))
 }
 
 pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result<(), Finding> {

@@ -3,6 +3,7 @@
 use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::config::{Key, Removed};
+use crate::evidence::disks::DiskInspections;
 use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses};
 use crate::plan::Plan;
 use crate::plan::document::Document;
@@ -20,6 +21,20 @@ pub(super) fn findings(plan: &Document, features: Features) -> Vec<Finding> {
         findings.extend(removed_variables(plan, from, to));
     }
     findings
+}
+
+/// etcd 3.6 reads the members from the database, where `--force-new-cluster` and restores of older versions have left
+/// removed ones (etcd issue 20967). From 3.5.26 on, etcd deletes those when it starts.
+pub(crate) fn stale_members(disks: &DiskInspections) -> Option<Finding> {
+    let lines = disks.inspections.iter().filter_map(|(name, found)| {
+        let ids: Vec<_> = found.as_ref()?.stale_members.iter().map(ToString::to_string).collect();
+        (!ids.is_empty()).then(|| format!("the database of {name} lists {}", ids.join(", ")))
+    });
+    let finding =
+        Finding::refusal("E0372", "members that were removed would come back with etcd 3.6")
+            .details(lines)
+            .help("upgrade to 3.5.26 or later first, which deletes them");
+    (!finding.details.is_empty()).then_some(finding)
 }
 
 impl Plan {

@@ -211,7 +211,7 @@ impl Planner<'_> {
 
     fn warnings(&self) -> Vec<Finding> {
         if matches!(self.request, UpkeepRequest::Defragment(_)) {
-            return Vec::new();
+            return Vec::from_iter(self.unchecked());
         }
         [self.left_out(), self.not_enough(), self.unchecked()].into_iter().flatten().collect()
     }

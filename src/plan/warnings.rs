@@ -7,13 +7,12 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::url::Scheme;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
+use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
 use crate::plan::{Plan, Step};
 use crate::safety::{troubles, unfinished_apply};
 use crate::topology::DataPolicy;
-
-const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
 
 /// The warnings that do not belong to a single step. If the plan `has_hosts`, the host checks compare the quota.
 pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
@@ -167,12 +166,15 @@ fn other_quota(plan: &Plan) -> Option<Finding> {
 /// The first member that reaches its quota stops all writes.
 pub(super) fn quota_is_small(plan: &Plan, change: &Change) -> Option<Finding> {
     let entry = plan.wanted(change).filter(|_| change.kind != ChangeKind::Keep)?;
-    let set = entry.host.env.get(QUOTA).and_then(|bytes| bytes.parse::<i64>().ok());
+    let set = entry
+        .host
+        .env
+        .get(QUOTA)
+        .filter(|bytes| bytes.parse::<i64>().is_ok_and(|bytes| bytes != 0));
     // An existing member keeps its quota. With systemd units, a new member inherits a peer's.
     let is_default = change.arrives() && !plan.topology.driver.capabilities().probes_hosts;
-    // For etcd, 0 means the default, and a negative value means no limit.
-    let bytes = set.filter(|bytes| *bytes != 0).or(is_default.then_some(2 << 30))?;
-    let (quota, size) = (Size(bytes.try_into().ok()?), plan.base.db_size()?);
+    let quota = quota_setting(set).filter(|_| set.is_some() || is_default)?;
+    let size = plan.base.db_size()?;
     let others = plan.base.members.iter().filter_map(|live| live.quota).min();
     let is_less = change.arrives() && others.is_some_and(|others| quota < others);
     let severity = if quota < size { Severity::Refusal } else { Severity::Warning };

@@ -116,13 +116,18 @@ impl File {
                 None => "it has never started, so it has no name".to_owned(),
             });
         }
-        let clients = if clients.is_empty() {
+        let mut clients = clients.to_vec();
+        if clients.is_empty() {
             guesses.push("it advertises no client URL that others can use".to_owned());
             let host = member.peer_urls.first().map(Url::host).unwrap_or_default();
-            [Url::observed("http://127.0.0.1:2379").on_host(host)].into_iter().collect()
+            clients.push(Url::observed("http://127.0.0.1:2379").on_host(host));
         } else {
-            clients
-        };
+            let is_dropped = |url: &&Url| !url.is_socket() && !clients.contains(url);
+            let dropped = member.client_urls.iter().filter(is_dropped);
+            guesses.extend(dropped.map(|url| format!("the file cannot list its URL `{url}`")));
+        }
+        let sockets = member.client_urls.iter().filter(|url| url.is_socket()).cloned();
+        let clients: Urls = clients.into_iter().chain(sockets).collect();
         if !guesses.is_empty() {
             let message = format!("the entry of member {} contains guessed values", member.id);
             let finding = Finding::warning("W0601", message);
@@ -181,7 +186,7 @@ fn scalar(text: &str) -> String {
 }
 
 fn list(urls: &Urls) -> String {
-    let is_ipv6 = |url: &Url| url.host().contains(':');
-    let quoted = |url: &Url| if is_ipv6(url) { scalar(url.as_str()) } else { url.to_string() };
+    let needs_quotes = |url: &Url| url.is_socket() || url.host().contains(':');
+    let quoted = |url: &Url| if needs_quotes(url) { scalar(url.as_str()) } else { url.to_string() };
     format!("[{}]", urls.iter().map(quoted).collect::<Vec<_>>().join(", "))
 }

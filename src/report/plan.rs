@@ -130,7 +130,7 @@ fn work(preparation: &Preparation) -> String {
             format!("copies the data of {} while it still serves", code(member))
         }
         Preparation::ForceSnapshots { version, .. } if *version < WITHOUT_V2_REQUESTS => {
-            "makes the members write a raft snapshot, if they serve the v2 API".to_owned()
+            "makes the members write a raft snapshot, if they may serve the v2 API".to_owned()
         }
         Preparation::ForceSnapshots { .. } => "makes the members write a raft snapshot".to_owned(),
         Preparation::VerifyHashes => "compares the hashes of the members' data".to_owned(),

@@ -15,6 +15,14 @@ pub(super) fn nobody_starts_without_data(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
+/// The alarm and the data stay as they are, so the restart would never be done.
+pub(super) fn no_restart_cures_corruption(case: &Case<'_>) -> Option<Finding> {
+    when(case.op.restarts() && case.target()?.health == Health::Corrupt)?;
+    Finding::refusal("E0331", format!("{} holds different data, also after a restart", case.member))
+        .help(format!("replace it first: `--replace {}`", case.member))
+        .into()
+}
+
 /// Two processes with one id both vote, and etcd 3.4 keeps them alive without an error. Data that is
 /// copied while a process writes to it is incomplete. A dead process may come back by itself.
 pub(super) fn data_is_used_once(case: &Case<'_>) -> Option<Finding> {

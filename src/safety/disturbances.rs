@@ -1,9 +1,10 @@
 //! No member changes during an alarm, an election or a downgrade, except by the steps that end it.
 
 use crate::base::finding::Finding;
-use crate::cluster::member::Health;
+use crate::cluster::member::{Health, MemberId};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{Disturbance, LastApply, Observation};
+use crate::cluster::op::Op;
 use crate::safety::{Case, when};
 
 /// What is wrong with a live cluster as a whole.
@@ -40,20 +41,51 @@ pub(super) fn nothing_disturbs(case: &Case<'_>) -> Option<Finding> {
         }
         // A restart may be what lets the voters reach each other.
         Disturbance::Election => !(case.interrupts() && case.limits.allow_outage),
-        Disturbance::ListsDiffer | Disturbance::SecondCluster => true,
+        // With its old version, a member no longer lists the members that an upgrade has brought back.
+        Disturbance::ListsDiffer => !undoes_upgrade(case),
+        Disturbance::SecondCluster => true,
         // This alarm affects only the member that it names, and is harmless once that member has left.
         Disturbance::Corrupt => false,
     };
-    case.cluster.disturbances.iter().find(stands_in_the_way).map(|what| what.finding())
+    let what = *case.cluster.disturbances.iter().find(stands_in_the_way)?;
+    let mut finding = what.finding();
+    // No space can be freed while members hold different data, so that advice would lead back here.
+    let differs = case.cluster.disturbances.contains(&Disturbance::Corrupt)
+        || !case.evidence.trust.differing.is_empty();
+    if what == Disturbance::NoSpace && differs {
+        finding.help.retain(|help| !help.as_str().contains("--free-space"));
+    }
+    Some(finding)
 }
 
-/// A corrupt member's data differs from the others', so no other member changes while it is listed.
+/// Whether the action takes a member back to an earlier minor version.
+fn undoes_upgrade(case: &Case<'_>) -> bool {
+    let runs = case.target().and_then(|member| member.version);
+    matches!((case.op, runs), (Op::Restart { version: Some(to), .. }, Some(runs)) if to.is_minor_before(runs))
+}
+
+/// A corrupt member's data differs from the others', so no running member changes while it is listed.
 pub(super) fn a_corrupt_member_leaves_first(case: &Case<'_>) -> Option<Finding> {
     when(case.changes_members() || case.interrupts())?;
-    when(case.target().is_none_or(|member| member.health != Health::Corrupt))?;
-    let (name, _) = case.other_members().find(|(_, other)| other.health == Health::Corrupt)?;
-    Finding::refusal("E0331", format!("{name} holds different data from the others"))
-        .detail("the CORRUPT alarm is active for it")
-        .help(format!("replace it first: `--replace {name}`"))
-        .into()
+    let health = case.target().map(|member| member.health);
+    when(health != Some(Health::Corrupt))?;
+    let corrupt = case.other_members().filter(|(_, other)| other.health == Health::Corrupt);
+    let corrupt: Vec<_> = corrupt.map(|(name, _)| name).collect();
+    // The removal of the corrupt member may have to wait for these two. A member that comes back may receive the
+    // leader's database.
+    let comes_back = case.op.restarts()
+        && health.is_some_and(|health| !health.may_run())
+        && !corrupt.iter().any(|name| case.cluster.leads(name));
+    let never_started = case.op == Op::Remove && health == Some(Health::Unstarted);
+    when(!comes_back && !never_started)?;
+    let name = corrupt.first()?;
+    let finding = Finding::refusal("E0331", format!("{name} holds different data from the others"))
+        .detail("the CORRUPT alarm is active for it");
+    // The plan calls a member by its id if a new member takes its name.
+    let unasked = corrupt.iter().filter(|name| name.parse::<MemberId>().is_err());
+    let unasked: Vec<&str> = unasked.map(|name| &***name).collect();
+    if unasked.is_empty() {
+        return Some(finding);
+    }
+    Some(finding.help(format!("replace it first: `--replace {}`", unasked.join(","))))
 }

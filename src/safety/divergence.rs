@@ -18,8 +18,10 @@ pub(super) fn differing_data_does_not_spread(case: &Case<'_>) -> Option<Finding>
         // The history may show whose data is right, so it is not compacted.
         Op::AddLearner { .. } | Op::Promote | Op::Wipe { .. } | Op::Compact { .. } => false,
         Op::Remove => {
-            !health.is_some_and(Health::may_run)
-                || (trust.differing.contains(&action.member) && is_led_well)
+            // The alarm may name a member that the comparison has not singled out. Its data is kept too.
+            let differs =
+                trust.differing.contains(&action.member) || health == Some(Health::Corrupt);
+            !health.is_some_and(Health::may_run) || (differs && is_led_well)
         }
         Op::Start { .. } | Op::Restart { .. } => health != Some(Health::Unstarted),
         Op::MoveLeader { .. }

@@ -55,9 +55,10 @@ pub(super) fn only_members_in_sync_vote(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// An interrupted snapshot transfer would start over. Without a quorum, no snapshot is being sent.
+/// An interrupted snapshot transfer would start over. A member that is down sends none, and without
+/// a quorum nobody does.
 pub(super) fn learners_catch_up_undisturbed(case: &Case<'_>) -> Option<Finding> {
-    when(case.interrupts() && case.before.has_quorum())?;
+    when(case.interrupts() && case.before.has_quorum() && case.target()?.health.may_run())?;
     // A learner does not report its progress while it receives a snapshot.
     let (name, _) = case.cluster.learners().find(|(name, learner)| {
         *name != case.member && learner.health != Health::Healthy && learner.health.may_run()
@@ -66,5 +67,8 @@ pub(super) fn learners_catch_up_undisturbed(case: &Case<'_>) -> Option<Finding> 
         "E0320",
         format!("{} must wait: learner {name} is catching up", case.action.doing()),
     )
+    .help(format!(
+        "if it never does: take {name} out of the file, and apply that with `--allow-outage`"
+    ))
     .into()
 }

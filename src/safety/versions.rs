@@ -33,9 +33,10 @@ pub(super) fn restart_fits_the_cluster(case: &Case<'_>) -> Option<Finding> {
     let Version { major, minor, .. } = cluster;
     let message =
         format!("{} cannot start with etcd {to}: the cluster runs as {major}.{minor}", case.member);
+    let next = if to.is_minor_before(cluster) { minor } else { minor + 1 };
     Finding::refusal("E0213", message)
         .help(format!(
-            "write a release of {major}.{minor} as `cluster.version`, and apply that first"
+            "write a release of {major}.{next} as `cluster.version`, and apply that first"
         ))
         .into()
 }

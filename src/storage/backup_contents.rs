@@ -7,13 +7,14 @@ use super::backup::broken;
 use super::bbolt::BoltDatabase;
 use super::protobuf::{number, part};
 use super::unpacked_backup::UnpackedBackup;
+use crate::base::amount::Size;
 use crate::base::finding::Finding;
+use crate::evidence::remains::BackupFacts;
 
 /// The state that a restore brings back.
 #[derive(Debug)]
 pub(crate) struct Contents {
-    /// The revision that etcd has when it starts on this database.
-    pub revision: u64,
+    pub facts: BackupFacts,
     alarms: BTreeSet<u64>,
     has_authentication: bool,
     /// The database, in which users are looked up. The file stays open, so it is readable after an unpacked
@@ -30,8 +31,11 @@ const CORRUPT: u64 = 2;
 pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
     let file = UnpackedBackup::open(path)?;
     let database = BoltDatabase::open(file.path()).map_err(|error| broken(path, error))?;
+    let size = Size(file.path().metadata().map_err(|error| broken(path, error))?.len());
+    let version = database.get(b"cluster", b"clusterVersion");
+    let version = version.and_then(|text| String::from_utf8(text).ok()?.parse().ok());
     Ok(Contents {
-        revision: revision(&database),
+        facts: BackupFacts { revision: revision(&database), version, size },
         // Each key is an `AlarmMember`.
         alarms: database.keys(b"alarm").iter().map(|alarm| number(alarm, 2)).collect(),
         has_authentication: database.get(b"auth", b"authEnabled").is_some_and(|value| value == [1]),
@@ -59,7 +63,7 @@ impl Contents {
         let message = "authentication is enabled in the backup: \
                        users, passwords and roles will be those of its time";
         let finding = Finding::warning("W0493", message)
-            .detail(format!("it is at revision {}", self.revision));
+            .detail(format!("it is at revision {}", self.facts.revision));
         let problem = match user {
             Some(user) => self.why_refused(user, password),
             None => Some("no user is named, so only a client certificate can log in".to_owned()),

@@ -180,8 +180,9 @@ impl MemberSpec {
             host.listen_peer_urls = self.peer_urls.iter().map(listen_url).collect();
         }
         if host.listen_client_urls.is_empty() {
-            let own = self.client_urls.without(services);
-            host.listen_client_urls = own.iter().map(listen_url).collect();
+            let is_own = |url: &&Url| url.is_socket() || !services.contains(url);
+            host.listen_client_urls =
+                self.client_urls.iter().filter(is_own).map(listen_url).collect();
         }
         host.unit = host.unit.take().or_else(|| defaults.unit.clone());
         host.data_dir = host.data_dir.take().or_else(|| defaults.data_dir.clone());
@@ -196,8 +197,6 @@ impl MemberSpec {
 
 /// The listen URL for an advertised URL. etcd cannot bind to a host name, so a name becomes `0.0.0.0`.
 fn listen_url(url: &Url) -> Url {
-    match url.host().parse::<IpAddr>() {
-        Ok(_) => url.clone(),
-        Err(_) => url.on_host("0.0.0.0"),
-    }
+    let can_bind = url.is_socket() || url.host().parse::<IpAddr>().is_ok();
+    if can_bind { url.clone() } else { url.on_host("0.0.0.0") }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::base::url::{Urls, canonical_host};
+use crate::base::url::{Url, Urls, canonical_host};
 use crate::base::version::Version;
 use crate::cluster::member::Role;
 use crate::cluster::observation::MEMBER_LIMIT;
@@ -53,7 +53,7 @@ pub(super) fn parts(file: &Topology, out: &mut Findings) {
         out.report("E0115", ["/cluster/name"], "invalid cluster name", help);
     }
     driver(file, out);
-    urls("/connect/endpoints", &file.connect.endpoints, out);
+    urls("/connect/endpoints", &file.connect.endpoints, Sockets::Never, out);
     // etcd allows `:` in a name. Without a `passwordFile` it is more likely etcdctl's `name:password`.
     let user = file.connect.user.as_ref().filter(|_| file.connect.password_file.is_none());
     if user.is_some_and(|user| user.contains(':')) {
@@ -72,13 +72,11 @@ pub(super) fn parts(file: &Topology, out: &mut Findings) {
             let help = "write the value of etcd's --name: `name: infra0`";
             out.report("E0115", [&format!("{at}/name")], problem, help);
         }
-        for (field, list) in [("peerURLs", &member.peer_urls), ("clientURLs", &member.client_urls)]
-        {
-            advertised(&format!("{at}/{field}"), list, out);
-        }
+        advertised(&format!("{at}/peerURLs"), &member.peer_urls, Sockets::Never, out);
+        advertised(&format!("{at}/clientURLs"), &member.client_urls, Sockets::AfterFirst, out);
         let (at, host) = (format!("{at}/host"), &member.host);
-        urls(&format!("{at}/listenPeerURLs"), &host.listen_peer_urls, out);
-        urls(&format!("{at}/listenClientURLs"), &host.listen_client_urls, out);
+        urls(&format!("{at}/listenPeerURLs"), &host.listen_peer_urls, Sockets::Never, out);
+        urls(&format!("{at}/listenClientURLs"), &host.listen_client_urls, Sockets::AfterFirst, out);
         environment(&at, &host.env, file, out);
     }
     unique(file, out);
@@ -130,8 +128,21 @@ fn driver(file: &Topology, out: &mut Findings) {
     }
 }
 
-fn urls(at: &str, urls: &Urls, out: &mut Findings) {
-    for (index, problem) in urls.problems() {
+/// Whether a list of URLs may have Unix sockets.
+#[derive(Clone, Copy)]
+enum Sockets {
+    Never,
+    /// The first URL names the host.
+    AfterFirst,
+}
+
+fn urls(at: &str, urls: &Urls, sockets: Sockets, out: &mut Findings) {
+    let is_socket = |index: usize| {
+        matches!(sockets, Sockets::AfterFirst)
+            && index > 0
+            && urls.get(index).is_some_and(Url::is_socket)
+    };
+    for (index, problem) in urls.problems().filter(|(index, _)| !is_socket(*index)) {
         let help = "write scheme, host and port: http://10.0.4.11:2380";
         let at = format!("{at}/{index}");
         out.report("E0112", [&at], format!("invalid URL{problem}"), help);
@@ -140,12 +151,12 @@ fn urls(at: &str, urls: &Urls, out: &mut Findings) {
 }
 
 /// Validates advertised URLs.
-fn advertised(at: &str, list: &Urls, out: &mut Findings) {
+fn advertised(at: &str, list: &Urls, sockets: Sockets, out: &mut Findings) {
     if list.is_empty() {
         let help = "write at least one URL: [http://10.0.4.11:2380]";
         out.report("E0113", [at], "empty list", help);
     }
-    urls(at, list, out);
+    urls(at, list, sockets, out);
     for (index, url) in list.iter().enumerate().filter(|(_, url)| url.is_wildcard()) {
         let help = "write the address that others use; every interface belongs in \
                     `host.listenPeerURLs` and `host.listenClientURLs`";
@@ -191,7 +202,10 @@ fn unique(file: &Topology, out: &mut Findings) {
         let lists = [("peerURLs", &member.peer_urls), ("clientURLs", &member.client_urls)];
         lists.into_iter().flat_map(move |(field, urls)| {
             let at = format!("{at}/{field}");
-            let urls = urls.iter().enumerate().filter(|(_, url)| !services.contains(url));
+            let urls = urls
+                .iter()
+                .enumerate()
+                .filter(|(_, url)| !services.contains(url) && !url.is_socket());
             urls.map(move |(index, url)| {
                 let address = (url.canonical_host(), url.port());
                 let called = format!("the address of {url}");

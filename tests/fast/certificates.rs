@@ -68,13 +68,7 @@ async fn a_named_certificate_is_nothing_without_its_key() {
         });
         let settings =
             Settings { endpoints, ca_file: Some(pki.file("own.crt")), ..Settings::default() };
-        let found = loop {
-            let found = Cluster::new(settings.clone()).unwrap().look().await.unwrap_err().remove(0);
-            // A busy machine may not answer in time.
-            if !["no answer within", "deadline"].iter().any(|it| found.to_string().contains(it)) {
-                break found.to_string();
-            }
-        };
+        let found = Cluster::new(settings).unwrap().look().await.unwrap_err()[0].to_string();
         assert!(
             found.contains("has a signature that does not match"),
             "{curve} {version:?}: {found}"

@@ -65,7 +65,10 @@ async fn a_reader_sees_a_learner_that_joined_by_a_snapshot() {
         // A restart drops the log before the last snapshot.
         servers.restart(1);
         let cluster = Cluster::new(log_in("plain", settings(&servers))).unwrap();
-        crate::first_answer(&cluster).await;
+        // The restarted member needs a moment to listen.
+        while cluster.look().await.is_err() {
+            assert_eq!(servers.exit_code(1), None);
+        }
         servers.join();
         until(&cluster, "voters=(m1) learners=(m2)").await;
     }

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::changes::Stage;
 use crate::endpoints::refusal;
-use crate::{first_answer, settings};
+use crate::settings;
 
 /// One server that trusts the CAs `p256` and `p521`. It reads its own certificate at each handshake.
 struct Server {
@@ -54,7 +54,7 @@ impl Server {
 }
 
 async fn connects(settings: Settings) {
-    assert_eq!(first_answer(&Cluster::new(settings).unwrap()).await.members.len(), 1);
+    assert_eq!(Cluster::new(settings).unwrap().look().await.unwrap().members.len(), 1);
 }
 
 async fn is_rejected(settings: Settings, cause: &str) {

@@ -72,9 +72,9 @@ impl Stage {
     pub(crate) fn kill(&self, members: &[&str]) {
         for member in members {
             for pid in crate::runs::pids(&self.folder.path().join("hosts").join(member)) {
-                Command::new("kill").args(["-KILL", pid.trim()]).status().unwrap();
+                Command::new("kill").args(["-KILL", &pid]).status().unwrap();
                 // It holds its files and ports until it has ended.
-                while fs::read_link(format!("/proc/{}/exe", pid.trim())).is_ok() {
+                while fs::read_link(format!("/proc/{pid}/exe")).is_ok() {
                     sleep(Duration::from_millis(10));
                 }
             }
@@ -140,7 +140,7 @@ impl Drop for Stage {
             println!("journals, logs and data: {}", self.folder.path().display());
         }
         for pid in crate::runs::pids(&self.folder.path().join("hosts")) {
-            let _ = Command::new("kill").args(["-KILL", pid.trim()]).status();
+            let _ = Command::new("kill").args(["-KILL", &pid]).status();
         }
     }
 }

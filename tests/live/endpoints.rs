@@ -1,27 +1,23 @@
 //! Unusable endpoints and how they are reported.
 
+use std::fs;
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use etcdplan::etcd::{Cluster, Settings};
 use etcdplan::finding::Finding;
 use etcdplan::url::Urls;
-use support::{Program, Servers, Tls};
+use support::{Program, Relay, Servers, Tls};
 
-use crate::{PATIENCE, connect, first_answer, settings, until};
+use crate::changes::Stage;
+use crate::{PATIENCE, connect, settings, until};
 
-/// The first finding of a failed look. Retries on timeouts, which a busy machine can cause.
+/// The first finding of a failed look.
 pub(crate) async fn refusal(settings: &Settings) -> Finding {
-    loop {
-        let mut findings = Cluster::new(settings.clone()).unwrap().look().await.unwrap_err();
-        let finding = findings.remove(0);
-        if finding.code != "E0402" || !finding.to_string().contains("no answer within") {
-            return finding;
-        }
-    }
+    Cluster::new(settings.clone()).unwrap().look().await.unwrap_err().remove(0)
 }
 
 fn at(url: impl Into<String>, settings: &Settings) -> Settings {
@@ -95,7 +91,71 @@ async fn a_server_that_never_answers() {
     let url = format!("http://{}", listener.local_addr().unwrap());
     let findings = Cluster::new(at(url, &Settings::default())).unwrap().look().await.unwrap_err();
     assert_eq!(findings[0].code, "E0402");
+    assert!(findings[0].to_string().contains("no answer within 3s"), "{}", findings[0]);
+}
+
+/// A socket whose queue of connections is full drops new ones, as a host that is switched off does.
+#[tokio::test]
+async fn a_host_that_accepts_no_connection_gets_one_second() {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let listener = socket.listen(0).unwrap();
+    let address = listener.local_addr().unwrap();
+    let _queued = TcpStream::connect(address).unwrap();
+    let cluster = Cluster::new(at(format!("http://{address}"), &Settings::default())).unwrap();
+    let findings = cluster.look().await.unwrap_err();
     assert!(findings[0].to_string().contains("no answer within 1s"), "{}", findings[0]);
+}
+
+/// Three round trips of 400 ms pass before the first answer.
+#[tokio::test]
+async fn a_slow_link_is_no_outage() {
+    let servers = Servers::start(&Program::all().pop().unwrap(), 1, Some(Tls::MUTUAL), &[]);
+    let door = format!("{}:2379", servers.address(9));
+    let relay = Relay::open(&door, &format!("{}:2379", servers.address(1)));
+    relay.delay_connections(Duration::from_millis(1200));
+    let cluster = Cluster::new(at(format!("https://{door}"), &settings(&servers))).unwrap();
+    assert_eq!(crate::notation(&cluster.look().await.unwrap()), "voters=(m1)");
+}
+
+#[test]
+fn a_socket_among_the_client_urls_is_adopted_and_kept() {
+    let stage = Stage::new(&Program::all().pop().unwrap(), "m2");
+    let (file, url) = (stage.folder.path().join("test.yaml"), stage.servers.client_url(2));
+    let with_socket = format!("clientURLs: [\"{url}\", \"unix://etcd.sock:0\"]");
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(&file, text.replace(&format!("clientURLs: [\"{url}\"]"), &with_socket)).unwrap();
+    stage.run("apply -f test.yaml --yes --allow-outage", 0);
+    let home = stage.folder.path().join("hosts/m2").join(stage.servers.address(2));
+    assert!(home.join("etcd.sock:0").exists());
+    assert!(!stage.run(&format!("adopt --endpoints {url} -o adopted.yaml"), 0).contains("Warning"));
+    stage.run("plan -f adopted.yaml --detailed-exitcode", 0);
+}
+
+#[test]
+fn a_process_at_the_place_of_a_new_member_is_named() {
+    let stage = Stage::new(&Program::all().pop().unwrap(), "m2");
+    stage.write("m2 m3");
+    let process = TcpListener::bind((stage.servers.address(3), 2380)).unwrap();
+    let told = stage.run("plan -f test.yaml", 0);
+    assert!(told.contains("W0542") && told.contains(&stage.servers.peer_url(3)), "{told}");
+    drop(process);
+    assert!(!stage.run("plan -f test.yaml", 0).contains("W0542"));
+}
+
+#[tokio::test]
+async fn a_user_without_a_role_is_told_that_the_metrics_are_elsewhere() {
+    // Other releases give every user the status.
+    let Some(program) = Program::all().into_iter().find(|program| program.version == "3.5.30")
+    else {
+        return println!("skipped: this needs etcd 3.5.30");
+    };
+    let flags = ["--listen-client-http-urls", "http://127.0.9.201:2382"];
+    let mut servers = Servers::start(&program, 1, None, &flags);
+    servers.enable_users();
+    let cluster = Cluster::new(crate::log_in("plain", settings(&servers))).unwrap();
+    let findings = cluster.look().await.unwrap_err();
+    assert!(findings[0].to_string().contains("`/metrics`"), "{}", findings[0]);
 }
 
 #[tokio::test]
@@ -130,7 +190,7 @@ async fn a_service_in_front_of_the_members() {
         let service = service([1, 2, 3].map(|i| format!("{}:2379", servers.address(i))));
         for _ in 0..3 {
             let through = at(format!("http://{service}"), &Settings::default());
-            let seen = first_answer(&Cluster::new(through).unwrap()).await;
+            let seen = Cluster::new(through).unwrap().look().await.unwrap();
             for (seen, direct) in seen.members.iter().zip(&direct.members) {
                 assert!(seen.started_at.is_none_or(|it| Some(it) == direct.started_at), "{seen:?}");
             }

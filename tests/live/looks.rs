@@ -9,11 +9,11 @@ use etcdplan::action::MemberCall;
 use etcdplan::etcd::{Cluster, Settings};
 use etcdplan::observation::{Disturbance, Observation};
 use etcdplan::url::Urls;
-use support::{Fault, Program, Relay, Servers};
+use support::{Program, Relay, Servers};
 use tokio::time::{Instant, sleep};
 
 use crate::calls::insist;
-use crate::{PATIENCE, connect, find, first_answer, number, settings, until};
+use crate::{PATIENCE, connect, find, number, settings, until};
 
 const HEALTHY: &str = "voters=(m1 m2 m3)";
 
@@ -70,7 +70,7 @@ async fn a_lost_connection_shows_after_100_ms() {
     servers.kill(follower);
     sleep(Duration::from_millis(100)).await;
     until(&Cluster::new(everywhere).unwrap(), &with(follower, "!")).await;
-    let seen = first_answer(&cluster).await;
+    let seen = cluster.look().await.unwrap();
     assert!(seen.members.iter().all(|member| !member.connected), "{seen:#?}");
 }
 
@@ -84,19 +84,8 @@ async fn metrics_arrive_over_a_slow_link() {
         let relay = Relay::open(&link, &server);
         let endpoints = Urls::observed(&[format!("http://{link}")]);
         let cluster = Cluster::new(Settings { endpoints, ..Settings::default() }).unwrap();
-        let began = Instant::now();
-        loop {
-            relay.fail_after(0, Fault::Hold);
-            let delay = async {
-                sleep(Duration::from_millis(50)).await;
-                relay.heal();
-            };
-            let (seen, ()) = tokio::join!(cluster.look(), delay);
-            if seen.is_ok_and(|seen| seen.members[0].started_at.is_some()) {
-                break;
-            }
-            assert!(began.elapsed() < PATIENCE, "no page came through the relay");
-        }
+        relay.delay_connections(Duration::from_millis(50));
+        assert!(cluster.look().await.unwrap().members[0].started_at.is_some());
     }
 }
 

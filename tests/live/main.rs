@@ -25,6 +25,7 @@ mod divergence;
 mod endpoints;
 mod in_place;
 mod interruptions;
+mod laws;
 mod locks;
 mod looks;
 mod machines;
@@ -95,17 +96,6 @@ fn find(seen: &Observation, leads: bool) -> &LiveMember {
 /// The number of a member that has started.
 fn number(member: &LiveMember) -> usize {
     member.to_string().trim_start_matches('m').parse().unwrap()
-}
-
-/// The first look that gets an answer: on a busy machine, a look may time out.
-async fn first_answer(cluster: &Cluster) -> Observation {
-    let began = Instant::now();
-    loop {
-        match cluster.look().await {
-            Ok(seen) => return seen,
-            Err(findings) => assert!(began.elapsed() < PATIENCE, "{findings:#?}"),
-        }
-    }
 }
 
 /// Polls until the cluster matches the expected notation.

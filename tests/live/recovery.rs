@@ -128,6 +128,26 @@ fn members_that_only_a_backup_lists_are_asked() {
     stage.run("status -f test.yaml", 0);
 }
 
+/// The data of a removed member lists the members of its cluster, whatever the backup says.
+#[test]
+fn old_data_that_leads_to_a_live_cluster_is_named() {
+    let stage = Stage::new(&Program::all().pop().unwrap(), "m2 m3");
+    let saved = stage.run("backup -q -f test.yaml .", 0);
+    let file = stage.folder.path().join("test.yaml");
+    let edit = |from: &str, to: &str| {
+        fs::write(&file, fs::read_to_string(&file).unwrap().replace(from, to))
+    };
+    stage.write("m3");
+    edit("wipeRemoved: true", "wipeRemoved: false").unwrap();
+    stage.run("apply -f test.yaml --yes", 0);
+    stage.write("m2");
+    edit("connect:", "#").unwrap();
+    let recover = format!("recover -f test.yaml -o plan.json --foreign-backup --backup {saved}");
+    assert!(stage.run(&recover, 3).contains("move the old data of m2 away"));
+    fs::rename(stage.folder.path().join("hosts/m2"), stage.folder.path().join("old")).unwrap();
+    stage.run(&recover, 0);
+}
+
 /// Restores a member's data as the plan says.
 async fn restore(servers: &Servers, left: usize) {
     let disk = disk(servers, left).unwrap();

@@ -1,7 +1,7 @@
 //! Whole runs on real servers, with the `process` and `manual` drivers.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -124,7 +124,7 @@ async fn plan(
     let cluster = Cluster::new(Settings { endpoints, ..Settings::default() }).unwrap();
     // Peers may not have connected yet to a member that just started.
     let live = loop {
-        let live = crate::first_answer(&cluster).await;
+        let live = cluster.look().await.unwrap();
         if live.members.iter().all(|member| member.health != Health::Isolated) {
             break live;
         }
@@ -155,20 +155,27 @@ async fn apply(
 impl Drop for Stage {
     fn drop(&mut self) {
         for pid in pids(&self.folder.path().join("hosts")) {
-            let _ = Command::new("kill").args(["-KILL", pid.trim()]).output();
+            let _ = Command::new("kill").args(["-KILL", &pid]).output();
         }
     }
 }
 
-/// The ids of the processes that the `process` driver started under a folder.
+/// The ids of the processes that run in this folder or below it. A file may have the id of a process that has ended, which
+/// another test's process may have by now.
 pub(crate) fn pids(folder: &Path) -> Vec<String> {
+    let runs_here = |pid: &String| {
+        let home = fs::read_link(format!("/proc/{pid}/cwd")).ok();
+        home.is_some() && home == folder.canonicalize().ok()
+    };
     let entries = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    entries
-        .flat_map(|path| match path.file_name() {
-            Some(name) if name == "etcd.pid" => vec![fs::read_to_string(path).unwrap()],
-            _ => pids(&path),
-        })
-        .collect()
+    let within = |path: PathBuf| match path.file_name() {
+        Some(name) if name == "etcd.pid" => {
+            let pid = fs::read_to_string(path).map(|text| text.trim().to_owned());
+            pid.into_iter().filter(runs_here).collect()
+        }
+        _ => pids(&path),
+    };
+    entries.flat_map(within).collect()
 }
 
 #[tokio::test]

@@ -204,9 +204,8 @@ impl Round {
     fn processes(&self) -> Vec<(String, PathBuf)> {
         let hosts = self.stage.folder.path().join("hosts");
         let place = |pid: &str| fs::read_link(format!("/proc/{pid}/cwd")).ok();
-        let pids = crate::runs::pids(&hosts).into_iter().map(|pid| pid.trim().to_owned());
-        let found = pids.filter_map(|pid| Some((pid.clone(), place(&pid)?)));
-        found.filter(|(_, place)| place.starts_with(&hosts)).collect()
+        let pids = crate::runs::pids(&hosts).into_iter();
+        pids.filter_map(|pid| Some((pid.clone(), place(&pid)?))).collect()
     }
 
     /// A random duration below `most` seconds, biased towards short ones.

@@ -95,6 +95,49 @@ fn a_cluster_that_grew_under_3_5_16_reaches_3_6() {
     sandbox.finish(&new);
 }
 
+/// etcd 3.5.16 leaves the lost members in the database when it is rescued with `--force-new-cluster`.
+#[test]
+#[ignore = "needs 3.5.16, a later 3.5, and 3.6"]
+fn removed_members_do_not_come_back_with_3_6() {
+    let [old, patched, new] = ["3.5.16", "3.5.", "3.6."].map(Program::release);
+    let sandbox = Sandbox::up(&old, 66);
+    sandbox.set("ETCD_SNAPSHOT_COUNT", "10");
+    sandbox.apply("--restart all", 0);
+    let write = || (0..15).for_each(|_| drop(sandbox.etcdctl("3", 0, "put key value")));
+    write();
+    let script = format!(
+        r#"cd sandbox/members; kill -KILL $(cat */*/etcd.pid); sleep 1; rm -r infra1 infra2; cd infra0/*
+        urls="--listen-peer-urls http://{0}.11:2380 --listen-client-urls http://{0}.11:2379 --advertise-client-urls http://{0}.11:2379"
+        "$0" --name infra0 --data-dir "$PWD/data" --snapshot-count 10 --force-new-cluster $urls >>etcd.log 2>&1 & echo $! >etcd.pid"#,
+        sandbox.network
+    );
+    let mut rescue = Command::new("sh");
+    rescue.args(["-c", &script]).arg(old.path("etcd")).current_dir(sandbox.desk.folder.path());
+    assert!(rescue.status().unwrap().success());
+    sandbox.etcdctl("3", 0, "--command-timeout 60s --dial-timeout 60s get key");
+    write();
+    let file = sandbox.desk.folder.path().join(FILE);
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(&file, text.replace(":2380", ":2390").replacen(":2390", ":2380", 1)).unwrap();
+    sandbox.apply("--restart infra0 --allow-outage", 0);
+
+    sandbox.choose(&new);
+    assert!(sandbox.apply("", 3).contains("E0372"));
+    // A member that was upgraded by hand can be taken back.
+    let restart = r#"cd sandbox/members/infra1/*; pid=$(cat etcd.pid); xargs -0 -n 1 </proc/$pid/environ | grep ^ETCD_ >env
+        kill $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done
+        env $(cat env) "$0" >>etcd.log 2>&1 & echo $! >etcd.pid"#;
+    let mut by_hand = Command::new("sh");
+    by_hand.args(["-c", restart]).arg(new.path("etcd")).current_dir(sandbox.desk.folder.path());
+    assert!(by_hand.status().unwrap().success());
+    sandbox.etcdctl("3", 1, "--command-timeout 60s --dial-timeout 60s get key");
+    assert!(sandbox.desk.run(&format!("status -f {FILE}"), 3).contains("E0335"));
+    for etcd in [old, patched, new] {
+        sandbox.choose(&etcd);
+        sandbox.finish(&etcd);
+    }
+}
+
 #[test]
 #[ignore = "needs 3.4 to 3.7"]
 fn each_upgrade_goes_back_and_then_forward() {

@@ -89,7 +89,6 @@ fn kill_in_each_step(stage: &Stage, line: &str) -> (BTreeSet<String>, String) {
         lines.filter_map(|line| name(&line["act"])).collect()
     };
     let path = stage.folder.path().join("apply.log");
-    let mut late = 0;
     loop {
         let (before, log) = (acts(), File::create(&path).unwrap());
         let output = Stdio::from(log.try_clone().unwrap());
@@ -97,11 +96,6 @@ fn kill_in_each_step(stage: &Stage, line: &str) -> (BTreeSet<String>, String) {
         while acts() == before {
             if let Some(status) = apply.try_wait().unwrap() {
                 let told = fs::read_to_string(&path).unwrap();
-                // On a busy machine a member may miss the plan's look, and the plan is refused.
-                if status.code() == Some(3) && told.contains("within 1s") && late < 5 {
-                    late += 1;
-                    break;
-                }
                 assert_eq!(status.code(), Some(0), "{told}");
                 return (before, told);
             }

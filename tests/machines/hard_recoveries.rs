@@ -72,10 +72,9 @@ fn a_roll_back_does_without_a_minority(layout: &Layout) {
     let id = operator::topology()["cluster"]["id"].as_str().unwrap().to_owned();
     let aside = format!("{}/member.{id}", layout.data_dir);
     run(2, &format!("mkdir -p {aside}/snap"));
-    etcdplan("apply back.json --yes", 3).mentions(&["from an earlier recovery"]);
-    run(2, &format!("mv {aside} {aside}.old"));
     etcdplan("apply back.json --yes", 64).mentions(&["--confirm-lost h3"]);
     name_the_cluster(&etcdplan("apply back.json --yes --confirm-lost h3", 0).all);
+    run(2, &format!("ls {aside}/snap/db {aside}.old-*/snap"));
     assert_has(&["first", "second"]);
 }
 

@@ -21,6 +21,7 @@ mod cluster;
 mod cuts;
 mod hard_recoveries;
 mod interruptions;
+mod laws;
 mod layouts;
 mod lifecycle;
 mod moves;
@@ -69,6 +70,7 @@ const STORIES: &[Story] = &[
         by_default: &[DEBIAN],
         by_name: &[CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
     },
+    Story { name: "laws", run: laws::story, by_default: &[DEBIAN], by_name: &[] },
     Story {
         name: "hard-recoveries",
         run: hard_recoveries::story,

@@ -24,33 +24,14 @@ pub(crate) fn adopt() {
     // A recovery copies the program to the hosts, and debug information is most of it.
     succeed(Command::new("strip").arg("-o").arg(program()).arg(env!("CARGO_BIN_EXE_etcdplan")));
     let line = format!("adopt --hosts --name bed -o {TOPOLOGY} --endpoints {}", endpoint(1));
-    let start = || {
-        let mut command = command(&line);
-        with_certificates(command.arg("--ssh-config").arg(folder().join("ssh/config")));
-        Run::spawn(&line, command)
-    };
-    patiently(start, 0);
+    let mut command = command(&line);
+    with_certificates(command.arg("--ssh-config").arg(folder().join("ssh/config")));
+    Run::spawn(&line, command).finish().expect(0);
 }
 
 /// Runs etcdplan with these words as its arguments, and checks its exit code.
 pub(crate) fn etcdplan(line: &str, code: i32) -> Output {
-    patiently(|| Run::start(line), code)
-}
-
-/// etcdplan gives a member one second to answer, and the cluster five to confirm its lock. A busy machine may miss
-/// either, and then the run is repeated, as its error advises.
-fn patiently(start: impl Fn() -> Run, code: i32) -> Output {
-    for _ in 0..10 {
-        let output = start().finish();
-        let is_late = ["no answer within", "unreachable"].iter().any(|it| output.all.contains(it));
-        let has_lost_lock = output.all.contains("E0432");
-        let is_repeated = has_lost_lock || is_late && matches!(output.code, Some(1..=3));
-        // A refusal may have come only for the silence, unless members are off.
-        if !is_repeated || (output.code == Some(code) && output.all.contains("--lost")) {
-            return output.expect(code);
-        }
-    }
-    start().finish().expect(code)
+    Run::start(line).finish().expect(code)
 }
 
 /// Runs `plan -f` with more arguments.

@@ -207,21 +207,10 @@ pub(crate) fn etcdplan(arguments: &[&str], status: i32) -> (String, String) {
         program.env(format!("ETCDPLAN_{flag}"), folder().join(file));
     }
     program.env("XDG_STATE_HOME", folder().join("state")).args(arguments);
-    let mut tries_left = 10;
-    // A busy machine may miss the time for an answer or for the lock. The run is then repeated, as it advises.
-    let (ran, said, told) = loop {
-        let ran = program.output().unwrap();
-        let [said, told] =
-            [&ran.stdout, &ran.stderr].map(|it| String::from_utf8_lossy(it).into_owned());
-        println!("{}\n{said}{told}", arguments.join(" "));
-        let is_late = ["no answer within", "unreachable", "E0432"]
-            .iter()
-            .any(|it| said.contains(it) || told.contains(it));
-        if ran.status.code() == Some(status) || !is_late || tries_left == 0 {
-            break (ran, said, told);
-        }
-        tries_left -= 1;
-    };
+    let ran = program.output().unwrap();
+    let [said, told] =
+        [&ran.stdout, &ran.stderr].map(|it| String::from_utf8_lossy(it).into_owned());
+    println!("{}\n{said}{told}", arguments.join(" "));
     assert_eq!(ran.status.code(), Some(status), "{arguments:?}: {said}{told}");
     (said, told)
 }

@@ -18,5 +18,5 @@ mod servers;
 pub use certificates::Tls;
 pub use openssl::{Order, Pki};
 pub use program::Program;
-pub use relay::{Fault, Relay};
+pub use relay::{Fault, Relay, Request};
 pub use servers::{PASSWORD, Servers};

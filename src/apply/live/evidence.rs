@@ -105,6 +105,10 @@ impl<O: Operator + Send> Live<'_, O> {
         } else {
             cluster.verify(seen).await.comparison
         };
+        // A member that misses one comparison has not been cured by that.
+        if now.groups.is_empty() && self.plan.unplanned_divergence(&before).is_some() {
+            return self.evidence.set_comparison(before, seen);
+        }
         if let (None, Some(limit)) = (before.limit(), now.limit()) {
             self.operator.show(Event::Output(&limit));
         }

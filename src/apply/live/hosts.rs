@@ -5,16 +5,24 @@ use crate::apply::environment::Environment as _;
 use crate::apply::live::{Live, Operator};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cluster::action::Action;
+use crate::cluster::action::{Action, HostTask};
 use crate::cluster::op::Op;
 use crate::plan::job::Job;
 
 impl<O: Operator + Send> Live<'_, O> {
     /// Does the work of a step on a machine, or has a person do it.
     pub(super) async fn work_on_host(&mut self, action: &Action) -> Result<(), Finding> {
-        let job = Job::for_action(self.plan, action, &self.progress.seen).ok_or_else(|| {
+        let mut job = Job::for_action(self.plan, action, &self.progress.seen).ok_or_else(|| {
             Finding::error("E0426", format!("{action} is not a host task of this plan"))
         })?;
+        if let (Op::Wipe { at }, Some(live)) = (action.op(), &job.live)
+            && self.prepared.keeps_data_of(self.plan, live.id)
+        {
+            self.tell(
+                &format!("{live} gave no hash, so its data is renamed instead of wiped").into(),
+            )?;
+            job.task = HostTask::PutAside { at: at.clone(), cluster: self.plan.base.cluster_id };
+        }
         self.record_outage(action).await?;
         if matches!(action.op(), Op::MoveData { .. })
             && self.plan.streamed_move(&action.member).is_some()

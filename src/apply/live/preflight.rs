@@ -1,6 +1,8 @@
-//! What `apply` checks before it asks for confirmation: the hosts, and the evidence for a saved plan.
+//! What `apply` checks before it asks for confirmation: the hosts, the user's rights, and the evidence for a saved plan.
 
 use crate::base::finding::{Finding, permit};
+use crate::base::version::Version;
+use crate::cluster::op::{Channel, Op};
 use crate::etcd::Cluster;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::machines::Machines;
@@ -26,6 +28,28 @@ pub(crate) async fn check_hosts(
     let now = if may_be_begun { cluster.look().await.ok() } else { None };
     let left = now.map_or_else(|| plan.clone(), |now| plan.rest(&now));
     machines.check_hosts(&left, plan.settings()).await
+}
+
+/// Refuses a user whom etcd would refuse at some step, perhaps after a member has stopped.
+pub(crate) async fn check_rights(plan: &Document, cluster: &Cluster) -> Result<(), Finding> {
+    // Earlier releases let any user move leadership.
+    let guards_leader =
+        plan.base.members.iter().filter_map(|member| member.version).any(|version| {
+            (Version::new(3, 5, 30)..Version::new(3, 6, 0)).contains(&version)
+                || version >= Version::new(3, 6, 9)
+        });
+    let needs_root = |step: &&Step| {
+        let op = step.op();
+        let changes_members =
+            op.channel() == Channel::Membership && (guards_leader || !op.is_upkeep());
+        changes_members || matches!(op, Op::Backup { .. } | Op::Defragment { .. })
+    };
+    // The steps of the other plans need the rights of a cluster that does not exist yet.
+    let has_cluster = matches!(plan.purpose(), Purpose::Change | Purpose::Upkeep);
+    match plan.steps.iter().find(needs_root) {
+        Some(step) if has_cluster => cluster.check_is_root(&step.action).await,
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Judges the steps that are left by today's certificates, which may have expired since the plan was saved.

@@ -2,6 +2,7 @@
 
 use crate::apply::Event;
 use crate::apply::live::{Live, Operator};
+use crate::apply::run::out_of_time;
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
@@ -15,19 +16,17 @@ impl<O: Operator + Send> Live<'_, O> {
         &mut self,
         preparation: &Preparation,
     ) -> Result<(), Finding> {
-        let mut interrupts = self.access.interrupts.clone();
+        let (mut interrupts, deadline) = (self.access.interrupts.clone(), self.deadline);
         let work = async {
             match preparation {
                 Preparation::CopyAhead { member, .. } => Box::pin(self.copy_ahead(member)).await,
                 Preparation::ForceSnapshots { members, .. } => self.force_snapshots(members).await,
-                Preparation::VerifyHashes => {
-                    self.verify_hashes().await;
-                    Ok(())
-                }
+                Preparation::VerifyHashes => self.verify_hashes().await,
             }
         };
         tokio::select! {
             done = Box::pin(work) => done,
+            () = deadline.passed() => Err(out_of_time()),
             Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 0) => {
                 Err(Finding::error(code::INTERRUPTED, "interrupted"))
             }
@@ -62,10 +61,12 @@ impl<O: Operator + Send> Live<'_, O> {
     }
 
     /// The rule book judges the result at the next observation.
-    async fn verify_hashes(&mut self) {
+    async fn verify_hashes(&mut self) -> Result<(), Finding> {
         let seen = &self.progress.seen;
         let verified = self.access.cluster.verify(seen).await;
         self.operator.show(Event::Output(&verified.verdict(seen).into()));
+        self.prepared.record_hashes(self.plan, &verified, seen)?;
         self.evidence.set_comparison(verified.comparison, seen);
+        Ok(())
     }
 }

@@ -5,7 +5,7 @@ use crate::apply::{Event, MAX_AGE};
 use crate::base::finding::{Finding, code};
 use crate::cluster::observation::Observation;
 use crate::etcd::ApplyState;
-use crate::evidence::intent::Restarted;
+use crate::evidence::intent::{Intent, Restarted};
 
 /// What the cluster's record of the last apply says about this run's change.
 #[derive(PartialEq)]
@@ -18,8 +18,8 @@ pub(super) enum Record {
     /// The record is about an unfinished change of members. Upkeep keeps it, so that the original command can finish
     /// that change.
     Kept,
-    /// This run wrote the record, with these restarts.
-    Written(Restarted),
+    /// This run wrote the record, with this intent.
+    Written(Box<Intent>),
     /// This run could not write the record: it has no lock, or an alarm is active.
     Unwritable,
 }
@@ -31,6 +31,7 @@ impl<O: Operator + Send> Live<'_, O> {
             (self.access.cluster.intent(seen).await?, self.plan.intent(Restarted::default()));
         if let Some(earlier) = earlier.as_ref().filter(|intent| intent.is_same_change(&own)) {
             self.progress.inherit(earlier, seen);
+            self.prepared.hashed.clone_from(&earlier.hashed);
         }
         if own.is_upkeep() && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
             self.record = Record::Kept;
@@ -47,7 +48,9 @@ impl<O: Operator + Send> Live<'_, O> {
 
     /// Records this change before it is acted on. Without a leader, the write would fail.
     pub(super) async fn record_intent(&mut self) -> Result<(), Finding> {
-        let written = Record::Written(self.progress.restarts.done());
+        let hashed = self.prepared.hashed.clone();
+        let intent = Intent { hashed, ..self.plan.intent(self.progress.restarts.done()) };
+        let written = Record::Written(intent.clone().into());
         if self.record == written
             || self.record == Record::Kept
             || self.progress.seen.leader.is_none()
@@ -55,7 +58,6 @@ impl<O: Operator + Send> Live<'_, O> {
         {
             return Ok(());
         }
-        let intent = self.plan.intent(self.progress.restarts.done());
         match self.write_record(ApplyState::Begun(Some(&intent))).await {
             Ok(()) => self.record = written,
             // A run that could write the lock must be able to write this record too, unless an alarm has been raised

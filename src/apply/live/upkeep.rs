@@ -3,15 +3,14 @@
 use std::path::Path;
 
 use crate::apply::MAX_AGE;
-use crate::apply::live::{Access, Live, Operator};
+use crate::apply::live::{Live, Operator};
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
-use crate::cluster::op::AlarmKind;
 use crate::plan::progress::stale::health::check_survived;
 
 impl<O: Operator + Send> Live<'_, O> {
     /// Saves the database, once for each plan. If members hold different data, it comes from a trusted one.
-    pub(super) async fn back_up(&mut self, action: &Action, dir: &str) -> Result<(), Finding> {
+    pub(super) async fn back_up(&mut self, dir: &str) -> Result<(), Finding> {
         let (plan, seen) = (self.plan, &self.progress.seen);
         let folder = Path::new(&plan.source.file).parent().unwrap_or(Path::new("")).join(dir);
         let cluster_name = plan.topology.cluster.name.replace('/', "_");
@@ -22,14 +21,11 @@ impl<O: Operator + Send> Live<'_, O> {
         let divergence =
             plan.requires().divergence.clone().or(self.evidence.comparison().by_majority());
         let sources = divergence.map_or_else(|| seen.clone(), |found| found.backup_sources(seen));
-        let saved = self.access.cluster.backup(&sources, &file);
-        unless_aborted(&self.access, action, saved).await.map(drop)
+        self.access.cluster.backup(&sources, &file).await.map(drop)
     }
 
     pub(super) async fn compact(&mut self, action: &Action, revision: u64) -> Result<(), Finding> {
-        let call =
-            self.access.cluster.compact(&self.progress.seen, action, revision, self.step_timeout);
-        unless_aborted(&self.access, action, call).await
+        self.access.cluster.compact(&self.progress.seen, action, revision, self.step_timeout).await
     }
 
     pub(super) async fn defragment(&mut self, action: &Action) -> Result<(), Finding> {
@@ -38,38 +34,12 @@ impl<O: Operator + Send> Live<'_, O> {
             check_survived(action, then, now)?;
         }
         self.last_defragmented = member.cloned();
-        let call = self.access.cluster.defragment(member, action, self.step_timeout);
-        let answer = unless_aborted(&self.access, action, call).await;
+        let answer = self.access.cluster.defragment(member, action, self.step_timeout).await;
         // A sole voter renews no lease while it defragments. The next observation takes the lock again.
         if let Some(lock) = self.lock.held.take_if(|lock| lock.check(MAX_AGE).is_err()) {
             lock.release().await;
             self.lock.wanted_at = self.began.elapsed();
         }
         answer
-    }
-
-    pub(super) async fn disarm(
-        &mut self,
-        action: &Action,
-        alarm: AlarmKind,
-    ) -> Result<(), Finding> {
-        let call = self.access.cluster.disarm(&self.progress.seen, action, alarm);
-        unless_aborted(&self.access, action, call).await
-    }
-}
-
-/// Waits for a maintenance call. A second Ctrl-C ends the wait: a backup then leaves no partial file, and etcd
-/// finishes all other work by itself.
-async fn unless_aborted<T>(
-    access: &Access,
-    action: &Action,
-    call: impl Future<Output = Result<T, Finding>>,
-) -> Result<T, Finding> {
-    let mut interrupts = access.interrupts.clone();
-    tokio::select! {
-        answer = Box::pin(call) => answer,
-        Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 1) => {
-            Err(Finding::not_yet("E0427", format!("the wait for `{action}` was interrupted")))
-        }
     }
 }

@@ -15,6 +15,11 @@ const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
 /// The pause between two observations during a long wait. Each observation costs every member a few requests.
 pub(super) const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 
+/// The error of a run that has reached `--timeout`.
+pub(crate) fn out_of_time() -> Finding {
+    Finding::error("E0427", "the run has reached `--timeout`").help("run it again to continue")
+}
+
 impl Run<'_> {
     /// Waits for findings that may clear. Others end the run, unless it can continue without this step.
     pub(super) fn wait(&mut self, mut findings: Vec<Finding>, look: &Look) -> Next {
@@ -57,13 +62,16 @@ impl Run<'_> {
         }
     }
 
+    pub(super) fn is_out_of_time(&self) -> bool {
+        self.options.timeout.is_some_and(|timeout| self.taken >= timeout)
+    }
+
     fn may_pass(&mut self, finding: &Finding) -> bool {
         let lasted = self.lasts(finding.into());
-        let is_over = self.options.timeout.is_some_and(|timeout| self.taken >= timeout);
         match finding.severity {
             Severity::Error => false,
             Severity::NotYet | Severity::Warning if !self.is_cleaning_up() => {
-                self.turn.waited < self.options.step_timeout && !is_over
+                self.turn.waited < self.options.step_timeout && !self.is_out_of_time()
             }
             Severity::Refusal | Severity::NotYet | Severity::Warning => lasted < ELECTION,
         }

@@ -18,7 +18,7 @@ use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Backup, DiskState, Survey};
 use crate::etcd::{Cluster, Settings, backup_source};
 use crate::evidence::recording::{Evidence, Recording};
-use crate::evidence::remains::{Remains, Revisions};
+use crate::evidence::remains::Remains;
 use crate::evidence::v2::{Inspection, V2KeysReport};
 use crate::plan::make::make;
 use crate::plan::request::Task;
@@ -44,8 +44,8 @@ pub(in crate::cli) fn gather(
         let began = Instant::now();
         let on_disks = add_disks(&mut remains, args, wanted, console).await?;
         let served = add_members(&mut remains, wanted, settings, began).await?;
-        let revisions = served.or(on_disks).zip(contents.map(|contents| contents.revision));
-        remains.revisions = revisions.map(|(live, backup)| Revisions { live, backup });
+        remains.revision = served.max(on_disks);
+        remains.backup = contents.map(|contents| contents.facts);
         Ok(())
     })?;
     let checks = about_backup.unwrap_or_default();

@@ -11,11 +11,13 @@
 //! However, `Status` reads the revision first and the indexes afterwards, while entries are being applied. One
 //! answer therefore gives only a suspicion. A proof uses the index of the previous answer as its lower bound.
 
+use std::collections::BTreeSet;
+
 use etcd_client::proto::PbResponseHeader;
 
 use crate::base::text::Text;
 use crate::base::url::Url;
-use crate::cluster::member::Role;
+use crate::cluster::member::{MemberId, Role};
 use crate::cluster::observation::LiveMember;
 use crate::evidence::comparison::{Agreement, DataGroup};
 
@@ -92,6 +94,12 @@ pub(super) fn agreement(all: &[Replica<'_>]) -> Option<Agreement> {
     let members = voters.iter().map(|voter| voter.member.id).collect();
     let agreement = Agreement { revision: first.hash?.revision, members };
     voters.iter().all(|other| first.has_hash_of(other) == Some(true)).then_some(agreement)
+}
+
+/// The members whose hash equals that of another member.
+pub(super) fn matched(all: &[Replica<'_>]) -> BTreeSet<MemberId> {
+    let equal = pairs(all).filter(|(one, other)| one.has_hash_of(other) == Some(true));
+    equal.flat_map(|(one, other)| [one.member.id, other.member.id]).collect()
 }
 
 /// The pairs of members whose revisions are inconsistent, unless equal hashes prove that their data is the

@@ -9,8 +9,9 @@ use crate::base::finding::Finding;
 use crate::machines::script::Script;
 use crate::machines::subprocess::{self, OnLine, Pipe};
 
-/// The overall timeout of a script. The waits inside it have their own limits.
-pub(in crate::machines) const SCRIPT_TIMEOUT: Duration = Duration::from_secs(3600);
+/// The limit for work that grows with the data: there is none. ssh notices a host that is gone, the waits inside a script
+/// have their own limits, and `--timeout` or a second Ctrl-C ends the wait for a disk that hangs.
+pub(in crate::machines) const UNLIMITED: Duration = Duration::MAX;
 
 impl Script {
     /// Runs the script in `shell`. Stdout goes to `on_line`, and stderr into the finding.

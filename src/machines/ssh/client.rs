@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 
 use crate::base::finding::Finding;
-use crate::machines::script::{SCRIPT_TIMEOUT, Script};
+use crate::machines::script::{Script, UNLIMITED};
 use crate::topology::Ssh;
 
 /// The ssh settings. Each host gets one shared connection, which closes a minute after the last script, even
@@ -94,7 +94,7 @@ impl SshClient {
             let code = status.map_or(FAILED, |status| status.code().unwrap_or_default());
             self.diagnose(&script.host, code, stderr)
         };
-        script.run(self.command(&script.host), SCRIPT_TIMEOUT, on_line, diagnose).await
+        script.run(self.command(&script.host), UNLIMITED, on_line, diagnose).await
     }
 
     /// The command that runs its standard input as a script on a host.

@@ -57,8 +57,10 @@ impl SshDriver {
         let program = self.uploads.program(&self.client, probed).await?;
         let wal = data.wal_dir.iter().flat_map(|wal| ["--wal-dir", wal.as_str()]);
         let arguments: Vec<_> = [&*program, "inspect", &data.path].into_iter().chain(wal).collect();
-        let output =
-            probed.run(&arguments).await?.map_err(|output| cannot.details(output.lines()))?;
+        let output = probed
+            .run_on_data(&arguments)
+            .await?
+            .map_err(|output| cannot.details(output.lines()))?;
         Inspection::from_json(&job.member, &output)
     }
 }

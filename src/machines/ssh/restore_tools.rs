@@ -11,16 +11,14 @@ use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
 use crate::config::Key;
 use crate::evidence::hosts::{DataState, Owner, Supervisor, image_version};
+use crate::machines::disks::{self, WAL_SPACE};
 use crate::machines::script::Host;
 use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::client::SshClient;
 use crate::machines::ssh::probe::{Probed, Tool};
 use crate::machines::ssh::upload::Upload;
 use crate::plan::job::Job;
-use crate::storage::UnpackedBackup;
-
-/// Space in bytes for four WAL segments: the replay and the restored member each have one and preallocate the next.
-const WAL_SPACE: u64 = 4 * 64_000_000;
+use crate::storage::{UnpackedBackup, contents};
 
 /// The paths on the host. `None`: this restore does not need that file.
 #[derive(Clone, Debug, Default)]
@@ -46,7 +44,9 @@ impl SshDriver {
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        self.provide_restore_tools(job, &mut self.probe(job).await?, say).await.map(drop)
+        let probed = &mut self.probe(job).await?;
+        delete_damaged_backup(job, probed).await?;
+        self.provide_restore_tools(job, probed, say).await.map(drop)
     }
 
     pub(in crate::machines) async fn delete_uploaded_backup(
@@ -93,13 +93,15 @@ impl SshDriver {
         self.uploads.drain_notices().into_iter().for_each(&mut *say);
         match (from, &paths.backup) {
             (Origin::Backup { path, sha256 }, Some(to)) => {
-                upload_backup(&self.client, probed, path, sha256, to, say).await?;
+                let backup =
+                    BackupUpload { path, sha256, to, etcd: etcd.and_then(|etcd| etcd.version) };
+                upload_backup(&self.client, probed, backup, say).await?;
             }
             _ if in_place => {}
             _ => {
                 // The replay makes one copy of the database, and the restore makes another.
                 let room = probed.room("").await?;
-                check_free_space(probed, room.free, 2 * room.database + WAL_SPACE)?;
+                check_free_space(probed, room.free, 2 * room.database + WAL_SPACE, say)?;
             }
         }
         Ok(paths)
@@ -142,6 +144,24 @@ fn backup_path_on_host(job: &Job, probed: &Probed<'_>) -> Option<String> {
     Some(format!("{}/backup-{}.db", probed.facts.data.path, sha256.get(..16).unwrap_or(sha256)))
 }
 
+/// Checks a backup that an earlier run has uploaded. From then on its name vouches for it, so that no member is down
+/// while it is hashed.
+async fn delete_damaged_backup(job: &Job, probed: &mut Probed<'_>) -> Result<(), Finding> {
+    let (Op::Restore { from: Origin::Backup { sha256, .. }, .. }, Some(path)) =
+        (job.op(), backup_path_on_host(job, probed))
+    else {
+        return Ok(());
+    };
+    if !probed.room(&path).await?.has_backup {
+        return Ok(());
+    }
+    let digest = probed.run_on_data(&["sha256sum", &path]).await?;
+    if digest.is_ok_and(|line| line.contains(sha256.as_str())) {
+        return Ok(());
+    }
+    probed.run(&["rm", "-f", &path]).await.map(drop)
+}
+
 /// Chooses the program that restores a snapshot for this etcd: etcdctl up to 3.5, and etcdutl from 3.5 on. The
 /// programs of 3.4 and 3.5 write the same format.
 fn restorer<'t>(tools: &'t [Tool], etcd: Option<&Tool>) -> Option<&'t Tool> {
@@ -176,16 +196,24 @@ fn missing_tool(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
         .help("put the one of etcd's own version into `/usr/local/bin` there")
 }
 
+struct BackupUpload<'a> {
+    /// Its path on this machine.
+    path: &'a str,
+    sha256: &'a str,
+    /// Its path on the host.
+    to: &'a str,
+    /// The etcd that is to start on it.
+    etcd: Option<Version>,
+}
+
 async fn upload_backup(
     ssh: &SshClient,
     probed: &mut Probed<'_>,
-    path: &str,
-    sha256: &str,
-    to: &str,
+    BackupUpload { path, sha256, to, etcd }: BackupUpload<'_>,
     say: &mut (dyn FnMut(Text) + Send),
 ) -> Result<(), Finding> {
     let room = probed.room(to).await?;
-    if room.backup.as_deref() == Some(sha256) {
+    if room.has_backup {
         return Ok(());
     }
     let help = "put the backup that `recover` has read at that path";
@@ -197,22 +225,25 @@ async fn upload_backup(
         let message = format!("`{path}` is not the backup of this plan: its digest differs");
         return Err(Finding::refusal("E0489", message).help(help));
     }
-    check_free_space(probed, room.free, 2 * upload.size + WAL_SPACE / 2)?;
+    contents(unpacked.path())?.facts.check_etcd(etcd)?;
+    check_free_space(probed, room.free, 2 * upload.size + WAL_SPACE / 2, say)?;
     say(format!("sending the backup to `{}`: {}", probed.host(), Size(upload.size)).into());
     upload.send(ssh, probed.host(), to, "600").await
 }
 
-fn check_free_space(probed: &Probed<'_>, free: Option<u64>, needed: u64) -> Result<(), Finding> {
-    let Some(free) = free.filter(|free| *free < needed) else { return Ok(()) };
+fn check_free_space(
+    probed: &Probed<'_>,
+    free: Option<u64>,
+    needed: u64,
+    say: &mut (dyn FnMut(Text) + Send),
+) -> Result<(), Finding> {
     let (host, path) = (probed.host(), &probed.facts.data.path);
-    let message = format!(
-        "`{host}`: {} are free in `{path}`, and the restore needs {}",
-        Size(free),
-        Size(needed)
-    );
-    Err(Finding::refusal("E0489", message)
-        .detail("the old data is kept, and the restore makes two copies")
-        .help("make room for etcd's data, or mount a larger disk"))
+    let Some(free) = free else {
+        say(format!("not checked on `{host}`: whether {} are free in `{path}`", Size(needed))
+            .into());
+        return Ok(());
+    };
+    disks::check_room_for_restore(host, path, free, needed)
 }
 
 #[cfg(test)]

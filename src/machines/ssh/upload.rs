@@ -13,7 +13,7 @@ use tokio::process::Child;
 use tokio::time::timeout;
 
 use crate::base::finding::Finding;
-use crate::machines::script::{SCRIPT_TIMEOUT, quote};
+use crate::machines::script::{UNLIMITED, quote};
 use crate::machines::ssh::client::{FAILED, SshClient};
 use crate::machines::subprocess::{self, OnLine, without_password};
 
@@ -97,13 +97,9 @@ impl Upload {
             format!("FILE={} SIZE={size} SHA256={sha256} MODE={mode}\n{script}", quote(to));
         let mut stderr = Vec::new();
         let on_line: &mut OnLine<'_> = &mut |_, line| stderr.push(line);
-        let ended = subprocess::feed(
-            &mut ssh.command_with_input(host, &script),
-            file,
-            SCRIPT_TIMEOUT,
-            on_line,
-        )
-        .await;
+        let ended =
+            subprocess::feed(&mut ssh.command_with_input(host, &script), file, UNLIMITED, on_line)
+                .await;
         match ended {
             Ok(Some(status)) if status.success() => Ok(()),
             Ok(status) => {

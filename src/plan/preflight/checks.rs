@@ -18,7 +18,6 @@ use crate::evidence::hosts::{HostFacts, Readiness, SettingChange};
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
-pub(crate) use data::can_be_put_aside;
 pub(crate) use settings::{changes_warning, forced, unlike_its_peer};
 pub(crate) use supervisor::stays_down;
 pub(crate) use trust::{Peer, peers_accept};
@@ -60,9 +59,11 @@ const INSTALLATION: [Check; 13] = [
     network::serves_kubelet_probes,
 ];
 
-const READINESS: [Check; 6] = [
+const READINESS: [Check; 8] = [
+    program::runs,
     program::version_fits,
     data::has_room,
+    data::fits_quota,
     certificates::are_readable,
     certificates::are_valid,
     network::members_reach_each_other,

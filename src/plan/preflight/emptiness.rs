@@ -48,9 +48,6 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
 
 /// Like [`of_hosts`], but based only on the data directories.
 pub(crate) fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
-    // If the first member has lost its data, it would bootstrap the same cluster a second time.
-    let first = plan.steps.first().and_then(|step| remains.inspections.get(&step.action.member));
-    let is_begun = first.is_some_and(Option::is_some);
     let problem = |entry: &MemberSpec| match remains.inspections.get(&entry.name) {
         None => Some(
             unseen(entry)
@@ -61,10 +58,7 @@ pub(crate) fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
             entry,
             format!("data of cluster {} was put aside there", found.disk.cluster),
         )),
-        Some(Some(found)) if is_begun => of_cluster(plan, entry, found.disk.cluster),
-        Some(Some(found)) => {
-            Some(has_data(entry, format!("it has data of cluster {}", found.disk.cluster)))
-        }
+        Some(Some(found)) => of_cluster(plan, entry, found.disk.cluster),
     };
     remains
         .failures
@@ -85,9 +79,11 @@ fn is_unborn(facts: &HostFacts) -> bool {
             .is_some_and(|token| token.starts_with(BOOTSTRAP_TOKEN))
 }
 
-/// An earlier run of this plan may have started members.
+/// An earlier run of this plan may have started the first member. Once another has joined, a cluster that does not answer
+/// is a case for `recover`: if the first member had lost its data, it would bootstrap the same cluster a second time.
 fn of_cluster(plan: &Plan, entry: &MemberSpec, cluster: ClusterId) -> Option<Finding> {
-    (cluster != plan.base.cluster_id)
+    let is_first = plan.steps.first().is_some_and(|step| step.action.member == entry.name);
+    (!is_first || cluster != plan.base.cluster_id)
         .then(|| has_data(entry, format!("it has data of cluster {cluster}")))
 }
 

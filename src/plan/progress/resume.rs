@@ -61,7 +61,8 @@ pub(crate) fn interrupted_or_new(
         if work(&fresh.steps).eq(work(interrupted.rest())) {
             return Resumption { draft: fresh, notice: None };
         }
-        if interrupted.has_other_health() {
+        // The alarm would keep the interrupted plan from ever being recorded as finished.
+        if interrupted.has_other_health() || fresh.disarms_corruption() {
             return instead(fresh);
         }
     }

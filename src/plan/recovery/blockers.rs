@@ -62,10 +62,9 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
                 "to stop it, and give up all that was written after the backup: `--allow-outage`";
             return Finding { help: Vec::new(), ..finding }.help(help).into();
         }
-        return finding
-            .detail(format!("its peer URL is not in the file: `{}`", member.peer_urls))
-            .help("to restore its backup as a separate cluster: `--foreign-backup`")
-            .into();
+        let finding =
+            finding.detail(format!("its peer URL is not in the file: `{}`", member.peer_urls));
+        return how_to_restore_beside(roster, member, finding).into();
     }
     let election = live.disturbances.get(&Disturbance::Election);
     let finding = |evidence: &Text| {
@@ -74,6 +73,27 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
             .help("run this again in a few seconds")
     };
     election.map(finding).into_iter().collect()
+}
+
+/// A backup can be restored beside a cluster that lives, once nothing but the backup leads to that cluster's `member`.
+fn how_to_restore_beside(roster: &Roster<'_>, member: &LiveMember, finding: Finding) -> Finding {
+    let lists_it = |entry: &&RosterEntry<'_>| {
+        entry
+            .disk
+            .iter()
+            .flat_map(|disk| disk.lists.iter().flatten())
+            .any(|listed| listed.id == member.id)
+    };
+    let names: Vec<&str> =
+        roster.members.iter().filter(lists_it).map(|entry| &*entry.name).collect();
+    if !names.is_empty() {
+        let names = names.join(", ");
+        return finding.help(format!("to restore a separate cluster: move the old data of {names} away, and pass `--foreign-backup`"));
+    }
+    if roster.accepts_foreign_backup {
+        return finding.help("if it is another cluster: correct the endpoints");
+    }
+    finding.help("to restore its backup as a separate cluster: `--foreign-backup`")
 }
 
 fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {

@@ -75,7 +75,7 @@ pub(super) fn propose(
     let Beginning { restore, new_member, warning } = if in_place {
         force_new_cluster::beginning(seed, spec)?
     } else {
-        new_cluster(&plan.base, spec, &from, remains.revisions)
+        new_cluster(&plan.base, spec, &from, remains.revisions())
     };
     let start = Op::Start { at: &spec.place() };
     let begin = [restore, start.on(&seed.name)]
@@ -86,7 +86,7 @@ pub(super) fn propose(
 
     let mut warnings = what_may_be_lost(roster);
     if let Some(lacks) = warnings.first_mut().filter(|_| serving.is_some()) {
-        *lacks = roll_back::warning(remains.revisions);
+        *lacks = roll_back::warning(remains.revisions());
     }
     warnings.extend(data_was_put_aside(roster, seed));
     warnings.extend(left_out);

@@ -7,6 +7,7 @@ use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::survey::{Disk, DiskState, HostStates, ListedMember, Survey};
+use crate::evidence::remains::Remains;
 use crate::plan::diff::own_name;
 use crate::plan::diff::pair::{Pairing, fits, pair};
 use crate::topology::{MemberSpec, Topology};
@@ -17,6 +18,8 @@ pub(super) struct Roster<'a> {
     pub topology: &'a Topology,
     pub survey: &'a Survey,
     pub hosts: &'a HostStates,
+    /// `--foreign-backup`.
+    pub accepts_foreign_backup: bool,
     pub members: Vec<RosterEntry<'a>>,
 }
 
@@ -55,7 +58,7 @@ impl<'a> Roster<'a> {
     pub(super) fn new(
         topology: &'a Topology,
         survey: &'a Survey,
-        hosts: &'a HostStates,
+        remains: &'a Remains,
     ) -> Result<Self, Vec<Finding>> {
         let list = list(survey);
         let Pairing { kept, surplus, .. } = pair(topology, &list)?;
@@ -85,7 +88,9 @@ impl<'a> Roster<'a> {
         let former = former.into_iter().map(|(id, former)| {
             RosterEntry::new(id.to_string().into(), None, Membership::Former(former), survey)
         });
-        Ok(Self { topology, survey, hosts, members: in_file.chain(others).chain(former).collect() })
+        let members = in_file.chain(others).chain(former).collect();
+        let (hosts, accepts_foreign_backup) = (&remains.hosts, remains.accepts_foreign_backup);
+        Ok(Self { topology, survey, hosts, accepts_foreign_backup, members })
     }
 
     /// The lost cluster before the first step. With `all`, it includes non-members that have data.

@@ -58,10 +58,10 @@ unpack() {
   done
 }
 
-# room DATA-DIR BACKUP: the free space, the size of each database, and the backup if it is there.
+# room DATA-DIR BACKUP: the free space, the size of each database, and whether the backup is there.
 room() {
   df -P -k "$(existing "$1")" | awk 'NR == 2 { print "free", $4 }'
   du -k --apparent-size "$1"/member*/snap/db | sed 's/^/database /'
   du -k -c "$1"/restored* "$2".part-* | awk 'END { print "leftover", $1 }'
-  [ ! -e "$2" ] || printf 'backup %s\n' "$(sha256sum <"$2" | cut -d ' ' -f 1)"
+  [ ! -e "$2" ] || echo backup
 }

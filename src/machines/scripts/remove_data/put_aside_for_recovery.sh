@@ -5,8 +5,14 @@ case $(data) in
 # An earlier run has done it.
 "no data" | "the data of another member") exit ;;
 esac
-[ ! -e "$DATA_DIR/member.$CLUSTER" ] || fail "$DATA_DIR/member.$CLUSTER already exists" "put it elsewhere"
 keep_down
+# A cluster that was recovered in place has kept its id, so an earlier recovery may have used these names.
+if [ -e "$DATA_DIR/member.$CLUSTER" ]; then
+  older=$CLUSTER.old-$(date +%s)
+  [ ! -e "${WAL_DIR:-/none}.$CLUSTER" ] || mv -T "$WAL_DIR.$CLUSTER" "$WAL_DIR.$older"
+  mv -T "$DATA_DIR/member.$CLUSTER" "$DATA_DIR/member.$older"
+  echo "the data of an earlier recovery is kept in $DATA_DIR/member.$older"
+fi
 # The data put aside last is the one restored. Set the time now: a copied disk may have lost its timestamps.
 touch -c "${WAL_DIR:-$DATA_DIR/member/wal}"
 # Move the log first: if this is interrupted, what remains does not count as any member's data.

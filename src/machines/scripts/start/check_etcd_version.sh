@@ -4,7 +4,9 @@ program_fits() {
   program=$ETCD
   [ "$UNIT" = none ] || program=$(property ExecStart | sed -n 's/^{ path=\([^ ]*\/etcd\) .*/\1/p')
   [ -n "$VERSION" ] && [ -n "$program" ] || return 0
-  installed=$("$program" --version 2>/dev/null | sed -n 's/^etcd Version: \([0-9.]*\).*/\1/p')
+  # A wrapper may not know the flag. From 126 on, the status says that the program is missing or was killed.
+  said=$("$program" --version 2>&1) || [ $? -lt 126 ] || fail "$program does not run: $said" "put etcd $VERSION there"
+  installed=$(printf '%s\n' "$said" | sed -n 's/^etcd Version: \([0-9.]*\).*/\1/p')
   [ "${installed:-$VERSION}" = "$VERSION" ] ||
     fail "$program is etcd $installed, and $MEMBER is to run $VERSION" \
       "put etcd $VERSION there, or correct cluster.version; dpkg restarts etcd at once: see etcdplan explain E0512"

@@ -12,4 +12,5 @@ if [ "$digest" != "$SHA256" ] || [ "$(stat -c %s "$part")" != "$SIZE" ]; then
   exit 1
 fi
 chmod "$MODE" "$part"
+sync "$part"
 mv -f "$part" "$FILE"

@@ -4,6 +4,7 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::base::version::Version;
 use crate::evidence::hosts::Reach;
+use crate::machines::script::UNLIMITED;
 use crate::machines::ssh::probe::Probed;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::readiness::reached;
@@ -34,8 +35,8 @@ pub(in crate::machines::ssh) struct Room {
     pub free: Option<u64>,
     /// The largest database, in place or put aside.
     pub database: u64,
-    /// The digest of the uploaded backup.
-    pub backup: Option<String>,
+    /// Whether the backup has been uploaded.
+    pub has_backup: bool,
 }
 
 impl Probed<'_> {
@@ -67,10 +68,17 @@ impl Probed<'_> {
         &mut self,
         arguments: &[&str],
     ) -> Result<Result<String, String>, Finding> {
-        let Answer(answer) = self.ask(question("outcome", arguments)).await?;
-        let (output, status) = answer.rsplit_once('\n').unwrap_or(("", &answer));
-        let output = output.trim().to_owned();
-        Ok(if status == "0" { Ok(output) } else { Err(output) })
+        Ok(outcome(&self.ask(question("outcome", arguments)).await?))
+    }
+
+    /// [`run`](Self::run), for a program that reads a whole database.
+    pub(in crate::machines::ssh) async fn run_on_data(
+        &mut self,
+        arguments: &[&str],
+    ) -> Result<Result<String, String>, Finding> {
+        let questions = [question("outcome", arguments)];
+        let mut answers = self.inventory.session.ask_within(UNLIMITED, &questions).await?;
+        Ok(outcome(&answers.pop().unwrap_or_default()))
     }
 
     /// etcd's programs in these folders, and then those on `PATH`.
@@ -104,7 +112,7 @@ impl Probed<'_> {
         Ok(Room {
             free: answer.get("free").and_then(bytes).map(|free| free + leftover),
             database: answer.all("database").filter_map(bytes).max().unwrap_or_default(),
-            backup: answer.get("backup").map(str::to_owned),
+            has_backup: answer.get("backup").is_some(),
         })
     }
 
@@ -122,4 +130,11 @@ impl Probed<'_> {
         let [answer] = self.inventory.session.ask_each([question]).await?;
         Ok(answer)
     }
+}
+
+/// The output of a program, in `Err` if it failed. Its exit status is the last line.
+fn outcome(Answer(answer): &Answer) -> Result<String, String> {
+    let (output, status) = answer.rsplit_once('\n').unwrap_or(("", answer));
+    let output = output.trim().to_owned();
+    if status == "0" { Ok(output) } else { Err(output) }
 }

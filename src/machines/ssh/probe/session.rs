@@ -59,6 +59,15 @@ impl<'a> Session<'a> {
 
     /// Asks all questions in one round trip. Output before the first mark is from a login script.
     pub(super) async fn ask(&mut self, questions: &[String]) -> Result<Vec<Answer>, Finding> {
+        self.ask_within(ANSWER_TIMEOUT, questions).await
+    }
+
+    /// [`ask`](Self::ask), with another time limit.
+    pub(super) async fn ask_within(
+        &mut self,
+        limit: Duration,
+        questions: &[String],
+    ) -> Result<Vec<Answer>, Finding> {
         if questions.is_empty() {
             return Ok(Vec::new());
         }
@@ -85,12 +94,10 @@ impl<'a> Session<'a> {
         };
         // The write fails if ssh could not connect. Its exit status and stderr say why.
         let both = async { tokio::join!(input.write_all(script.as_bytes()), answers).1 };
-        match timeout(ANSWER_TIMEOUT, both).await {
+        match timeout(limit, both).await {
             Ok(Some(answers)) => Ok(answers),
             Ok(None) => Err(self.failure().await),
-            Err(_) => {
-                Err(cannot(&self.host).detail(format!("no answer within {ANSWER_TIMEOUT:?}")))
-            }
+            Err(_) => Err(cannot(&self.host).detail(format!("no answer within {limit:?}"))),
         }
     }
 

@@ -1,13 +1,11 @@
 //! Whether a member will find its data at its start, or a new member an empty directory.
 
 use crate::base::finding::Finding;
-use crate::cluster::aside::aside;
 use crate::cluster::member::Health;
-use crate::cluster::op::Op;
 use crate::config::Key;
-use crate::evidence::hosts::{DataState, HostFacts, Owner};
+use crate::evidence::databases::{QUOTA, quota_setting};
+use crate::evidence::hosts::{DataState, Owner};
 use crate::plan::host_settings::data_dir;
-use crate::plan::job::Job;
 use crate::plan::preflight::checks::Start;
 use crate::plan::progress::stale::disks::another_recovery;
 
@@ -144,20 +142,24 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
         .into()
 }
 
-/// Refuses to rename the data if the new name is taken. That name contains the cluster id, and a cluster that
-/// was recovered in place keeps its id, so a second recovery would use the same name.
-pub(crate) fn can_be_put_aside(job: &Job, facts: &HostFacts) -> Option<Finding> {
-    let Op::PutAside { cluster, .. } = job.op() else { return None };
-    let own = job.live.as_ref().map(|live| Owner { member: live.id, cluster });
-    let name = aside("member", cluster);
-    let is_in_the_way = job.recovery.is_some() && own.is_some() && facts.data.owner == own;
-    let path = format!("{}/{name}", facts.data.path);
-    (is_in_the_way && facts.data.aside.contains(&name)).then(|| {
-        let rename = shell_words::join(["mv", &path, &format!("{path}.old")]);
-        Finding::refusal(
-            "E0512",
-            format!("`{}`: `{path}` is there from an earlier recovery", job.place().host),
-        )
-        .help(format!("give it another name there: `{rename}`"))
-    })
+/// A new member whose quota is below the size of the database raises the NOSPACE alarm for the whole cluster. The plan
+/// itself checks a quota that the file sets.
+pub(super) fn fits_quota(start: &Start<'_>) -> Vec<Finding> {
+    let is_in_file = start.job.entry.iter().any(|entry| entry.host.env.contains_key(QUOTA));
+    if is_in_file
+        || !start.job.is_new()
+        || start.job.recovery.is_some()
+        || start.facts.stored.is_none()
+    {
+        return Vec::new();
+    }
+    let quota = quota_setting(start.values.get(&Key::named(QUOTA)));
+    let size = start.members.iter().filter_map(|member| member.db_size).max();
+    let Some((quota, size)) = quota.zip(size).filter(|(quota, size)| quota < size) else {
+        return Vec::new();
+    };
+    start
+        .refusal(format!("its quota is {quota}, and the database has {size}"))
+        .help(format!("write `{QUOTA}: \"{}\"` into `host.env`", 2 * size.0))
+        .into()
 }

@@ -4,7 +4,7 @@ use crate::base::finding::{Finding, Severity};
 use crate::base::version::Version;
 use crate::cluster::op::Op;
 use crate::config::{Key, Removed};
-use crate::evidence::hosts::image_version;
+use crate::evidence::hosts::{Readiness, Supervisor, Unit, image_version};
 use crate::plan::host_settings::{is_flag, is_same_image};
 use crate::plan::preflight::checks::Start;
 
@@ -66,6 +66,22 @@ pub(super) fn has_no_removed_settings(start: &Start<'_>) -> Vec<Finding> {
         removed(start, key)?.finding(&owner, is_passed_as_flag(start, key)?, runs)
     });
     findings.collect()
+}
+
+/// A process outlives its binary, so a member that serves may never start again.
+pub(super) fn runs(start: &Start<'_>) -> Vec<Finding> {
+    let Supervisor::Unit(Unit { program: Some(program), .. }) = &start.facts.supervisor else {
+        return Vec::new();
+    };
+    let Readiness { version, rejection, .. } = &start.facts.readiness;
+    if version.is_some()
+        || rejection.is_some()
+        || start.facts.stored.is_none()
+        || !start.job.op().restarts()
+    {
+        return Vec::new();
+    }
+    start.refusal(format!("`{program} --version` fails")).help("install etcd at that path").into()
 }
 
 /// An upgrade only restarts etcd, so the version must be installed. A new member must not be older than its

@@ -33,10 +33,12 @@ pub(crate) fn check_survived(
     then: &LiveMember,
     now: &LiveMember,
 ) -> Result<(), Finding> {
-    if then.id != now.id || is_same_process(then, now) {
+    let is_dated = then.started_at.is_some() && now.started_at.is_some();
+    if then.id != now.id || (is_dated && is_same_process(then, now)) {
         return Ok(());
     }
-    Err(Finding::error("E0437", format!("{now} went down during `{action}`"))
+    let went = if is_dated { "went" } else { "may have gone" };
+    Err(Finding::error("E0437", format!("{now} {went} down during `{action}`"))
         .detail("it runs again, and the request is not repeated; its log has the cause, such as a memory limit"))
 }
 
@@ -93,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_new_process_of_the_same_member_ends_the_run() {
+    fn only_the_same_process_gets_the_action_again() {
         let live: Observation = "voters=(m1* m2)".parse().unwrap();
         let started =
             |index: usize, at| LiveMember { started_at: Some(at), ..live.members[index].clone() };
@@ -103,5 +105,6 @@ mod tests {
         assert_eq!(check(started(1, 5000)), Ok(()));
         assert_eq!(check(started(0, 9000)), Ok(()));
         assert_eq!(check(started(1, 9000)), Err("E0437".into()));
+        assert_eq!(check(live.members[1].clone()), Err("E0437".into()));
     }
 }

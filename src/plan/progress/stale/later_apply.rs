@@ -1,4 +1,4 @@
-//! A plan is stale if another apply has changed the cluster since it was made: it could undo that apply.
+//! A plan is stale once it has finished, or if another apply has changed the cluster since: it could undo that apply.
 
 use crate::base::finding::{Finding, code};
 use crate::cluster::model::ClusterModel;
@@ -9,17 +9,23 @@ use crate::plan::progress::Progress;
 use crate::plan::progress::done::restarts::Restarts;
 
 impl Progress<'_> {
-    /// Refuses a plan that is older than the last apply, unless all its steps are done.
+    /// Refuses a plan that has finished, or is older than the last apply, unless all its steps are done.
     ///
     /// That apply is assumed to have done the steps that etcd does not show. Restarts and upkeep leave no lasting
     /// trace at all, so they count as done only if that apply had this plan.
     pub(crate) fn check_age(&mut self, cluster: ClusterModel) -> Result<ClusterModel, Finding> {
         let plan = self.plan;
-        let Some(stale) = self.seen.apply_since(&plan.base, &plan.plan_id) else {
+        let last = self.seen.last_apply.as_ref();
+        let own = last.filter(|last| last.plan_id.as_str() == plan.plan_id);
+        let finished = match (&self.finished_at, own.filter(|own| own.finished)) {
+            (Some(time), _) => Some(finished(&format!("its journal ends at {time}"))),
+            (None, Some(own)) => Some(finished(&format!("{} applied it", own.by.as_str()))),
+            (None, None) => None,
+        };
+        let Some(stale) = self.seen.apply_since(&plan.base, &plan.plan_id).or(finished) else {
             return Ok(cluster);
         };
-        let was_applied =
-            self.seen.last_apply.iter().any(|last| last.plan_id.as_str() == plan.plan_id);
+        let was_applied = own.is_some() || (last.is_none() && self.finished_at.is_some());
         let is_assumed = |step: &&Step| {
             let leaves_no_trace = matches!(
                 step.op(),
@@ -39,6 +45,12 @@ impl Progress<'_> {
     }
 }
 
+fn finished(evidence: &str) -> Finding {
+    Finding::refusal(code::STALE_PLAN, "this plan has finished, and the cluster has changed since")
+        .detail(evidence)
+        .help("plan again")
+}
+
 impl Observation {
     /// A refusal if another apply has changed the cluster since the `planned` observation.
     pub fn apply_since(&self, planned: &Self, plan_id: &str) -> Option<Finding> {
@@ -46,7 +58,10 @@ impl Observation {
         let last = self.last_apply.as_ref().filter(|last| !is_continued(last))?;
         // A restore resets the raft index, and a cluster without a leader may have reported too low an index.
         let is_restored = self.raft_index < Some(last.raft_index);
-        let index = planned.leader.and(planned.raft_index).filter(|_| !is_restored)?;
+        let index = planned.leader.and(planned.raft_index);
+        let index = index
+            .or(planned.last_apply.as_ref().map(|known| known.raft_index))
+            .filter(|_| !is_restored)?;
         (index < last.raft_index).then(|| {
             Finding::refusal(
                 code::STALE_PLAN,

@@ -1,0 +1,73 @@
+//! The rows of the matrix: every kind of plan.
+
+use etcdplan::internal::Purpose;
+
+/// A kind of plan for the members m2, m3 and m4.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Growth,
+    Replacement,
+    Restart,
+    Upgrade,
+    Move,
+    Upkeep,
+    RecoveryByRestart,
+    RecoveryFromSurvivor,
+    RecoveryInPlace,
+    RecoveryFromBackup,
+    RollBack,
+    Bootstrap,
+}
+
+impl Kind {
+    /// This match has no wildcard, so a new purpose does not compile until it has a row.
+    pub(super) const fn all_for(purpose: Purpose) -> &'static [Self] {
+        match purpose {
+            Purpose::Change => {
+                &[Self::Growth, Self::Replacement, Self::Restart, Self::Upgrade, Self::Move]
+            }
+            Purpose::Upkeep => &[Self::Upkeep],
+            Purpose::Recovery => &[
+                Self::RecoveryByRestart,
+                Self::RecoveryFromSurvivor,
+                Self::RecoveryInPlace,
+                Self::RecoveryFromBackup,
+            ],
+            Purpose::RollBack => &[Self::RollBack],
+            Purpose::Bootstrap => &[Self::Bootstrap],
+        }
+    }
+
+    /// The command that saves the plan as `plan.json`.
+    pub(super) fn planning(self) -> String {
+        let command = match self {
+            Self::Growth | Self::Upgrade | Self::Move => "plan",
+            Self::Replacement => "plan --replace m4",
+            Self::Restart => "plan --restart all",
+            Self::Upkeep => "plan --defragment m2 --defragment m3",
+            Self::RecoveryByRestart => "recover",
+            Self::RecoveryFromSurvivor => "recover --lost m3 --lost m4",
+            Self::RecoveryInPlace => "recover --lost m3 --lost m4 --in-place",
+            Self::RecoveryFromBackup => "recover --lost m3 --lost m4 --backup backup.db",
+            Self::RollBack => "recover --backup backup.db --allow-outage",
+            Self::Bootstrap => "plan --bootstrap",
+        };
+        format!("{command} -f test.yaml -o plan.json")
+    }
+
+    pub(super) fn begins_with_a_quorum(self) -> bool {
+        self != Self::Bootstrap && !Self::all_for(Purpose::Recovery).contains(&self)
+    }
+
+    pub(super) fn reads_disks(self) -> bool {
+        !self.begins_with_a_quorum() || self == Self::RollBack
+    }
+
+    pub(super) fn restores(self) -> bool {
+        self.restores_a_backup() || self == Self::RecoveryFromSurvivor
+    }
+
+    pub(super) const fn restores_a_backup(self) -> bool {
+        matches!(self, Self::RecoveryFromBackup | Self::RollBack)
+    }
+}
