@@ -53,7 +53,7 @@ impl Look {
 pub struct RunOptions {
     /// How long a step may wait, not counting the time that its action takes.
     pub step_timeout: Duration,
-    /// How long the whole run may take. After that it stops waiting, and begins no other action.
+    /// How long the whole run may take. After that it stops waiting, and begins no other step.
     pub timeout: Option<Duration>,
     /// The number of the last step to perform.
     pub until: Option<usize>,

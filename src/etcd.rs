@@ -144,7 +144,12 @@ impl Cluster {
         let mut answer = Err(Error::EndpointError("no member is known".to_owned()));
         for endpoint in self.endpoints() {
             let is_from_etcd = |error: &Error| error_message(error).starts_with("etcdserver: ");
-            match self.ask(&endpoint, limit, &call).await {
+            let asked = self.ask(&endpoint, limit, &call).await;
+            // A member that hangs is asked last from now on, or it would delay every renewal of the lock.
+            if asked.as_ref().is_err_and(|error| !is_from_etcd(error)) {
+                self.state().endpoints.sort_by_key(|url| *url == endpoint);
+            }
+            match asked {
                 Ok(answer) => return Ok(answer),
                 Err(error) if !is_from_etcd(&error) && answer.as_ref().is_err_and(is_from_etcd) => {
                 }

@@ -44,7 +44,7 @@
 //!
 //! # Six laws
 //!
-//! They hold for every kind of plan and every driver. `tests/live/laws.rs` runs them as a matrix.
+//! They hold for every kind of plan and every driver. One test on real servers runs them as a matrix.
 //!
 //! | law | where |
 //! |---|---|

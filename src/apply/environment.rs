@@ -10,6 +10,9 @@ use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
 use crate::plan::document::Document;
 
+/// How many observations in a row may be outdated when their action is due, before the run gives up.
+const MOST_OUTDATED: usize = 20;
+
 /// The cluster, its hosts, the operator and the clock.
 pub trait Environment {
     /// Observes the cluster, and checks that this run still holds the lock.
@@ -47,7 +50,7 @@ pub async fn run_plan(
     world: &mut impl Environment,
 ) -> Result<(), Vec<Finding>> {
     let mut run = Run::new(Cow::Borrowed(plan), options);
-    let mut before = world.now();
+    let (mut before, mut outdated) = (world.now(), 0);
     loop {
         let observed = world.observe().await;
         let now = world.now();
@@ -66,13 +69,19 @@ pub async fn run_plan(
                 Err(stop) => next = Next::End(Err(stop.into())),
             }
         }
+        if outdated >= MOST_OUTDATED && matches!(next, Next::Act(_)) {
+            let message = "observing the cluster takes too long to act on what was seen";
+            next = Next::End(Err(Finding::error("E0432", message).into()));
+        }
         match next {
             Next::Act(action) => {
                 world.note(Event::Act(&action))?;
                 // If this process was suspended since the observation, anything may have changed.
                 if !observed.look.is_fresh(world.now()) {
+                    outdated += 1;
                     continue;
                 }
+                outdated = 0;
                 let answer = world.act(&action).await;
                 world.note(Event::Answer(&answer))?;
                 run.record_answer(action, answer, world.now().saturating_sub(before));

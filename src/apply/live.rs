@@ -190,7 +190,7 @@ impl<O: Operator + Send> Environment for Live<'_, O> {
         if action.op().channel() == Channel::Membership {
             return self.perform(action).await;
         }
-        let (interrupts, deadline) = (self.access.interrupts.clone(), self.deadline);
+        let (interrupts, deadline) = (self.access.interrupts.clone(), self.deadline.for_action());
         unless_aborted(action, Box::pin(self.perform(action)), interrupts, deadline).await?;
         if let Some(entry) =
             self.plan.topology.member(&action.member).filter(|_| action.op().starts())

@@ -147,7 +147,9 @@ impl<'p> Run<'p> {
                 let awaited = awaited.into_iter().map(|finding| finding.message);
                 Next::End(Err(stop.details(awaited).into()))
             }
-            (Ok(Decision::Perform(_)), None) if self.is_out_of_time() => {
+            (Ok(Decision::Perform(_)), None)
+                if self.is_out_of_time() && !self.is_putting_back() =>
+            {
                 Next::End(Err([vec![out_of_time()], self.failures()].concat()))
             }
             (Ok(Decision::Perform(action)), None) if self.is_confirmed(&action) => {

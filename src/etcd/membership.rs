@@ -9,8 +9,8 @@ use tonic::Code;
 use super::login::is_auth_error;
 use super::timeouts;
 use super::{Cluster, error_message};
-use crate::base::finding::{Finding, code};
-use crate::cluster::action::{Action, MemberCall};
+use crate::base::finding::Finding;
+use crate::cluster::action::MemberCall;
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 
@@ -26,20 +26,11 @@ const REFUSALS: [&str; 7] = [
 ];
 
 impl Cluster {
-    /// Refuses a user without the role `root`, which an action needs. So does listing the roles, which changes nothing.
-    pub(crate) async fn check_is_root(&self, action: &Action) -> Result<(), Finding> {
-        let roles = self
-            .ask_any(timeouts::CHANGE, async |mut client: Client| client.role_list().await)
-            .await;
-        match roles.map_err(|error| error_message(&error)) {
-            Err(message) if is_auth_error(&message) => Err(Finding::refusal(
-                code::NOT_PERMITTED,
-                format!("etcd would refuse `{action}` to this user"),
-            )
-            .detail(message)
-            .help("log in as a user with the role `root`")),
-            Ok(_) | Err(_) => Ok(()),
-        }
+    /// Whether the user lacks the role `root`. Listing the roles needs that role, and changes nothing.
+    pub(crate) async fn denies_root(&self) -> bool {
+        let list = async |mut client: Client| client.role_list().await;
+        let roles = self.ask_any(timeouts::KEY, list).await;
+        roles.is_err_and(|error| is_auth_error(&error_message(&error)))
     }
 
     /// Sends a membership call to a member that can serve it. `name` gives the name of each member of `live`.

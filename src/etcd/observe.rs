@@ -44,7 +44,7 @@ struct VoterAnswer {
 impl Cluster {
     /// Observes the whole cluster once, without writing to it.
     ///
-    /// An observation takes milliseconds, or up to three seconds if a member hangs. A second observation
+    /// An observation takes milliseconds, or some seconds if a member hangs. A second observation
     /// may show more after a [`Disturbance::Election`](crate::cluster::observation::Disturbance::Election) or a
     /// *not yet* error.
     pub async fn look(&self) -> Result<Observation, Vec<Finding>> {
@@ -122,7 +122,7 @@ impl Cluster {
         state.clients.retain(|url, _| answered(url));
         state.removed.retain(|_, url| !answered(url));
         let late = answers.clients.iter().filter(|(_, answer)| is_late(answer));
-        state.patience.late = late.map(|(url, _)| url.clone()).collect();
+        state.patience.record_late(late.map(|(url, _)| url));
         state.databases = seen.map(|seen| databases(answers, seen)).unwrap_or_default();
         if let Some(seen) = seen {
             let mut members: Vec<_> = seen.members.iter().collect();

@@ -1,6 +1,6 @@
 //! How long etcd may take for each kind of request.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::base::url::Url;
@@ -27,25 +27,36 @@ pub(super) const LOGIN: Duration = Duration::from_secs(3);
 /// successful call takes milliseconds, and five seconds is longer than an election.
 pub(super) const CHANGE: Duration = Duration::from_secs(5);
 
-/// How long an observation waits for each endpoint. A member that hangs gets the full [`ANSWER`] only once, or it
-/// would hold up every observation of a run.
+/// After this many observations, a late member gets the full [`ANSWER`] again: it may only be far away.
+const NEW_CHANCE: u32 = 8;
+
+/// How long an observation waits for each endpoint. A member that hangs seldom gets the full [`ANSWER`], or it would hold
+/// up every observation of a run.
 #[derive(Debug, Default)]
 pub(super) struct Patience {
     /// The quickest answer of each endpoint, which is at least one round trip.
     quickest: BTreeMap<Url, Duration>,
-    /// The endpoints that let a request of the last observation time out.
-    pub(super) late: BTreeSet<Url>,
+    /// For how many observations in a row each endpoint has let a request time out.
+    late: BTreeMap<Url, u32>,
 }
 
 impl Patience {
     pub(super) fn limit(&self, endpoint: &Url) -> Duration {
-        if self.late.contains(endpoint) { self.short_limit() } else { ANSWER }
+        let is_late =
+            self.late.get(endpoint).is_some_and(|count| !count.is_multiple_of(NEW_CHANCE));
+        if is_late { self.short_limit() } else { ANSWER }
     }
 
     /// The limit for a process that may well hang. It leaves time for a new connection to the farthest member.
     pub(super) fn short_limit(&self) -> Duration {
         let round_trip = self.quickest.values().max().copied().unwrap_or_default();
         ANSWER.min(ANSWER_AGAIN + 3 * round_trip)
+    }
+
+    /// Records the endpoints that were late in an observation.
+    pub(super) fn record_late<'a>(&mut self, endpoints: impl Iterator<Item = &'a Url>) {
+        let count = |url: &Url| self.late.get(url).map_or(1, |count| count.wrapping_add(1));
+        self.late = endpoints.map(|url| (url.clone(), count(url))).collect();
     }
 
     pub(super) fn record_answer(&mut self, endpoint: &Url, took: Duration) {
@@ -61,11 +72,14 @@ mod tests {
     #[test]
     fn a_late_member_gets_a_second_and_its_round_trips() {
         let [late, other] = ["http://a:2379", "http://b:2379"].map(Url::observed);
-        let mut patience = Patience { late: [late.clone()].into(), ..Patience::default() };
+        let mut patience = Patience::default();
+        patience.record_late([&late].into_iter());
         assert_eq!((patience.limit(&late), patience.limit(&other)), (ANSWER_AGAIN, ANSWER));
         patience.record_answer(&other, Duration::from_millis(1200));
         assert_eq!(patience.limit(&late), ANSWER);
         patience.record_answer(&other, Duration::from_millis(400));
         assert_eq!(patience.limit(&late), Duration::from_millis(2200));
+        (1..NEW_CHANCE).for_each(|_| patience.record_late([&late].into_iter()));
+        assert_eq!(patience.limit(&late), ANSWER);
     }
 }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::action::Action;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
 
 /// How far the restarts of a plan have come.
@@ -53,10 +54,19 @@ impl Intent {
         is_upkeep(&self.steps)
     }
 
+    /// An earlier release wipes some data that is renamed today, and its apply must be continued all the same.
+    pub(crate) fn has_same_steps(&self, other: &Self) -> bool {
+        let as_wipe = |step: &Action| match step.op() {
+            Op::PutAside { at, .. } => Op::Wipe { at }.on(&step.member),
+            _ => step.clone(),
+        };
+        self.steps.iter().map(as_wipe).eq(other.steps.iter().map(as_wipe))
+    }
+
     /// Whether both take the same members through the same steps, to the same settings.
     pub(crate) fn is_same_change(&self, other: &Self) -> bool {
         self.base.members == other.base.members
-            && self.steps == other.steps
+            && self.has_same_steps(other)
             && self.topology_digest == other.topology_digest
     }
 }

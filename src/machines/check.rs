@@ -60,7 +60,7 @@ impl Machines {
         if let HostDriver::Process(process) = &self.driver
             && jobs.iter().any(Job::starts)
         {
-            findings.extend(process.check_etcd().await.err());
+            findings.extend(process.check_etcd().err());
         }
         // The other drivers' scripts recognize a member's data by themselves.
         if let HostDriver::Exec(_) = self.driver {

@@ -15,7 +15,7 @@ use crate::plan::job::Job;
 use crate::storage::{UnpackedBackup, contents};
 
 /// The timeout of a script that only reads. It is short, in case a disk hangs.
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs a script, and passes each line of its stdout to `on_line`.
 pub(super) async fn run(

@@ -6,9 +6,8 @@
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 
-use rustix::fs::statvfs;
+use rustix::fs::{Access, access, statvfs};
 use tokio::process::Command;
 
 use crate::base::finding::Finding;
@@ -19,6 +18,7 @@ use crate::cluster::op::Op;
 use crate::evidence::remains::BackupFacts;
 use crate::machines::disks::{self, Inspected, WAL_SPACE};
 use crate::machines::script::{Host, MoveSource, Runner, Script};
+use crate::machines::subprocess::{self, OnLine};
 use crate::machines::{force_new_cluster, local};
 use crate::plan::job::Job;
 use crate::storage;
@@ -75,15 +75,15 @@ impl ProcessDriver {
         force_new_cluster::check(job, &self.host(job)).await
     }
 
-    /// Refuses a plan that starts a member if etcd does not run. Returns its version, unless a wrapper hides that.
-    pub(super) async fn check_etcd(&self) -> Result<Option<Version>, Finding> {
-        let output = Command::new(&self.etcd).arg("--version").stdin(Stdio::null()).output().await;
-        let output = output.map_err(|error| {
-            Finding::refusal("E0512", format!("cannot run `{}`: {error}", self.etcd.display()))
-                .help("install etcd at that path")
-        })?;
-        let text = String::from_utf8_lossy(&output.stdout);
-        Ok(text.lines().find_map(|line| line.strip_prefix("etcd Version: ")?.parse().ok()))
+    /// Refuses a plan that starts a member if there is no etcd to start.
+    pub(super) fn check_etcd(&self) -> Result<(), Finding> {
+        let is_named = self.etcd.parent() == Some(Path::new(""));
+        let places = if is_named { on_path(&self.etcd) } else { vec![self.etcd.clone()] };
+        if places.iter().any(|place| is_program(place)) {
+            return Ok(());
+        }
+        Err(Finding::refusal("E0512", format!("there is no program `{}`", self.etcd.display()))
+            .help("install etcd at that path"))
     }
 
     /// Refuses a restore that lacks its program or room, or whose backup the installed etcd cannot serve.
@@ -95,11 +95,15 @@ impl ProcessDriver {
         if !matches!(job.op(), Op::Restore { .. }) {
             return Ok(());
         }
-        let etcd = self.check_etcd().await?;
+        let etcd = self.version().await;
         self.check_restorer(etcd)?;
         let Some(backup) = backup else { return Ok(()) };
         backup.check_etcd(etcd)?;
         let folder = self.folders(job).current;
+        // An interrupted restore has passed this check, and its leftover takes some of the room.
+        if folder.join("data/restored").exists() {
+            return Ok(());
+        }
         let Some(disk) = folder.ancestors().find_map(|folder| statvfs(folder).ok()) else {
             return Ok(());
         };
@@ -108,13 +112,24 @@ impl ProcessDriver {
         disks::check_room_for_restore(&job.place().host, &folder.to_string_lossy(), free, needed)
     }
 
+    /// The version of the installed etcd, unless a wrapper hides it.
+    async fn version(&self) -> Option<Version> {
+        let mut version = None;
+        let on_line: &mut OnLine<'_> = &mut |_, line| {
+            version =
+                version.or(line.strip_prefix("etcd Version: ").and_then(|text| text.parse().ok()));
+        };
+        let mut command = Command::new(&self.etcd);
+        subprocess::run(command.arg("--version"), "", local::READ_TIMEOUT, on_line).await.ok()?;
+        version
+    }
+
     /// Searches where `recover/restore.sh` does. From 3.6 on, etcdctl cannot restore.
     fn check_restorer(&self, etcd: Option<Version>) -> Result<(), Finding> {
-        let path = env::var_os("PATH").unwrap_or_default();
-        let beside = self.etcd.parent().filter(|folder| *folder != Path::new(""));
-        let folders: Vec<_> =
-            beside.map(Path::to_owned).into_iter().chain(env::split_paths(&path)).collect();
-        let has = |name: &str| folders.iter().any(|folder| folder.join(name).is_file());
+        let has = |name: &str| {
+            is_program(&self.etcd.with_file_name(name))
+                || on_path(name.as_ref()).iter().any(|path| is_program(path))
+        };
         if has("etcdutl") || (etcd < Some(Version::new(3, 6, 0)) && has("etcdctl")) {
             return Ok(());
         }
@@ -177,6 +192,17 @@ impl ProcessDriver {
         let previous = hosts.map(|host| folder(name, host)).into_iter().find(has_data);
         MemberFolders { current, previous }
     }
+}
+
+/// Where a shell would look for a program.
+fn on_path(name: &Path) -> Vec<PathBuf> {
+    env::split_paths(&env::var_os("PATH").unwrap_or_default())
+        .map(|folder| folder.join(name))
+        .collect()
+}
+
+fn is_program(path: &Path) -> bool {
+    path.is_file() && access(path, Access::EXEC_OK).is_ok()
 }
 
 /// Turns any name into a single safe path component.

@@ -62,17 +62,32 @@ async fn run_with_stdin_set(
     let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = without_password(command).process_group(0).spawn()?;
     let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
+    let mut running = Running(group);
     if let Some(mut stdin) = child.stdin.take() {
         // The write fails if ssh could not connect. Its stderr and exit status report why.
         let _ = stdin.write_all(input.as_bytes()).await;
     }
-    if let Ok(status) = timeout(limit, forward_output(&mut child, on_line)).await {
+    let ended = timeout(limit, forward_output(&mut child, on_line)).await;
+    running.0 = None;
+    if let Ok(status) = ended {
         return status.map(Some);
     }
     if let Some(group) = group {
         terminate(&mut child, group).await;
     }
     Ok(None)
+}
+
+/// A process group that is terminated if the wait for it is dropped. It must not act after its run has released the lock.
+struct Running(Option<Pid>);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        if let Some(group) = self.0 {
+            // A group that is gone already needs no signal.
+            let _ = kill_process_group(group, Signal::TERM);
+        }
+    }
 }
 
 pub(super) fn without_password(command: &mut Command) -> &mut Command {

@@ -54,8 +54,8 @@ impl Prepared {
         Self { skips_hashes, ..Self::default() }
     }
 
-    /// Records the result of [`Preparation::VerifyHashes`]. A cluster does not grow from a leader whose data nobody could
-    /// check: the copies would outvote the other members.
+    /// Records the result of [`Preparation::VerifyHashes`]. The data of a leader that nobody could check
+    /// must not spread: the copies would outvote the other members.
     pub(crate) fn record_hashes(
         &mut self,
         plan: &Plan,
@@ -64,13 +64,17 @@ impl Prepared {
     ) -> Result<(), Finding> {
         self.hashed.retain(|id| live.member(*id).is_none());
         self.hashed.extend(&hashes.matched);
-        let grows = self.verified == VerifiedFor::Joins
-            && plan.goal().standing().voters > plan.base.standing().voters;
+        let adds = plan.steps.iter().filter(|step| matches!(step.op(), Op::AddLearner { .. }));
+        let joined = live.members.iter().filter(|member| plan.base.member(member.id).is_none());
+        let copies = adds.count().saturating_sub(joined.count());
+        // One member can always be replaced, also a leader that gives no hash.
+        let grows = plan.goal().standing().voters > plan.base.standing().voters;
+        let spreads = copies > usize::from(!grows);
         // The rule book reports a difference, and etcd a missing permission.
         let is_reported = !hashes.comparison.groups.is_empty() || hashes.is_denied;
         let is_unchecked = live.standing().healthy > 1
             && live.leader.is_some_and(|leader| !self.hashed.contains(&leader));
-        if !grows || is_reported || !is_unchecked {
+        if !spreads || is_reported || !is_unchecked {
             return Ok(());
         }
         Err(Finding::refusal(

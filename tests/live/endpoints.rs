@@ -165,7 +165,13 @@ async fn a_grpc_proxy_is_no_member() {
         let address = format!("{}:2379", servers.address(9));
         let mut proxy = Command::new(program.path("etcd"));
         proxy.args(["grpc-proxy", "start", "--endpoints", &servers.client_url(1)]);
-        proxy.args(["--listen-addr", &address]).stdout(Stdio::null()).stderr(Stdio::null());
+        // The proxy of 3.5 connects to the URL that it advertises, and exits after five seconds if that fails.
+        proxy.args(["--advertise-client-url", &address]);
+        let log = servers.file("proxy.log");
+        proxy
+            .args(["--listen-addr", &address])
+            .stdout(Stdio::null())
+            .stderr(fs::File::create(&log).unwrap());
         let mut proxy = proxy.spawn().unwrap();
         let settings = at(format!("http://{address}"), &Settings::default());
         // The proxy serves HTTP before it starts forwarding gRPC calls.
@@ -176,7 +182,11 @@ async fn a_grpc_proxy_is_no_member() {
         }
         proxy.kill().unwrap();
         proxy.wait().unwrap();
-        assert!(found.contains("it is a gRPC proxy"), "{found}");
+        assert!(
+            found.contains("it is a gRPC proxy"),
+            "{found}\n{}",
+            fs::read_to_string(log).unwrap()
+        );
     }
 }
 

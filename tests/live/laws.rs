@@ -60,7 +60,7 @@ fn trial(kind: Kind, mishap: Mishap) -> Result<fn(&Scene), &'static str> {
             only_if(starts, "it starts nothing", |scene| without_file(scene, "bin/etcd"))
         }
         Mishap::EtcdutlMissing => only_if(kind.restores(), "it restores nothing", |scene| {
-            without_file(scene, "bin/etcdutl")
+            without_file(scene, "bin/etcdutl");
         }),
         Mishap::EtcdOlderThanBackup => {
             only_if(backup, "it has no backup", an_older_etcd_stops_nobody)
@@ -150,7 +150,9 @@ fn another_cluster_is_left_alone(scene: &Scene) {
 /// Without some evidence, a plan is refused before it changes anything, or it keeps all data that was not compared.
 fn without(scene: &Scene, request: Request, members: &[usize]) {
     let is_planned = scene.kind == Kind::Bootstrap && !scene.plan(0).is_empty();
-    members.iter().for_each(|member| scene.relay(*member).withhold(request));
+    for member in members {
+        scene.relay(*member).withhold(request);
+    }
     let needs_m4 = [Kind::Growth, Kind::Upgrade, Kind::Upkeep, Kind::Move];
     if request == Request::Any && needs_m4.contains(&scene.kind) {
         scene.changes_nothing(&scene.kind.planning(), &[3]);

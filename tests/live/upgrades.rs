@@ -105,6 +105,12 @@ fn removed_members_do_not_come_back_with_3_6() {
     sandbox.apply("--restart all", 0);
     let write = || (0..15).for_each(|_| drop(sandbox.etcdctl("3", 0, "put key value")));
     write();
+    // A snapshot makes etcd commit its database, which is then ahead of the commit index in its log.
+    sandbox.etcdctl(
+        "3",
+        0,
+        &format!("snapshot save {}/saved.db", sandbox.desk.folder.path().display()),
+    );
     let script = format!(
         r#"cd sandbox/members; kill -KILL $(cat */*/etcd.pid); sleep 1; rm -r infra1 infra2; cd infra0/*
         urls="--listen-peer-urls http://{0}.11:2380 --listen-client-urls http://{0}.11:2379 --advertise-client-urls http://{0}.11:2379"
@@ -120,6 +126,7 @@ fn removed_members_do_not_come_back_with_3_6() {
     let text = fs::read_to_string(&file).unwrap();
     fs::write(&file, text.replace(":2380", ":2390").replacen(":2390", ":2380", 1)).unwrap();
     sandbox.apply("--restart infra0 --allow-outage", 0);
+    write();
 
     sandbox.choose(&new);
     assert!(sandbox.apply("", 3).contains("E0372"));

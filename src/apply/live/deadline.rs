@@ -9,6 +9,9 @@ use tokio::time::{Instant, sleep_until};
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 
+/// How long an action may take that begins after the deadline.
+const TO_UNDO: Duration = Duration::from_secs(60);
+
 /// When `--timeout` runs out, if it is set.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deadline(Option<Instant>);
@@ -16,6 +19,11 @@ pub(crate) struct Deadline(Option<Instant>);
 impl Deadline {
     pub(crate) fn after(timeout: Option<Duration>) -> Self {
         Self(timeout.and_then(|timeout| Instant::now().checked_add(timeout)))
+    }
+
+    /// The deadline for an action. After `--timeout`, a run begins only those that undo a failed step.
+    pub(super) fn for_action(self) -> Self {
+        if self.time_left() == Some(Duration::ZERO) { Self::after(Some(TO_UNDO)) } else { self }
     }
 
     pub(crate) fn time_left(self) -> Option<Duration> {
@@ -30,8 +38,8 @@ impl Deadline {
     }
 }
 
-/// Waits for an action. If the wait is aborted, a backup leaves no partial file, a copy is continued by the next run,
-/// and etcd or the host finishes all other work by itself.
+/// Waits for an action. If the wait is aborted, programs on this machine are terminated, and a backup leaves no partial
+/// file. etcd, and a script on another host, may finish their work.
 pub(super) async fn unless_aborted(
     action: &Action,
     work: impl Future<Output = Result<(), Finding>>,
@@ -39,7 +47,6 @@ pub(super) async fn unless_aborted(
     deadline: Deadline,
 ) -> Result<(), Finding> {
     let how = tokio::select! {
-        biased;
         () = deadline.passed() => "has reached `--timeout`",
         Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 1) => "was interrupted",
         answer = work => return answer,

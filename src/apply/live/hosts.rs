@@ -19,7 +19,10 @@ impl<O: Operator + Send> Live<'_, O> {
             && self.prepared.keeps_data_of(self.plan, live.id)
         {
             self.tell(
-                &format!("{live} gave no hash, so its data is renamed instead of wiped").into(),
+                &format!(
+                    "{live} gave no hash, so its data is renamed; `--no-verify` would wipe it"
+                )
+                .into(),
             )?;
             job.task = HostTask::PutAside { at: at.clone(), cluster: self.plan.base.cluster_id };
         }

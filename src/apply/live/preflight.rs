@@ -1,6 +1,6 @@
 //! What `apply` checks before it asks for confirmation: the hosts, the user's rights, and the evidence for a saved plan.
 
-use crate::base::finding::{Finding, permit};
+use crate::base::finding::{Finding, code, permit};
 use crate::base::version::Version;
 use crate::cluster::op::{Channel, Op};
 use crate::etcd::Cluster;
@@ -46,10 +46,16 @@ pub(crate) async fn check_rights(plan: &Document, cluster: &Cluster) -> Result<(
     };
     // The steps of the other plans need the rights of a cluster that does not exist yet.
     let has_cluster = matches!(plan.purpose(), Purpose::Change | Purpose::Upkeep);
-    match plan.steps.iter().find(needs_root) {
-        Some(step) if has_cluster => cluster.check_is_root(&step.action).await,
-        Some(_) | None => Ok(()),
+    if !has_cluster
+        || !plan.steps.iter().any(|step| needs_root(&step))
+        || !cluster.denies_root().await
+    {
+        return Ok(());
     }
+    let left = cluster.look().await.map_or_else(|_| plan.clone(), |now| plan.rest(&now));
+    let Some(Step { action, .. }) = left.steps.iter().find(needs_root) else { return Ok(()) };
+    Err(Finding::refusal(code::NOT_PERMITTED, format!("etcd would refuse `{action}` to this user"))
+        .help("log in as a user with the role `root`"))
 }
 
 /// Judges the steps that are left by today's certificates, which may have expired since the plan was saved.

@@ -37,7 +37,7 @@ impl<O: Operator + Send> Live<'_, O> {
             self.record = Record::Kept;
             return Ok(());
         }
-        let is_begun = earlier.is_some_and(|intent| intent.steps == own.steps)
+        let is_begun = earlier.is_some_and(|intent| intent.has_same_steps(&own))
             || seen
                 .last_apply
                 .iter()

@@ -152,11 +152,7 @@ async fn delete_damaged_backup(job: &Job, probed: &mut Probed<'_>) -> Result<(),
     else {
         return Ok(());
     };
-    if !probed.room(&path).await?.has_backup {
-        return Ok(());
-    }
-    let digest = probed.run_on_data(&["sha256sum", &path]).await?;
-    if digest.is_ok_and(|line| line.contains(sha256.as_str())) {
+    if !probed.room(&path).await?.has_backup || probed.has_digest(&path, sha256).await? {
         return Ok(());
     }
     probed.run(&["rm", "-f", &path]).await.map(drop)

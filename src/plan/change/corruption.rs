@@ -7,10 +7,10 @@ use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{AlarmKind, Op};
 use crate::plan::{Dependency, Plan, Step};
 
-/// Adds the `disarm` step after the last corrupt member has left. Adds nothing if a corrupt member stays. `removed`
-/// are the former members that the alarm names.
-pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan, removed: &BTreeSet<MemberId>) {
-    let Some(at) = first_chance(steps, plan, removed) else { return };
+/// Adds the `disarm` step after the last corrupt member has left. Adds nothing if a corrupt member stays. `former`
+/// are the removed members that the alarm names.
+pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan, former: &BTreeSet<MemberId>) {
+    let Some(at) = first_chance(steps, plan, former) else { return };
     let before = at.checked_sub(1).and_then(|before| steps.get(before));
     let member = before.map(|step| step.action.member.clone());
     let Some(member) = member.or_else(|| plan.base_model().leader) else { return };
@@ -29,14 +29,14 @@ pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan, removed: &BTreeSet<Memb
 }
 
 /// How many steps must be done before the alarm can be disarmed.
-fn first_chance(steps: &[Step], plan: &Plan, removed: &BTreeSet<MemberId>) -> Option<usize> {
+fn first_chance(steps: &[Step], plan: &Plan, former: &BTreeSet<MemberId>) -> Option<usize> {
     plan.base.disturbances.get(&Disturbance::Corrupt)?;
     // The alarm may name a member that does not answer, which an observation cannot classify as corrupt. The step
     // never disarms the alarm of a listed member.
     let is_suspect = |member: &&LiveMember| match member.health {
         Health::Healthy | Health::Behind | Health::Isolated | Health::Unstarted => false,
         Health::Corrupt => true,
-        _ => removed.is_empty(),
+        _ => former.is_empty(),
     };
     let mut suspects = plan.base.members.iter().filter(is_suspect);
     suspects.try_fold(0, |at, member| {

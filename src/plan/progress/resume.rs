@@ -191,7 +191,7 @@ impl Interrupted {
                     && !now.live.members.iter().filter(has_failed).any(|new| fits(entry, new))
             })
         });
-        if again.steps != intent.steps
+        if !again.has_same_steps(intent)
             || !replaces_all
             || plan.unplanned_divergence(&now.evidence.data).is_some()
         {

@@ -40,6 +40,11 @@ fn exceeds_quota(topology: &Topology, live: Option<&Observation>, size: Size) ->
         format!("the backup has {size}, and a member would have a quota of {quota}"),
     )
     .detail("the restored cluster would refuse writes")
+    .details(
+        in_use
+            .is_none()
+            .then_some("no member shows its quota, so one that only its host sets was not seen"),
+    )
     .help(format!("write `{QUOTA}: \"{}\"` into `host.env`", 2 * size.0))
     .into()
 }

@@ -86,7 +86,7 @@ impl Scene {
             Kind::Upgrade => {
                 self.install(release("3.6."));
                 self.edit(|file| {
-                    file["cluster"]["version"] = release("3.6.").version.clone().into()
+                    file["cluster"]["version"] = release("3.6.").version.clone().into();
                 });
             }
             Kind::Upkeep => {

@@ -13,6 +13,24 @@ outcome() {
   printf '\n%s\n' "$?"
 }
 
+# reading PROGRAM ARGUMENT...: like outcome, with an empty line every five seconds in which the program has made progress.
+reading() {
+  "$@" 2>&1 &
+  reader=$!
+  (
+    before=
+    while sleep 5 >/dev/null && [ -e "/proc/$reader" ]; do
+      now=$(cat "/proc/$reader/io" "/proc/$reader/stat")
+      [ "$now" = "$before" ] || echo
+      before=$now
+    done
+  ) &
+  wait "$reader"
+  status=$?
+  kill "$!"
+  printf '\n%s\n' "$status"
+}
+
 # tools FOLDER...: etcd's programs in these folders and on PATH, each with what it says of its version.
 tools() {
   for name in etcd etcdutl etcdctl; do

@@ -71,14 +71,23 @@ impl Probed<'_> {
         Ok(outcome(&self.ask(question("outcome", arguments)).await?))
     }
 
-    /// [`run`](Self::run), for a program that reads a whole database.
+    /// [`run`](Self::run), for a program that reads a whole database. It may take as long as it makes progress.
     pub(in crate::machines::ssh) async fn run_on_data(
         &mut self,
         arguments: &[&str],
     ) -> Result<Result<String, String>, Finding> {
-        let questions = [question("outcome", arguments)];
-        let mut answers = self.inventory.session.ask_within(UNLIMITED, &questions).await?;
-        Ok(outcome(&answers.pop().unwrap_or_default()))
+        Ok(outcome(&self.ask(question("reading", arguments)).await?))
+    }
+
+    /// Whether a file has this SHA-256 digest. Only `apply` asks, whose `--timeout` is the limit.
+    pub(in crate::machines::ssh) async fn has_digest(
+        &mut self,
+        path: &str,
+        sha256: &str,
+    ) -> Result<bool, Finding> {
+        let questions = [question("outcome", ["sha256sum", path])];
+        let answers = self.inventory.session.ask_within(UNLIMITED, &questions).await?;
+        Ok(answers.iter().any(|answer| outcome(answer).is_ok_and(|line| line.contains(sha256))))
     }
 
     /// etcd's programs in these folders, and then those on `PATH`.

@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout};
+use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 use crate::base::finding::Finding;
@@ -15,7 +16,7 @@ use crate::machines::script::{probe_functions, quote};
 use crate::machines::ssh::client::{FAILED, SshClient};
 use crate::machines::subprocess::without_password;
 
-/// How long one round of questions may take. It is short, in case a disk hangs.
+/// How long a host may stay silent. It is short, in case a disk hangs.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long to wait for the rest of stderr after ssh has failed. Its master may hold the pipe open.
@@ -62,7 +63,7 @@ impl<'a> Session<'a> {
         self.ask_within(ANSWER_TIMEOUT, questions).await
     }
 
-    /// [`ask`](Self::ask), with another time limit.
+    /// [`ask`](Self::ask), with another limit for the silence between two lines.
     pub(super) async fn ask_within(
         &mut self,
         limit: Duration,
@@ -83,18 +84,21 @@ impl<'a> Session<'a> {
             let (mut answers, mut text, mut line) = (Vec::new(), String::new(), Vec::new());
             while answers.len() <= questions.len() {
                 line.clear();
-                output.read_until(b'\n', &mut line).await.ok().filter(|length| *length > 0)?;
+                if !matches!(timeout(limit, output.read_until(b'\n', &mut line)).await?, Ok(1..)) {
+                    return Ok(None);
+                }
                 if line.trim_ascii_end() == mark.as_bytes() {
                     answers.push(Answer(std::mem::take(&mut text).trim_end().to_owned()));
                 } else {
                     text += &String::from_utf8_lossy(&line);
                 }
             }
-            Some(answers.split_off(1))
+            Ok::<_, Elapsed>(Some(answers.split_off(1)))
         };
         // The write fails if ssh could not connect. Its exit status and stderr say why.
-        let both = async { tokio::join!(input.write_all(script.as_bytes()), answers).1 };
-        match timeout(limit, both).await {
+        let (_, answers) =
+            tokio::join!(timeout(limit, input.write_all(script.as_bytes())), answers);
+        match answers {
             Ok(Some(answers)) => Ok(answers),
             Ok(None) => Err(self.failure().await),
             Err(_) => Err(cannot(&self.host).detail(format!("no answer within {limit:?}"))),
