@@ -73,8 +73,8 @@ impl Stage {
         for member in members {
             for pid in crate::runs::pids(&self.folder.path().join("hosts").join(member)) {
                 Command::new("kill").args(["-KILL", &pid]).status().unwrap();
-                // It holds its files and ports until it has ended.
-                while fs::read_link(format!("/proc/{pid}/exe")).is_ok() {
+                // A process that ends closes its files and ports, and only then leaves its directory.
+                while fs::read_link(format!("/proc/{pid}/cwd")).is_ok() {
                     sleep(Duration::from_millis(10));
                 }
             }

@@ -74,8 +74,14 @@ fn a_roll_back(layout: &Layout) {
     // The backup is not hashed while the members are down, and `--timeout` ends the wait for a restore that hangs.
     stand_in(1, "sha256sum", "pgrep -x etcd >/dev/null || touch /run/hashed-while-down");
     stand_in(1, "chown", "touch /run/restoring; while [ -e /run/restoring ]; do sleep 0.1; done");
-    etcdplan("apply plan.json --yes --timeout 45s", 5).mentions(&["has reached --timeout"]);
+    let apply = operator::Run::start("apply plan.json --yes");
+    wait_for("the restore", || {
+        (!run(1, "ls /run/restoring 2>/dev/null || true").is_empty()).then_some(())
+    });
+    drop(apply);
     run(1, "test ! -e /run/hashed-while-down");
+    let output = operator::Run::start("apply plan.json --yes --timeout 10s").finish();
+    output.mentions(&["has reached --timeout"]);
     run(1, "rm /usr/local/sbin/chown /usr/local/sbin/sha256sum; rm -f /run/restoring");
     name_the_cluster(&finish_despite_a_failed_start(layout, 1).all);
     assert_has(&["first"]);

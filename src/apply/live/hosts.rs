@@ -18,12 +18,8 @@ impl<O: Operator + Send> Live<'_, O> {
         if let (Op::Wipe { at }, Some(live)) = (action.op(), &job.live)
             && self.prepared.keeps_data_of(self.plan, live.id)
         {
-            self.tell(
-                &format!(
-                    "{live} gave no hash, so its data is renamed; `--no-verify` would wipe it"
-                )
-                .into(),
-            )?;
+            let why = "gave no hash, so its data is renamed; `--no-verify` would wipe it";
+            self.tell(&format!("{live} {why}").into())?;
             job.task = HostTask::PutAside { at: at.clone(), cluster: self.plan.base.cluster_id };
         }
         self.record_outage(action).await?;
