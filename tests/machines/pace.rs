@@ -34,11 +34,13 @@ fn interrupt(plan: &str, line: &str, hosts: &[usize]) {
         set_traps(*host);
         run(*host, "cd /usr/local/sbin; rm base64 sync");
     }
-    let mut kills = 0;
+    let (mut kills, mut on_hosts) = (0, 0);
     for step in steps {
+        let has_work = step["by"] == "driver" && !is_rename_of_nothing(step);
+        on_hosts += usize::from(has_work);
         // A killed run would hold the cluster's lock for 15 s.
         let line = format!("{line} --lock none --until {}", step["id"]);
-        if let Some(output) = run_once(&line, hosts, step["by"] == "driver") {
+        if let Some(output) = run_once(&line, hosts, has_work) {
             output.expect(0);
         } else {
             kills += 1;
@@ -48,12 +50,17 @@ fn interrupt(plan: &str, line: &str, hosts: &[usize]) {
     for host in hosts {
         run(*host, "cd /usr/local/sbin; rm mv systemctl");
     }
-    let on_hosts = steps.iter().filter(|step| step["by"] == "driver").count();
     println!(
         "== {plan}: stopped after {} steps, killed in {kills} of {on_hosts} on hosts",
         steps.len()
     );
     assert_eq!(kills, on_hosts, "a step on a host has made no call that is trapped");
+}
+
+/// A host whose unit may start etcd gets the step `putAside` even if it has no data.
+fn is_rename_of_nothing(step: &Value) -> bool {
+    let host = || step["member"].as_str().unwrap()[1..].parse().unwrap();
+    step["kind"] == "putAside" && run(host(), "find /var/lib -maxdepth 4 -name member").is_empty()
 }
 
 /// If it `kills`, that happens before the first call that renames a file, or starts or stops a unit, and that no
