@@ -6,7 +6,7 @@
 //! ETCDPLAN_BENCH=old:new ROUNDS=5 cargo bench  # these binaries instead of the one just built
 //! ```
 //!
-//! The programs take turns, because machines differ and are noisy. There are no pass or fail thresholds.
+//! Each cluster has a compacted log. The programs take turns, because machines differ and are noisy. There are no pass or fail thresholds.
 
 #![expect(
     clippy::unwrap_used,
@@ -23,13 +23,17 @@ use std::env;
 use std::process::Command;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use support::Program;
 use tempfile::TempDir;
 use tokio::time::Instant;
-use writers::Writers;
+use writers::{Writers, connect};
 
 /// Member addresses end in 10, 11, and so on.
 const NETWORK: &str = "127.24.0";
+
+/// After a snapshot, etcd keeps only the last 5000 entries of its log. A new member then gets a snapshot.
+const SNAPSHOT_COUNT: usize = 5000;
 
 /// A common operation on a cluster.
 struct Task {
@@ -199,6 +203,7 @@ impl<'a> Cluster<'a> {
     /// Runs a script while clients write. Returns its duration and the longest gap between writes.
     async fn measure(self, script: &str) -> (Duration, Duration) {
         let urls: Vec<_> = (0..5).map(|n| format!("http://{NETWORK}.1{n}:2379")).collect();
+        compact_log(&urls[0]).await;
         let writers = Writers::start(&urls);
         let began = Instant::now();
         self.run("sandbox", script);
@@ -215,6 +220,7 @@ impl<'a> Cluster<'a> {
         shell.env("ETCDPLAN", self.etcdplan).env("ETCD", self.etcd.path(""));
         shell.env("NETWORK", NETWORK).env("ETCDCTL_API", "3");
         shell.env("MEMBERS", self.task.members).env("WANTED", self.task.wanted);
+        shell.env("ETCD_SNAPSHOT_COUNT", SNAPSHOT_COUNT.to_string());
         shell.env("XDG_STATE_HOME", self.folder.path());
         let output = shell.output().unwrap();
         assert!(output.status.success(), "{script}\n{}", String::from_utf8_lossy(&output.stderr));
@@ -227,6 +233,18 @@ impl Drop for Cluster<'_> {
         down.args(["-c", "cut -d ' ' -f 1 members/*/*/etcd.pid | xargs kill -KILL"]);
         let _ = down.current_dir(self.folder.path().join("sandbox")).output();
     }
+}
+
+/// Writes until the log is compacted, as it is in every cluster that has served for a while.
+async fn compact_log(url: &str) {
+    const CLIENTS: usize = 50;
+    let client = async |number| {
+        let mut client = connect(url).await.unwrap();
+        for _ in 0..3 * SNAPSHOT_COUNT / CLIENTS {
+            client.put(format!("filler/{number}"), "", None).await.unwrap();
+        }
+    };
+    join_all((0..CLIENTS).map(client)).await;
 }
 
 /// The median, the least and the most.

@@ -1,4 +1,4 @@
-//! Compares the recovery of a cluster that has lost two of three disks with the same job by hand, over ssh.
+//! Compares the recovery of a cluster that has lost two of three hosts, which are off, with the same job by hand, over ssh.
 //!
 //! ```sh
 //! cargo bench --bench recovery                       # as root: with an empty database, and with 1 GiB
@@ -37,10 +37,10 @@ use bed::Bed;
 use on_hosts::{fill, peak_mib, set_up, shell};
 use writers::{connect, runtime};
 
-const WITH_ETCDPLAN: [&str; 2] = [
-    r#"exec "$ETCDPLAN" recover -f bed.yaml --lost h2 --lost h3 -o plan.json"#,
-    r#"exec "$ETCDPLAN" apply plan.json --yes"#,
-];
+const RECOVER: &str = r#"exec "$ETCDPLAN" recover -f bed.yaml --lost h$1 --lost h$2 -o plan.json"#;
+
+const APPLY: &str =
+    r#"exec "$ETCDPLAN" apply plan.json --yes --confirm-lost h$1 --confirm-lost h$2"#;
 
 const BY_HAND: &str = r"ssh -F ssh/config 10.77.0.11 sudo sh -e <<'END'
 systemctl stop etcd
@@ -59,10 +59,10 @@ enum Survivor {
     Idle,
 }
 
+/// All times count from the start of `apply`, or of the commands by hand.
 struct Measured {
     first_write: Duration,
-    /// When each command ended.
-    ends: Vec<Duration>,
+    whole: Duration,
     peak_mib: u64,
 }
 
@@ -79,46 +79,68 @@ fn measure() {
     set_up();
     // Each recovery makes a cluster with another id.
     bed::succeed(&mut shell("sed -i '/^  id:/d' bed.yaml"));
+    let mut others = [2, 3];
     for size in env::var("MIB").unwrap_or("0 1024".to_owned()).split_whitespace() {
         fill(1, size.parse().unwrap());
-        println!("{size} MiB   first write  ratio  `recover`    whole  memory");
+        println!("{size} MiB   first write  ratio    whole  memory  `recover`");
         for _ in 0..env::var("ROUNDS").map_or(3, |text| text.parse().unwrap()) {
-            let ours = [Survivor::Busy, Survivor::Idle].map(|it| time(it, &WITH_ETCDPLAN));
-            let by_hand = time(Survivor::Idle, &[BY_HAND]).first_write;
+            let lost = lose(&mut others, Survivor::Idle);
+            let by_hand = time(BY_HAND).first_write;
             println!("  by hand {:9.2} s", by_hand.as_secs_f64());
-            for (name, Measured { first_write, ends, peak_mib }) in
-                ["busy", "idle"].iter().zip(ours)
-            {
-                let ratio = first_write.div_duration_f64(by_hand);
-                let [first, planned, whole] =
-                    [first_write, ends[0], ends[1]].map(|it| it.as_secs_f64());
-                println!(
-                    "  {name} {first:12.2} s {ratio:6.2} {planned:8.2} s {whole:6.1} s {peak_mib:3} MiB"
-                );
-            }
             bed::succeed(&mut shell(r#""$ETCDPLAN" apply -f bed.yaml --yes"#));
+            make_spare(lost);
+            for (name, survivor) in [("idle", Survivor::Idle), ("busy", Survivor::Busy)] {
+                let lost = lose(&mut others, survivor);
+                let with_lost = |command| format!("set -- {} {}; {command}", lost[0], lost[1]);
+                let began = Instant::now();
+                let of_recover = peak_mib(&with_lost(RECOVER));
+                let planned = began.elapsed().as_secs_f64();
+                let Measured { first_write, whole, peak_mib } = time(&with_lost(APPLY));
+                let ratio = first_write.div_duration_f64(by_hand);
+                let ([first, whole], peak) =
+                    ([first_write, whole].map(|it| it.as_secs_f64()), peak_mib.max(of_recover));
+                println!(
+                    "  {name} {first:12.2} s {ratio:6.2} {whole:6.1} s {peak:3} MiB {planned:8.2} s"
+                );
+                make_spare(lost);
+            }
         }
     }
 }
 
-/// Deletes the data of two members, and runs these commands while a client tries to write.
-fn time(survivor: Survivor, commands: &[&str]) -> Measured {
+/// Cuts the power of the other two members, and writes the spare hosts into their places. Returns the lost hosts.
+fn lose(others: &mut [usize; 2], survivor: Survivor) -> [usize; 2] {
+    let lost = *others;
+    *others = if lost == [2, 3] { [4, 5] } else { [2, 3] };
     bed::run(1, "rm -rf /var/lib/etcd/default/member.*");
-    bed::run(2, "systemctl disable --now etcd");
-    bed::run(3, "systemctl disable etcd; systemctl kill --signal STOP etcd");
+    bed::run(lost[0], "systemctl disable --now etcd");
+    bed::run(lost[1], "systemctl disable etcd; systemctl kill --signal STOP etcd");
     // It leads for another second.
     if survivor == Survivor::Busy {
         runtime().block_on(write());
     }
-    bed::run(3, "systemctl kill --signal KILL etcd; systemctl stop etcd");
-    for host in [2, 3] {
-        bed::run(host, "rm -r /var/lib/etcd/default/member*");
+    for (old, new) in lost.into_iter().zip(*others) {
+        bed::cut(old);
+        let entry = format!(r"/^members:/,$ {{ s/h{old}/h{new}/; s/\.1{old}:/.1{new}:/ }}");
+        bed::succeed(&mut shell(&format!("sed -i '{entry}' bed.yaml")));
     }
     // The survivor finds that it has no leader.
     thread::sleep(Duration::from_secs(5));
     let data = bed::folder().join("h1/disk/var/lib/etcd/default");
     let log = inspect(&data, None).unwrap().unwrap().log;
     assert_eq!(log.last > log.committed, survivor == Survivor::Busy, "{log:?}");
+    lost
+}
+
+fn make_spare(hosts: [usize; 2]) {
+    for host in hosts {
+        bed::power_on(host);
+        bed::run(host, "rm -r /var/lib/etcd/default/member*");
+    }
+}
+
+/// Runs a command while a client tries to write.
+fn time(command: &str) -> Measured {
     let began = Instant::now();
     let client = thread::spawn(move || {
         runtime().block_on(async {
@@ -128,12 +150,8 @@ fn time(survivor: Survivor, commands: &[&str]) -> Measured {
         });
         began.elapsed()
     });
-    let (mut ends, mut peak) = (Vec::new(), 0);
-    for command in commands {
-        peak = peak.max(peak_mib(command));
-        ends.push(began.elapsed());
-    }
-    Measured { first_write: client.join().unwrap(), ends, peak_mib: peak }
+    let (peak_mib, whole) = (peak_mib(command), began.elapsed());
+    Measured { first_write: client.join().unwrap(), whole, peak_mib }
 }
 
 /// Whether h1 takes a write on a new connection.

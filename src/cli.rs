@@ -54,6 +54,7 @@ pub fn main() -> ExitCode {
         Ok(cli) => {
             console::use_colour(cli.color);
             console.is_quiet = cli.quiet;
+            console.can_ask &= !cli.no_input;
             console.can_redraw &= !cli.quiet;
             console.reports_json = cli.command.fails_in_json();
             run(&cli.command, console)

@@ -36,6 +36,7 @@ pub(crate) use removed_flags::Removed;
 pub(crate) use setting_name::Key;
 pub(crate) use setting_syntax::{Place, Syntax};
 pub(crate) use systemd::manager::Manager;
+pub(crate) use systemd::sandbox::{Credential, Sandbox};
 pub(crate) use systemd::service::Service;
 
 /// The maximum number of changes for one write. Each change removes at most one definition of the setting.

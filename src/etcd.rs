@@ -21,6 +21,7 @@ mod maintenance;
 mod membership;
 mod metrics;
 mod observe;
+mod silence;
 mod timeouts;
 mod tls;
 mod upgrade;
@@ -28,6 +29,7 @@ mod v2_keys;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -41,6 +43,7 @@ use tonic::Status;
 use connect::Connector;
 use login::Login;
 use metrics::Metrics;
+use silence::SilentPorts;
 use timeouts::Patience;
 
 use crate::base::amount::TimeSpan;
@@ -62,6 +65,8 @@ pub struct Cluster {
     settings: Settings,
     connector: Connector,
     state: Mutex<ClientState>,
+    /// The wrapper keeps the released type unwind safe, which tokio's channels are not.
+    silent: AssertUnwindSafe<SilentPorts>,
 }
 
 /// The connections, and what earlier observations and calls have found out.
@@ -90,7 +95,12 @@ impl Cluster {
     /// Checks the settings, and reads the certificates.
     pub fn new(settings: Settings) -> Result<Self, Finding> {
         Login::new(&settings)?;
-        Ok(Self { connector: Connector::new(&settings)?, state: Mutex::default(), settings })
+        Ok(Self {
+            connector: Connector::new(&settings)?,
+            state: Mutex::default(),
+            silent: AssertUnwindSafe::default(),
+            settings,
+        })
     }
 
     /// Sends a call to one member. If the login has expired, logs in again and retries. That is safe: etcd

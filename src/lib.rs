@@ -98,11 +98,13 @@
 //! | | How is an interrupted move recognized? | `plan/progress/interrupted_move.rs` |
 //! | running | What does a run do next, and how long does it wait? | `apply/run.rs`, `apply/run/waiting.rs` |
 //! | | When does a run take the lock? | `apply/live/lock.rs` |
-//! | | How long may etcd take, and other work? | `etcd/timeouts.rs`, `apply/live/deadline.rs` |
+//! | | How long may etcd take, and other work? | `etcd/timeouts.rs`, `etcd/silence.rs`, `apply/live/deadline.rs` |
 //! | recovery | What keeps a recovery from being planned? | `plan/recovery/blockers.rs` |
 //! | | Which survivor does it pick? | `plan/recovery/survivor.rs` |
 //! | hosts | What is checked before the first step? | `plan/preflight/checks/` |
 //! | | How does a new host inherit settings? | `plan/host_settings/inheritance.rs` |
+//! | | What does a member listen on? | `plan/host_settings/listeners.rs`, `plan/host_names.rs` |
+//! | | How does it log in, and become root? | `machines/ssh/login.rs` |
 //! | | Which commands start and stop etcd? | `machines/scripts/start/`, `machines/scripts/stop/` |
 //! | output | What stays out of every output? | `evidence/secret.rs` |
 //! | | Which exit code? | `cli/exit.rs` |

@@ -27,7 +27,9 @@ pub mod script;
 mod ssh;
 mod subprocess;
 
+use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use futures_util::future::join_all;
 
@@ -63,6 +65,14 @@ pub struct Machines {
     secrets: Secrets,
 }
 
+/// How a login to a host reaches the operator.
+pub(crate) trait Terminal: fmt::Debug + Send + Sync {
+    /// Asks without an echo. `None`: nobody can answer.
+    fn ask_secret(&self, question: Text) -> Option<String>;
+
+    fn warn(&self, warning: Finding);
+}
+
 /// The driver of this run, with its state. Only the methods of [`Machines`] match on it.
 #[derive(Debug)]
 enum HostDriver {
@@ -76,7 +86,7 @@ impl Machines {
     /// The machines of a topology whose file is in this folder.
     pub fn new(topology: &Topology, folder: &Path) -> Result<Self, Finding> {
         let driver = match topology.driver.kind {
-            DriverKind::Ssh => HostDriver::Ssh(Box::new(SshDriver::new(topology, folder)?)),
+            DriverKind::Ssh => HostDriver::Ssh(Box::new(SshDriver::new(topology, folder))),
             DriverKind::Manual => HostDriver::Manual(ManualDriver::new(topology)),
             DriverKind::Process => HostDriver::Process(ProcessDriver::new(topology, folder)),
             DriverKind::Exec => HostDriver::Exec(ExecDriver::new(topology, folder)),
@@ -94,6 +104,15 @@ impl Machines {
         };
         *topology = secrets.reveal_all(topology);
         Self { secrets: secrets.clone(), ..self }
+    }
+
+    /// Without a terminal, only the environment can give a password for sudo.
+    pub(crate) fn with_terminal(mut self, terminal: impl Terminal + 'static) -> Self {
+        match &mut self.driver {
+            HostDriver::Ssh(ssh) => ssh.set_terminal(Arc::new(terminal)),
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {}
+        }
+        self
     }
 
     /// Sets the etcdplan binary that is uploaded to a host whose data must be read.
@@ -163,6 +182,25 @@ impl Machines {
             details: failed.details.iter().map(|line| self.secrets.hide(line)).collect(),
             ..failed
         })
+    }
+
+    /// Renames the data of a removed member, if that is where this job starts a member that joins. `live` is what the
+    /// cluster has just shown.
+    pub(crate) async fn put_aside_removed(
+        &self,
+        job: &Job,
+        live: &Observation,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        if !job.starts() || !job.is_new() {
+            return Ok(());
+        }
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.put_aside_removed(&self.revealed(job), live, say).await,
+            HostDriver::Process(process) => process.put_aside_removed(job, live, say).await,
+            // These do not know where the data is.
+            HostDriver::Manual(_) | HostDriver::Exec(_) => Ok(()),
+        }
     }
 
     /// Copies the data of a running member, ahead of the job that moves it. Returns a line for the operator.

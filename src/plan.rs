@@ -13,6 +13,7 @@ mod divergence;
 pub(crate) mod document;
 mod draft;
 mod failed_joins;
+mod host_names;
 pub(crate) mod host_settings;
 pub(crate) mod job;
 mod joins;

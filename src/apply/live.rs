@@ -90,7 +90,7 @@ pub(crate) struct ApplyOverrides {
 pub(crate) async fn run_live(
     plan: &Document,
     options: RunOptions,
-    mut access: Access,
+    access: &mut Access,
     overrides: &ApplyOverrides,
     operator: &mut (impl Operator + Send),
 ) -> Result<(), Vec<Finding>> {
@@ -125,7 +125,7 @@ pub(crate) async fn run_live(
 /// Real servers and hosts, as the environment of a run.
 struct Live<'a, O> {
     plan: &'a Document,
-    access: Access,
+    access: &'a mut Access,
     operator: &'a mut O,
     /// Who runs this apply, and where.
     holder: String,

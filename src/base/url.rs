@@ -142,6 +142,11 @@ impl Url {
         is_localhost(&self.canonical_host())
     }
 
+    /// Whether its host is a name that etcd cannot listen on, which is any name but `localhost`.
+    pub(crate) fn has_host_name(&self) -> bool {
+        !self.is_socket() && self.host() != "localhost" && self.host().parse::<IpAddr>().is_err()
+    }
+
     /// The same URL on another host.
     #[must_use]
     pub fn on_host(&self, host: &str) -> Self {

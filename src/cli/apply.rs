@@ -51,7 +51,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
     };
     let mut settings = args.connection.settings(Some(&wanted))?;
     let mut cluster = Cluster::new(settings.clone())?;
-    let mut machines = wanted.machines()?.with_host_program(args.host_program.path());
+    let mut machines = wanted.machines(console)?.with_host_program(args.host_program.path());
     block_on(async {
         let plan = if let Some(plan) = saved {
             plan
@@ -59,7 +59,8 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             let limit = args.step_timeout.unwrap_or(wanted.topology.policy.step_timeout);
             let limit = args.timeout.map_or(limit, |timeout| TimeSpan(limit.0.min(timeout.0)));
             wait_for_defragmentation(&cluster, &args.requests, limit, console).await;
-            plan_live(&wanted, &cluster, &args.requests, args.hosts, !args.no_verify).await?
+            let (requests, may_verify) = (&args.requests, !args.no_verify);
+            plan_live(&wanted, &cluster, &mut machines, requests, args.hosts, may_verify).await?
         };
         print(&plan, Format::Text, args.verbose, console)?;
         // A freshly built plan already has these warnings among its findings.
@@ -75,6 +76,12 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         let by_todays_rules = plan.check_safe_now()?;
         console.report(&by_todays_rules);
         let mut options = options(args, &plan)?;
+        if plan.is_recovery() {
+            // Surviving members may be unable to return the member list, so take it from the plan.
+            settings.lost = plan.base.clone();
+            cluster = Cluster::new(settings)?;
+            cluster.watch_lost_members();
+        }
         preflight::check_rights(&plan, &cluster).await?;
         let checked = preflight::check_hosts(&plan, &cluster, &mut machines).await;
         machines.drain_notices().into_iter().for_each(|line| console.note(line));
@@ -93,9 +100,6 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         let mut overrides =
             ApplyOverrides { skips_hashes: args.no_verify, ..ApplyOverrides::default() };
         if plan.is_recovery() {
-            // Surviving members may be unable to return the member list, so take it from the plan.
-            settings.lost = plan.base.clone();
-            cluster = Cluster::new(settings)?;
             let deadline = Deadline::after(options.timeout);
             overrides.down = tokio::select! {
                 down = prepare_recovery(&plan, &cluster, &machines, console) => down?,
@@ -109,18 +113,19 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         let mut progress = ProgressView::new(&plan, interrupts.clone(), console);
         progress.pauses = args.pause;
         let cluster = Arc::new(cluster);
-        let access = Access {
+        let mut access = Access {
             cluster: Arc::clone(&cluster),
             machines,
             lock: (args.lock == Lock::Etcd).then_some(args.lock_timeout.0),
             journal: Journal::open(&journal::folder()?, &plan)?,
             interrupts: interrupts.clone(),
         };
-        let ended = Box::pin(run_live(&plan, options, access, &overrides, &mut progress)).await;
+        let ended =
+            Box::pin(run_live(&plan, options, &mut access, &overrides, &mut progress)).await;
         let is_over = ended.is_ok();
         if !is_over
             && !progress.has_acted
-            && let Err(why) = wanted.machines()?.delete_uploaded_backup(&plan).await
+            && let Err(why) = access.machines.delete_uploaded_backup(&plan).await
         {
             console
                 .note(format!("The backup stays in the data directory: {}", why.message.as_str()));

@@ -85,7 +85,7 @@ pub(super) struct Cli {
     verbose: bool,
     /// Never ask
     #[arg(long, global = true, hide = true)]
-    no_input: bool,
+    pub no_input: bool,
     /// Print the version
     #[arg(short = 'V', long, global = true, hide = true, action = ArgAction::Version)]
     version: Option<bool>,

@@ -17,6 +17,7 @@ use terminal_size::{Width, terminal_size_of};
 use crate::base::finding::Finding;
 use crate::base::text::{Style, Text, acts, escaped};
 use crate::cli::{Exit, diagnostic};
+use crate::machines::Terminal;
 use crate::report::diagnostics;
 
 /// Wider lines are hard to read.
@@ -149,6 +150,21 @@ impl Console {
         let mut answer = String::new();
         let length = io::stdin().read_line(&mut answer).ok()?;
         (length > 0).then(|| answer.trim().to_owned())
+    }
+}
+
+impl Terminal for Console {
+    fn ask_secret(&self, question: Text) -> Option<String> {
+        if !self.can_ask {
+            return None;
+        }
+        self.redraw("");
+        write_stderr(&format!("{}: ", paint(&question)));
+        rpassword::read_password().ok()
+    }
+
+    fn warn(&self, warning: Finding) {
+        self.report(&[warning]);
     }
 }
 

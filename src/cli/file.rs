@@ -12,6 +12,7 @@ use crate::apply::journal::ShownLine;
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::text::sha256;
+use crate::cli::console::Console;
 use crate::compat::format1;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret::{self, Secrets};
@@ -58,8 +59,10 @@ impl Wanted {
         }
     }
 
-    pub(super) fn machines(&self) -> Result<Machines, Finding> {
-        Ok(Machines::new(&self.topology, &self.folder())?.with_secrets(&self.secrets))
+    /// A command makes these once, because they keep its logins.
+    pub(super) fn machines(&self, console: Console) -> Result<Machines, Finding> {
+        let machines = Machines::new(&self.topology, &self.folder())?;
+        Ok(machines.with_secrets(&self.secrets).with_terminal(console))
     }
 
     /// The topology of a saved plan, with a warning if its source file has changed since. Only the values that

@@ -20,19 +20,21 @@ use crate::etcd::Cluster;
 use crate::evidence::features::Features;
 use crate::evidence::hosts::Hosts;
 use crate::evidence::recording::{Evidence, Recording};
+use crate::machines::Machines;
 use crate::plan::progress::interrupted_move;
 use crate::plan::request::ChangeRequest;
 use crate::topology::{MemberSpec, Topology};
 
 /// An observation with its evidence. Host names are resolved too, because two names may point to one machine.
 pub(super) async fn recording(
-    wanted: Option<&Wanted>,
+    file: Option<(&Wanted, &Machines)>,
     cluster: &Cluster,
 ) -> Result<Recording, Vec<Finding>> {
+    let (wanted, machines) = file.unzip();
     let began = Instant::now();
     let live = match look(cluster).await {
         Ok(live) => live,
-        Err(why) => return look_during_move(wanted, why).await,
+        Err(why) => return look_during_move(machines, why).await,
     };
     let certificates =
         cluster.certificates(&live, wanted.map(|wanted| &wanted.topology), began.elapsed());
@@ -66,30 +68,30 @@ pub(super) async fn recording(
     }));
     let addresses = answers.await.into_iter().flatten().collect();
     let mut now = Recording { live: Observation { addresses, ..live }, evidence };
-    if let Some(wanted) =
-        wanted.filter(|wanted| interrupted_move::needs_hosts(&now, &wanted.topology))
+    if let Some((_, machines)) =
+        file.filter(|(wanted, _)| interrupted_move::needs_hosts(&now, &wanted.topology))
     {
-        now.evidence.hosts = hosts(wanted, &now).await?;
+        now.evidence.hosts = hosts(machines, &now).await;
     }
     Ok(now)
 }
 
 /// No member answers while the only voter is down for a move. The last observation is then read from its new host.
 async fn look_during_move(
-    wanted: Option<&Wanted>,
+    machines: Option<&Machines>,
     why: Vec<Finding>,
 ) -> Result<Recording, Vec<Finding>> {
     let is_silent = why.iter().all(|finding| finding.code == code::NO_ANSWER);
-    let Some(wanted) = wanted.filter(|_| is_silent) else { return Err(why) };
-    match Box::pin(wanted.machines()?.recorded_outage()).await {
+    let Some(machines) = machines.filter(|_| is_silent) else { return Err(why) };
+    match Box::pin(machines.recorded_outage()).await {
         Ok(recorded) => recorded.ok_or(why),
         Err(unread) => Err([why, vec![unread]].concat()),
     }
 }
 
 /// The facts of all hosts that a plan may work on. `None`: the file's driver cannot see them.
-pub(super) async fn hosts(wanted: &Wanted, now: &Recording) -> Result<Option<Hosts>, Finding> {
-    Ok(wanted.machines()?.host_facts(&interrupted_move::members_on_hosts(now)).await)
+pub(super) async fn hosts(machines: &Machines, now: &Recording) -> Option<Hosts> {
+    machines.host_facts(&interrupted_move::members_on_hosts(now)).await
 }
 
 /// Whether a plan needs the members' hashes. A run that finds a difference by hashes advises `--trust` and

@@ -1,22 +1,59 @@
 //! `--hosts` of `status` and `adopt`, which read the hosts over ssh whatever driver a file names.
 
+use std::collections::BTreeSet;
 use std::path::{Path, absolute};
 
 use crate::base::finding::Finding;
+use crate::base::url::{Url, Urls};
 use crate::cli::args::Login;
+use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::Hosts;
 use crate::machines::Machines;
-use crate::topology::{Driver, DriverKind, Ssh, Topology};
+use crate::topology::{Driver, DriverKind, Host, MemberSpec, Ssh, Topology};
 
 /// The facts of the live members' hosts, for `--hosts`. The flag asks for ssh, whatever driver a file names.
 pub(super) async fn of_members(
     login: &Login,
     wanted: Option<&Wanted>,
     live: &Observation,
+    console: Console,
 ) -> Result<Hosts, Finding> {
     let mut topology = wanted.map_or_else(Topology::default, |wanted| wanted.topology.clone());
+    topology.members.retain(|entry| {
+        live.members.iter().any(|member| entry.peer_urls.shares_host(&member.peer_urls))
+    });
+    probe(login, wanted, topology, live, console).await
+}
+
+/// The facts of the hosts of a cluster that does not answer: those in the file, or else those of the endpoints.
+pub(super) async fn without_members(
+    login: &Login,
+    wanted: Option<&Wanted>,
+    endpoints: &Urls,
+    console: Console,
+) -> Result<Hosts, Finding> {
+    let of_endpoints = || {
+        let hosts: BTreeSet<_> = endpoints.iter().map(Url::host).collect();
+        let entries = hosts.into_iter().map(|host| MemberSpec {
+            name: host.into(),
+            host: Host { address: host.to_owned(), ..Host::default() },
+            ..MemberSpec::default()
+        });
+        Topology { members: entries.collect(), ..Topology::default() }
+    };
+    let topology = wanted.map_or_else(of_endpoints, |wanted| wanted.topology.clone());
+    probe(login, wanted, topology, &Observation::default(), console).await
+}
+
+async fn probe(
+    login: &Login,
+    wanted: Option<&Wanted>,
+    mut topology: Topology,
+    live: &Observation,
+    console: Console,
+) -> Result<Hosts, Finding> {
     let of_file = topology.driver.ssh.take().unwrap_or_default();
     let flag = login.ssh_config.as_deref().map(whole_path).transpose()?;
     let ssh = Ssh {
@@ -24,11 +61,8 @@ pub(super) async fn of_members(
         config_file: flag.or(of_file.config_file),
     };
     topology.driver = Driver { kind: DriverKind::Ssh, ssh: Some(ssh), exec: None, process: None };
-    topology.members.retain(|entry| {
-        live.members.iter().any(|member| entry.peer_urls.shares_host(&member.peer_urls))
-    });
     let machines = Machines::new(&topology, &wanted.map(Wanted::folder).unwrap_or_default())?;
-    Ok(machines.host_facts(live).await.unwrap_or_default())
+    Ok(machines.with_terminal(console).host_facts(live).await.unwrap_or_default())
 }
 
 /// Converts a flag's path into a form that a topology file in any folder can use.

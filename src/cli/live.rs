@@ -18,13 +18,14 @@ use crate::topology::{Connect, Ssh};
 pub(super) fn observe(args: &args::Observe, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
+    let machines = wanted.as_ref().map(|wanted| wanted.machines(console)).transpose()?;
     let live = block_on(async {
-        let mut live = gather::recording(wanted.as_ref(), &cluster).await?;
+        let mut live = gather::recording(wanted.as_ref().zip(machines.as_ref()), &cluster).await?;
         if args.check_data {
             live.evidence.data = cluster.verify(&live.live).await.comparison;
         }
-        if let Some(wanted) = wanted.as_ref().filter(|_| args.check_hosts) {
-            let seen = gather::hosts(wanted, &live).await?;
+        if let Some(machines) = machines.as_ref().filter(|_| args.check_hosts) {
+            let seen = gather::hosts(machines, &live).await;
             live.evidence.hosts = Some(seen.ok_or_else(|| hosts::needs_ssh("--check-hosts"))?);
         }
         Ok(live)
@@ -53,8 +54,11 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
             *path = hosts::whole_path(path)?;
         }
     }
-    let seen =
-        args.login.hosts.then(|| block_on(hosts_to_adopt(&args.login, &live))).transpose()?;
+    let seen = args
+        .login
+        .hosts
+        .then(|| block_on(hosts_to_adopt(&args.login, &live, console)))
+        .transpose()?;
     if seen.is_some() {
         let answered = live.members.iter().filter_map(|member| member.endpoint.as_ref());
         let all: BTreeSet<_> = connect.endpoints.iter().chain(answered).cloned().collect();
@@ -79,10 +83,14 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
 }
 
 /// Inspects the hosts at the addresses in the new file. If none can be inspected, the file's driver would not work.
-async fn hosts_to_adopt(login: &args::Login, live: &Observation) -> Result<Hosts, Vec<Finding>> {
+async fn hosts_to_adopt(
+    login: &args::Login,
+    live: &Observation,
+    console: Console,
+) -> Result<Hosts, Vec<Finding>> {
     let (text, _) = adopt::topology_file(live, None, &Connect::default(), None);
     let wanted = file::parse_topology("-".to_owned(), text.as_bytes()).ok();
-    let hosts = hosts::of_members(login, wanted.as_ref(), live).await?;
+    let hosts = hosts::of_members(login, wanted.as_ref(), live, console).await?;
     let failures: Vec<_> = hosts.0.iter().filter_map(|site| site.facts().err()).cloned().collect();
     if failures.len() == hosts.0.len() { Err(failures) } else { Ok(hosts) }
 }

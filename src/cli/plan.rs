@@ -20,6 +20,7 @@ use crate::cli::{Exit, block_on, gather, hosts};
 use crate::cluster::observation::Observation;
 use crate::etcd::Cluster;
 use crate::evidence::recording::Recording;
+use crate::machines::Machines;
 use crate::plan::diff;
 use crate::plan::document::Document;
 use crate::plan::make::make;
@@ -98,7 +99,8 @@ impl OneFile<'_> {
             let cluster = args.connection.cluster(Some(&wanted))?;
             let limit = wanted.topology.policy.step_timeout;
             wait_for_defragmentation(&cluster, &args.requests, limit, console).await;
-            return plan_live(&wanted, &cluster, &args.requests, args.hosts, true).await;
+            let machines = &mut wanted.machines(console)?;
+            return plan_live(&wanted, &cluster, machines, &args.requests, args.hosts, true).await;
         };
         let recording = self.own(recording, "json");
         let live = file::observation(&recording)?;
@@ -174,6 +176,7 @@ impl OneFile<'_> {
 pub(super) async fn plan_live(
     wanted: &Wanted,
     cluster: &Cluster,
+    machines: &mut Machines,
     requests: &Requests,
     flags: HostFlags,
     may_verify: bool,
@@ -182,11 +185,11 @@ pub(super) async fn plan_live(
     if flags.sync_settings && !probes_hosts {
         return Err(hosts::needs_ssh("--sync-settings").into());
     }
-    let mut seen = match gather::recording(Some(wanted), cluster).await {
+    let mut seen = match gather::recording(Some((wanted, machines)), cluster).await {
         Err(why)
             if requests.bootstrap && why.iter().all(|finding| finding.code == code::NO_ANSWER) =>
         {
-            return plan_bootstrap(wanted).await;
+            return plan_bootstrap(wanted, machines).await;
         }
         seen => seen?,
     };
@@ -195,22 +198,24 @@ pub(super) async fn plan_live(
         seen.evidence.data = cluster.verify(&seen.live).await.comparison;
     }
     if flags.need_hosts() {
-        seen.evidence.hosts = gather::hosts(wanted, &seen).await?;
+        seen.evidence.hosts = gather::hosts(machines, &seen).await;
     }
     let plan = make(&wanted.topology, &seen, &request);
     if probes_hosts || !flags.check_hosts || !plan.applyable {
         return Ok(plan);
     }
     // The other drivers check step by step, so their evidence needs a first plan.
-    let (Ok(findings) | Err(findings)) =
-        wanted.machines()?.check_hosts(&plan.rest(&seen.live), None).await;
+    let (Ok(findings) | Err(findings)) = machines.check_hosts(&plan.rest(&seen.live), None).await;
     let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
     seen.evidence.checks = [findings, vec![Finding::warning("W0510", message)]].concat();
     Ok(make(&wanted.topology, &seen, &request))
 }
 
 /// `--bootstrap`, when no member answers. A first plan says which member the hosts are checked for.
-async fn plan_bootstrap(wanted: &Wanted) -> Result<Document, Vec<Finding>> {
+async fn plan_bootstrap(
+    wanted: &Wanted,
+    machines: &mut Machines,
+) -> Result<Document, Vec<Finding>> {
     let (topology, request) = (&wanted.topology, wanted.request(Task::Bootstrap));
     let format_version = json::FORMAT_VERSION.to_owned();
     let mut seen = Recording::from(Observation {
@@ -222,7 +227,6 @@ async fn plan_bootstrap(wanted: &Wanted) -> Result<Document, Vec<Finding>> {
     if !plan.applyable {
         return Ok(plan);
     }
-    let mut machines = wanted.machines()?;
     (seen.evidence.hosts, seen.evidence.listening) =
         tokio::join!(machines.host_facts(&plan.base), gather::listening(topology, &seen.live));
     if seen.evidence.hosts.is_none() {

@@ -15,7 +15,7 @@ use crate::cli::console::Console;
 use crate::cli::look::look;
 use crate::cli::{Exit, block_on, file, hosts, until_interrupted};
 use crate::etcd::Cluster;
-use crate::report::{Depth, OUTPUT_VERSION, Status, diagnostics, text};
+use crate::report::{Depth, HostStatus, OUTPUT_VERSION, Status, diagnostics, text};
 use crate::topology;
 
 pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -24,7 +24,8 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         return Err(Finding::error("E0001", message).into());
     }
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
-    let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
+    let settings = args.cluster.connection.settings(wanted.as_ref())?;
+    let (endpoints, cluster) = (settings.endpoints.clone(), Cluster::new(settings)?);
     let named = wanted.as_ref().map(|wanted| &wanted.topology.cluster);
     block_on(async {
         if let Some(interval) = args.watch {
@@ -34,13 +35,20 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                 if is_ended { Ok(Exit::Done) } else { Err(findings) }
             });
         }
-        let mut status = examine(&cluster, named, args.check_data).await?;
+        let mut status = match examine(&cluster, named, args.check_data).await {
+            Err(why) if args.login.hosts => {
+                let hosts =
+                    hosts::without_members(&args.login, wanted.as_ref(), &endpoints, console);
+                print_only_hosts(&HostStatus::of_entries(&hosts.await?), args.format, console)?;
+                return Err(why);
+            }
+            status => status?,
+        };
         if args.login.hosts {
-            let hosts = hosts::of_members(&args.login, wanted.as_ref(), &status.live).await?;
+            let hosts =
+                hosts::of_members(&args.login, wanted.as_ref(), &status.live, console).await?;
             status = status.with_hosts(&hosts);
-            console.report(
-                &status.hosts.iter().filter_map(|host| host.failure.clone()).collect::<Vec<_>>(),
-            );
+            console.report(&HostStatus::warnings(&status.hosts));
         }
         console.report(status.data.warning().as_slice());
         match args.format {
@@ -59,6 +67,24 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             status.verification.is_some_and(|verification| verification.agreement.is_none());
         Ok(if is_unproven && status.live.standing().voters > 1 { Exit::Error } else { Exit::Done })
     })
+}
+
+/// Shows the hosts of a cluster that does not answer.
+fn print_only_hosts(
+    hosts: &[HostStatus],
+    format: StatusFormat,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
+    console.report(&HostStatus::warnings(hosts));
+    match format {
+        StatusFormat::Text => console.print(&text(&HostStatus::report(hosts), Depth::Normal)),
+        StatusFormat::Json => console.print_json(&json::write(&json!({
+            "formatVersion": OUTPUT_VERSION,
+            "observedAt": now(),
+            "hosts": hosts,
+        }))),
+        StatusFormat::Prometheus => Ok(Exit::Done),
+    }
 }
 
 /// Finds all that is wrong with the cluster.

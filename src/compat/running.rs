@@ -92,10 +92,10 @@ pub async fn apply(
 pub async fn perform(
     plan: &Plan,
     options: RunOptions,
-    access: Access,
+    mut access: Access,
     operator: &mut (impl Operator + Send),
 ) -> Result<(), Vec<Finding>> {
-    run_live(&plan.clone().into(), options, access, &ApplyOverrides::default(), operator).await
+    run_live(&plan.clone().into(), options, &mut access, &ApplyOverrides::default(), operator).await
 }
 
 /// A run of a plan. Each observation shows its position, so it stores only what an observation cannot show.

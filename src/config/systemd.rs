@@ -4,6 +4,7 @@ mod environment;
 mod environment_file;
 mod exec_start;
 pub(super) mod manager;
+pub(super) mod sandbox;
 pub(super) mod service;
 mod shell;
 mod specifiers;

@@ -47,8 +47,8 @@ impl Cluster {
             return unreachable(endpoint, &message);
         }
         if matches!(error, ClientError::GRpcStatus(status) if causes(status).any(is_timeout)) {
-            let limit = TimeSpan(timeouts::CONNECT);
-            return unreachable(endpoint, &format!("no answer within {limit}"));
+            self.silent.record_timeout(endpoint);
+            return no_connection(endpoint);
         }
         match self.connector.page(endpoint, "/version", Encoding::Identity).await {
             Ok(page) if page.contains("etcdserver") => rejected(
@@ -147,6 +147,11 @@ impl Cluster {
 /// The error for a process that answers, but rejects us.
 pub(super) fn rejected(finding: Finding) -> EndpointError {
     EndpointError { presence: Presence::Answers, finding }
+}
+
+/// The error for a host that accepts no connection in time.
+pub(super) fn no_connection(endpoint: &Url) -> EndpointError {
+    unreachable(endpoint, &format!("no answer within {}", TimeSpan(timeouts::CONNECT)))
 }
 
 fn unreachable(endpoint: &Url, message: &str) -> EndpointError {

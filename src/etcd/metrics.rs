@@ -138,6 +138,11 @@ impl Metrics {
         active.any(|(series, _)| GAUGES.iter().any(|gauge| series.starts_with(gauge)))
     }
 
+    /// Whether the process has sent its whole database to a peer.
+    pub(super) fn has_sent_snapshot(&self, to: MemberId) -> bool {
+        self.number(&format!("etcd_network_snapshot_send_success{{To=\"{:x}\"}}", to.0)) > Some(0)
+    }
+
     /// How many raft snapshots the process has written.
     pub(super) fn raft_snapshots(&self) -> Option<u64> {
         self.number("etcd_debugging_snap_save_total_duration_seconds_count")
@@ -223,7 +228,9 @@ process_start_time_seconds 1.79548982279e+09
             |line: &str| Metrics::read(&format!("{PAGE}etcd_network_snapshot_{line}")).unwrap();
         assert!(page(r#"send_inflights_total{To="a1"} 1"#).transfers_snapshot());
         assert!(!page(r#"send_inflights_total{To="a1"} 0"#).transfers_snapshot());
-        assert!(!page(r#"send_success{To="a1"} 1"#).transfers_snapshot());
+        let sent = page(r#"send_success{To="a1"} 1"#);
+        assert!(!sent.transfers_snapshot());
+        assert!(sent.has_sent_snapshot(MemberId(0xa1)) && !sent.has_sent_snapshot(MemberId(0xa2)));
     }
 
     #[test]

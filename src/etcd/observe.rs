@@ -6,15 +6,14 @@ use std::time::Duration;
 use etcd_client::proto::{PbMember, PbStatusResponse};
 use etcd_client::{Client, Error, GetOptions, MemberListResponse};
 use futures_util::future::{join, join_all};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use super::answers::{Answer, Answers};
 use super::connect::Encoding;
-use super::endpoint_error::{EndpointError, Presence, not_etcd, rejected};
+use super::endpoint_error::{EndpointError, Presence, no_connection, not_etcd, rejected};
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
-use super::timeouts;
+use super::silence::Port;
 use super::{Cluster, Settings, error_message, interpret, last_apply, with_timeout};
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
@@ -75,6 +74,19 @@ impl Cluster {
         seen.map(|seen| Observation { observed_at, ..seen })
     }
 
+    /// Begins to poll the ports of the lost members, so that their timeouts are in when an observation needs them.
+    pub(crate) fn watch_lost_members(&self) {
+        let is_lost =
+            |member: &&LiveMember| member.health == Health::Unknown || !member.health.may_run();
+        for member in self.settings.lost.members.iter().filter(is_lost) {
+            member
+                .client_urls
+                .iter()
+                .chain(&member.peer_urls)
+                .for_each(|url| self.silent.watch(url));
+        }
+    }
+
     /// Asks a newly started member for its status, which etcd holds back until it is ready. Otherwise the next
     /// observation could query its peers before they have connected to it.
     pub async fn wait_for_start(&self, client_urls: &Urls) {
@@ -97,9 +109,16 @@ impl Cluster {
         let mut clients = urls(|member| &member.client_ur_ls);
         clients.retain(|url| !answers.clients.contains_key(url));
         let peers = urls(|member| &member.peer_ur_ls);
-        let (clients, open_ports) = join(self.ask_all(clients), open_ports(peers)).await;
+        let (clients, open_ports) = join(self.ask_all(clients), self.open_ports(peers)).await;
         answers.clients.extend(clients);
         answers.open_ports = open_ports;
+    }
+
+    async fn open_ports(&self, urls: BTreeSet<Url>) -> BTreeSet<Url> {
+        let attempts = urls
+            .into_iter()
+            .map(async |url| (self.silent.try_port(&url).await == Port::Open).then_some(url));
+        join_all(attempts).await.into_iter().flatten().collect()
     }
 
     /// The members that need more evidence, except removed ones, which a lagging member may still list.
@@ -149,6 +168,9 @@ impl Cluster {
     }
 
     async fn ask_member(&self, endpoint: &Url) -> Result<Answer, EndpointError> {
+        if self.silent.is_silent(endpoint).await {
+            return Err(no_connection(endpoint));
+        }
         let mut status = Box::pin(self.timed_status(endpoint));
         let early = timeout(NEAR, &mut status).await.ok();
         let encoding = if early.is_some() { Encoding::Identity } else { Encoding::Gzip };
@@ -333,13 +355,4 @@ fn databases(answers: &Answers, seen: &Observation) -> Databases {
 fn endpoints(member: &LiveMember) -> Vec<Url> {
     let advertised = || member.client_urls.iter().cloned().collect();
     member.endpoint.clone().map_or_else(advertised, |endpoint| vec![endpoint])
-}
-
-async fn open_ports(urls: BTreeSet<Url>) -> BTreeSet<Url> {
-    let attempts = urls.into_iter().map(async |url| {
-        let address = (url.host(), url.port()?);
-        let connected = timeout(timeouts::CONNECT, TcpStream::connect(address)).await;
-        connected.is_ok_and(|stream| stream.is_ok()).then_some(url)
-    });
-    join_all(attempts).await.into_iter().flatten().collect()
 }

@@ -17,7 +17,9 @@ use crate::cluster::member::{MemberId, Name};
 pub(crate) use certificate::Certificate;
 pub(crate) use changes::{MemberChanges, SettingChange};
 pub(crate) use drift::{Drift, covers, has_other_scheme, variables};
-pub(crate) use facts::{DataDirectory, DataState, HostFacts, HostIdentity, Owner, RunningEtcd};
+pub(crate) use facts::{
+    DataDirectory, DataState, HostFacts, HostIdentity, LackingTools, Owner, RunningEtcd,
+};
 pub(crate) use readiness::{FileState, Listener, Reach, Readiness, image_version};
 pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};
 

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tokio::process::Command;
 use tokio::task::spawn_blocking;
 
 use crate::base::finding::Finding;
@@ -22,14 +21,14 @@ pub(super) async fn run(
     script: &Script,
     on_line: &mut (dyn FnMut(String) + Send),
 ) -> Result<(), Finding> {
-    script.run(Command::new("sh"), UNLIMITED, on_line, |_, _| None).await
+    script.run(UNLIMITED, on_line).await
 }
 
 /// Runs a script that only reads, and returns its stdout.
 pub(super) async fn output(script: &Script) -> Result<String, Finding> {
     let mut output = String::new();
     let on_line = &mut |line: String| output.extend([line.as_str(), "\n"]);
-    script.run(Command::new("sh"), READ_TIMEOUT, on_line, |_, _| None).await?;
+    script.run(READ_TIMEOUT, on_line).await?;
     Ok(output)
 }
 

@@ -5,7 +5,7 @@
 
 use std::env;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::{Path, PathBuf, absolute};
 
 use rustix::fs::{Access, access, statvfs};
 use tokio::process::Command;
@@ -14,7 +14,10 @@ use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::base::version::Version;
+use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
+use crate::cluster::survey::DiskState;
+use crate::evidence::hosts::Owner;
 use crate::evidence::remains::BackupFacts;
 use crate::machines::disks::{self, Inspected, WAL_SPACE};
 use crate::machines::script::{Host, MoveSource, Runner, Script};
@@ -44,6 +47,8 @@ struct MemberFolders {
 impl ProcessDriver {
     pub(super) fn new(topology: &Topology, folder: &Path) -> Self {
         let settings = topology.driver.process.clone().unwrap_or_default();
+        // The scripts work in the root directory.
+        let folder = &absolute(Path::new(".").join(folder)).unwrap_or(folder.to_owned());
         Self {
             topology: topology.clone(),
             etcd: local::program_path(folder, &settings.etcd),
@@ -61,6 +66,23 @@ impl ProcessDriver {
             self.move_to_current_folder(job).await?;
         }
         local::run(&self.script(job), &mut |line| say(line.into())).await
+    }
+
+    pub(super) async fn put_aside_removed(
+        &self,
+        start: &Job,
+        live: &Observation,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        // The start refuses data that cannot be read.
+        let Ok(Inspected::Found(found)) = self.inspect(start) else { return Ok(()) };
+        let owner = Owner { member: found.disk.member, cluster: found.disk.cluster };
+        let job = start.put_aside_removed(owner, live, &[]);
+        let Some(job) = job.filter(|_| found.disk.state != DiskState::PutAside) else {
+            return Ok(());
+        };
+        let host = Host { aside_suffix: Some(owner.removed_suffix()), ..self.host(start) };
+        local::run(&Script::new(&job, &host), &mut |line| say(line.into())).await
     }
 
     pub(super) fn inspect(&self, job: &Job) -> Result<Inspected, Finding> {

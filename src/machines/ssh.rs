@@ -3,19 +3,23 @@
 mod client;
 mod host_program;
 mod inspect;
+mod login;
 mod perform;
 mod probe;
 mod restore_tools;
+mod shell;
 mod transfer;
 mod upload;
 
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{Hosts, MemberChanges};
+use crate::machines::Terminal;
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
@@ -30,26 +34,31 @@ pub(super) use transfer::{OnProgress, cannot_copy};
 #[derive(Debug)]
 pub(super) struct SshDriver {
     pub topology: Topology,
-    client: SshClient,
+    /// The wrapper keeps the released `Machines` unwind safe, which tokio's `Child` is not.
+    client: AssertUnwindSafe<SshClient>,
     /// What the probe before the first step has found.
     gathered: Gathered,
     /// The changes of settings that the operator has seen. `None`: the hosts were not checked before this run.
     approved: Option<Vec<MemberChanges>>,
-    /// The wrapper keeps the released `Machines` unwind safe, which tokio's `Child` is not.
     uploads: AssertUnwindSafe<Uploads>,
     digests: DigestCache,
 }
 
 impl SshDriver {
-    pub(super) fn new(topology: &Topology, folder: &Path) -> Result<Self, Finding> {
-        Ok(Self {
+    pub(super) fn new(topology: &Topology, folder: &Path) -> Self {
+        let settings = topology.driver.ssh.clone().unwrap_or_default();
+        Self {
             topology: topology.clone(),
-            client: SshClient::new(topology.driver.ssh.clone().unwrap_or_default(), folder)?,
+            client: AssertUnwindSafe(SshClient::new(settings, folder)),
             gathered: Gathered::default(),
             approved: None,
             uploads: AssertUnwindSafe::default(),
             digests: DigestCache::default(),
-        })
+        }
+    }
+
+    pub(super) fn set_terminal(&mut self, terminal: Arc<dyn Terminal>) {
+        self.client.set_terminal(terminal);
     }
 
     pub(super) fn set_host_program(&mut self, program: Option<PathBuf>) {

@@ -1,6 +1,5 @@
 //! Runs a program to completion, and streams its output to the caller.
 
-use std::fs::File;
 use std::io;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -27,9 +26,12 @@ pub(super) enum Pipe {
 /// The callback for each line of output.
 pub(super) type OnLine<'a> = dyn FnMut(Pipe, String) + Send + 'a;
 
-/// Variables that may hold the etcd password. Child processes must not inherit them.
-const PASSWORD_VARIABLES: [&str; 4] =
-    ["ETCDPLAN_PASSWORD", "ETCDPLAN_USER", "ETCDCTL_PASSWORD", "ETCDCTL_USER"];
+/// The variable with the password for sudo on the hosts.
+pub(super) const SUDO_PASSWORD: &str = "ETCDPLAN_SUDO_PASSWORD";
+
+/// Variables that may hold a password. Child processes must not inherit them.
+const PASSWORD_VARIABLES: [&str; 5] =
+    ["ETCDPLAN_PASSWORD", "ETCDPLAN_USER", "ETCDCTL_PASSWORD", "ETCDCTL_USER", SUDO_PASSWORD];
 
 /// Writes `input` to the program, and passes each line of output to `on_line`. `None`: the program timed out,
 /// and its process group was killed.
@@ -40,31 +42,12 @@ pub(super) async fn run(
     on_line: &mut OnLine<'_>,
 ) -> io::Result<Option<ExitStatus>> {
     let stdin = if input.is_empty() { Stdio::null() } else { Stdio::piped() };
-    run_with_stdin_set(command.stdin(stdin), input, limit, on_line).await
-}
-
-/// [`run`], with a file as the program's input.
-pub(super) async fn feed(
-    command: &mut Command,
-    input: File,
-    limit: Duration,
-    on_line: &mut OnLine<'_>,
-) -> io::Result<Option<ExitStatus>> {
-    run_with_stdin_set(command.stdin(input).kill_on_drop(true), "", limit, on_line).await
-}
-
-async fn run_with_stdin_set(
-    command: &mut Command,
-    input: &str,
-    limit: Duration,
-    on_line: &mut OnLine<'_>,
-) -> io::Result<Option<ExitStatus>> {
-    let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let command = command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = without_password(command).process_group(0).spawn()?;
     let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
     let mut running = Running(group);
     if let Some(mut stdin) = child.stdin.take() {
-        // The write fails if ssh could not connect. Its stderr and exit status report why.
+        // The write fails if the program has exited. Its stderr and exit status report why.
         let _ = stdin.write_all(input.as_bytes()).await;
     }
     let ended = timeout(limit, forward_output(&mut child, on_line)).await;

@@ -6,12 +6,13 @@ use prost::encoding::encode_varint;
 
 use crate::base::url::Urls;
 use crate::cluster::action::{Action, DataLocation, HostTask};
-use crate::cluster::member::{ClusterId, Health, Name};
+use crate::cluster::member::{ClusterId, Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
-use crate::evidence::hosts::variables;
+use crate::evidence::hosts::{Owner, variables};
 use crate::plan::Step;
 use crate::plan::document::Document;
+use crate::plan::host_names::keeping_addresses;
 use crate::topology::MemberSpec;
 
 /// The work on a host for one step.
@@ -69,7 +70,9 @@ impl Job {
             member: member.clone(),
             task: task.clone(),
             live: listed.cloned(),
-            entry: entry.cloned().map(|entry| with_token(entry, plan, step)),
+            entry: entry
+                .cloned()
+                .map(|entry| with_token(with_listeners(entry, plan, step), plan, step)),
             members: members.map(|(name, member)| (name, member.peer_urls)).collect(),
             cluster: Some(live.cluster_id),
             recovery: match plan.survivor() {
@@ -213,6 +216,26 @@ impl Job {
         Self { task: HostTask::Start { at: self.place().clone() }, ..self.clone() }
     }
 
+    /// If this job starts a member that joins, and `owner` has been removed from its cluster, returns the job that
+    /// renames that member's data. `removed` has the members of `live` that earlier steps remove.
+    pub(crate) fn put_aside_removed(
+        &self,
+        owner: Owner,
+        live: &Observation,
+        removed: &[MemberId],
+    ) -> Option<Self> {
+        let joins = self.starts() && self.is_new() && self.recovery.is_none();
+        let is_listed = live.member(owner.member).is_some() && !removed.contains(&owner.member);
+        let is_removed = owner.cluster == live.cluster_id && !is_listed;
+        // Only a quorum knows all members.
+        (joins && is_removed && live.standing().has_quorum()).then(|| Self {
+            member: format!("the removed member {}", owner.member).into(),
+            task: HostTask::PutAside { at: self.place().clone(), cluster: owner.cluster },
+            live: Some(LiveMember { id: owner.member, ..LiveMember::default() }),
+            ..self.clone()
+        })
+    }
+
     /// Whether the member must stay down after this job.
     pub(crate) fn keeps_down(&self) -> bool {
         matches!(self.op(), Op::Stop { .. }) || self.stop_before().is_some()
@@ -287,6 +310,16 @@ impl Job {
             }
         }
         settings
+    }
+}
+
+/// A driver that probes the host chooses the listeners by its facts.
+fn with_listeners(entry: MemberSpec, plan: &Document, step: &Step) -> MemberSpec {
+    match step.member_id.and_then(|id| plan.base.member(id)) {
+        Some(before) if !plan.topology.driver.capabilities().probes_hosts => {
+            keeping_addresses(entry, before, &plan.base)
+        }
+        _ => entry,
     }
 }
 

@@ -8,6 +8,8 @@ pub(crate) mod checks;
 pub(crate) mod emptiness;
 mod moves;
 mod peers;
+mod removed_data;
+mod side_effects;
 
 use std::collections::BTreeSet;
 
@@ -62,10 +64,15 @@ pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberCh
     let mut review = Review { findings: reviewer.of_members(), settings: Vec::new() };
     review.findings.extend(reviewer.of_stops());
     review.findings.extend(reviewer.of_moves());
+    review.findings.extend(reviewer.of_side_effects());
     review.findings.extend(reviewer.of_logs().err());
     for job in reviewer.jobs.iter().filter(|job| job.starts()) {
         let changes = match reviewer.facts_before(job) {
-            Ok(facts) => reviewer.of_start(job, &facts, approved, &mut review.findings),
+            Ok(facts) => {
+                let (facts, of_removed) = reviewer.without_removed_data(job, facts);
+                review.findings.extend(of_removed);
+                reviewer.of_start(job, &facts, approved, &mut review.findings)
+            }
             Err(finding) if job.is_new() && moves::moved(plan, &job.member).is_none() => {
                 let help = format!("to begin without it: take {} out of the file", job.member);
                 review.findings.push(finding.help(help));
@@ -158,6 +165,8 @@ impl Reviewer<'_> {
                     if jobs().next().is_none() && site.entry.is_some() && live.health.may_run() {
                         findings.extend(self.of_bystander(live, site, facts));
                     }
+                    findings
+                        .extend(facts.lacks_etcdutl(&site.host).filter(|_| site.entry.is_some()));
                     findings.extend(self.of_drift(site, facts, is_started));
                 }
             }
@@ -332,7 +341,11 @@ fn as_warning(code: &'static str, finding: Finding) -> Finding {
 #[cfg(test)]
 mod fixture;
 #[cfg(test)]
+mod listener_tests;
+#[cfg(test)]
 mod move_tests;
+#[cfg(test)]
+mod removed_data_tests;
 #[cfg(test)]
 mod settings_tests;
 #[cfg(test)]

@@ -10,6 +10,7 @@ use crate::cluster::op::Op;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
+use crate::plan::host_names::listens_wider;
 use crate::plan::{Plan, Step};
 use crate::safety::{troubles, unfinished_apply};
 use crate::topology::DataPolicy;
@@ -33,6 +34,8 @@ pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
     });
     let members =
         members.chain(plan.changes.iter().filter_map(|change| no_certificate(plan, change)));
+    let members =
+        members.chain(plan.changes.iter().filter_map(|change| listens_wider(plan, change)));
     let mut lasting = plan.base.clone();
     for step in &plan.steps {
         if let Op::Disarm { alarm } = step.op() {

@@ -93,6 +93,7 @@ fn notes(plan: &Document, is_well: bool) -> Vec<Text> {
     let notes = [outlook]
         .into_iter()
         .chain(preparations(plan))
+        .chain(removed_data(plan))
         .chain(departure(plan))
         .chain(given_up(plan));
     notes.map(Text::from).collect()
@@ -135,6 +136,21 @@ fn work(preparation: &Preparation) -> String {
         Preparation::ForceSnapshots { .. } => "makes the members write a raft snapshot".to_owned(),
         Preparation::VerifyHashes => "compares the hashes of the members' data".to_owned(),
     }
+}
+
+/// A host that comes back still has the data of its removed member.
+fn removed_data(plan: &Document) -> Option<String> {
+    let may_rename = plan.purpose() == Purpose::Change
+        && plan.topology.driver.capabilities().renames_removed_data;
+    let joins =
+        plan.steps.iter().filter(|step| may_rename && step.op().starts() && plan.is_join(step));
+    let steps: Vec<_> = joins.map(|step| format!("step {}", step.id)).collect();
+    (!steps.is_empty()).then(|| {
+        format!(
+            "In {}, any data of a removed member is renamed to `member.removed-ID`.",
+            steps.join(" and ")
+        )
+    })
 }
 
 /// Clients keep lists of endpoints: they need the new ones before the old ones are gone.

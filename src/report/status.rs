@@ -18,7 +18,7 @@ use crate::report::members::state;
 use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
 
-use hosts::HostStatus;
+pub(crate) use hosts::HostStatus;
 
 /// The status report of a live cluster. `cluster` is its name, or else its id. The cluster is healthy if the
 /// report has no findings.

@@ -95,6 +95,8 @@ impl Temporary {
         let file = tempfile::Builder::new().prefix(".etcdplan-").tempfile_in(folder)?;
         let mut remover = Command::new("sh");
         remover.args(["-c", r#"trap '' TERM HUP; read -r _; rm -f "$1""#, "sh"]).arg(file.path());
+        // Our environment may hold a password.
+        remover.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
         // The remover gets its own process group, so that Ctrl-C does not reach it.
         remover.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         Ok(Self { file, remover: remover.spawn().ok() })

@@ -48,6 +48,8 @@ pub(crate) struct Capabilities {
     /// The driver streams the data of a move through etcdplan, so it can copy most of the data while the member
     /// still runs.
     pub streams_data: bool,
+    /// The driver finds the data of a removed member where another one is to join, and renames it.
+    pub renames_removed_data: bool,
     /// etcd runs on this machine, so the files that `host.env` names can be read here.
     pub runs_locally: bool,
 }
@@ -112,8 +114,15 @@ impl Driver {
     pub(crate) fn capabilities(&self) -> Capabilities {
         let none = Capabilities::default();
         match self.kind {
-            DriverKind::Ssh => Capabilities { probes_hosts: true, streams_data: true, ..none },
-            DriverKind::Process => Capabilities { runs_locally: true, ..none },
+            DriverKind::Ssh => Capabilities {
+                probes_hosts: true,
+                streams_data: true,
+                renames_removed_data: true,
+                ..none
+            },
+            DriverKind::Process => {
+                Capabilities { runs_locally: true, renames_removed_data: true, ..none }
+            }
             DriverKind::Manual | DriverKind::Exec => none,
         }
     }

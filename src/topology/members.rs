@@ -1,7 +1,6 @@
 //! The sections `members` and `host`: each member, and the machine that it runs on.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -154,6 +153,19 @@ impl MemberSpec {
         })
     }
 
+    /// The variables whose listen URLs have `0.0.0.0` only because a host name gives no address.
+    pub(crate) fn guessed_listeners(&self) -> impl Iterator<Item = &'static str> {
+        let sides = [
+            ("ETCD_LISTEN_PEER_URLS", &self.host.listen_peer_urls),
+            ("ETCD_LISTEN_CLIENT_URLS", &self.host.listen_client_urls),
+        ];
+        let guessed = sides.into_iter().filter(|(setting, listeners)| {
+            listeners.iter().any(Url::is_wildcard)
+                && self.own_listeners().all(|(own, _)| own != *setting)
+        });
+        guessed.map(|(setting, _)| setting)
+    }
+
     /// This entry with the URLs and location that the member had before its move.
     #[must_use]
     pub fn before_move(
@@ -197,6 +209,5 @@ impl MemberSpec {
 
 /// The listen URL for an advertised URL. etcd cannot bind to a host name, so a name becomes `0.0.0.0`.
 fn listen_url(url: &Url) -> Url {
-    let can_bind = url.is_socket() || url.host().parse::<IpAddr>().is_ok();
-    if can_bind { url.clone() } else { url.on_host("0.0.0.0") }
+    if url.has_host_name() { url.on_host("0.0.0.0") } else { url.clone() }
 }

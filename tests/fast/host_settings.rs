@@ -74,3 +74,31 @@ fn only_a_plan_that_withholds_a_value_needs_its_file() {
     assert!(run(&desk, save).contains("\"formatVersion\": \"2\""));
     assert!(run(&desk, &format!("rm prod.yaml; {apply}")).contains("Nothing was changed"));
 }
+
+/// The operator's program gets the listeners, and nothing shows etcdplan those of the host.
+#[test]
+fn a_host_name_opens_no_member_wider_without_a_warning() {
+    use etcdplan::machines::Job;
+    use etcdplan::plan::{PlanOptions, build};
+
+    let planned = |host: &str, listeners: &str| {
+        let file = format!(
+            "apiVersion: etcdplan/v1\ncluster: {{ name: test }}\n\
+             driver: {{ kind: exec, exec: {{ start: [start] }} }}\nmembers:\n\
+             - {{ name: m1, peerURLs: ['http://10.0.0.1:2380'], clientURLs: ['http://{host}:2379'], {listeners} }}\n"
+        );
+        let topology = etcdplan::topology::load("test.yaml", file.as_bytes()).unwrap().topology;
+        let mut live: etcdplan::observation::Observation = "voters=(m1*)".parse().unwrap();
+        live.addresses.insert("m1.example".to_owned(), ["10.0.0.1".to_owned()].into());
+        let plan =
+            build(&topology, &live, &PlanOptions { allow_outage: true, ..PlanOptions::default() });
+        let job = plan.steps.iter().find_map(|step| Job::new(&plan, step, &live)).unwrap();
+        let is_warned = plan.findings.iter().any(|finding| finding.code == "W0551");
+        (job.settings().remove("ETCD_LISTEN_CLIENT_URLS").unwrap(), is_warned)
+    };
+    assert_eq!(planned("m1.example", ""), ("http://10.0.0.1:2379".to_owned(), true));
+    assert_eq!(planned("other.example", ""), ("http://0.0.0.0:2379".to_owned(), true));
+    assert_eq!(planned("localhost", ""), ("http://localhost:2379".to_owned(), false));
+    let own = "host: { listenClientURLs: ['http://10.0.0.1:2379'] }";
+    assert_eq!(planned("other.example", own), ("http://10.0.0.1:2379".to_owned(), false));
+}

@@ -209,3 +209,20 @@ async fn every_member_restarts() {
 async fn a_voter_becomes_a_learner() {
     survives("m2 m3 m4", "m2/learner m3 m4", "").await;
 }
+
+#[test]
+fn a_host_comes_back_with_the_data_of_its_removed_member() {
+    let stage = Stage::new(&Program::all().pop().unwrap(), "m2 m3");
+    let keep_data = |members| {
+        stage.write(members);
+        let file = stage.folder.path().join("test.yaml");
+        let text = fs::read_to_string(&file).unwrap();
+        fs::write(file, text.replace(", wipeRemoved: true", "")).unwrap();
+        stage.run("apply -f test.yaml --yes", 0)
+    };
+    keep_data("m2");
+    let told = keep_data("m2 m3");
+    let (_, kept) = told.split_once(" is kept in ").unwrap();
+    let kept = Path::new(kept.lines().next().unwrap());
+    assert!(kept.to_string_lossy().contains("/member.removed-") && kept.join("snap/db").exists());
+}

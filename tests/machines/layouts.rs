@@ -75,6 +75,9 @@ pub(crate) const AUTOBASE: Layout = Layout {
     key: "/etc/etcd/tls/server.key",
 };
 
+pub(crate) const HARDENED: Layout =
+    Layout { name: "hardened", file: "/etc/etcd.env", user: "etcd-dynamic", ..DEBIAN };
+
 pub(crate) const STATIC_PODS: Layout = Layout {
     name: "static-pods",
     file: "/etc/kubernetes/manifests/etcd.yaml",

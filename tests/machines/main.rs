@@ -20,19 +20,23 @@ mod certificates;
 mod cluster;
 mod cuts;
 mod hard_recoveries;
+mod hardened;
 mod interruptions;
 mod laws;
 mod layouts;
 mod lifecycle;
+mod logins;
 mod moves;
 mod operator;
 mod pace;
 mod pods;
 mod recovery;
 mod refusals;
+mod returning;
 mod settings;
 mod stories;
 mod supervisors;
+mod unusual_hosts;
 mod upgrades;
 mod writers;
 
@@ -45,7 +49,9 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use tokio::time::Instant;
 
 use bed::Bed;
-use layouts::{AUTOBASE, CONFIG_FILE, DEBIAN, HARD_WAY, KUBESPRAY, Layout, RPM, STATIC_PODS};
+use layouts::{
+    AUTOBASE, CONFIG_FILE, DEBIAN, HARD_WAY, HARDENED, KUBESPRAY, Layout, RPM, STATIC_PODS,
+};
 
 /// A story, and the layouts on which it is told. Each pair is a trial named `story::layout`.
 struct Story {
@@ -58,6 +64,8 @@ struct Story {
 /// The slowest come first, so that the others run beside them.
 const STORIES: &[Story] = &[
     Story { name: "tasks", run: |_| tasks(stories::EVERYDAY), by_default: &[DEBIAN], by_name: &[] },
+    Story { name: "everything", run: hardened::run, by_default: &[HARDENED], by_name: &[] },
+    Story { name: "logins", run: |_| logins::run(), by_default: &[HARDENED], by_name: &[] },
     Story {
         name: "supervisors",
         run: |_| tasks(stories::ALL.len()),
@@ -98,8 +106,8 @@ const STORIES: &[Story] = &[
     Story {
         name: "lifecycle",
         run: lifecycle::run,
-        by_default: &[STATIC_PODS, KUBESPRAY, CONFIG_FILE],
-        by_name: &[DEBIAN, HARD_WAY, RPM, AUTOBASE],
+        by_default: &[STATIC_PODS, CONFIG_FILE],
+        by_name: &[KUBESPRAY, DEBIAN, HARD_WAY, RPM, AUTOBASE],
     },
     Story {
         name: "certificates",
@@ -164,6 +172,13 @@ const STORIES: &[Story] = &[
         by_default: &[AUTOBASE],
         by_name: &[HARD_WAY, CONFIG_FILE, STATIC_PODS],
     },
+    Story {
+        name: "return",
+        run: returning::run,
+        by_default: &[],
+        by_name: &[KUBESPRAY, HARD_WAY, STATIC_PODS],
+    },
+    Story { name: "unusual-hosts", run: unusual_hosts::run, by_default: &[DEBIAN], by_name: &[] },
     Story { name: "ansible", run: ansible::run, by_default: &[], by_name: &[KUBESPRAY] },
 ];
 

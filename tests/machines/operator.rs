@@ -1,8 +1,10 @@
 //! The user of etcdplan, who edits the topology file, runs the program, and does nothing else.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::Mutex;
 
 use serde_yaml::Value;
 use tokio::time::Instant;
@@ -13,6 +15,14 @@ use crate::cluster::{endpoint, with_certificates};
 /// The topology file, in the operator's folder.
 pub(crate) const TOPOLOGY: &str = "bed.yaml";
 
+/// The variables of the operator's shell.
+static ENVIRONMENT: Mutex<BTreeMap<&str, String>> = Mutex::new(BTreeMap::new());
+
+/// Sets a variable for all later runs of etcdplan.
+pub(crate) fn export(name: &'static str, value: &str) {
+    ENVIRONMENT.lock().unwrap().insert(name, value.to_owned());
+}
+
 /// Where etcdplan runs, and where its plans, journals and output are.
 pub(crate) fn desk() -> PathBuf {
     folder().join("operator")
@@ -20,12 +30,17 @@ pub(crate) fn desk() -> PathBuf {
 
 /// Writes the topology file from the cluster and its hosts.
 pub(crate) fn adopt() {
+    adopt_with(&folder().join("ssh/config"));
+}
+
+/// The same with another configuration of ssh.
+pub(crate) fn adopt_with(ssh_config: &Path) {
     fs::create_dir(desk()).unwrap();
     // A recovery copies the program to the hosts, and debug information is most of it.
     succeed(Command::new("strip").arg("-o").arg(program()).arg(env!("CARGO_BIN_EXE_etcdplan")));
     let line = format!("adopt --hosts --name bed -o {TOPOLOGY} --endpoints {}", endpoint(1));
     let mut command = command(&line);
-    with_certificates(command.arg("--ssh-config").arg(folder().join("ssh/config")));
+    with_certificates(command.arg("--ssh-config").arg(ssh_config));
     Run::spawn(&line, command).finish().expect(0);
 }
 
@@ -110,7 +125,7 @@ impl Run {
         Self::spawn(line, command(line))
     }
 
-    /// The output goes to files, because ssh's shared connections would keep a pipe open.
+    /// The output goes to files, which need no reader.
     fn spawn(line: &str, mut command: Command) -> Self {
         println!("$ etcdplan {line}");
         let file = |name| File::create(desk().join(name)).unwrap();
@@ -170,13 +185,13 @@ impl Output {
     }
 }
 
-fn program() -> PathBuf {
+pub(crate) fn program() -> PathBuf {
     folder().join("etcdplan")
 }
 
 fn command(line: &str) -> Command {
     let mut command = Command::new(program());
     command.args(line.split_whitespace()).current_dir(desk());
-    command.env("XDG_STATE_HOME", desk().join("state"));
+    command.env("XDG_STATE_HOME", desk().join("state")).envs(&*ENVIRONMENT.lock().unwrap());
     command
 }

@@ -30,7 +30,9 @@ impl<O: Operator + Send> Live<'_, O> {
         }
         let Some(script) = self.access.machines.by_hand(&job) else {
             let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
-            return self.access.machines.perform(&job, &mut on_line).await;
+            let (machines, seen) = (&self.access.machines, &self.progress.seen);
+            Box::pin(machines.put_aside_removed(&job, seen, &mut on_line)).await?;
+            return machines.perform(&job, &mut on_line).await;
         };
         self.note(Event::Script(&script))?;
         // The cluster shows a new process, but not whether the script started it or it was restarted after a crash.

@@ -62,7 +62,7 @@ async fn add_disks(
     wanted: &Wanted,
     console: Console,
 ) -> Result<Option<u64>, Finding> {
-    let machines = wanted.machines()?.with_host_program(args.host_program.path());
+    let machines = wanted.machines(console)?.with_host_program(args.host_program.path());
     let mut disks = machines.inspect_disks(&wanted.topology).await;
     machines.drain_notices().into_iter().for_each(|line| console.note(line));
     // A host that cannot be inspected is only a warning: its member counts as unseen.
@@ -107,6 +107,7 @@ async fn add_members(
         why.severity == Severity::NotYet && (why.code != code::MAY_HAVE_QUORUM || is_unknown)
     };
     let cluster = Cluster::new(settings)?;
+    cluster.watch_lost_members();
     let live = match look_until_settled(&cluster, began).await {
         Ok(live) => live,
         // Continue only if no member answers. A member that rejects us may be alive.

@@ -50,7 +50,7 @@ impl Facts {
                 "version" => readiness.version = value.parse().ok(),
                 "used" => readiness.used_kib = value.parse().ok()?,
                 "free" => readiness.free_kib = Some(value.parse().ok()?),
-                "time" => readiness.time = value.parse().ok()?,
+                "time" => readiness.time = Some(value.parse().ok()?),
                 "reach" => {
                     drop(readiness.reach.insert(first.to_owned(), rest.parse::<Reach>().ok()?));
                 }

@@ -11,7 +11,7 @@ use crate::config::systemd::environment::Environment;
 use crate::config::systemd::exec_start::find_program;
 use crate::config::systemd::service::start::EtcdStart;
 use crate::config::systemd::unit::LoadedUnit;
-use crate::config::{File, FileEdit, Files, Manager, NotUnderstood, Stored, Write};
+use crate::config::{File, FileEdit, Files, Manager, NotUnderstood, Sandbox, Stored, Write};
 
 /// A unit with its drop-ins, read from the disk: systemd may not have loaded them yet.
 #[derive(Clone, Debug)]
@@ -24,6 +24,7 @@ pub(crate) struct Service {
     pub group: Option<String>,
     /// `SupplementaryGroups=`.
     pub groups: Vec<String>,
+    pub sandbox: Sandbox,
     /// The directory against which relative paths are resolved.
     pub working_directory: String,
     /// Whether `ExecStart=` runs etcd itself, or a command whose words suggest that it may run etcd.
@@ -59,15 +60,16 @@ impl Service {
         let may_run_etcd = |command: &String| may_run_etcd(command, &directory, &disk);
         let programs = commands.iter().filter_map(|line| program_of(line, &directory, &disk).1);
         let programs: Vec<File> = programs.collect();
-        let is_dynamic = unit.value("DynamicUser").is_some_and(|value| is_yes(&value));
+        let sandbox = Sandbox::read(&unit);
         Some(Self {
             files: unit.files.iter().map(|file| file.path.clone()).collect(),
-            user: unit.value("User").filter(|_| !is_dynamic),
-            group: unit.value("Group").filter(|_| !is_dynamic),
+            user: unit.value("User").filter(|_| sandbox.dynamic_user.is_none()),
+            group: unit.value("Group"),
             groups: unit.words("SupplementaryGroups"),
             may_run_etcd: etcd.is_ok() || commands.iter().any(may_run_etcd),
             named_paths: named_paths(&unit, &environment, &programs, etcd.as_ref().ok()),
             working_directory: directory,
+            sandbox,
             etcd,
         })
     }
@@ -81,10 +83,6 @@ impl Service {
     ) -> Result<Vec<FileEdit>, NotUnderstood> {
         edit::edit(names, manager, files, writes)
     }
-}
-
-fn is_yes(value: &str) -> bool {
-    matches!(value.to_lowercase().as_str(), "1" | "yes" | "y" | "true" | "t" | "on")
 }
 
 /// Guesses whether a command that is not understood runs etcd, from its words and those of its script.

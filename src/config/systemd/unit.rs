@@ -134,6 +134,11 @@ impl<'a> LoadedUnit<'a> {
     }
 }
 
+/// Whether the value of a boolean directive is true.
+pub(super) fn is_yes(value: &str) -> bool {
+    matches!(value.to_lowercase().as_str(), "1" | "yes" | "y" | "true" | "t" | "on")
+}
+
 /// The drop-ins, in the order of their file names, which is the order in which they apply. If several have the
 /// same name, only the first one found counts.
 fn drop_ins(names: &[UnitName], disk: &DiskOverlay) -> Vec<File> {

@@ -125,6 +125,11 @@ impl ClusterView<'_> {
                 (endpoint_errors() + "; it may be running: peers are or can be connected").into(),
             ),
             Health::Unknown => Some(endpoint_errors().into()),
+            // The entry that publishes its name may be inside the snapshot, which wakes no waiting request. etcd tries
+            // again after its request timeout: 5 s and two election timeouts.
+            Health::Unstarted if self.has_got_snapshot(listed) => {
+                Some("it has got a snapshot, after which etcd itself waits about 7 s".into())
+            }
             Health::Unstarted => {
                 Some("it has not started, or cannot join: see etcd's log on its machine".into())
             }
@@ -134,6 +139,11 @@ impl ClusterView<'_> {
             | Health::Stopped
             | Health::Wiped => None,
         }
+    }
+
+    fn has_got_snapshot(&self, member: &PbMember) -> bool {
+        let mut pages = self.by_member.values().filter_map(|answer| answer.metrics.as_ref());
+        self.is_connected(member) && pages.any(|page| page.has_sent_snapshot(MemberId(member.id)))
     }
 
     /// Why a voter serves no read although the cluster has a leader.

@@ -1,11 +1,13 @@
 //! How a member is installed on its host, and how a step changes that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::finding::Finding;
 use crate::base::json::is_default;
+use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
 use crate::config::{NotUnderstood, Stored, Values};
@@ -48,7 +50,25 @@ pub(crate) struct HostFacts {
     /// The settings for a member that has no peer to inherit from.
     #[serde(skip_serializing_if = "is_default")]
     pub defaults: Values,
+    /// The host's own addresses that each host name in the member's URLs stands for.
+    #[serde(skip_serializing_if = "is_default")]
+    pub resolved: BTreeMap<String, BTreeSet<String>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub lacking: LackingTools,
+    /// Whether sudo logs all that the host gets or sends.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_io_log: bool,
     pub readiness: Readiness,
+}
+
+/// The programs that a host lacks, each with the option that is missing, by the work that needs them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct LackingTools {
+    pub for_steps: Vec<String>,
+    pub for_moves: Vec<String>,
+    /// Without these, only a check is skipped.
+    pub for_checks: Vec<String>,
 }
 
 /// The host itself.
@@ -142,6 +162,14 @@ pub(crate) struct Owner {
     pub cluster: ClusterId,
 }
 
+impl Owner {
+    /// The ending of the name that this member's data gets once it is removed. It is no cluster id, so a recovery never
+    /// restores from that data.
+    pub(crate) fn removed_suffix(self) -> String {
+        format!("removed-{}", self.member)
+    }
+}
+
 impl HostFacts {
     /// The facts of this site after a step has run at `target`, which may be this site or any other.
     pub(crate) fn after(&self, op: Op<'_>, target: &Self) -> Self {
@@ -200,6 +228,15 @@ impl HostFacts {
         matches!(&self.supervisor, Supervisor::Kubelet(pod) if pod.owns_data)
     }
 
+    /// Warns of what a restore would lack, before there is an outage. Up to 3.5, etcdctl restores too.
+    pub(crate) fn lacks_etcdutl(&self, host: &str) -> Option<Finding> {
+        let is_needed = self.readiness.version >= Some(Version::new(3, 6, 0));
+        (is_needed && self.readiness.lacks_etcdutl).then(|| {
+            Finding::warning("W0555", format!("`{host}` has no `etcdutl`, which a recovery needs"))
+                .help("put the one of etcd's own version into `/usr/local/bin` there")
+        })
+    }
+
     /// The stored settings, or else those of the process.
     pub(crate) fn settings(&self) -> Option<Values> {
         self.stored.as_ref().map(Stored::values).or_else(|| self.running().cloned())
@@ -208,6 +245,13 @@ impl HostFacts {
     /// The settings of the process, if they are known.
     pub(crate) fn running(&self) -> Option<&Values> {
         self.process.as_ref()?.settings.as_ref()
+    }
+}
+
+impl LackingTools {
+    pub(crate) fn refusal(host: &str, tools: &[String]) -> Finding {
+        Finding::refusal("E0550", format!("`{host}` lacks `{}`", tools.join("`, `")))
+            .help("install GNU coreutils or uutils there, and GNU findutils and util-linux")
     }
 }
 

@@ -14,7 +14,8 @@ use crate::evidence::hosts::Certificate;
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Readiness {
     /// The host's clock, in seconds since 1970.
-    pub time: i64,
+    #[serde(skip_serializing_if = "is_default")]
+    pub time: Option<i64>,
     /// The version of the etcd binary that starts next.
     pub version: Option<Version>,
     /// The error with which that binary rejects its flags.
@@ -23,6 +24,12 @@ pub(crate) struct Readiness {
     /// The images of etcd that the container runtime has.
     #[serde(skip_serializing_if = "is_default")]
     pub images: Option<Vec<String>>,
+    /// Whether no etcdutl was found for the etcd that runs.
+    #[serde(skip_serializing_if = "is_default")]
+    pub lacks_etcdutl: bool,
+    /// The running units that systemd stops or restarts with etcd's.
+    #[serde(skip_serializing_if = "is_default")]
+    pub dependents: Vec<String>,
     /// Whether the unit's user or one of its groups does not exist.
     #[serde(skip_serializing_if = "is_default")]
     pub lacks_account: bool,

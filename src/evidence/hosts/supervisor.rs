@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::json::is_default;
 use crate::base::url::Urls;
-use crate::config::Mount;
+use crate::config::{Credential, Mount, Sandbox};
 
 /// What starts etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -26,9 +26,11 @@ pub(crate) enum Supervisor {
 pub(crate) struct Unit {
     pub name: String,
     pub is_masked: bool,
-    /// The user that runs etcd.
+    /// The user that runs etcd. With a dynamic user, root stands in as the owner of new files.
     pub user: String,
     pub working_directory: String,
+    #[serde(skip_serializing_if = "is_default")]
+    pub sandbox: Sandbox,
     /// The binary that it starts, if that is known.
     pub program: Option<String>,
     /// Whether that binary is missing.
@@ -81,14 +83,33 @@ pub(crate) enum Starter {
 }
 
 impl Supervisor {
-    /// Where a path in etcd's settings is on the host. `None`: it exists only inside a container.
+    /// Where a path in etcd's settings is on the host. `None`: it exists only inside a container, or only while its unit runs.
     pub(crate) fn host_path(&self, path: &str) -> Option<String> {
         match self {
             Self::Kubelet(kubelet) => Mount::on_host(&kubelet.mounts, path),
             Self::Unit(unit) if !path.starts_with('/') => {
                 Some(format!("{}/{path}", unit.working_directory.trim_end_matches('/')))
             }
-            Self::Unit(_) | Self::Unknown => Some(path.to_owned()),
+            Self::Unit(unit) => match unit.sandbox.credential(path) {
+                Some(Credential::File(source)) => Some(source),
+                Some(Credential::Opaque) => None,
+                None => Some(path.to_owned()),
+            },
+            Self::Unknown => Some(path.to_owned()),
+        }
+    }
+
+    /// The credential that a path in etcd's settings names.
+    pub(crate) fn credential(&self, path: &str) -> Option<Credential> {
+        if let Self::Unit(unit) = self { unit.sandbox.credential(path) } else { None }
+    }
+
+    /// Who must be able to read the file for a path in etcd's settings.
+    pub(crate) fn reader(&self, path: &str) -> &str {
+        match self {
+            _ if self.credential(path).is_some() => "root",
+            Self::Unit(unit) if unit.sandbox.dynamic_user.is_some() => "the unit's dynamic user",
+            Self::Unit(_) | Self::Kubelet(_) | Self::Unknown => self.user(),
         }
     }
 

@@ -35,6 +35,8 @@ pub(in crate::machines) struct Host {
     pub etcdutl: Option<String>,
     /// The path of the backup, if it was uploaded to the host.
     pub backup: Option<String>,
+    /// The ending of the name that data is put aside under, if it is not the job's usual one.
+    pub aside_suffix: Option<String>,
     /// The user who gets restored data; by default, the owner of the data directory.
     pub owner: Option<String>,
 }

@@ -1,6 +1,5 @@
 //! Runs a script in a shell, and turns its failure into a finding.
 
-use std::process::ExitStatus;
 use std::time::Duration;
 
 use tokio::process::Command;
@@ -14,16 +13,11 @@ use crate::machines::subprocess::{self, OnLine, Pipe};
 pub(in crate::machines) const UNLIMITED: Duration = Duration::MAX;
 
 impl Script {
-    /// Runs the script in `shell`. Stdout goes to `on_line`, and stderr into the finding.
-    ///
-    /// After a failure, `diagnose` gets the exit status (`None` after a timeout) and stderr. It returns a finding
-    /// if the cause is the way to the host, and not the script.
+    /// Runs the script on this machine. Stdout goes to `on_line`, and stderr into the finding.
     pub(in crate::machines) async fn run(
         &self,
-        mut shell: Command,
         limit: Duration,
         on_line: &mut (dyn FnMut(String) + Send),
-        diagnose: impl FnOnce(Option<ExitStatus>, &[String]) -> Option<Finding>,
     ) -> Result<(), Finding> {
         let mut stderr = Vec::new();
         let on_line: &mut OnLine<'_> = &mut |pipe, line| match pipe {
@@ -31,15 +25,17 @@ impl Script {
             Pipe::Err => stderr.push(line),
         };
         // The script is passed on standard input, which keeps it out of the process list.
-        let ended = subprocess::run(&mut shell, &self.text, limit, on_line).await;
-        let cannot =
-            || Finding::error("E0511", format!("cannot {} on `{}`", self.purpose, self.host));
-        let status = ended.map_err(|error| cannot().detail(error))?;
+        let ended = subprocess::run(&mut Command::new("sh"), &self.text, limit, on_line).await;
+        let status = ended.map_err(|error| self.failure().detail(error))?;
         if status.is_some_and(|status| status.success()) {
             return Ok(());
         }
         stderr.extend(status.is_none().then(|| format!("timed out after {limit:?}")));
-        Err(diagnose(status, &stderr).unwrap_or_else(|| with_stderr(cannot(), &stderr)))
+        Err(with_stderr(self.failure(), &stderr))
+    }
+
+    pub(in crate::machines) fn failure(&self) -> Finding {
+        Finding::error("E0511", format!("cannot {} on `{}`", self.purpose, self.host))
     }
 }
 

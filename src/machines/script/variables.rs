@@ -10,6 +10,7 @@ use crate::evidence::hosts::{ManifestState, Starter};
 use crate::machines::script::host::{FileWrite, Host, Runner};
 use crate::machines::script::{Script, quote};
 use crate::plan::job::Job;
+use crate::topology::MemberSpec;
 
 type Variables = Vec<(&'static str, String)>;
 
@@ -36,6 +37,10 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("WAL_DIR", host.wal_dir.as_deref().unwrap_or_default().trim_end_matches('/').to_owned()),
         ("HOW", if host.restarts(job) { "restart" } else { "start" }.to_owned()),
         ("SETTINGS", settings.collect::<Vec<_>>().join("\n")),
+        (
+            "GUESSED",
+            job.entry.iter().flat_map(MemberSpec::guessed_listeners).collect::<Vec<_>>().join(" "),
+        ),
         ("WRITES", yes_or_no(host.may_write_settings)),
         ("ETCD", host.etcd.as_deref().unwrap_or("etcd").to_owned()),
         ("VERSION", version.map(|version| version.to_string()).unwrap_or_default()),
@@ -90,7 +95,10 @@ fn recovery_variables(job: &Job, host: &Host) -> Variables {
     if let Op::PutAside { cluster, .. } = job.op() {
         return vec![
             ("CLUSTER", cluster.to_string()),
-            ("SUFFIX", job.quarantine_suffix().unwrap_or_default()),
+            (
+                "SUFFIX",
+                host.aside_suffix.clone().or_else(|| job.quarantine_suffix()).unwrap_or_default(),
+            ),
         ];
     }
     if let Op::ForceNewCluster { dropped, .. } = job.op() {

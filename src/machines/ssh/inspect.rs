@@ -17,10 +17,9 @@ impl SshDriver {
         states: &mut HostStates,
     ) -> Result<Inspected, Finding> {
         let name = || job.member.clone();
-        let mut probed =
-            self.probe(job).await.inspect_err(|_| states.unreachable.extend([name()]))?;
+        let probed = self.probe(job).await.inspect_err(|_| states.unreachable.extend([name()]))?;
         states.supervised.extend(probed.is_supervised().then(name));
-        let Some(found) = self.read_data(job, &mut probed).await? else {
+        let Some(found) = self.read_data(job, &probed).await? else {
             return Ok(Inspected::Empty);
         };
         let (disk, own) = (&found.disk, job.entry.as_ref().map(|entry| &entry.peer_urls));
@@ -39,7 +38,7 @@ impl SshDriver {
     async fn read_data(
         &self,
         job: &Job,
-        probed: &mut Probed<'_>,
+        probed: &Probed<'_>,
     ) -> Result<Option<Inspection>, Finding> {
         let data = probed.facts.data.clone();
         let cannot =

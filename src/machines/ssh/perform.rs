@@ -6,6 +6,7 @@ use tokio::time::sleep;
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
+use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, Drift, HostFacts, SettingChange};
 use crate::machines::script::{Host, Script};
@@ -44,13 +45,32 @@ impl SshDriver {
         Err(Finding::not_yet("E0427", format!("{} has not written its log yet", job.member)))
     }
 
+    pub(in crate::machines) async fn put_aside_removed(
+        &self,
+        start: &Job,
+        live: &Observation,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        // Only what the operator was told of before the first step is renamed. The script checks the owner again.
+        let found = self.gathered.hosts.of_job(start).and_then(|site| site.facts().ok());
+        let Some(owner) = found.and_then(|found| found.data.owner) else { return Ok(()) };
+        let Some(job) = start.put_aside_removed(owner, live, &[]) else { return Ok(()) };
+        let facts = self.probe(start).await?.facts;
+        if facts.data.owner != Some(owner) {
+            return Ok(());
+        }
+        let host =
+            Host { aside_suffix: Some(owner.removed_suffix()), ..Host::probed(&job, &facts) };
+        self.client.run(&Script::over_ssh(&job, &host), &mut |line| say(line.into())).await
+    }
+
     async fn perform_once(
         &self,
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
         let mut probed = self.probe(job).await?;
-        let tools = self.provide_restore_tools(job, &mut probed, say).await?;
+        let tools = self.provide_restore_tools(job, &probed, say).await?;
         let mut host = tools.add_to(Host::probed(job, &probed.facts));
         let gets_settings = job.starts() && !self.restarts_on_old_host(job);
         if gets_settings {
@@ -68,7 +88,6 @@ impl SshDriver {
             })?;
         }
         let old_pid = probed.facts.process.as_ref().map(|process| process.pid);
-        drop(probed);
         self.client.run(&Script::over_ssh(job, &host), &mut |line| say(line.into())).await?;
         if gets_settings {
             self.verify_settings(job, old_pid.filter(|_| host.restarts(job))).await?;

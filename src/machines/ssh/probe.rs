@@ -135,7 +135,8 @@ async fn read<'a>(
         .iter()
         .filter_map(|target| target.supervisor.as_deref())
         .filter(|name| !name.starts_with('/'));
-    let mut inventory = Inventory::take(Session::open(ssh, host)?, units.collect()).await?;
+    let session = Session { ssh, host: host.to_owned() };
+    let mut inventory = Inventory::take(session, units.collect()).await?;
     let mut all: Vec<_> =
         inventory.installations.iter().flat_map(Installation::directories).collect();
     all.extend(targets.iter().flat_map(|target| inventory.candidates(target)));
@@ -174,6 +175,9 @@ impl FirstRound<'_> {
             .entry
             .as_ref()
             .and_then(|entry| SettingsSource::choose(entry, self.topology, self.live, &self.hosts));
+        if let Some(entry) = &target.entry {
+            inventory.resolve(entry, self.live).await?;
+        }
         let is_first_pod = model.is_none() && target.entry.is_some() && inventory.awaits_a_pod();
         let template = match &model {
             Some(model) => self.template(model, inventory),

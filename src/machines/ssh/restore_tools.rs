@@ -16,7 +16,7 @@ use crate::machines::script::Host;
 use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::client::SshClient;
 use crate::machines::ssh::probe::{Probed, Tool};
-use crate::machines::ssh::upload::Upload;
+use crate::machines::ssh::upload::{Upload, private_folder};
 use crate::plan::job::Job;
 use crate::storage::{UnpackedBackup, contents};
 
@@ -44,7 +44,7 @@ impl SshDriver {
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        let probed = &mut self.probe(job).await?;
+        let probed = &self.probe(job).await?;
         delete_damaged_backup(job, probed).await?;
         self.provide_restore_tools(job, probed, say).await.map(drop)
     }
@@ -53,7 +53,7 @@ impl SshDriver {
         &self,
         job: &Job,
     ) -> Result<(), Finding> {
-        let mut probed = self.probe(job).await?;
+        let probed = self.probe(job).await?;
         let Some(path) = backup_path_on_host(job, &probed) else { return Ok(()) };
         probed.run(&["rm", "-f", &path]).await.map(drop)
     }
@@ -62,7 +62,7 @@ impl SshDriver {
     pub(super) async fn provide_restore_tools(
         &self,
         job: &Job,
-        probed: &mut Probed<'_>,
+        probed: &Probed<'_>,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<RestoreTools, Finding> {
         let (restored, from) = match job.op() {
@@ -108,7 +108,7 @@ impl SshDriver {
     }
 
     /// Lists etcd's programs on the host. Those beside the unit's etcd, or from the pod's image, come first.
-    async fn tools(&self, job: &Job, probed: &mut Probed<'_>) -> Result<Vec<Tool>, Finding> {
+    async fn tools(&self, job: &Job, probed: &Probed<'_>) -> Result<Vec<Tool>, Finding> {
         if let Supervisor::Unit(unit) = &probed.facts.supervisor
             && let Some(program) = unit.program.clone()
         {
@@ -116,7 +116,7 @@ impl SshDriver {
             let folders = [&program, &real].map(|path| path.rsplit_once('/').unwrap_or_default().0);
             return probed.tools(&folders).await;
         }
-        let folder = self.uploads.folder(&self.client, probed.host(), 0).await?;
+        let folder = private_folder(&self.client, probed.host(), 0).await?;
         let changes =
             self.approved.iter().flatten().filter(|approved| approved.member == job.member);
         let planned =
@@ -146,7 +146,7 @@ fn backup_path_on_host(job: &Job, probed: &Probed<'_>) -> Option<String> {
 
 /// Checks a backup that an earlier run has uploaded. From then on its name vouches for it, so that no member is down
 /// while it is hashed.
-async fn delete_damaged_backup(job: &Job, probed: &mut Probed<'_>) -> Result<(), Finding> {
+async fn delete_damaged_backup(job: &Job, probed: &Probed<'_>) -> Result<(), Finding> {
     let (Op::Restore { from: Origin::Backup { sha256, .. }, .. }, Some(path)) =
         (job.op(), backup_path_on_host(job, probed))
     else {
@@ -204,7 +204,7 @@ struct BackupUpload<'a> {
 
 async fn upload_backup(
     ssh: &SshClient,
-    probed: &mut Probed<'_>,
+    probed: &Probed<'_>,
     BackupUpload { path, sha256, to, etcd }: BackupUpload<'_>,
     say: &mut (dyn FnMut(Text) + Send),
 ) -> Result<(), Finding> {

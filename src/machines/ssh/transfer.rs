@@ -14,10 +14,10 @@ mod contents;
 mod outage;
 mod pass;
 mod progress;
-mod shell;
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use futures_util::future::try_join;
 
@@ -28,13 +28,12 @@ use crate::cluster::member::Name;
 use crate::evidence::hosts::{DataState, HostFacts};
 use crate::machines::script::{Host, Script, quote};
 use crate::machines::ssh::SshDriver;
-use crate::machines::ssh::client::SshClient;
+use crate::machines::ssh::client::{Call, SshClient};
 use crate::plan::job::Job;
 
 use batch::BLOCK;
 use contents::Contents;
 use progress::Meter;
-use shell::Shell;
 
 pub use progress::CopyProgress;
 
@@ -43,6 +42,11 @@ const LONG_PASS: u64 = 64 << 20;
 
 /// Limits the passes before the stop, because clients may write faster than the network can copy.
 const MAX_PASSES: usize = 3;
+
+/// How long a stream may stall. ssh itself notices a host that is gone, so this limit is for a disk that hangs.
+const STALL: Duration = Duration::from_secs(600);
+
+const HELP: &str = "check the disks of both hosts, and run the same command again";
 
 /// The callback for the progress of a copy.
 pub(crate) type OnProgress<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
@@ -155,11 +159,11 @@ impl Transfer<'_> {
         };
         Err(cannot_copy(&self.target.job)
             .detail(format!("`{name}` differs from the file on `{}`", self.source.host()))
-            .help(shell::HELP))
+            .help(HELP))
     }
 }
 
-impl<'a> End<'a> {
+impl End<'_> {
     fn host(&self) -> &str {
         &self.job.place().host
     }
@@ -171,17 +175,17 @@ impl<'a> End<'a> {
     }
 
     /// Starts functions of `move_data/transfer_over_ssh.sh`.
-    fn start(&self, main: &'static str) -> Result<Shell<'a>, Finding> {
+    async fn start(&self, main: &'static str) -> Result<Call, Finding> {
         let host = Host::probed(&self.job, &self.facts);
         let script = Script::of_transfer(&self.job, &host, main);
         let (owner, listing) = (quote(&host.owner.unwrap_or_default()), self.contents.listing());
         let text = format!("BLOCK={BLOCK} OWNER={owner} LISTING={listing}\nexec 4<&0\n{script}");
-        Shell::start(self.ssh, self.host(), &text, cannot_copy(&self.job))
+        self.ssh.start(self.host(), &text, STALL, cannot_copy(&self.job).help(HELP)).await
     }
 
     /// Runs functions that need no input, and returns their lines.
     async fn call(&self, main: &'static str) -> Result<Vec<String>, Finding> {
-        self.start(main)?.answer("", |_| {}).await
+        self.start(main).await?.lines().await
     }
 }
 

@@ -71,6 +71,9 @@ impl<'a> SettingsSource<'a> {
     /// This peer's settings, rewritten for the entry's host. Settings that identify the peer are left out.
     pub(crate) fn rewritten(&self, facts: &HostFacts) -> Values {
         let renaming = self.renaming(&facts.machine);
+        // etcd cannot listen on a host name, so in a listener an address becomes that of the same interface.
+        let mut of_listeners = renaming.clone().keeping_addresses();
+        self.add_interfaces(&mut of_listeners, &facts.machine);
         let mut values = self.facts.settings().unwrap_or_default();
         values.retain(|key, value| {
             is_inheritable(key) && ![secret::WITHHELD, secret::OTHER].contains(&&**value)
@@ -82,7 +85,8 @@ impl<'a> SettingsSource<'a> {
             // A value that another peer shares cannot contain this peer's name, even if the peer is called
             // `etcd` or `data`. Such a value is copied unchanged.
             if self.others.iter().all(|other| other.get(key) != Some(value)) && *key != Key::IMAGE {
-                *value = renaming.apply(value);
+                *value =
+                    if LISTENERS.contains(key) { &of_listeners } else { &renaming }.apply(value);
             }
         }
         for key in LISTENERS.iter().filter(|key| values.contains_key(*key)).collect::<Vec<_>>() {
@@ -109,14 +113,18 @@ impl<'a> SettingsSource<'a> {
         renaming.add(self.member.peer_urls.first_host(), self.entry.peer_urls.first_host());
         renaming.add(self.member.client_urls.first_host(), self.entry.client_urls.first_host());
         renaming.add(self.host, self.entry.address());
-        for (interface, addresses) in &from.addresses {
+        self.add_interfaces(&mut renaming, to);
+        renaming
+    }
+
+    fn add_interfaces(&self, renaming: &mut Renaming, to: &HostIdentity) {
+        for (interface, addresses) in &self.facts.machine.addresses {
             for (old, new) in
                 addresses.iter().zip(to.addresses.get(interface).into_iter().flatten())
             {
                 renaming.add(old, new);
             }
         }
-        renaming
     }
 
     /// The syntax in which this peer has its settings.

@@ -1,6 +1,8 @@
 //! The URLs that a member listens on: those of the topology file, merged with the additional URLs that the
 //! member already has or inherits from its peer.
 
+use std::collections::BTreeSet;
+
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::Health;
 use crate::config::{Key, Values};
@@ -53,7 +55,16 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
         let works = is_default
             && side.before == Some(side.advertised)
             && live.is_some_and(|live| live.health == Health::Healthy);
-        let value = if works { present } else { side.merge(&present, is_default, &facts.machine) };
+        let wanted = if is_default { side.narrowed(&present, facts) } else { side.wanted.clone() };
+        let value = if works {
+            present
+        } else {
+            Side { wanted: &wanted, key: side.key.clone(), ..side }.merge(
+                &present,
+                is_default,
+                &facts.machine,
+            )
+        };
         merged.insert(side.key, value.to_string());
     }
     merged
@@ -69,6 +80,31 @@ struct Side<'a> {
 }
 
 impl Side<'_> {
+    /// The default listen URLs, with addresses in the place of the `0.0.0.0` that stands for a host name.
+    fn narrowed(&self, present: &Urls, facts: &HostFacts) -> Urls {
+        let outer: Vec<_> = present
+            .iter()
+            .filter(|url| url.port().is_some() && !url.is_localhost())
+            .filter(|url| facts.machine.has_address(url.host()))
+            .collect();
+        let names = self.advertised.iter().map(Url::canonical_host);
+        let resolved: BTreeSet<_> =
+            names.filter_map(|name| facts.resolved.get(&name)).flatten().cloned().collect();
+        let listened: BTreeSet<_> = outer.iter().map(|url| url.canonical_host()).collect();
+        let is_open = outer.iter().any(|url| url.is_wildcard());
+        // A name that is not resolved to this host may lead to it by NAT, so the listeners are the best guess.
+        let choices = [&resolved & &listened, resolved, listened];
+        let addresses = choices.into_iter().find(|addresses| !addresses.is_empty() && !is_open);
+        let narrow = |url: &Url| match &addresses {
+            Some(addresses) if url.is_wildcard() => {
+                addresses.iter().map(|address| url.on_host(address)).collect()
+            }
+            _ => vec![url.clone()],
+        };
+        let mut seen = BTreeSet::new();
+        self.wanted.iter().flat_map(narrow).filter(|url| seen.insert(url.clone())).collect()
+    }
+
     fn merge(&self, present: &Urls, is_default: bool, machine: &HostIdentity) -> Urls {
         let is_dropped = |url: &Url| {
             self.before.is_some_and(|before| before.contains(url)) && !self.wanted.contains(url)

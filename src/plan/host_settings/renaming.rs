@@ -1,5 +1,7 @@
 //! Replaces the names and addresses of one host with those of another. Only whole words are replaced.
 
+use std::net::IpAddr;
+
 /// Words that occur in the settings of every etcd. They are never replaced, even if a member has such a name.
 const COMMON: [&str; 4] = ["etcd", "default", "localhost", "127.0.0.1"];
 
@@ -15,6 +17,13 @@ impl Renaming {
             self.0.push((old.to_owned(), new.to_owned()));
             self.0.sort_by_key(|(old, _)| std::cmp::Reverse(old.len()));
         }
+    }
+
+    /// Without the pairs that turn an address into a name.
+    pub(super) fn keeping_addresses(mut self) -> Self {
+        let is_address = |word: &str| word.parse::<IpAddr>().is_ok();
+        self.0.retain(|(old, new)| !is_address(old) || is_address(new));
+        self
     }
 
     pub(crate) fn apply(&self, text: &str) -> String {

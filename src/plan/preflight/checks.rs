@@ -43,19 +43,21 @@ type Check = fn(&Start<'_>) -> Vec<Finding>;
 /// If one of these checks fails, the others are skipped: they would only report the same cause in other words.
 const PREREQUISITES: [Check; 2] = [supervisor::can_start, settings::are_understood];
 
-const INSTALLATION: [Check; 13] = [
+const INSTALLATION: [Check; 15] = [
     settings::allow_a_start,
     settings::timers_fit,
     settings::may_be_written,
     data::directory_matches_settings,
     data::belongs_to_member,
     data::is_accessible,
+    data::is_writable_for_unit,
     program::image_is_present,
     program::accepts_flags,
     program::has_no_removed_settings,
     certificates::are_configured,
     certificates::are_mounted,
     network::can_listen,
+    network::listens_no_wider,
     network::serves_kubelet_probes,
 ];
 
@@ -112,6 +114,7 @@ impl Start<'_> {
 fn warn_about_skipped_checks(start: &Start<'_>) -> Vec<Finding> {
     let mut gaps = program::gaps(start);
     gaps.extend(certificates::gaps(start));
+    gaps.extend(network::gaps(start));
     if start.job.is_new() && start.peers.is_empty() {
         gaps.push("version, free space and settings: no member's machine could be compared".into());
     } else if start.job.is_new() && start.facts.readiness.free_kib.is_none() {

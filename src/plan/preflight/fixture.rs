@@ -197,7 +197,7 @@ fn host(number: usize, owner: Option<Owner>) -> HostFacts {
             ..DataDirectory::default()
         },
         readiness: Readiness {
-            time: 100,
+            time: Some(100),
             version: "3.5.30".parse().ok(),
             used_kib: if owner.is_some() { 100_000 } else { 0 },
             free_kib: Some(500_000),

@@ -9,7 +9,7 @@ use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 use crate::evidence::certificates::WARNING_DAYS;
 use crate::evidence::hosts::{FileState, HostFacts, Hosts, Site, unchecked};
-use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
+use crate::report::{Cell, Column, Depth, Report, Row, Section, Sign, code, counted};
 
 const DAY: i64 = 24 * 60 * 60;
 
@@ -23,6 +23,8 @@ pub(crate) struct HostStatus {
     host: String,
     /// Its unit or its manifest.
     supervisor: Option<String>,
+    /// Whether a process has its data open.
+    is_running: Option<bool>,
     installed_version: Option<Version>,
     data_dir: Option<String>,
     free_bytes: Option<u64>,
@@ -30,7 +32,10 @@ pub(crate) struct HostStatus {
     certificate_days: Option<i64>,
     /// Why the host was not seen.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub failure: Option<Finding>,
+    failure: Option<Finding>,
+    /// What a recovery would lack.
+    #[serde(skip)]
+    warning: Option<Finding>,
 }
 
 impl HostStatus {
@@ -43,12 +48,39 @@ impl HostStatus {
         all
     }
 
+    /// The hosts of the entries, for a cluster that does not answer.
+    pub(crate) fn of_entries(hosts: &Hosts) -> Vec<Self> {
+        let status = |site: &Site| Some(Self::new(site.entry.as_ref()?.to_string(), site));
+        hosts.0.iter().filter_map(status).collect()
+    }
+
+    pub(crate) fn warnings(hosts: &[Self]) -> Vec<Finding> {
+        hosts.iter().flat_map(|host| host.failure.iter().chain(&host.warning)).cloned().collect()
+    }
+
+    /// The report of a cluster that does not answer.
+    pub(crate) fn report(hosts: &[Self]) -> Report {
+        let seen = hosts.iter().filter(|host| host.failure.is_none()).count();
+        let running = hosts.iter().filter(|host| host.is_running == Some(true)).count();
+        Report {
+            subject: "No member answers".into(),
+            facts: Vec::new(),
+            headline: format!("etcd runs on {running} of the {} seen.", counted(seen, "host"))
+                .into(),
+            notes: Vec::new(),
+            findings: Vec::new(),
+            sections: Vec::from_iter(section(hosts)),
+        }
+    }
+
     fn new(member: String, site: &Site) -> Self {
         let unseen =
             Self { member, member_id: site.member_id, host: site.host.clone(), ..Self::default() };
         match site.facts() {
             Ok(facts) => Self {
                 supervisor: facts.supervisor.name().map(str::to_owned),
+                is_running: Some(facts.process.is_some()),
+                warning: facts.lacks_etcdutl(&site.host),
                 installed_version: facts.readiness.version,
                 data_dir: (!facts.data.is_guess).then(|| facts.data.path.clone()),
                 free_bytes: facts.readiness.free_kib.map(|free| free * 1024),
@@ -71,11 +103,12 @@ pub(super) fn section(hosts: &[HostStatus]) -> Option<Section> {
             None if status.failure.is_some() => "not seen".to_owned(),
             None => "unknown".to_owned(),
         };
+        let state = if status.is_running == Some(false) { ", etcd is down" } else { "" };
         let is_alarming = status.certificate_days.is_some_and(|days| days < WARNING_DAYS);
         let cells = [
             code(&status.member).into(),
             code(&status.host).into(),
-            supervisor.into(),
+            format!("{supervisor}{state}").into(),
             known(status.installed_version.map(|version| version.to_string())),
             known(status.free_bytes.map(|bytes| Size(bytes).to_string())),
             Cell { is_alarming, ..known(status.certificate_days.map(|days| days.to_string())) },
@@ -91,5 +124,5 @@ fn certificate_days(facts: &HostFacts) -> Option<i64> {
         FileState::Certificate(certificate) => Some(certificate.expires),
         _ => None,
     });
-    ends.min().map(|end| (end - facts.readiness.time).div_euclid(DAY))
+    Some((ends.min()? - facts.readiness.time?).div_euclid(DAY))
 }

@@ -198,14 +198,13 @@ members:
     host: { address: nowhere.invalid }
 ";
     write("test.yaml", file);
-    let long = dir.path().join("a".repeat(60));
-    std::fs::create_dir(&long).unwrap();
-    for (folder, why) in [(dir.path(), "unknown host name"), (&long, "set a shorter one")] {
-        let mut recover = std::process::Command::new(env!("CARGO_BIN_EXE_etcdplan"));
-        recover.env("TMPDIR", folder).args(["recover", "-f"]).arg(dir.path().join("test.yaml"));
-        let told = String::from_utf8(recover.output().unwrap().stderr).unwrap();
-        assert!(told.contains(why), "{told}");
-    }
+    let mut recover = std::process::Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+    recover.args(["recover", "-f"]).arg(dir.path().join("test.yaml"));
+    let told = |recover: &mut std::process::Command| {
+        String::from_utf8(recover.output().unwrap().stderr).unwrap()
+    };
+    assert!(told(&mut recover).contains("unknown host name"));
+    assert!(told(recover.env("PATH", dir.path())).contains("cannot run `ssh`"));
 }
 
 /// Nothing listens on the jump host's port, which says nothing about the member's host.

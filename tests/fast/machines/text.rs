@@ -165,3 +165,20 @@ fn a_check_that_fails_without_a_word_does_not_pass() {
         run("sh", &["-es"], &format!("{script}mute() {{ false; :; }}; report_problems true mute"));
     assert_eq!(said, "problem mute the check mute could not run\n");
 }
+
+/// `0.0.0.0` is the default for a host name, and must not take the place of an address.
+#[test]
+fn a_script_keeps_the_address_that_etcd_listens_on() {
+    let functions = include_str!("../../../src/machines/scripts/start/write_settings_by_hand.sh");
+    for (present, expected) in [
+        (
+            "http://127.0.0.1:2379,http://10.0.0.3:2379",
+            "http://127.0.0.1:2379,http://10.0.0.3:2379",
+        ),
+        ("https://[fd00::3]:2379", "http://[fd00::3]:2379"),
+        ("http://localhost:2379", "http://0.0.0.0:2379"),
+    ] {
+        let calls = format!("listen \"$(narrowed http://0.0.0.0:2379 '{present}')\" '{present}'");
+        assert_eq!(run("sh", &["-es"], &format!("{functions}{calls}")).0.trim(), expected);
+    }
+}

@@ -1,4 +1,8 @@
 set -eu
+# The caller's umask may be 027, and its home may be closed to root.
+umask 022
+cd /
+export LC_ALL=C
 
 # fail WHAT-IS-WRONG HOW-TO-FIX-IT
 fail() {

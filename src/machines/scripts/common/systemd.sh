@@ -1,5 +1,7 @@
+# Before 230, systemd has no `--value`.
 property() {
-  systemctl show "$UNIT" --property "$1" --value
+  shown=$(systemctl show "$UNIT" --property "$1") || return
+  printf '%s\n' "$shown" | sed 's/^[A-Za-z]*=//'
 }
 
 # Whether a unit runs, waits for its restart, or starts at boot.

@@ -1,6 +1,5 @@
 # Read-only. Each function prints raw evidence as "name value" lines, and decides nothing. Whatever may hold
 # any byte is in Base64.
-export LC_ALL=C
 
 encoded() {
   printf '%s ' "$1"
@@ -13,7 +12,36 @@ machine() {
   read -r id </etc/machine-id
   read -r uptime _ </proc/uptime
   printf 'name %s\nid %s\nuptime %s\n' "$name" "$id" "$uptime"
-  date '+time %s%3N'
+  date '+time %s.%N'
+  # sudo stands between this shell and ssh only if it logs what passes.
+  read -r parent <"/proc/$PPID/comm"
+  for stream in 0 1; do
+    # shellcheck disable=SC3013 # dash, bash and busybox all have -ef
+    case $parent in sudo*) [ "/proc/$$/fd/$stream" -ef "/proc/$PPID/fd/$stream" ] || echo logged ;; esac
+  done
+}
+
+# The programs that are missing or lack an option, each after the kind of work that needs it.
+lacking() {
+  has() {
+    work=$1
+    shift
+    for program; do command -v "$program" >/dev/null || echo "$work $program"; done
+  }
+  has probe awk cut df dirname du grep head od sed sort timeout tr
+  has step basename cp flock install mktemp rm seq sha256sum sync tee touch
+  has move b2sum mountpoint nproc split truncate
+  has check bash ip ss
+  find / -maxdepth 0 -lname '' -printf '' || echo 'probe find -printf'
+  [ "$(readlink -m /dev/none/none)" = /dev/none/none ] || echo 'probe readlink -m'
+  [ "$(stat -L -c %u /proc/1)" -ge 0 ] || echo 'probe stat -c'
+  base64 -w 0 </dev/null >/dev/null || echo 'probe base64 -w'
+  mv -T --backup=numbered --version >/dev/null || echo 'step mv --backup'
+  chown --reference=/ --version >/dev/null || echo 'step chown --reference'
+  sync -f --version >/dev/null || echo 'move sync -f'
+  # It must count in bytes, and leave the rest of a pipe to the next program.
+  rest=$(echo abcdef | { dd bs=256K skip=1 count=2 iflag=fullblock,skip_bytes,count_bytes status=none && tr a-z A-Z; })
+  [ "$rest" = bcDEF ] || echo 'move dd iflag=count_bytes'
 }
 
 # The processes that have a database of etcd open.
@@ -22,7 +50,7 @@ databases() {
     process=${open%/fd/*}
     printf 'pid %s\nname %s\n' "${process#/proc/}" "$name"
     stat -L -c 'file %d:%i' "$open"
-    # shellcheck disable=SC3013 # dash, bash and busybox all have -ef
+    # shellcheck disable=SC3013 # as above
     [ "$process/root" -ef / ] || echo contained
     read -r line <"$process/stat" && printf 'stat %s\n' "${line##*) }"
     while read -r line; do printf 'cgroup %s\n' "$line"; done <"$process/cgroup"
@@ -54,7 +82,7 @@ files() {
   for file; do
     # shellcheck disable=SC3013 # as above
     [ -f "$file" ] || [ "$file" -ef /dev/null ] || continue
-    about=$(stat -L -c '%s %.3Y' "$file")
+    about=$(find -L "$file" -maxdepth 0 -printf '%s %T@')
     printf 'path %s\nabout %s\nreal ' "$file" "$about"
     readlink -f "$file"
     if [ "${about% *}" -le 262144 ] && ! grep -q 'BEGIN.*PRIVATE KEY' "$file"; then encoded text "$file"; fi
@@ -100,6 +128,16 @@ account() {
   as_etcd true || { echo unusable && as_etcd() { "$@"; }; }
 }
 
+# dynamic_account USER GROUP [GROUP...]: the same for DynamicUser=. systemd takes a user that exists, and else makes
+# one up. It gives that user the data, so `space` need not check the owner.
+dynamic_account() {
+  name=$1 group=$2
+  shift 2
+  grep -q "^$name:" /etc/passwd || name=nobody group=
+  account "$name" "$group" "$@"
+  user=root
+}
+
 # space DATA-DIR WAL-DIR
 space() {
   disk=$(existing "$1")
@@ -123,11 +161,11 @@ existing() {
   echo "$1"
 }
 
-# How etcd finds a file, and the certificates in it.
+# readable FILE [by-systemd]: how etcd finds a file, and the certificates in it. systemd reads a credential as root.
 readable() {
   if [ ! -e "$1" ]; then
     echo missing
-  elif ! as_etcd test -r "$1"; then
+  elif [ $# = 1 ] && ! as_etcd test -r "$1"; then
     echo unreadable
   elif [ ! -s "$1" ]; then
     echo empty
@@ -145,9 +183,39 @@ version() {
   as_etcd timeout 5 "$program" --version
 }
 
+# images [IMAGE]: CRI-O lists only one of the digests of an image, so it is asked for this one by name.
 images() {
   timeout 10 ctr -n k8s.io images ls -q | grep . && return
+  [ $# = 0 ] || ! timeout 10 crictl inspecti "$1" >/dev/null || printf '%s\n' "$1"
   timeout 10 crictl images --digests --no-trunc | sed 's/^/crictl /'
+}
+
+# restorer PID: whether there is an etcdutl beside this process's program, in its container or on PATH.
+restorer() {
+  program=$(readlink "/proc/$1/exe") || return
+  for file in "/proc/$1/root${program%/*}/etcdutl" "/proc/$1/root/usr/local/bin/etcdutl" "$(command -v etcdutl)"; do
+    [ ! -e "$file" ] && [ ! -L "$file" ] || return 0
+  done
+  echo missing
+}
+
+# The addresses of each host name, as this host resolves it.
+resolve() {
+  for name; do timeout 2 getent ahosts "$name" | while read -r address _; do printf '%s %s\n' "$name" "$address"; done; done
+}
+
+# The running units that systemd stops or restarts with this one, also by way of others.
+dependents() {
+  seen=" $1 "
+  while [ $# != 0 ]; do
+    units=$(systemctl show --property RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo -- "$@" | cut -d = -f 2-)
+    set --
+    for unit in $units; do
+      case $seen in *" $unit "*) continue ;; esac
+      seen="$seen$unit "
+      if systemctl is-active --quiet -- "$unit"; then printf '%s\n' "$unit" && set -- "$@" "$unit"; fi
+    done
+  done
 }
 
 # Prints nothing for an address that does not answer in time.

@@ -1,7 +1,7 @@
 lock_host
 # Runs a command on the source host.
 there() {
-  if [ -z "$FROM_HOST" ]; then sh -c "$1"; else ssh "$FROM_HOST" "$1"; fi
+  if [ -z "$FROM_HOST" ]; then sh -c "$1"; else ssh "$FROM_HOST" "cd / && $1"; fi
 }
 
 # copy FROM TO, verified by checksums

@@ -1,5 +1,4 @@
 # One end of a move. File descriptor 4 has what etcdplan sends. A file is named as in member/, wherever the log is.
-export LC_ALL=C
 
 # use SUFFIX: works on the data, or on the copy that grows beside its place.
 use() {
@@ -45,7 +44,6 @@ is_unused() {
 
 # Whatever would fail only once the member is down.
 can_be_moved() {
-  command -v b2sum >/dev/null || fail "there is no b2sum" "install GNU coreutils 8.26 or later"
   [ -w "$DATA_DIR" ] || fail "cannot write to $DATA_DIR" "mount its disk for writing"
   case $WAL_DIR in
   "$own"/*) fail "$WAL_DIR is inside $own" "give the log a directory outside of it: host.walDir" ;;
@@ -75,10 +73,15 @@ list_copy() {
   list
 }
 
+# The lines up to "end". Nothing follows them, so reading ahead does no harm.
+requests() {
+  timeout 120 sed -n '/^end$/q; p' <&4
+}
+
 # Prints the digests of the blocks of each batch "NUMBER OFFSET:LENGTH,... NAME", on up to four cores. No program
 # hashes a part of a file, and a process for each block would be slow. So a batch becomes files, in memory.
 digests() {
-  batches=$(timeout 120 cat <&4)
+  batches=$(requests)
   scratch=$(mktemp -d /dev/shm/etcdplan.XXXXXXXX)
   trap 'rm -rf "$scratch"' EXIT
   trap exit HUP PIPE TERM
@@ -115,7 +118,7 @@ hash_batches() {
 # a shorter one. Zeros then keep the stream in step.
 send() {
   use ''
-  batches=$(cat <&4)
+  batches=$(requests)
   printf '%s\n' "$batches" | while read -r ranges name; do
     [ -n "$name" ] || continue
     find_file "$name"
@@ -163,7 +166,8 @@ END
           conv=notrunc status=none
       done' sh "$file" "$how" <&4 || fail "cannot write $file" "make room there, and run the same command again"
       ;;
-    *) break ;;
+    end) break ;;
+    *) fail "the data is out of step with the requests" "run the same command again" ;;
     esac
   done
   sync -f "$folder" "$log_folder"

@@ -1,5 +1,10 @@
 # What a recovery needs on a host. These functions decide nothing, and only `unpack` writes.
 
+# The etcdplan in the folder of this connection (upload/private_folder.sh).
+uploaded() {
+  [ -z "${PRIVATE_FOLDER:-}" ] || [ ! -e "$PRIVATE_FOLDER/etcdplan" ] || echo "path $PRIVATE_FOLDER/etcdplan"
+}
+
 # The etcdplan that is installed.
 installed() {
   program=$(command -v etcdplan) || return 0

@@ -14,7 +14,7 @@ END
   echo $! >etcd.pid
   for _ in $(seq 50); do
     sleep 0.04
-    kill -0 $! 2>/dev/null || { tail -c "+$((begin + 1))" etcd.log | last_words && return 1; }
+    kill -0 $! 2>/dev/null || { tail -c "+$((begin + 1))" etcd.log | last_words && return "$EXITED"; }
     # etcd opens its WAL once it has passed its startup checks.
     [ -z "$(find "/proc/$!/fd" -lname '*.wal' 2>/dev/null)" ] || return 0
   done

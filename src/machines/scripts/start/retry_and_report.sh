@@ -1,3 +1,7 @@
+# What a function that starts etcd returns if etcd has exited, and if its supervisor has already tried again.
+EXITED=75
+EXITED_AGAIN=76
+
 # start_with FUNCTION: starts etcd, and checks that it does not exit at once. A slow start goes on by itself.
 start_with() {
   # A first attempt that failed has left a database.
@@ -6,9 +10,28 @@ start_with() {
   fi
   # From now on, something may start it again (supervisor.sh).
   rm -f "$DATA_DIR/member/supervisor-disabled" "$DATA_DIR/member/supervisor-unknown"
+  attempt "$1"
   # A peer may not have heard yet that this member was added (etcd issue 16687).
-  said=$($1) || { [ $? = 1 ] && sleep 1 && said=$($1); } ||
-    fail "etcd of $MEMBER exited: $said" "fix that, and run the same command again"
+  if [ "$status" = $EXITED ]; then
+    sleep 1
+    attempt "$1"
+  fi
+  case $status in
+  0) ;;
+  "$EXITED" | "$EXITED_AGAIN") fail "etcd of $MEMBER exited: $said" "fix that, and run the same command again" ;;
+  *) fail "a command has failed during the start of $MEMBER" "fix that, and run the same command again" ;;
+  esac
+}
+
+# On the left of `||`, the function would go on after a command has failed.
+attempt() {
+  set +e
+  said=$(
+    set -e
+    "$1"
+  )
+  status=$?
+  set -e
 }
 
 # Prints the last error messages in a log without their metadata, or else its last lines.

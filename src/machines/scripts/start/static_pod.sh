@@ -1,5 +1,4 @@
-# The kubelet replaces the pod of a changed manifest, and starts a process again that has ended. Exits with 2:
-# the kubelet has already tried again by itself.
+# The kubelet replaces the pod of a changed manifest, and starts a process again that has ended.
 start_pod() {
   [ -z "$before" ] || [ "$HOW" = restart ] || return 0
   [ -e "$DATA_DIR" ] || install -d -m 700 "$DATA_DIR"
@@ -23,7 +22,7 @@ start_pod() {
   if [ -n "$log" ]; then cut -d ' ' -f 4- "$log" | last_words; else
     echo "the kubelet did not start it: $(journalctl -q -o cat -u kubelet --since "@$since" | grep etcd | tail -n 1)"
   fi
-  return 2
+  return "$EXITED_AGAIN"
 }
 
 # A manifest that comes back while the kubelet still clears its old pod waits for up to half a minute.

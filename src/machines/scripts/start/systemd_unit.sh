@@ -1,13 +1,15 @@
 start_unit() {
   # A new member is ready only when it has caught up, and systemd would kill it after 90 seconds.
   mkdir -p "/run/systemd/system/$UNIT.d"
-  printf '[Service]\nTimeoutStartSec=infinity\n' >"/run/systemd/system/$UNIT.d/zz-long-start.conf"
+  printf '[Service]\nTimeoutStartSec=0\n' >"/run/systemd/system/$UNIT.d/zz-long-start.conf"
+  case $(systemctl is-enabled "$UNIT" 2>&1 || true) in
+  enabled | static | generated | transient) ;;
+  *) systemctl enable --quiet --no-reload "$(property Id)" ;;
+  esac
   systemctl daemon-reload
-  owner=$(property User)
-  [ -e "$DATA_DIR/member" ] || install -d -m 700 -o "${owner:-root}" -g "$(id -g "${owner:-root}")" "$DATA_DIR"
-  make_log_parent
-  systemctl enable --quiet "$UNIT"
+  give_data_to_unit
   systemctl reset-failed "$UNIT" 2>/dev/null || true
+  since=$(date +%s)
   systemctl "$HOW" --no-block "$UNIT"
   # The systemd job ends when etcd is ready or has failed once. Without a quorum etcd is never ready, so an
   # open WAL also counts: it shows that etcd has passed its startup checks.
@@ -21,8 +23,29 @@ start_unit() {
   case $(property Job)/$(property ActiveState)/$(property SubState) in
   /active/running | [0-9]*) ;;
   *)
-    journalctl -q -o cat "INVOCATION_ID=$invocation" + "_SYSTEMD_INVOCATION_ID=$invocation" | last_words
-    return 1
+    # Before 232, a start has no id.
+    if [ -n "$invocation" ]; then
+      journalctl -q -o cat "INVOCATION_ID=$invocation" + "_SYSTEMD_INVOCATION_ID=$invocation"
+    else
+      journalctl -q -o cat --unit "$UNIT" --since "@$since"
+    fi | last_words
+    return "$EXITED"
     ;;
   esac
+}
+
+give_data_to_unit() {
+  owner=$(property User)
+  is_dynamic=$(property DynamicUser)
+  [ -n "$owner" ] && [ "$is_dynamic" != yes ] || owner=root
+  group=$(id -g "$owner")
+  [ -e "$DATA_DIR/member" ] || install -d -m 700 -o "$owner" -g "$group" "$DATA_DIR"
+  make_log_parent
+  [ "$is_dynamic" = yes ] || return 0
+  # A dynamic user exists only while its unit runs. systemd gives it a state directory with all that is in it, but
+  # takes the owner of the directory for that of all its files.
+  for state in $(property StateDirectory); do
+    state=/var/lib/${state%%:*}/
+    [ ! -e "$state" ] || [ -n "$(processes)" ] || chown -R --reference="$state" "$state"
+  done
 }

@@ -12,6 +12,12 @@ listen() {
   echo "$1"
 }
 
+# narrowed WANTED PRESENT: 0.0.0.0 only stands for a host name, so the address that etcd listens on takes its place.
+narrowed() {
+  address=$(echo "$2" | tr , '\n' | sed -nE 's,^https?://(.*):[0-9]+$,\1,p' | grep -vE '^(127\.|localhost$|\[::1]$)' | head -n 1)
+  echo "$1" | sed "s,//0\.0\.0\.0:,//${address:-0.0.0.0}:,g"
+}
+
 # Puts the settings of the member that the unit does not have yet into `missing`.
 compare_settings() {
   read_settings
@@ -19,6 +25,7 @@ compare_settings() {
     echo "$SETTINGS" | while IFS= read -r line; do
       name=${line%%=*} new=${line#*=}
       setting "$name"
+      case " $GUESSED " in *" $name "*) new=$(narrowed "$new" "$value") ;; esac
       case $name in ETCD_LISTEN_*) new=$(listen "$new" "$value") ;; esac
       [ "$new" = "$value" ] || echo "$name=$new"
     done
@@ -49,7 +56,7 @@ write_settings() {
   case $file in *[*?]*) fail "$UNIT lacks settings of $MEMBER
 $missing" "add them to one of $file" ;; esac
   file=$(readlink -m "$file")
-  touch "$file"
+  [ -e "$file" ] || install -m 600 /dev/null "$file"
   cp -p "$file" "$file.old"
   cp -p "$file" "$file.new"
   echo "$missing" | awk -F = '

@@ -1,4 +1,4 @@
-# Writes standard input to FILE, which appears only if its digest is SHA256.
+# Writes SIZE bytes of standard input to FILE, which appears only if its digest is SHA256.
 set -eu
 umask 077
 [ -e "$(dirname "$FILE")" ] || (umask 022 && mkdir -p "$(dirname "$(dirname "$FILE")")" && mkdir -m 700 "$(dirname "$FILE")")
@@ -6,7 +6,7 @@ umask 077
 rm -f "$FILE".part-*
 part=$FILE.part-$$
 trap 'rm -f "$part"' EXIT
-digest=$(tee "$part" | sha256sum | cut -d ' ' -f 1)
+digest=$(head -c "$SIZE" | tee "$part" | sha256sum | cut -d ' ' -f 1)
 if [ "$digest" != "$SHA256" ] || [ "$(stat -c %s "$part")" != "$SIZE" ]; then
   echo "what has arrived differs from what was sent" >&2
   exit 1

@@ -14,7 +14,13 @@ const FORCE_NEW_CLUSTER: Key = Key::named("ETCD_FORCE_NEW_CLUSTER");
 impl Inventory<'_> {
     /// All facts except readiness, which depends on the settings that the member will get.
     pub(super) fn facts(&self, target: &Target, found: &FoundMember) -> HostFacts {
-        let mut facts = HostFacts { machine: self.machine.clone(), ..HostFacts::default() };
+        let mut facts = HostFacts {
+            machine: self.machine.clone(),
+            resolved: self.resolved.clone(),
+            lacking: self.lacking.clone(),
+            has_io_log: self.has_io_log,
+            ..HostFacts::default()
+        };
         let Some(data) = self.directories.get(&found.directories) else { return facts };
         facts.data = data.data.clone();
         facts.data.is_guess = found.is_guess;
@@ -131,7 +137,7 @@ impl Inventory<'_> {
         let file = self.files.get(&stored.for_flags.first()?.file)?;
         values.retain(|key, _| key.flag().is_none());
         values.extend(stored.values().into_iter().filter(|(key, _)| key.flag().is_some()));
-        (file.modified <= process.began).then_some(values)
+        (file.modified <= process.began?).then_some(values)
     }
 }
 

@@ -19,7 +19,7 @@ impl Inventory<'_> {
 
     /// A manifest with the host's image of this version, or else its newest. `None`: there is no such image.
     pub(super) async fn first_pod(
-        &mut self,
+        &self,
         version: Option<Version>,
     ) -> Result<Option<Template>, Finding> {
         let [answer] = self.session.ask_each(["images".to_owned()]).await?;

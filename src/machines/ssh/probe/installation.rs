@@ -165,6 +165,10 @@ impl Installation {
                     .as_ref()
                     .map(|service| service.working_directory.clone())
                     .unwrap_or_default(),
+                sandbox: service
+                    .as_ref()
+                    .map(|service| service.sandbox.clone())
+                    .unwrap_or_default(),
                 program: service
                     .as_ref()
                     .and_then(|service| Some(service.etcd.as_ref().ok()?.program.clone())),

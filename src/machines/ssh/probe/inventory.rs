@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
+use crate::base::url::Url;
+use crate::cluster::observation::Observation;
 use crate::config::{Files, Manager};
-use crate::evidence::hosts::{HostIdentity, Listener};
+use crate::evidence::hosts::{HostIdentity, LackingTools, Listener};
 use crate::machines::script::quote;
 use crate::machines::ssh::probe::installation::{Installation, Template};
 use crate::machines::ssh::probe::kubelet;
 use crate::machines::ssh::probe::parse::{self, Directories, RawDirectory, RawProcess, UnitState};
-use crate::machines::ssh::probe::session::{Session, question};
+use crate::machines::ssh::probe::session::{Answer, Session, question};
+use crate::topology::MemberSpec;
 
 /// A file may name further files to fetch. This limits the length of such a chain.
 const MAX_ROUNDS: usize = 10;
@@ -18,7 +21,11 @@ pub(super) struct Inventory<'a> {
     pub session: Session<'a>,
     pub machine: HostIdentity,
     /// The host's clock, in seconds since 1970.
-    pub time: i64,
+    pub time: Option<i64>,
+    pub lacking: LackingTools,
+    pub has_io_log: bool,
+    /// See `HostFacts::resolved`.
+    pub resolved: BTreeMap<String, BTreeSet<String>>,
     pub manager: Manager,
     pub listeners: Vec<Listener>,
     pub processes: Vec<RawProcess>,
@@ -33,27 +40,24 @@ pub(super) struct Inventory<'a> {
 
 impl<'a> Inventory<'a> {
     /// Takes the inventory. `given` names units to include even if they do not appear to run etcd.
-    pub(super) async fn take(
-        mut session: Session<'a>,
-        given: BTreeSet<&str>,
-    ) -> Result<Self, Finding> {
+    pub(super) async fn take(session: Session<'a>, given: BTreeSet<&str>) -> Result<Self, Finding> {
         let questions = [
+            "lacking",
             "machine",
             "ip -o address show scope global",
-            "ss -Hltnp",
+            "ss -ltnp",
             "systemctl show-environment",
             "databases",
             "kubelets",
             "unit_files",
         ];
-        let [machine, addresses, listeners, environment, databases, kubelets, unit_files] =
+        let [lacking, machine, addresses, listeners, environment, databases, kubelets, unit_files] =
             session.ask_each(questions.map(str::to_owned)).await?;
         let get = |name| machine.get(name).unwrap_or_default();
-        let now: i64 = get("time").parse().unwrap_or_default();
-        let processes = parse::processes(
-            &databases,
-            now - parse::milliseconds(get("uptime")).unwrap_or_default(),
-        );
+        let lacking = lacking_tools(&session.host, &lacking)?;
+        let now = parse::clock(get("time"));
+        let booted = now.zip(parse::milliseconds(get("uptime"))).map(|(now, uptime)| now - uptime);
+        let processes = parse::processes(&databases, booted);
         let mut names: BTreeSet<&str> = parse::unit_names(&unit_files).collect();
         names.extend(processes.iter().filter_map(|process| process.unit.as_deref()));
         names.extend(given);
@@ -66,7 +70,9 @@ impl<'a> Inventory<'a> {
                 name: get("name").to_owned(),
                 addresses: parse::addresses(&addresses),
             },
-            time: now / 1000,
+            time: now.map(|now| now / 1000),
+            lacking,
+            has_io_log: machine.get("logged").is_some(),
             manager: Manager {
                 host_name: get("name").to_owned(),
                 machine_id: get("id").to_owned(),
@@ -83,6 +89,7 @@ impl<'a> Inventory<'a> {
             files: Files::default(),
             installations: Vec::new(),
             directories: BTreeMap::new(),
+            resolved: BTreeMap::new(),
             templates: Vec::new(),
         };
         inventory.read_installations().await?;
@@ -111,6 +118,29 @@ impl<'a> Inventory<'a> {
         for (directories, answer) in new.into_iter().zip(answers) {
             let found = parse::directory(&answer, &directories.data, directories.wal.as_deref());
             self.directories.insert(directories, found);
+        }
+        Ok(())
+    }
+
+    /// Finds the host's own addresses for the names in an entry's URLs. A host may resolve its own name to a loopback
+    /// address, so the addresses in the observation count too.
+    pub(super) async fn resolve(
+        &mut self,
+        entry: &MemberSpec,
+        live: &Observation,
+    ) -> Result<(), Finding> {
+        let urls =
+            entry.peer_urls.iter().chain(&entry.client_urls).filter(|url| url.has_host_name());
+        let names: BTreeSet<_> = urls.map(Url::canonical_host).collect();
+        let questions = Vec::from_iter((!names.is_empty()).then(|| question("resolve", &names)));
+        let answer = self.session.ask(&questions).await?.pop().unwrap_or_default();
+        for name in names {
+            let here = live.addresses.get(&name).into_iter().flatten().map(String::as_str);
+            let is_own = |address: &&str| {
+                self.machine.addresses.values().flatten().any(|own| own == address)
+            };
+            let own = answer.all(&name).chain(here).filter(is_own).map(str::to_owned).collect();
+            self.resolved.insert(name, own);
         }
         Ok(())
     }
@@ -148,6 +178,20 @@ impl<'a> Inventory<'a> {
         }
         Ok(())
     }
+}
+
+/// Without the probe's own tools, its other answers would be wrong.
+fn lacking_tools(host: &str, answer: &Answer) -> Result<LackingTools, Finding> {
+    let tools = |work| answer.all(work).map(str::to_owned).collect::<Vec<_>>();
+    let lacking = LackingTools {
+        for_steps: tools("step"),
+        for_moves: tools("move"),
+        for_checks: tools("check"),
+    };
+    if answer.get("probe").is_none() {
+        return Ok(lacking);
+    }
+    Err(LackingTools::refusal(host, &[tools("probe"), lacking.for_steps].concat()))
 }
 
 /// A pattern as one word for the shell, in which only its wildcards have a meaning.

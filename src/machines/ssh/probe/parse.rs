@@ -17,7 +17,7 @@ pub(super) struct RawProcess {
     pub database: String,
     pub is_contained: bool,
     /// When the process started, in milliseconds since 1970.
-    pub began: i64,
+    pub began: Option<i64>,
     /// The systemd service that it runs in.
     pub unit: Option<String>,
     pub arguments: Vec<String>,
@@ -50,7 +50,7 @@ pub(super) struct RawDirectory {
 }
 
 /// `booted` is in milliseconds since 1970.
-pub(super) fn processes(answer: &Answer, booted: i64) -> Vec<RawProcess> {
+pub(super) fn processes(answer: &Answer, booted: Option<i64>) -> Vec<RawProcess> {
     let process = |record: &Answer| {
         // The start time is field 22 of `stat`, in hundredths of a second. The line begins with field 3.
         let ticks: i64 = record.get("stat")?.split(' ').nth(19)?.parse().ok()?;
@@ -60,7 +60,7 @@ pub(super) fn processes(answer: &Answer, booted: i64) -> Vec<RawProcess> {
             data_dir: record.get("name")?.strip_suffix("/member/snap/db")?.to_owned(),
             database: record.get("file")?.to_owned(),
             is_contained: record.get("contained").is_some(),
-            began: booted + 10 * ticks,
+            began: booted.map(|booted| booted + 10 * ticks),
             unit: units.filter(|part| part.ends_with(".service")).last().map(str::to_owned),
             arguments: record.words("arguments"),
             environment: variables(record.words("environment").iter().map(String::as_str)),
@@ -121,10 +121,20 @@ pub(super) fn files(answer: &Answer) -> Vec<File> {
     answer.records("path").iter().filter_map(file).collect()
 }
 
-/// Reads seconds with up to three decimals.
+/// The time in milliseconds since 1970. `None`: it is no date between 2001 and 2286, so it says nothing about a certificate.
+pub(super) fn clock(seconds: &str) -> Option<i64> {
+    milliseconds(seconds).filter(|time| (1_000_000_000_000..10_000_000_000_000).contains(time))
+}
+
+/// Reads seconds with decimals. A `date` that does not know `%N` prints no digits for them.
 pub(super) fn milliseconds(seconds: &str) -> Option<i64> {
     let (whole, fraction) = seconds.split_once('.').unwrap_or((seconds, ""));
-    format!("{whole}{fraction:0<3}").parse().ok()
+    let fraction: String = fraction.chars().take_while(char::is_ascii_digit).take(3).collect();
+    whole
+        .parse::<i64>()
+        .ok()?
+        .checked_mul(1000)?
+        .checked_add(format!("{fraction:0<3}").parse().ok()?)
 }
 
 pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> RawDirectory {
@@ -160,7 +170,7 @@ pub(super) fn addresses(answer: &Answer) -> BTreeMap<String, Vec<String>> {
     addresses
 }
 
-/// The lines of `ss -Hltnp`: `LISTEN 0 4096 10.0.0.1:2379 0.0.0.0:* users:(("etcd",pid=7,fd=8))`.
+/// The lines of `ss -ltnp`: `LISTEN 0 4096 10.0.0.1:2379 0.0.0.0:* users:(("etcd",pid=7,fd=8))`.
 pub(super) fn listeners(answer: &Answer) -> Vec<Listener> {
     let listener = |line: &str| {
         let (address, port) = line.split_whitespace().nth(3)?.rsplit_once(':')?;

@@ -21,7 +21,7 @@ const NOTHING: &str = ":";
 impl Inventory<'_> {
     /// Completes the facts. `peers` has the `host:port` of each member to connect to.
     pub(super) async fn add_readiness(
-        &mut self,
+        &self,
         facts: &mut HostFacts,
         own: Option<&Installation>,
         wanted: &StartSettings,
@@ -30,11 +30,16 @@ impl Inventory<'_> {
         let values = wanted.effective(facts);
         // Include the current certificates: a member uses them with its peers until its own restart.
         let running = facts.process.as_ref().and_then(|process| process.settings.as_ref());
-        let named = running
-            .into_iter()
-            .chain([&values])
-            .flat_map(|settings| files(settings, &facts.supervisor));
-        let paths: BTreeSet<_> = named.map(|(_, path)| path).collect();
+        let mut paths = BTreeMap::new();
+        for settings in running.into_iter().chain([&values]) {
+            for (key, path) in files(settings, &facts.supervisor) {
+                let credential =
+                    settings.get(key).and_then(|path| facts.supervisor.credential(path));
+                let arguments = [path.as_str()].into_iter().chain(credential.map(|_| "by-systemd"));
+                paths.insert(path.clone(), question("readable", arguments));
+            }
+        }
+        let or_nothing = |question: Option<String>| question.unwrap_or_else(|| NOTHING.to_owned());
         let is_pod = matches!(facts.supervisor, Supervisor::Kubelet(_));
         let mut questions = vec![
             account(own),
@@ -43,7 +48,7 @@ impl Inventory<'_> {
                 [&facts.data.path, facts.data.wal_dir.as_deref().unwrap_or_default()],
             ),
             version(facts, own, wanted),
-            if is_pod { "images" } else { NOTHING }.to_owned(),
+            or_nothing(is_pod.then(|| question("images", values.get(&Key::IMAGE)))),
             question("reach", peers),
             question(
                 "doubt",
@@ -54,11 +59,13 @@ impl Inventory<'_> {
                 ],
             ),
             mentions(own),
+            or_nothing(facts.process.as_ref().map(|process| format!("restorer {}", process.pid))),
+            or_nothing(facts.unit_to_stop().map(|unit| question("dependents", [unit]))),
         ];
-        questions.extend(paths.iter().map(|path| question("readable", [path])));
+        questions.extend(paths.values().cloned());
         let mut answers = self.session.ask(&questions).await?.into_iter();
-        let [account, space, version, images, reach, doubt, mentions] =
-            [(); 7].map(|()| answers.next().unwrap_or_default());
+        let [account, space, version, images, reach, doubt, mentions, restorer, dependents] =
+            [(); 9].map(|()| answers.next().unwrap_or_default());
         facts.doubt = Some(doubt.0).filter(|doubt| !doubt.is_empty());
         facts.forced_in = facts.forced_in.take().or_else(|| parse::forced_in(&mentions));
         let ports: Vec<_> = LISTENERS
@@ -77,6 +84,13 @@ impl Inventory<'_> {
                 .filter(|line| is_rejection(line))
                 .map(str::to_owned),
             images: is_pod.then(|| listed(&images, &values)).flatten(),
+            lacks_etcdutl: restorer.get("missing").is_some(),
+            dependents: dependents
+                .0
+                .lines()
+                .filter(|unit| !unit.ends_with(".target"))
+                .map(str::to_owned)
+                .collect(),
             lacks_account: account.get("missing").is_some(),
             used_kib: space.all("du").filter_map(|line| number(line, 0)).sum(),
             free_kib: space.get("df").and_then(|line| number(line, 3)),
@@ -84,7 +98,7 @@ impl Inventory<'_> {
             missing_folder: space.get("missing").map(str::to_owned),
             closed_folder: space.get("closed").map(str::to_owned),
             files: paths
-                .into_iter()
+                .into_keys()
                 .zip(answers)
                 .filter_map(|(path, answer)| Some((path, file(&answer, &account)?)))
                 .collect(),
@@ -104,9 +118,12 @@ fn account(own: Option<&Installation>) -> String {
     let Some(Installation::Unit { service: Some(service), .. }) = own else {
         return question("account", ["root", ""]);
     };
-    let first =
-        [service.user.as_deref().unwrap_or("root"), service.group.as_deref().unwrap_or_default()];
-    question("account", first.into_iter().chain(service.groups.iter().map(String::as_str)))
+    let (function, user) = match &service.sandbox.dynamic_user {
+        Some(user) => ("dynamic_account", user.as_str()),
+        None => ("account", service.user.as_deref().unwrap_or("root")),
+    };
+    let first = [user, service.group.as_deref().unwrap_or_default()];
+    question(function, first.into_iter().chain(service.groups.iter().map(String::as_str)))
 }
 
 /// The question that runs `--version` on the binary that will start, with its flags and the new settings of the

@@ -50,9 +50,12 @@ impl Probed<'_> {
         owns_data && self.found.installation.as_ref().is_some_and(Installation::is_in_use)
     }
 
-    pub(in crate::machines::ssh) async fn installed(
-        &mut self,
-    ) -> Result<Option<Installed>, Finding> {
+    /// The etcdplan that this command has uploaded, if the host still has it.
+    pub(in crate::machines::ssh) async fn uploaded(&self) -> Result<Option<String>, Finding> {
+        Ok(self.ask("uploaded".to_owned()).await?.get("path").map(str::to_owned))
+    }
+
+    pub(in crate::machines::ssh) async fn installed(&self) -> Result<Option<Installed>, Finding> {
         let answer = self.ask("installed".to_owned()).await?;
         let get = |name| answer.get(name).unwrap_or_default().to_owned();
         let installed = |path: &str| Installed {
@@ -65,7 +68,7 @@ impl Probed<'_> {
 
     /// Runs a program on the host and returns its output, in the inner `Err` if the program failed.
     pub(in crate::machines::ssh) async fn run(
-        &mut self,
+        &self,
         arguments: &[&str],
     ) -> Result<Result<String, String>, Finding> {
         Ok(outcome(&self.ask(question("outcome", arguments)).await?))
@@ -73,7 +76,7 @@ impl Probed<'_> {
 
     /// [`run`](Self::run), for a program that reads a whole database. It may take as long as it makes progress.
     pub(in crate::machines::ssh) async fn run_on_data(
-        &mut self,
+        &self,
         arguments: &[&str],
     ) -> Result<Result<String, String>, Finding> {
         Ok(outcome(&self.ask(question("reading", arguments)).await?))
@@ -81,7 +84,7 @@ impl Probed<'_> {
 
     /// Whether a file has this SHA-256 digest. Only `apply` asks, whose `--timeout` is the limit.
     pub(in crate::machines::ssh) async fn has_digest(
-        &mut self,
+        &self,
         path: &str,
         sha256: &str,
     ) -> Result<bool, Finding> {
@@ -92,7 +95,7 @@ impl Probed<'_> {
 
     /// etcd's programs in these folders, and then those on `PATH`.
     pub(in crate::machines::ssh) async fn tools(
-        &mut self,
+        &self,
         folders: &[&str],
     ) -> Result<Vec<Tool>, Finding> {
         let answer = self.ask(question("tools", folders)).await?;
@@ -105,7 +108,7 @@ impl Probed<'_> {
 
     /// Copies etcd's programs out of the member's container if that runs, and else out of an image.
     pub(in crate::machines::ssh) async fn unpack(
-        &mut self,
+        &self,
         folder: &str,
         image: &str,
     ) -> Result<(), Finding> {
@@ -114,7 +117,7 @@ impl Probed<'_> {
         self.ask(question("unpack", [folder, image, &pid, &self.facts.data.path])).await.map(drop)
     }
 
-    pub(in crate::machines::ssh) async fn room(&mut self, backup: &str) -> Result<Room, Finding> {
+    pub(in crate::machines::ssh) async fn room(&self, backup: &str) -> Result<Room, Finding> {
         let answer = self.ask(question("room", [&self.facts.data.path, backup])).await?;
         let bytes = |line: &str| Some(1024 * line.split_whitespace().next()?.parse::<u64>().ok()?);
         let leftover = answer.get("leftover").and_then(bytes).unwrap_or_default();
@@ -127,7 +130,7 @@ impl Probed<'_> {
 
     /// Whether the host was seen to connect to none of these URLs.
     pub(in crate::machines::ssh) async fn reaches_none(
-        &mut self,
+        &self,
         urls: &[&Url],
     ) -> Result<bool, Finding> {
         let peers = urls.iter().map(|url| url.authority()).collect();
@@ -135,7 +138,7 @@ impl Probed<'_> {
         Ok(!results.is_empty() && results.values().all(|how| *how != Reach::Connected))
     }
 
-    async fn ask(&mut self, question: String) -> Result<Answer, Finding> {
+    async fn ask(&self, question: String) -> Result<Answer, Finding> {
         let [answer] = self.inventory.session.ask_each([question]).await?;
         Ok(answer)
     }

@@ -1,35 +1,21 @@
-//! One root shell on a host, which answers questions until it is dropped. A further round trip then costs
-//! neither a login nor sudo.
+//! Asks a host questions, which are calls of the probe's shell functions.
 
-use std::process::{self, Stdio};
+use std::process;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::process::{Child, ChildStdin, ChildStdout};
-use tokio::time::error::Elapsed;
-use tokio::time::timeout;
 
 use crate::base::finding::Finding;
 use crate::machines::script::{probe_functions, quote};
-use crate::machines::ssh::client::{FAILED, SshClient};
-use crate::machines::subprocess::without_password;
+use crate::machines::ssh::client::SshClient;
 
 /// How long a host may stay silent. It is short, in case a disk hangs.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long to wait for the rest of stderr after ssh has failed. Its master may hold the pipe open.
-const DRAIN: Duration = Duration::from_millis(200);
-
 pub(super) struct Session<'a> {
-    ssh: &'a SshClient,
+    pub ssh: &'a SshClient,
     pub host: String,
-    child: Child,
-    input: ChildStdin,
-    output: BufReader<ChildStdout>,
-    /// What is sent before the next question.
-    preamble: String,
 }
 
 /// What one question printed.
@@ -45,27 +31,15 @@ pub(super) fn question<S: AsRef<str>>(
     [function.to_owned()].into_iter().chain(arguments).collect::<Vec<_>>().join(" ")
 }
 
-impl<'a> Session<'a> {
-    pub(super) fn open(ssh: &'a SshClient, host: &str) -> Result<Self, Finding> {
-        let mut command = ssh.command(host);
-        without_password(&mut command).kill_on_drop(true).process_group(0);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child =
-            command.spawn().map_err(|error| cannot(host).detail(format!("ssh: {error}")))?;
-        let pipes = child.stdin.take().zip(child.stdout.take().map(BufReader::new));
-        let (input, output) = pipes.ok_or_else(|| cannot(host))?;
-        let preamble = format!("{}\nset +eu\nexec 2>/dev/null\n", probe_functions());
-        Ok(Self { ssh, host: host.to_owned(), child, input, output, preamble })
-    }
-
-    /// Asks all questions in one round trip. Output before the first mark is from a login script.
-    pub(super) async fn ask(&mut self, questions: &[String]) -> Result<Vec<Answer>, Finding> {
+impl Session<'_> {
+    /// Asks all questions in one round trip.
+    pub(super) async fn ask(&self, questions: &[String]) -> Result<Vec<Answer>, Finding> {
         self.ask_within(ANSWER_TIMEOUT, questions).await
     }
 
     /// [`ask`](Self::ask), with another limit for the silence between two lines.
     pub(super) async fn ask_within(
-        &mut self,
+        &self,
         limit: Duration,
         questions: &[String],
     ) -> Result<Vec<Answer>, Finding> {
@@ -73,66 +47,25 @@ impl<'a> Session<'a> {
             return Ok(Vec::new());
         }
         let mark = format!("-- etcdplan {} --", process::id());
-        let separator = format!("\nprintf '\\n%s\\n' '{mark}'\n");
-        let script = format!(
-            "{}{{{separator}{}{separator}}} </dev/null\n",
-            std::mem::take(&mut self.preamble),
-            questions.join(&separator)
-        );
-        let (input, output) = (&mut self.input, &mut self.output);
-        let answers = async {
-            let (mut answers, mut text, mut line) = (Vec::new(), String::new(), Vec::new());
-            while answers.len() <= questions.len() {
-                line.clear();
-                if !matches!(timeout(limit, output.read_until(b'\n', &mut line)).await?, Ok(1..)) {
-                    return Ok(None);
-                }
-                if line.trim_ascii_end() == mark.as_bytes() {
-                    answers.push(Answer(std::mem::take(&mut text).trim_end().to_owned()));
-                } else {
-                    text += &String::from_utf8_lossy(&line);
-                }
-            }
-            Ok::<_, Elapsed>(Some(answers.split_off(1)))
-        };
-        // The write fails if ssh could not connect. Its exit status and stderr say why.
-        let (_, answers) =
-            tokio::join!(timeout(limit, input.write_all(script.as_bytes())), answers);
-        match answers {
-            Ok(Some(answers)) => Ok(answers),
-            Ok(None) => Err(self.failure().await),
-            Err(_) => Err(cannot(&self.host).detail(format!("no answer within {limit:?}"))),
+        let mut script = format!("{}\nset +eu\nexec </dev/null 2>/dev/null\n", probe_functions());
+        for question in questions {
+            script.extend([question, "\nprintf '\\n%s\\n' '", &mark, "'\n"]);
         }
+        let cannot = Finding::error("E0511", format!("cannot look at `{}`", self.host));
+        let mut lines = self.ssh.start(&self.host, &script, limit, cannot).await?.lines().await?;
+        lines.pop();
+        let answers = lines.split(|line| *line == mark);
+        Ok(answers.map(|lines| Answer(lines.join("\n").trim_end().to_owned())).collect())
     }
 
     /// [`ask`](Self::ask), for a fixed number of questions.
     pub(super) async fn ask_each<const N: usize>(
-        &mut self,
+        &self,
         questions: [String; N],
     ) -> Result<[Answer; N], Finding> {
         let mut answers = self.ask(&questions).await?.into_iter();
         Ok(questions.map(|_| answers.next().unwrap_or_default()))
     }
-
-    async fn failure(&mut self) -> Finding {
-        let status = timeout(ANSWER_TIMEOUT, self.child.wait()).await.ok().and_then(Result::ok);
-        let mut bytes = Vec::new();
-        if let Some(errors) = &mut self.child.stderr {
-            // Use what has arrived by the timeout.
-            let _ = timeout(DRAIN, errors.read_to_end(&mut bytes)).await;
-        }
-        let stderr: Vec<_> = String::from_utf8_lossy(&bytes).lines().map(str::to_owned).collect();
-        let code = status.and_then(|status| status.code()).unwrap_or(FAILED);
-        let obstacle = self.ssh.diagnose(&self.host, code, &stderr);
-        obstacle.unwrap_or_else(|| {
-            let ended = format!("its shell ended with status {code}");
-            cannot(&self.host).details(stderr).detail(ended)
-        })
-    }
-}
-
-fn cannot(host: &str) -> Finding {
-    Finding::error("E0511", format!("cannot look at `{host}`"))
 }
 
 impl Answer {

@@ -6,7 +6,7 @@ use crate::base::text::sha256;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::recording::Recording;
 use crate::machines::ssh::SshDriver;
-use crate::machines::ssh::transfer::shell::Shell;
+use crate::machines::ssh::transfer::STALL;
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec};
 
@@ -16,13 +16,13 @@ const FOLDER: &str = "/var/lib/etcdplan";
 const WRITE: &str = r#"set -eu
 umask 077
 mkdir -p "${FILE%/*}"
-cat >"$FILE.new"
+head -c "$SIZE" >"$FILE.new"
 [ "$(sha256sum <"$FILE.new" | cut -d ' ' -f 1)" = "$DIGEST" ]
 sync "$FILE.new"
 mv -f "$FILE.new" "$FILE"
 sync "${FILE%/*}""#;
 
-const READ: &str = r#"[ ! -e "$FILE" ] || cat "$FILE""#;
+const READ: &str = r#"[ ! -e "$FILE" ] || { cat "$FILE" && echo; }"#;
 
 const REMOVE: &str = r#"rm -f "$FILE"; rmdir "${FILE%/*}" 2>/dev/null || true"#;
 
@@ -65,13 +65,14 @@ impl SshDriver {
         let (host, digest) = (entry.address(), sha256(input.as_bytes()));
         let name: String =
             sha256(entry.peer_urls.to_string().as_bytes()).chars().take(16).collect();
-        let script = format!("FILE={FOLDER}/move-{name}.json DIGEST={digest}\n{script}");
+        let size = input.len();
+        let script =
+            format!("FILE={FOLDER}/move-{name}.json DIGEST={digest} SIZE={size}\n{script}");
         let message = format!("cannot use the record of the move of {} on `{host}`", entry.name);
         let failed = Finding::error("E0532", message)
             .help(format!("see that root can read and write `{FOLDER}` there"));
-        Ok(Shell::start(&self.client, host, &script, failed)?
-            .answer(input, |_| {})
-            .await?
-            .join("\n"))
+        let mut call = self.client.start(host, &script, STALL, failed).await?;
+        call.write(input.as_bytes()).await?;
+        Ok(call.lines().await?.join("\n"))
     }
 }

@@ -3,10 +3,10 @@
 use futures_util::future::try_join;
 
 use crate::base::finding::Finding;
+use crate::machines::ssh::client::Call;
 use crate::machines::ssh::transfer::batch::Batch;
 use crate::machines::ssh::transfer::contents::{Delta, Writer};
 use crate::machines::ssh::transfer::progress::{Meter, Stage};
-use crate::machines::ssh::transfer::shell::Shell;
 use crate::machines::ssh::transfer::{End, Transfer};
 
 /// How many bytes of the data etcdplan holds at a time.
@@ -36,9 +36,9 @@ impl Transfer<'_> {
         if delta == Delta::default() {
             return Ok(0);
         }
-        let mut receiver = target.start("receive")?;
+        let mut receiver = target.start("receive").await?;
         meter.begin(Stage::Sending, Batch::total(&delta.batches));
-        send(&delta, source.start("send")?, &mut receiver, meter).await?;
+        send(&delta, source.start("send").await?, &mut receiver, meter).await?;
 
         target.contents.forget(&delta);
         let written = target.contents.unknown();
@@ -58,7 +58,7 @@ impl End<'_> {
         meter: &Meter<'_>,
     ) -> Result<(), Finding> {
         if !batches.is_empty() {
-            let lines = ask_for_digests(self.start(main)?, batches, meter).await?;
+            let lines = ask_for_digests(self.start(main).await?, batches, meter).await?;
             self.contents.add_digests(batches, &lines);
         }
         Ok(())
@@ -66,7 +66,7 @@ impl End<'_> {
 }
 
 async fn ask_for_digests(
-    shell: Shell<'_>,
+    mut call: Call,
     batches: &[Batch],
     meter: &Meter<'_>,
 ) -> Result<Vec<String>, Finding> {
@@ -74,18 +74,31 @@ async fn ask_for_digests(
     let answered = |line: &str| {
         batches.get(line.strip_prefix("batch ")?.split(' ').next()?.parse::<usize>().ok()?)
     };
-    let count = |line: &str| meter.add(answered(line).map_or(0, Batch::size));
-    shell.answer(&requests.collect::<Vec<_>>().concat(), count).await
+    write_requests(&mut call, requests).await?;
+    let mut lines = Vec::new();
+    let keep = |line: String| {
+        meter.add(answered(&line).map_or(0, Batch::size));
+        lines.push(line);
+    };
+    call.finish(keep).await.map(|()| lines)
+}
+
+/// A script reads all requests before it answers one, so this cannot deadlock.
+async fn write_requests(
+    call: &mut Call,
+    requests: impl Iterator<Item = String>,
+) -> Result<(), Finding> {
+    let text: String = requests.chain(["end\n".to_owned()]).collect();
+    call.write(text.as_bytes()).await
 }
 
 async fn send(
     delta: &Delta,
-    mut sender: Shell<'_>,
-    receiver: &mut Shell<'_>,
+    mut sender: Call,
+    receiver: &mut Call,
     meter: &Meter<'_>,
 ) -> Result<(), Finding> {
-    let requests: Vec<_> = delta.batches.iter().map(|batch| format!("{batch}\n")).collect();
-    sender.ask(&requests.concat()).await?;
+    write_requests(&mut sender, delta.batches.iter().map(|batch| format!("{batch}\n"))).await?;
     for name in &delta.removed {
         receiver.write(format!("remove 0 {name}\n").as_bytes()).await?;
     }
@@ -104,6 +117,6 @@ async fn send(
             meter.add(length);
         }
     }
-    sender.finish().await?;
+    sender.finish(drop).await?;
     receiver.write(b"end\n").await
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::url::{Scheme, Url, Urls};
-use crate::config::Key;
+use crate::config::{Credential, Key};
 use crate::evidence::hosts::{Certificate, FileState};
 use crate::plan::host_settings::{files, names_a_file, urls};
 use crate::plan::preflight::checks::Start;
@@ -44,8 +44,11 @@ pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
         .iter()
         .filter(|change| names_a_file(&change.key))
         .filter_map(|change| change.to.as_ref());
-    let outside: BTreeSet<_> =
-        files.filter(|path| start.facts.supervisor.host_path(path).is_none()).collect();
+    let supervisor = &start.facts.supervisor;
+    let is_outside = |path: &&String| {
+        supervisor.host_path(path).is_none() && supervisor.credential(path).is_none()
+    };
+    let outside: BTreeSet<_> = files.filter(is_outside).collect();
     let findings = outside.into_iter().map(|path| {
         start
             .refusal(format!(
@@ -58,9 +61,9 @@ pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
 }
 
 pub(super) fn are_readable(start: &Start<'_>) -> Vec<Finding> {
-    let (user, mut reported, mut findings) =
-        (start.facts.supervisor.user(), BTreeSet::new(), Vec::new());
+    let (mut reported, mut findings) = (BTreeSet::new(), Vec::new());
     for (key, path) in files(start.values, &start.facts.supervisor) {
+        let user = start.facts.supervisor.reader(start.get(key.as_str()).unwrap_or_default());
         let problem = match start.facts.readiness.files.get(&path) {
             Some(FileState::Missing) => "is not there".to_owned(),
             Some(FileState::Empty) => "is empty".to_owned(),
@@ -114,11 +117,23 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
     let paths = files(start.values, &start.facts.supervisor).map(|(_, path)| path);
     let unseen: BTreeSet<_> =
         paths.filter(|path| !start.facts.readiness.files.contains_key(path)).collect();
-    unseen.into_iter().map(|path| format!("the file `{path}`: it was not read")).collect()
+    let mut gaps: Vec<_> =
+        unseen.into_iter().map(|path| format!("the file `{path}`: it was not read")).collect();
+    let named = start.values.iter().filter(|(key, _)| names_a_file(key)).map(|(_, path)| path);
+    let is_opaque =
+        |path: &&String| start.facts.supervisor.credential(path) == Some(Credential::Opaque);
+    for path in named.filter(is_opaque).collect::<BTreeSet<_>>() {
+        gaps.push(format!("the credential `{path}`: only systemd can read it"));
+    }
+    let has_certificate = [PEER, SERVER].iter().any(|key| certificate(start, key).is_some());
+    if has_certificate && start.facts.readiness.time.is_none() {
+        gaps.push("the dates of the certificates: `date` gives no plausible time".to_owned());
+    }
+    gaps
 }
 
 fn check_dates(start: &Start<'_>, setting: &str) -> Option<Finding> {
-    let ((path, certificate), now) = (certificate(start, setting)?, start.facts.readiness.time);
+    let ((path, certificate), now) = (certificate(start, setting)?, start.facts.readiness.time?);
     let problem = if certificate.expires < now { "has expired" } else { "is not valid yet" };
     (!(certificate.begins..=certificate.expires).contains(&now)).then(|| {
         start

@@ -4,7 +4,7 @@ use crate::base::finding::Finding;
 use crate::cluster::member::Health;
 use crate::config::Key;
 use crate::evidence::databases::{QUOTA, quota_setting};
-use crate::evidence::hosts::{DataState, Owner};
+use crate::evidence::hosts::{DataState, Owner, Supervisor};
 use crate::plan::host_settings::data_dir;
 use crate::plan::preflight::checks::Start;
 use crate::plan::progress::stale::disks::another_recovery;
@@ -125,6 +125,33 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
         .detail("if it is to be a disk of its own, that is not mounted")
     });
     foreign.chain(closed).chain(missing).collect()
+}
+
+/// A hardened unit sees most folders read-only. etcd makes a new log in a folder beside its WAL directory.
+pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
+    let (Supervisor::Unit(unit), data) = (&start.facts.supervisor, &start.facts.data) else {
+        return Vec::new();
+    };
+    let forbids = |path| unit.sandbox.forbids_writing(path);
+    // systemd follows a link in the unit's paths.
+    let of_data = forbids(&data.path).filter(|_| forbids(&data.real_path).is_some());
+    let log = data.wal_dir.as_deref().map(|wal| match wal.rsplit_once('/') {
+        Some((parent, _)) if start.job.is_new() && !parent.is_empty() => parent,
+        _ => wal,
+    });
+    let of_log = log.and_then(|log| Some((log, forbids(log)?)));
+    let problems = of_data.map(|directive| (&*data.path, directive)).into_iter().chain(of_log);
+    let findings = problems.map(|(path, directive)| {
+        let refusal = start
+            .refusal(format!("`{}` may not write to `{path}`", unit.name))
+            .detail(format!("it has `{directive}`"));
+        if unit.sandbox.dynamic_user.is_some() {
+            return refusal
+                .help("choose a folder in its `StateDirectory=`: `host.dataDir`, `host.walDir`");
+        }
+        refusal.help(format!("add `ReadWritePaths={path}` to it in a drop-in"))
+    });
+    findings.collect()
 }
 
 /// The leader sends its whole database, which takes extra space until the member has applied it.

@@ -7,8 +7,10 @@ use crate::base::url::{Url, Urls, canonical_host};
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::hosts::{Listener, Reach, Supervisor, covers};
+use crate::plan::host_names::listens_everywhere;
 use crate::plan::host_settings::{LISTENERS, urls};
 use crate::plan::preflight::checks::Start;
+use crate::topology::MemberSpec;
 
 pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
     let (facts, mut reported, mut findings) = (start.facts, BTreeSet::new(), Vec::new());
@@ -38,6 +40,39 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Warns if a member would begin to listen on all addresses only because its host name gives none.
+pub(super) fn listens_no_wider(start: &Start<'_>) -> Vec<Finding> {
+    let guessed: Vec<_> = start.job.entry.iter().flat_map(MemberSpec::guessed_listeners).collect();
+    let has_wildcard = |urls: &Option<String>| {
+        urls.iter().flat_map(|urls| urls.split(',')).any(|url| Url::observed(url).is_wildcard())
+    };
+    let mut of_peers = start.peers.iter().flat_map(|peer| &peer.listeners);
+    let is_like_peers = start.job.is_new() && of_peers.any(is_on_all_addresses);
+    let widened = start.changes.iter().filter(|change| {
+        guessed.contains(&change.key.as_str())
+            && has_wildcard(&change.to)
+            && !has_wildcard(&change.from)
+    });
+    let lines: Vec<_> = widened
+        .filter_map(|change| Some(format!("`{}={}`", change.key, change.to.as_ref()?)))
+        .collect();
+    let warning = listens_everywhere(&start.job.member)
+        .detail(format!("its host name stands for no address of `{}`", start.host()));
+    Vec::from_iter((!lines.is_empty() && !is_like_peers).then(|| warning.details(lines)))
+}
+
+pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
+    let gaps = start.facts.lacking.for_checks.iter().map(|tool| {
+        let what = match tool.as_str() {
+            "ip" => "the addresses to listen on",
+            "ss" => "whether its ports are free",
+            _ => "the connections to its peers",
+        };
+        format!("{what}: there is no `{tool}`")
+    });
+    gaps.collect()
 }
 
 /// The kubelet kills an etcd that does not answer its probes. That happens minutes after a start that looked
@@ -75,10 +110,14 @@ pub(super) fn serves_kubelet_probes(start: &Start<'_>) -> Vec<Finding> {
 fn occupies_port(listener: &Listener, url: &Url) -> bool {
     let address = canonical_host(&listener.address);
     url.port() == Some(listener.port)
-        && (["*", "0.0.0.0", "::"].contains(&address.as_str())
+        && (is_on_all_addresses(listener)
             || url.is_wildcard()
             || address == url.canonical_host()
             || (url.host() == "localhost" && address == "127.0.0.1"))
+}
+
+fn is_on_all_addresses(listener: &Listener) -> bool {
+    ["*", "0.0.0.0", "::"].contains(&canonical_host(&listener.address).as_str())
 }
 
 /// Checks the peer connections in both directions. A refused connection is expected where no member runs yet.

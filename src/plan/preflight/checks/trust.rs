@@ -81,8 +81,8 @@ fn handshake_failure(client: &Peer<'_>, server: &Peer<'_>) -> Option<HandshakeFa
 /// Why `verifier` rejects the certificate that `setting` names on the host of `owner`.
 fn rejects(verifier: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<HandshakeFailure> {
     let ((path, shown), (ca_path, trusted)) = (owner.file(setting)?, verifier.file(CA)?);
-    let now = verifier.facts.readiness.time;
-    if shown.expires < now {
+    let has_ended = |end| verifier.facts.readiness.time.is_some_and(|now| end < now);
+    if has_ended(shown.expires) {
         return Some(format!("`{path}` of {} has expired", owner.name).into());
     }
     let is_anchor = |ca: &&Certificate| {
@@ -96,14 +96,14 @@ fn rejects(verifier: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<Hands
                 .into(),
         );
     };
-    if end < now {
+    if has_ended(end) {
         let line = format!("`{issuer}` in `{ca_path}` of {verifier} has expired");
         return Some(HandshakeFailure { line, is_ca_expired: true });
     }
     let issuers =
         shown.following.iter().chain(trusted.all()).filter(|ca| shown.issuer.may_be(&ca.subject));
     let end = issuers.map(|ca| ca.expires).max()?;
-    (end < now).then(|| format!("`{issuer}` in `{path}` of {owner} has expired").into())
+    has_ended(end).then(|| format!("`{issuer}` in `{path}` of {owner} has expired").into())
 }
 
 impl Peer<'_> {

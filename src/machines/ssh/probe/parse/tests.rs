@@ -1,4 +1,4 @@
-//! One table for both text searches for `force-new-cluster`: `is_forced` in the shell, and [`forced_in`] over ssh.
+//! Both text searches for `force-new-cluster` share one table: `is_forced` in the shell, and [`forced_in`] over ssh.
 
 use std::fs;
 use std::process::{Command, Output};
@@ -76,4 +76,17 @@ fn run(functions: &str, call: &str, text: &str) -> Output {
         .arg(file.path())
         .output()
         .unwrap()
+}
+
+#[test]
+fn only_a_plausible_time_is_the_clock() {
+    for (printed, expected) in [
+        ("1797500000.123456789", Some(1_797_500_000_123)),
+        ("1797500000.%N", Some(1_797_500_000_000)),
+        ("1797500000123456789", None),
+        ("12.5", None),
+        ("", None),
+    ] {
+        assert_eq!(clock(printed), expected, "{printed}");
+    }
 }

@@ -1,0 +1,218 @@
+//! How a hardened unit's view of the files differs from the host's: `systemd.exec(5)`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::json::is_default;
+use crate::config::systemd::unit::{LoadedUnit, is_yes};
+
+/// The directives that make writable folders, each with the folder that has them.
+const OWN_FOLDERS: [(&str, &str); 4] = [
+    ("StateDirectory", "/var/lib"),
+    ("RuntimeDirectory", "/run"),
+    ("CacheDirectory", "/var/cache"),
+    ("LogsDirectory", "/var/log"),
+];
+
+const WRITABLE: [&str; 3] = ["ReadWritePaths", "ReadWriteDirectories", "BindPaths"];
+
+const NOT_WRITABLE: [&str; 4] =
+    ["ReadOnlyPaths", "ReadOnlyDirectories", "InaccessiblePaths", "InaccessibleDirectories"];
+
+const HOMES: [&str; 3] = ["/home", "/root", "/run/user"];
+
+/// What systemd hides from a unit, or gives to it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Sandbox {
+    /// `DynamicUser=`: the name of the user that systemd makes up, unless it exists.
+    #[serde(skip_serializing_if = "is_default")]
+    pub dynamic_user: Option<String>,
+    /// Who may write below each of these folders. The longest one that fits counts.
+    #[serde(skip_serializing_if = "is_default")]
+    folders: BTreeMap<String, Access>,
+    /// The credentials, by the path at which the unit finds them. It exists only while the unit runs.
+    #[serde(skip_serializing_if = "is_default")]
+    credentials: BTreeMap<String, Credential>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+enum Access {
+    /// The unit may write there.
+    Writable,
+    /// This directive forbids it.
+    ReadOnly(String),
+}
+
+/// Where systemd takes a credential from.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Credential {
+    /// It copies this file, as root.
+    File(String),
+    /// It is encrypted, in the unit itself, or in one of systemd's stores.
+    Opaque,
+}
+
+impl Sandbox {
+    pub(super) fn read(unit: &LoadedUnit) -> Self {
+        let is_dynamic = unit.value("DynamicUser").is_some_and(|value| is_yes(&value));
+        let name = || unit.specifiers.unit.split(['@', '.']).next().unwrap_or_default().to_owned();
+        // A command that begins with `+` runs outside of the sandbox.
+        let is_exempt = unit.value("ExecStart").is_some_and(|command| command.starts_with('+'));
+        Self {
+            dynamic_user: is_dynamic.then(|| unit.value("User").unwrap_or_else(name)),
+            folders: if is_exempt { BTreeMap::new() } else { folders(unit, is_dynamic) },
+            credentials: credentials(unit),
+        }
+    }
+
+    /// The directive that keeps the unit from writing to a path.
+    pub(crate) fn forbids_writing(&self, path: &str) -> Option<&str> {
+        match Path::new(path).ancestors().find_map(|folder| self.folders.get(folder.to_str()?))? {
+            Access::Writable => None,
+            Access::ReadOnly(directive) => Some(directive),
+        }
+    }
+
+    /// The credential that the unit finds at a path. Of a folder, it finds each file as `ID_NAME`.
+    pub(crate) fn credential(&self, path: &str) -> Option<Credential> {
+        let of_many = |(inside, source): (&String, &Credential)| {
+            if let Some(prefix) = inside.strip_suffix('*') {
+                return path.starts_with(prefix).then_some(Credential::Opaque);
+            }
+            let name = path.strip_prefix(inside.as_str())?.strip_prefix('_')?;
+            Some(match source {
+                // A `_` may also stand for a subfolder.
+                Credential::File(folder) if !name.contains('_') => {
+                    Credential::File(format!("{}/{name}", folder.trim_end_matches('/')))
+                }
+                Credential::File(_) | Credential::Opaque => Credential::Opaque,
+            })
+        };
+        self.credentials.get(path).cloned().or_else(|| self.credentials.iter().find_map(of_many))
+    }
+}
+
+/// A later entry for the same folder replaces an earlier one.
+fn folders(unit: &LoadedUnit, is_dynamic: bool) -> BTreeMap<String, Access> {
+    let mut folders = BTreeMap::new();
+    let mut forbid = |paths: &[&str], directive: String| {
+        let access = Access::ReadOnly(directive);
+        folders.extend(paths.iter().map(|path| ((*path).to_owned(), access.clone())));
+    };
+    let system = unit.value("ProtectSystem").unwrap_or_default();
+    let home = unit.value("ProtectHome").unwrap_or_default();
+    if is_dynamic {
+        forbid(&["/"], "DynamicUser=yes".to_owned());
+    } else if system == "strict" {
+        forbid(&["/"], "ProtectSystem=strict".to_owned());
+    } else if system == "full" {
+        forbid(&["/usr", "/boot", "/etc"], "ProtectSystem=full".to_owned());
+    } else if is_yes(&system) {
+        forbid(&["/usr", "/boot"], "ProtectSystem=yes".to_owned());
+    }
+    if is_yes(&home) || ["read-only", "tmpfs"].contains(&&*home) {
+        forbid(&HOMES, format!("ProtectHome={home}"));
+    }
+    if system == "strict" && !is_dynamic {
+        for exempt in HOMES.into_iter().chain(["/dev"]) {
+            folders.entry(exempt.to_owned()).or_insert(Access::Writable);
+        }
+    }
+    // A path may have `-` or `+` before it, and options after it.
+    let paths = |directive| {
+        unit.words(directive).into_iter().map(|word| {
+            let path = word.trim_start_matches(['-', '+']).split(':').next().unwrap_or_default();
+            if path == "/" { path } else { path.trim_end_matches('/') }.to_owned()
+        })
+    };
+    folders.extend(WRITABLE.into_iter().flat_map(paths).map(|path| (path, Access::Writable)));
+    for directive in NOT_WRITABLE {
+        let access = |path: &str| Access::ReadOnly(format!("{directive}={path}"));
+        folders.extend(paths(directive).map(|path| (path.clone(), access(&path))));
+    }
+    for (directive, parent) in OWN_FOLDERS {
+        for name in paths(directive) {
+            folders.insert(format!("{parent}/{name}"), Access::Writable);
+            folders
+                .extend(is_dynamic.then(|| (format!("{parent}/private/{name}"), Access::Writable)));
+        }
+    }
+    folders
+}
+
+fn credentials(unit: &LoadedUnit) -> BTreeMap<String, Credential> {
+    let directives = [
+        "ImportCredential",
+        "SetCredential",
+        "SetCredentialEncrypted",
+        "LoadCredentialEncrypted",
+        "LoadCredential",
+    ];
+    let mut credentials = BTreeMap::new();
+    for name in directives {
+        for directive in unit.list(name) {
+            let value = unit.specifiers.expand(&directive.value).text();
+            let (id, source) = value.split_once(':').unwrap_or((&value, ""));
+            let path = format!("/run/credentials/{}/{id}", unit.specifiers.unit);
+            // `SetCredential=` stands in for a file that is missing.
+            let is_file = name == "LoadCredential"
+                && source.starts_with('/')
+                && !credentials.contains_key(&path);
+            let source =
+                if is_file { Credential::File(source.to_owned()) } else { Credential::Opaque };
+            credentials.insert(path, source);
+        }
+    }
+    credentials
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::fixture::{Host, UNIT};
+
+    fn sandbox(lines: &str) -> Sandbox {
+        let unit = format!("[Service]\nExecStart=/usr/bin/etcd\n{lines}");
+        Host::new(&[(UNIT, &unit)]).service().unwrap().sandbox
+    }
+
+    #[test]
+    fn the_longest_folder_decides_who_may_write() {
+        let strict = "ProtectSystem=strict\nReadWritePaths=-/data/ /srv\nReadOnlyPaths=/srv/old";
+        for (lines, path, forbidden_by) in [
+            ("", "/data", None),
+            (strict, "/data/etcd", None),
+            (strict, "/database", Some("ProtectSystem=strict")),
+            (strict, "/srv/old/etcd", Some("ReadOnlyPaths=/srv/old")),
+            (strict, "/home/etcd", None),
+            ("ProtectHome=yes", "/home/etcd", Some("ProtectHome=yes")),
+            ("ProtectSystem=full", "/var/lib/etcd", None),
+            ("DynamicUser=yes\nStateDirectory=etcd", "/var/lib/private/etcd/default", None),
+            ("DynamicUser=yes\nStateDirectory=etcd", "/var/lib/other", Some("DynamicUser=yes")),
+        ] {
+            assert_eq!(sandbox(lines).forbids_writing(path), forbidden_by, "{lines}: {path}");
+        }
+    }
+
+    #[test]
+    fn a_credential_leads_to_its_source() {
+        let sandbox = sandbox(
+            "LoadCredential=key:/pki/%p.key\nLoadCredential=tls:/pki/\nLoadCredential=stored\n\
+             LoadCredentialEncrypted=sealed:/pki/sealed\nImportCredential=etcd.*",
+        );
+        let of = |name| sandbox.credential(&format!("/run/credentials/etcd.service/{name}"));
+        let file = |path: &str| Some(Credential::File(path.to_owned()));
+        assert_eq!([of("key"), of("tls_ca.crt")], [file("/pki/etcd.key"), file("/pki/ca.crt")]);
+        assert_eq!(
+            ["stored", "sealed", "etcd.key"].map(of),
+            [const { Some(Credential::Opaque) }; 3]
+        );
+        assert_eq!(of("other"), None);
+    }
+}

@@ -1,0 +1,146 @@
+//! Polls the ports of hosts that are off in the background, so that no observation has to wait for them again.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::timeouts::CONNECT;
+use crate::base::url::Url;
+
+/// For how long after its beginning an attempt without an answer counts: until the next one should have ended.
+const RECENT: Duration = CONNECT.saturating_mul(2).saturating_add(Duration::from_millis(250));
+
+/// The ports that are polled, each with its last attempt. A poll ends with its first answer, or when this is dropped.
+#[derive(Debug, Default)]
+pub(super) struct SilentPorts(Mutex<BTreeMap<Url, watch::Receiver<Option<Attempt>>>>);
+
+/// What an attempt to connect has found. Of several addresses, the last in this order counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Port {
+    /// Nothing has answered in time.
+    Silent,
+    /// The connection was refused, or could not be tried.
+    Closed,
+    Open,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Attempt {
+    began: Instant,
+    port: Port,
+}
+
+impl SilentPorts {
+    /// Begins to poll a port that may be silent.
+    pub(super) fn watch(&self, url: &Url) {
+        self.start(url, None);
+    }
+
+    /// Begins to poll a port at which a connection has just timed out.
+    pub(super) fn record_timeout(&self, url: &Url) {
+        let began = Instant::now().checked_sub(CONNECT);
+        self.start(url, began.map(|began| Attempt { began, port: Port::Silent }));
+    }
+
+    /// Whether a recent attempt has timed out, and none has had an answer since. A port that is not polled is not tried.
+    pub(super) async fn is_silent(&self, url: &Url) -> bool {
+        self.latest(url).await == Some(Port::Silent)
+    }
+
+    /// Tries a port, unless it is known to be silent.
+    pub(super) async fn try_port(&self, url: &Url) -> Port {
+        if self.is_silent(url).await {
+            return Port::Silent;
+        }
+        let port = connect(url).await;
+        if port == Port::Silent {
+            self.record_timeout(url);
+        }
+        port
+    }
+
+    /// Waits for the attempt under way if the one before is too old, as after this process was suspended.
+    async fn latest(&self, url: &Url) -> Option<Port> {
+        let mut attempts = self.polls().get(url)?.clone();
+        let counts = |last: &Option<Attempt>| {
+            last.is_some_and(|last| last.port != Port::Silent || last.began.elapsed() <= RECENT)
+        };
+        let port = attempts.wait_for(counts).await.ok().and_then(|last| Some((*last)?.port));
+        if port != Some(Port::Silent) {
+            self.polls().remove(url);
+        }
+        port
+    }
+
+    fn start(&self, url: &Url, last: Option<Attempt>) {
+        self.polls().entry(url.clone()).or_insert_with(|| {
+            let (sender, receiver) = watch::channel(last);
+            tokio::spawn(poll(url.clone(), sender));
+            receiver
+        });
+    }
+
+    fn polls(&self) -> MutexGuard<'_, BTreeMap<Url, watch::Receiver<Option<Attempt>>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn poll(url: Url, attempts: watch::Sender<Option<Attempt>>) {
+    loop {
+        let began = Instant::now();
+        let port = connect(&url).await;
+        // An attempt that ends too late to count would keep an observation waiting for ever.
+        let port = if began.elapsed() < RECENT { port } else { port.max(Port::Closed) };
+        if attempts.send(Some(Attempt { began, port })).is_err() || port != Port::Silent {
+            return;
+        }
+        sleep_until(began + CONNECT).await;
+    }
+}
+
+async fn connect(url: &Url) -> Port {
+    let Some(port) = url.port() else { return Port::Closed };
+    let Ok(Ok(addresses)) = timeout(CONNECT, lookup_host((url.host(), port))).await else {
+        return Port::Closed;
+    };
+    let attempts = addresses.map(async |address| {
+        match timeout(CONNECT, TcpStream::connect(address)).await {
+            Ok(Ok(_)) => Port::Open,
+            // On the local network, the kernel gives up on a host that is off after three seconds.
+            Ok(Err(error)) if error.kind() != ErrorKind::HostUnreachable => Port::Closed,
+            Ok(Err(_)) | Err(_) => Port::Silent,
+        }
+    });
+    join_all(attempts).await.into_iter().max().unwrap_or(Port::Closed)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_timeout_counts_only_while_it_is_recent_and_until_there_is_an_answer() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = Url::observed(&format!("http://{}", listener.local_addr().unwrap()));
+        let ports = SilentPorts::default();
+        let timeout_at = |began| Some(Attempt { began, port: Port::Silent });
+
+        // This beginning stays recent however slow the test is.
+        ports.start(&url, timeout_at(Instant::now() + 1000 * RECENT));
+        assert!(ports.is_silent(&url).await);
+        let mut attempts = ports.polls()[&url].clone();
+        attempts.changed().await.unwrap();
+        assert_eq!(ports.try_port(&url).await, Port::Open);
+
+        ports.start(&url, timeout_at(Instant::now() - 2 * RECENT));
+        assert!(!ports.is_silent(&url).await);
+    }
+}

@@ -1,0 +1,109 @@
+//! What the user's ssh configuration says about a host, and the few options that must differ from it.
+
+use std::collections::BTreeMap;
+use std::process::Stdio;
+use std::time::Duration;
+
+use tokio::process::Command;
+
+use crate::machines::subprocess::without_password;
+
+/// How long a connection may take, unless the user says. Otherwise a host that is off would cost two minutes.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The same behind a jump host or a proxy, which may have a login of its own.
+const PROXIED_CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// `BatchMode` makes ssh refuse where it would ask, also about a host key. `ControlMaster=no` still uses the user's
+/// master, and never makes one that would end with this process.
+const ALWAYS: [&str; 4] =
+    ["BatchMode=yes", "ControlMaster=no", "ClearAllForwardings=yes", "LogLevel=ERROR"];
+
+/// These would keep the shell from running, or from getting its input. An older ssh does not know them.
+const IF_KNOWN: [(&str, &str); 4] = [
+    ("remotecommand", "none"),
+    ("sessiontype", "default"),
+    ("stdinnull", "no"),
+    ("forkafterauthentication", "no"),
+];
+
+/// The output of `ssh -G`, which has the defaults too.
+pub(super) struct HostConfig(BTreeMap<String, String>);
+
+impl HostConfig {
+    /// This connects to nothing. If it fails, the login fails in the same way, and says why.
+    pub(super) async fn read(arguments: &[String], host: &str) -> Self {
+        let mut ssh = Command::new("ssh");
+        ssh.args(arguments).args(["-G", "--", host]).stdin(Stdio::null()).kill_on_drop(true);
+        let output = without_password(&mut ssh).output().await;
+        Self::parse(&String::from_utf8_lossy(
+            &output.map(|output| output.stdout).unwrap_or_default(),
+        ))
+    }
+
+    fn parse(text: &str) -> Self {
+        let pairs = text.lines().filter_map(|line| line.split_once(' '));
+        Self(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+    }
+
+    /// The arguments that override the configuration.
+    pub(super) fn overrides(&self) -> Vec<String> {
+        let mut options = Vec::from(ALWAYS.map(str::to_owned));
+        let known = IF_KNOWN.iter().filter(|(name, _)| self.get(name).is_some());
+        options.extend(known.map(|(name, value)| format!("{name}={value}")));
+        options.push(format!("ConnectTimeout={}", self.connect_timeout().as_secs()));
+        // Nothing else would end the wait for a host that loses its power during a script.
+        if self.seconds("serveraliveinterval").is_none() {
+            options.push("ServerAliveInterval=5".to_owned());
+        }
+        options.iter().map(|option| format!("-o{option}")).collect()
+    }
+
+    pub(super) fn connect_timeout(&self) -> Duration {
+        let default =
+            if self.jump_host().is_some() { PROXIED_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT };
+        self.seconds("connecttimeout").unwrap_or(default)
+    }
+
+    /// The host of `ProxyJump`, or the program of `ProxyCommand`.
+    pub(super) fn jump_host(&self) -> Option<&str> {
+        self.get("proxyjump").or_else(|| self.get("proxycommand")?.split(' ').next())
+    }
+
+    /// Without the configuration, that is not known.
+    pub(super) fn checks_host_key(&self) -> bool {
+        matches!(self.get("stricthostkeychecking"), Some("true" | "yes" | "ask" | "accept-new"))
+    }
+
+    pub(super) fn forwards_agent(&self) -> bool {
+        self.get("forwardagent").is_some_and(|value| value != "no")
+    }
+
+    fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    /// `None` for `none` and for 0, which both turn an option off.
+    fn seconds(&self, name: &str) -> Option<Duration> {
+        self.get(name)?.parse().ok().filter(|seconds| *seconds > 0).map(Duration::from_secs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_users_timeouts_stay_and_an_older_ssh_gets_no_newer_option() {
+        let rest = |text| HostConfig::parse(text).overrides().split_off(ALWAYS.len()).join(" ");
+        assert_eq!(
+            rest("connecttimeout none\nserveraliveinterval 0"),
+            "-oConnectTimeout=5 -oServerAliveInterval=5"
+        );
+        assert_eq!(rest("proxyjump bastion\nserveraliveinterval 60"), "-oConnectTimeout=30");
+        assert_eq!(
+            rest("connecttimeout 60\nserveraliveinterval 1\nremotecommand tmux attach"),
+            "-oremotecommand=none -oConnectTimeout=60"
+        );
+    }
+}

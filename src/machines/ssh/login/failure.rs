@@ -1,0 +1,125 @@
+//! Explains why a login has given no root shell, from the words of ssh and sudo.
+
+use crate::base::finding::Finding;
+use crate::machines::ssh::login::Destination;
+use crate::machines::ssh::shell::{Broken, SSH_FAILED};
+
+/// A known failure. `HOST` in its help stands for the arguments that lead to the host.
+struct Cause {
+    signs: &'static [&'static str],
+    problem: &'static str,
+    help: &'static str,
+}
+
+/// The first match wins.
+const OF_SSH: [Cause; 6] = [
+    Cause {
+        signs: &["Offending "],
+        problem: "its host key has changed",
+        help: "if the host was reinstalled, delete that line; otherwise suspect a man-in-the-middle",
+    },
+    Cause {
+        signs: &["Host key verification failed"],
+        problem: "its host key is unknown",
+        help: "compare the key and accept it once: `ssh HOST`",
+    },
+    Cause {
+        signs: &["Could not resolve hostname"],
+        problem: "unknown host name",
+        help: "check `host.address` in the file",
+    },
+    Cause {
+        signs: &["Connection refused"],
+        problem: "nothing listens on its ssh port",
+        help: "check whether sshd runs: `ssh -v HOST`",
+    },
+    Cause {
+        signs: &["timed out", "No route to host"],
+        problem: "it does not answer",
+        help: "check whether it is on, and the firewalls between; if it is only slow, raise `ConnectTimeout`",
+    },
+    Cause {
+        signs: &["Permission denied ("],
+        problem: "it accepts none of our keys",
+        help: "try it by hand: `ssh -v HOST`; if that asks for anything, use ssh-agent or keep a `ControlMaster` open",
+    },
+];
+
+const FORBIDS_SHELL: Cause = Cause {
+    // sudo-rs is "afraid I can't do that".
+    signs: &["is not allowed to", "not in the sudoers", "may not run sudo", "I can't do that"],
+    problem: "sudo does not let this user run a shell",
+    help: "allow it `sh` as root, or log in as root: `driver.ssh.user`",
+};
+
+const OF_SUDO: [Cause; 3] = [
+    FORBIDS_SHELL,
+    Cause {
+        signs: &["must have a tty"],
+        problem: "sudo asks for a terminal",
+        help: "turn `requiretty` off for this user, or log in as root",
+    },
+    Cause {
+        signs: &["sudo: not found", "sudo: command not found"],
+        problem: "it has no sudo",
+        help: "log in as root: `driver.ssh.user`",
+    },
+];
+
+/// What `sudo -n` says, and what sudo-rs does.
+const NEEDS_PASSWORD: [&str; 2] = ["a password is required", "authentication is required"];
+
+/// What ssh says if its jump host or its proxy ends the connection.
+const PROXY_FAILS: [&str; 2] = ["kex_exchange_identification", "UNKNOWN port 65535"];
+
+pub(super) fn cannot_work(host: &str, problem: &str) -> Finding {
+    Finding::error("E0510", format!("cannot work on `{host}`: {problem}"))
+}
+
+pub(super) fn needs_password(broken: &Broken) -> bool {
+    matches!(broken, Broken::Ended { stderr, .. } if line_with(stderr, &NEEDS_PASSWORD).is_some())
+}
+
+pub(super) fn forbids_shell(broken: &Broken) -> bool {
+    matches!(broken, Broken::Ended { stderr, .. } if line_with(stderr, FORBIDS_SHELL.signs).is_some())
+}
+
+impl Destination<'_> {
+    pub(super) fn explain(&self, broken: Broken) -> Finding {
+        let host = self.host;
+        let login = shell_words::join(self.arguments.iter().map(String::as_str).chain([host]));
+        let no_shell = || {
+            let help = format!("this must work: `ssh {login} sudo sh -c true`");
+            cannot_work(host, "the login gives no root shell").help(help)
+        };
+        let (status, stderr) = match broken {
+            Broken::Ended { status, stderr } => (status, stderr),
+            Broken::Stalled(limit) => {
+                return no_shell().detail(format!("no answer within {limit:?}"));
+            }
+        };
+        // The other lines are then about the jump host.
+        if let Some(jump) = self.config.jump_host()
+            && line_with(&stderr, &PROXY_FAILS).is_some()
+        {
+            let problem = format!("its jump host `{jump}` fails, or cannot reach it");
+            let help = format!("try it by hand: `ssh -v {login}`");
+            return cannot_work(host, &problem).details(stderr).help(help);
+        }
+        let known = if status == SSH_FAILED { OF_SSH.as_slice() } else { OF_SUDO.as_slice() };
+        for Cause { signs, problem, help } in known {
+            if let Some(line) = line_with(&stderr, signs) {
+                return cannot_work(host, problem).detail(line).help(help.replace("HOST", &login));
+            }
+        }
+        if status == SSH_FAILED {
+            return Finding::not_yet("E0510", format!("lost the connection to `{host}`"))
+                .details(stderr);
+        }
+        no_shell().details(stderr)
+    }
+}
+
+fn line_with<'a>(stderr: &'a [String], signs: &[&str]) -> Option<&'a String> {
+    stderr.iter().find(|line| signs.iter().any(|sign| line.contains(sign)))
+}

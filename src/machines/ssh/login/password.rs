@@ -1,0 +1,93 @@
+//! The password for sudo: where it comes from, and whether it may still be tried.
+
+use std::sync::Arc;
+use std::{env, fmt, mem};
+
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+
+use crate::base::finding::Finding;
+use crate::machines::Terminal;
+use crate::machines::ssh::login::failure::cannot_work;
+use crate::machines::subprocess::SUDO_PASSWORD;
+
+/// There is one for the process, which may plan several files. It stays locked while a host tries it, so that no second
+/// host sees a wrong one.
+pub(super) static PASSWORD: Mutex<SudoPassword> = Mutex::const_new(SudoPassword::Unasked);
+
+#[derive(Debug)]
+pub(super) enum SudoPassword {
+    /// No host has needed it yet.
+    Unasked,
+    /// Neither the environment nor the operator has given one.
+    Missing,
+    Given(Password),
+    /// This host did not accept it. A few wrong passwords lock an account, which all hosts may share.
+    Rejected(String),
+}
+
+#[derive(Clone)]
+pub(super) struct Password(String);
+
+impl SudoPassword {
+    /// The password to send to a host. The operator is asked at most once.
+    pub(super) async fn get(
+        &mut self,
+        host: &str,
+        terminal: Option<&Arc<dyn Terminal>>,
+    ) -> Result<Password, Finding> {
+        if matches!(self, Self::Unasked) {
+            *self = read(host, terminal.cloned()).await.map_or(Self::Missing, Self::Given);
+        }
+        let asks = cannot_work(host, "sudo asks for a password");
+        match self {
+            // A second line would be a second attempt, or a command.
+            Self::Given(password) if password.0.contains(['\n', '\r']) => {
+                Err(asks.detail(format!("`{SUDO_PASSWORD}` has more than one line")))
+            }
+            Self::Given(password) => Ok(password.clone()),
+            Self::Unasked | Self::Missing => {
+                Err(asks.help(format!("run this on a terminal, or set `{SUDO_PASSWORD}`")))
+            }
+            Self::Rejected(by) if by == host => Err(rejected(host)),
+            Self::Rejected(by) => {
+                Err(asks.detail(format!("none is sent, because `{by}` has not accepted it")))
+            }
+        }
+    }
+
+    /// Returns the state before.
+    pub(super) fn reject_for(&mut self, host: &str) -> Self {
+        mem::replace(self, Self::Rejected(host.to_owned()))
+    }
+}
+
+impl Password {
+    pub(super) fn line(&self) -> String {
+        format!("{}\n", self.0)
+    }
+}
+
+pub(super) fn rejected(host: &str) -> Finding {
+    cannot_work(host, "sudo rejects the password")
+        .detail("it is tried on no other host, because more attempts may lock the account")
+        .help("run the same command again with the right one")
+}
+
+async fn read(host: &str, terminal: Option<Arc<dyn Terminal>>) -> Option<Password> {
+    let set = env::var(SUDO_PASSWORD).ok().filter(|set| !set.is_empty());
+    let text = if let Some(set) = set {
+        set.trim_end_matches(['\r', '\n']).to_owned()
+    } else {
+        let question = format!("Password for sudo on `{host}` and the other hosts");
+        // On another thread, so that the lock is renewed meanwhile.
+        spawn_blocking(move || terminal?.ask_secret(question.into())).await.ok()??
+    };
+    (!text.is_empty()).then_some(Password(text))
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Password")
+    }
+}

@@ -1,0 +1,188 @@
+//! A root shell on a host, which runs one script after the other until its input ends.
+//!
+//! Scripts, their input and their output all travel on the two streams of one ssh process, between marks:
+//!
+//! ```text
+//! sent:      script          input               mark
+//! received:          mark           output  mark
+//! ```
+//!
+//! The shell outlives a script that succeeds, because sudo with an I/O log drops the last output of a command that
+//! exits. A script that fails ends the shell, and so does any line but the last mark: input never runs as a command.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::io;
+use std::process::Stdio;
+use std::time::Duration;
+
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
+use tokio::time::timeout;
+
+/// What the root shell runs first. The words that it prints are not in it, so that a message which quotes the command
+/// is not taken for them.
+pub(super) const FIRST_COMMAND: &str =
+    r#"umask 022; echo; echo "etcdplan runs as $(id -u)"; exec sh -s"#;
+
+const GREETING: &[u8] = b"etcdplan runs as 0\n";
+
+/// What sudo is told to ask with.
+pub(super) const PROMPT: &str = "etcdplan needs a password:";
+
+/// The exit status of ssh for its own errors.
+pub(super) const SSH_FAILED: i32 = 255;
+
+/// How long to wait for the rest of stderr after ssh has ended. A proxy or a master may hold the pipe open.
+const DRAIN: Duration = Duration::from_millis(200);
+
+/// How many lines of stderr are shown.
+const MAX_STDERR_LINES: usize = 40;
+
+/// The connection is closed on drop.
+#[derive(Debug)]
+pub(super) struct Shell {
+    ssh: Child,
+    input: ChildStdin,
+    output: BufReader<ChildStdout>,
+    errors: ChildStderr,
+    /// What has arrived on stderr since the last script began.
+    stderr: Vec<u8>,
+    /// It is random, so that no data has it.
+    mark: String,
+}
+
+/// Why a shell is of no further use.
+#[derive(Debug)]
+pub(super) enum Broken {
+    /// ssh has ended, with the status of the script or with [`SSH_FAILED`].
+    Ended { status: i32, stderr: Vec<String> },
+    /// Nothing has moved for this long.
+    Stalled(Duration),
+}
+
+/// What a host answers to a login.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Greeting {
+    Ready,
+    AsksForPassword,
+}
+
+impl Shell {
+    /// Starts ssh. Nothing but a password that was asked for may be written before [`Greeting::Ready`].
+    pub(super) fn spawn(ssh: &mut Command) -> io::Result<Self> {
+        // In a process group of its own, it does not get the Ctrl-C that ends the run after its step.
+        ssh.kill_on_drop(true).process_group(0);
+        let mut ssh =
+            ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+        let (Some(input), Some(output), Some(errors)) =
+            (ssh.stdin.take(), ssh.stdout.take(), ssh.stderr.take())
+        else {
+            return Err(io::ErrorKind::BrokenPipe.into());
+        };
+        let mark = format!("etcdplan-{:016x}\n", RandomState::new().hash_one(()));
+        Ok(Self { ssh, input, output: BufReader::new(output), errors, stderr: Vec::new(), mark })
+    }
+
+    /// Skips the output of login scripts, until the shell runs or sudo asks.
+    pub(super) async fn greeting(&mut self, limit: Duration) -> Result<Greeting, Broken> {
+        let answer = async {
+            let mut line = Vec::new();
+            loop {
+                tokio::select! {
+                    read = self.output.read_until(b'\n', &mut line) => match read {
+                        Ok(1..) if line == GREETING => return Some(Greeting::Ready),
+                        Ok(1..) => line.clear(),
+                        Ok(0) | Err(_) => return None,
+                    },
+                    Ok(1..) = self.errors.read_buf(&mut self.stderr) => {
+                        if String::from_utf8_lossy(&self.stderr).contains(PROMPT) {
+                            self.stderr.clear();
+                            return Some(Greeting::AsksForPassword);
+                        }
+                    }
+                }
+            }
+        };
+        match timeout(limit, answer).await {
+            Ok(Some(greeting)) => Ok(greeting),
+            Ok(None) => Err(self.ended(limit).await),
+            Err(_) => Err(Broken::Stalled(limit)),
+        }
+    }
+
+    /// Sends a script, and waits until it runs. The shell has read all of it by then, so what follows is its input.
+    pub(super) async fn begin(&mut self, script: &str, limit: Duration) -> Result<(), Broken> {
+        let mark = self.mark.trim_end();
+        // The pause lets sudo pass the last words of a failed script on.
+        let text = format!(
+            "{{\necho {mark}\n{script}\nstatus=$?\n[ $status = 0 ] || {{ sleep 0.2; exit $status; }}\n\
+             echo {mark}\nread -r line && [ \"$line\" = {mark} ] || exit 1\n}}\n"
+        );
+        self.stderr.clear();
+        self.write(text.as_bytes(), limit).await?;
+        while self.line(limit).await?.is_some() {}
+        Ok(())
+    }
+
+    pub(super) async fn write(&mut self, bytes: &[u8], limit: Duration) -> Result<(), Broken> {
+        match timeout(limit, self.input.write_all(bytes)).await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(_)) => Err(self.ended(limit).await),
+            Err(_) => Err(Broken::Stalled(limit)),
+        }
+    }
+
+    /// The next line of output. `None`: the script has succeeded. Its output must end with a line break.
+    pub(super) async fn line(&mut self, limit: Duration) -> Result<Option<String>, Broken> {
+        let mut line = Vec::new();
+        let read = async {
+            loop {
+                tokio::select! {
+                    read = self.output.read_until(b'\n', &mut line) => return read,
+                    Ok(1..) = self.errors.read_buf(&mut self.stderr) => {}
+                }
+            }
+        };
+        match timeout(limit, read).await {
+            Ok(Ok(_)) if line.ends_with(self.mark.as_bytes()) => Ok(None),
+            Ok(Ok(_)) if line.pop() == Some(b'\n') => {
+                Ok(Some(String::from_utf8_lossy(&line).into_owned()))
+            }
+            Ok(_) => Err(self.ended(limit).await),
+            Err(_) => Err(Broken::Stalled(limit)),
+        }
+    }
+
+    /// Reads at least one byte of output, and no more than `most`.
+    pub(super) async fn read<'b>(
+        &mut self,
+        buffer: &'b mut [u8],
+        most: u64,
+        limit: Duration,
+    ) -> Result<&'b [u8], Broken> {
+        match timeout(limit, (&mut self.output).take(most).read(buffer)).await {
+            Ok(Ok(length @ 1..)) => Ok(buffer.get(..length).unwrap_or_default()),
+            Ok(_) => Err(self.ended(limit).await),
+            Err(_) => Err(Broken::Stalled(limit)),
+        }
+    }
+
+    /// Makes the shell ready for another script, after [`line`](Self::line) has returned `None`.
+    pub(super) async fn rearm(mut self) -> Option<Self> {
+        self.input.write_all(self.mark.as_bytes()).await.ok().map(|()| self)
+    }
+
+    async fn ended(&mut self, limit: Duration) -> Broken {
+        let Ok(status) = timeout(limit, self.ssh.wait()).await else {
+            return Broken::Stalled(limit);
+        };
+        // Use what has arrived by the timeout.
+        let _ = timeout(DRAIN, self.errors.read_to_end(&mut self.stderr)).await;
+        let text = String::from_utf8_lossy(&self.stderr);
+        let lines = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
+        let mut stderr: Vec<_> = lines.map(str::to_owned).collect();
+        stderr.drain(..stderr.len().saturating_sub(MAX_STDERR_LINES));
+        let status = status.ok().and_then(|status| status.code()).unwrap_or(SSH_FAILED);
+        Broken::Ended { status, stderr }
+    }
+}

@@ -1,0 +1,76 @@
+//! etcd cannot listen on a host name, so the default for one is `0.0.0.0`. This keeps a driver that does not see the
+//! hosts from opening a member that wide, or warns. Over ssh, `host_settings/listeners.rs` does so from the facts.
+
+use crate::base::finding::Finding;
+use crate::base::url::Url;
+use crate::cluster::member::Name;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::plan::Plan;
+use crate::plan::diff::Change;
+use crate::topology::{DriverKind, MemberSpec};
+
+/// For a driver that does not see the host: an entry whose new host names stand for the addresses that the member has
+/// advertised so far goes on listening on those.
+pub(super) fn keeping_addresses(
+    mut entry: MemberSpec,
+    before: &LiveMember,
+    live: &Observation,
+) -> MemberSpec {
+    let guessed: Vec<_> = entry.guessed_listeners().collect();
+    let sides = [
+        (
+            "ETCD_LISTEN_PEER_URLS",
+            &mut entry.host.listen_peer_urls,
+            &entry.peer_urls,
+            &before.peer_urls,
+        ),
+        (
+            "ETCD_LISTEN_CLIENT_URLS",
+            &mut entry.host.listen_client_urls,
+            &entry.client_urls,
+            &before.client_urls,
+        ),
+    ];
+    for (key, listeners, advertised, before) in sides {
+        let names = advertised.iter().filter_map(|url| live.addresses.get(&url.canonical_host()));
+        let kept = names
+            .flatten()
+            .find(|address| before.iter().any(|url| url.canonical_host() == **address));
+        if let Some(address) = kept.filter(|_| guessed.contains(&key)) {
+            let narrow =
+                |url: &Url| if url.is_wildcard() { url.on_host(address) } else { url.clone() };
+            *listeners = listeners.iter().map(narrow).collect();
+        }
+    }
+    entry
+}
+
+pub(super) fn listens_everywhere(member: &Name) -> Finding {
+    Finding::warning("W0551", format!("{member} will listen on all addresses of its host"))
+        .help("write where it listens: `host.listenPeerURLs`, `host.listenClientURLs`")
+}
+
+/// Where nothing reads the host's listeners, a host name in the place of an address gives `0.0.0.0`.
+pub(super) fn listens_wider(plan: &Plan, change: &Change) -> Option<Finding> {
+    let entry = plan.wanted(change).filter(|entry| entry.guessed_listeners().next().is_some())?;
+    let has_names = |member: &LiveMember| {
+        member.peer_urls.iter().chain(&member.client_urls).any(Url::has_host_name)
+    };
+    let (kind, is_new) = (plan.topology.driver.kind, change.arrives());
+    // The script for a unit keeps the address that it listens on.
+    let keeps = kind == DriverKind::Ssh || (kind == DriverKind::Manual && !is_new);
+    let had_names = match plan.live(change) {
+        Some(live) if !is_new => has_names(live),
+        _ => plan.base.members.iter().any(has_names),
+    };
+    if keeps || had_names {
+        return None;
+    }
+    let warning = listens_everywhere(&entry.name).detail("etcd cannot listen on a host name");
+    let kept = plan.live(change).filter(|_| !is_new);
+    let kept = kept.map(|live| keeping_addresses(entry.clone(), live, &plan.base));
+    if kept.is_some_and(|kept| kept.guessed_listeners().next().is_none()) {
+        return Some(warning.detail("this plan keeps its address, and a later start would not"));
+    }
+    Some(warning)
+}

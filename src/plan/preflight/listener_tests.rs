@@ -1,0 +1,61 @@
+//! What a member listens on when its URLs have a host name.
+
+use super::fixture::Bed;
+use crate::base::url::Urls;
+use crate::config::Key;
+use crate::plan::diff::Requests;
+use crate::topology::DataPolicy;
+
+/// Gives the last entry the name `host.example`, which its host resolves to these addresses of its own.
+fn with_name(mut bed: Bed, number: usize, addresses: &[&str]) -> Bed {
+    let entry = bed.topology.members.last_mut().unwrap();
+    let on = |urls: &Urls, host| urls.iter().map(|url| url.on_host(host)).collect();
+    (entry.peer_urls, entry.client_urls) =
+        (on(&entry.peer_urls, "host.example"), on(&entry.client_urls, "host.example"));
+    entry.host.listen_peer_urls = on(&entry.peer_urls, "0.0.0.0");
+    entry.host.listen_client_urls = on(&entry.client_urls, "0.0.0.0");
+    let addresses = addresses.iter().map(|address| (*address).to_owned()).collect();
+    bed.host(number).resolved.insert("host.example".to_owned(), addresses);
+    bed
+}
+
+fn renamed(addresses: &[&str]) -> Bed {
+    let mut bed = with_name(Bed::restart(), 3, addresses);
+    (bed.topology.members[2].data, bed.requests) = (DataPolicy::InPlace, Requests::default());
+    bed
+}
+
+fn listeners(bed: &Bed) -> Vec<String> {
+    bed.written().into_iter().filter(|line| line.starts_with("ETCD_LISTEN")).collect()
+}
+
+#[test]
+fn a_member_that_gets_a_name_keeps_its_listeners() {
+    for addresses in [&["10.0.0.3"][..], &["10.0.0.3", "192.168.0.3"], &[]] {
+        assert_eq!(listeners(&renamed(addresses)), [""; 0], "{addresses:?}");
+    }
+    assert_eq!(
+        listeners(&renamed(&["192.168.0.3"])),
+        [
+            "ETCD_LISTEN_CLIENT_URLS=https://192.168.0.3:2379,https://127.0.0.1:2379",
+            "ETCD_LISTEN_PEER_URLS=https://192.168.0.3:2380"
+        ]
+    );
+}
+
+#[test]
+fn a_wildcard_is_the_last_resort_and_has_a_warning() {
+    let mut bed = renamed(&[]);
+    bed.host(3).stored.as_mut().unwrap().settings.remove(&Key::named("ETCD_LISTEN_PEER_URLS"));
+    assert_eq!(listeners(&bed), ["ETCD_LISTEN_PEER_URLS=https://0.0.0.0:2380"]);
+    assert!(bed.findings().contains("W0551: m3 will listen on all addresses"));
+    bed.topology.members[2].host.listen_peer_urls = Urls::observed(&["https://10.0.0.3:2380"]);
+    assert!(!bed.findings().contains("W0551"));
+}
+
+#[test]
+fn a_new_member_listens_on_the_address_of_its_name() {
+    let written = listeners(&with_name(Bed::replacement(), 4, &["10.0.0.4"])).join(" ");
+    assert!(written.ends_with("ETCD_LISTEN_PEER_URLS=https://10.0.0.4:2380"), "{written}");
+    assert!(!written.contains("0.0.0.0:"), "{written}");
+}

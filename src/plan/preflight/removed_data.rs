@@ -1,0 +1,44 @@
+//! A host that comes back: a member joins where the data of a removed one still is. That data is renamed first.
+
+use crate::base::finding::Finding;
+use crate::cluster::op::Op;
+use crate::evidence::hosts::{DataState, HostFacts};
+use crate::plan::job::Job;
+use crate::plan::preflight::{Reviewer, checks};
+
+impl Reviewer<'_> {
+    /// The facts of a start's site once the data of a removed member is renamed, and the findings about that.
+    pub(super) fn without_removed_data(
+        &self,
+        start: &Job,
+        facts: HostFacts,
+    ) -> (HostFacts, Vec<Finding>) {
+        let earlier = self.plan.steps.iter().filter(|step| step.id < start.step);
+        let removals = earlier.filter(|step| step.op() == Op::Remove);
+        let removed: Vec<_> = removals.filter_map(|step| step.member_id).collect();
+        let (live, owner) = (&self.plan.base, facts.data.owner);
+        let Some((owner, job)) =
+            owner.and_then(|owner| Some((owner, start.put_aside_removed(owner, live, &removed)?)))
+        else {
+            return (facts, Vec::new());
+        };
+        let (host, path, removed) = (&start.place().host, &facts.data.path, &job.member);
+        let name = format!("member.{}", owner.removed_suffix());
+        let refusal = |problem: String| Finding::refusal("E0512", format!("`{host}`: {problem}"));
+        let finding = if let Some(process) = &facts.process {
+            refusal(format!("{removed} still runs on `{path}`, as process {}", process.pid))
+                .help("if nobody needs that etcd, stop and disable it")
+        } else if facts.data.state != DataState::Empty && facts.data.aside.contains(&name) {
+            refusal(format!("the data of {removed} cannot be renamed: `{path}/{name}` exists"))
+                .help("move one of the two out of the data directory")
+        } else {
+            checks::stays_down(&job, &facts).unwrap_or_else(|| {
+                let message = format!("`{host}` still has the data of {removed}");
+                Finding::warning("W0552", message)
+                    .detail(format!("step {} renames it to `{path}/{name}`", start.step))
+            })
+        };
+        let stopped = facts.after(job.stop_at(job.place()).op(), &facts);
+        (stopped.after(job.op(), &facts), vec![finding])
+    }
+}
