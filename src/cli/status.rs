@@ -8,7 +8,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::base::amount::now;
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::json;
 use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
@@ -36,7 +36,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             });
         }
         let mut status = match examine(&cluster, named, args.check_data).await {
-            Err(why) if args.login.hosts => {
+            Err(why) if args.login.hosts && why.iter().all(is_silence) => {
                 let hosts =
                     hosts::without_members(&args.login, wanted.as_ref(), &endpoints, console);
                 print_only_hosts(&HostStatus::of_entries(&hosts.await?), args.format, console)?;
@@ -67,6 +67,10 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             status.verification.is_some_and(|verification| verification.agreement.is_none());
         Ok(if is_unproven && status.live.standing().voters > 1 { Exit::Error } else { Exit::Done })
     })
+}
+
+fn is_silence(why: &Finding) -> bool {
+    [code::NO_ANSWER, code::MAY_HAVE_QUORUM].contains(&&*why.code)
 }
 
 /// Shows the hosts of a cluster that does not answer.

@@ -87,6 +87,12 @@ impl Cluster {
         }
     }
 
+    /// Whether no host answers at any client URL of a member that is watched.
+    pub(crate) async fn is_silent(&self, member: &LiveMember) -> bool {
+        let ports = join_all(member.client_urls.iter().map(|url| self.silent.is_silent(url))).await;
+        !ports.is_empty() && !ports.contains(&false)
+    }
+
     /// Asks a newly started member for its status, which etcd holds back until it is ready. Otherwise the next
     /// observation could query its peers before they have connected to it.
     pub async fn wait_for_start(&self, client_urls: &Urls) {

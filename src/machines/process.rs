@@ -77,7 +77,7 @@ impl ProcessDriver {
         // The start refuses data that cannot be read.
         let Ok(Inspected::Found(found)) = self.inspect(start) else { return Ok(()) };
         let owner = Owner { member: found.disk.member, cluster: found.disk.cluster };
-        let job = start.put_aside_removed(owner, live, &[]);
+        let job = start.put_aside_removed(owner, live);
         let Some(job) = job.filter(|_| found.disk.state != DiskState::PutAside) else {
             return Ok(());
         };

@@ -6,6 +6,7 @@ mod inspect;
 mod login;
 mod perform;
 mod probe;
+mod recent_answers;
 mod restore_tools;
 mod shell;
 mod transfer;
@@ -93,6 +94,10 @@ impl SshDriver {
     async fn probe(&self, job: &Job) -> Result<Probed<'_>, Finding> {
         let found = self.gathered.hosts.of_job(job).and_then(|site| site.facts().ok());
         let template = self.gathered.templates.get(&job.member).filter(|_| job.starts());
-        Probed::find(&self.client, Target::of_job(job, &self.topology, found), template).await
+        let target = Target::of_job(job, &self.topology, found);
+        let mut probed = Probed::find(&self.client, target, template).await?;
+        // The listeners were planned with these addresses.
+        probed.facts.resolved = found.map(|found| found.resolved.clone()).unwrap_or_default();
+        Ok(probed)
     }
 }

@@ -50,24 +50,18 @@ pub(super) fn listens_everywhere(member: &Name) -> Finding {
         .help("write where it listens: `host.listenPeerURLs`, `host.listenClientURLs`")
 }
 
-/// Where nothing reads the host's listeners, a host name in the place of an address gives `0.0.0.0`.
+/// Warns if a step gives `0.0.0.0` to a driver that does not read the host's listeners.
 pub(super) fn listens_wider(plan: &Plan, change: &Change) -> Option<Finding> {
     let entry = plan.wanted(change).filter(|entry| entry.guessed_listeners().next().is_some())?;
-    let has_names = |member: &LiveMember| {
-        member.peer_urls.iter().chain(&member.client_urls).any(Url::has_host_name)
-    };
-    let (kind, is_new) = (plan.topology.driver.kind, change.arrives());
-    // The script for a unit keeps the address that it listens on.
-    let keeps = kind == DriverKind::Ssh || (kind == DriverKind::Manual && !is_new);
-    let had_names = match plan.live(change) {
-        Some(live) if !is_new => has_names(live),
-        _ => plan.base.members.iter().any(has_names),
-    };
-    if keeps || had_names {
-        return None;
+    plan.steps.iter().find(|step| step.action.member == entry.name && step.op().starts())?;
+    let kept = plan.live(change).filter(|_| !change.arrives());
+    match plan.topology.driver.kind {
+        DriverKind::Ssh => return None,
+        // The script for a unit keeps the address that it listens on, or says that it cannot.
+        DriverKind::Manual if kept.is_some() => return None,
+        DriverKind::Manual | DriverKind::Process | DriverKind::Exec => {}
     }
     let warning = listens_everywhere(&entry.name).detail("etcd cannot listen on a host name");
-    let kept = plan.live(change).filter(|_| !is_new);
     let kept = kept.map(|live| keeping_addresses(entry.clone(), live, &plan.base));
     if kept.is_some_and(|kept| kept.guessed_listeners().next().is_none()) {
         return Some(warning.detail("this plan keeps its address, and a later start would not"));

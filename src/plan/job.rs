@@ -6,7 +6,7 @@ use prost::encoding::encode_varint;
 
 use crate::base::url::Urls;
 use crate::cluster::action::{Action, DataLocation, HostTask};
-use crate::cluster::member::{ClusterId, Health, MemberId, Name};
+use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{Owner, variables};
@@ -216,19 +216,18 @@ impl Job {
         Self { task: HostTask::Start { at: self.place().clone() }, ..self.clone() }
     }
 
-    /// If this job starts a member that joins, and `owner` has been removed from its cluster, returns the job that
-    /// renames that member's data. `removed` has the members of `live` that earlier steps remove.
-    pub(crate) fn put_aside_removed(
-        &self,
-        owner: Owner,
-        live: &Observation,
-        removed: &[MemberId],
-    ) -> Option<Self> {
-        let joins = self.starts() && self.is_new() && self.recovery.is_none();
-        let is_listed = live.member(owner.member).is_some() && !removed.contains(&owner.member);
-        let is_removed = owner.cluster == live.cluster_id && !is_listed;
+    /// If this job starts a member that joins, and `live` shows that `owner` has been removed from its cluster, returns
+    /// the job that renames that member's data.
+    pub(crate) fn put_aside_removed(&self, owner: Owner, live: &Observation) -> Option<Self> {
         // Only a quorum knows all members.
-        (joins && is_removed && live.standing().has_quorum()).then(|| Self {
+        let is_removed = live.standing().has_quorum() && live.member(owner.member).is_none();
+        self.put_aside_before_join(owner).filter(|_| is_removed)
+    }
+
+    /// The same for an owner that is known to be no member. Data of another cluster is never renamed.
+    pub(crate) fn put_aside_before_join(&self, owner: Owner) -> Option<Self> {
+        let joins = self.starts() && self.is_new() && self.recovery.is_none();
+        (joins && self.cluster == Some(owner.cluster)).then(|| Self {
             member: format!("the removed member {}", owner.member).into(),
             task: HostTask::PutAside { at: self.place().clone(), cluster: owner.cluster },
             live: Some(LiveMember { id: owner.member, ..LiveMember::default() }),

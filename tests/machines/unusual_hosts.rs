@@ -12,11 +12,13 @@ pub(crate) fn run(_: &Layout) {
     operator::adopt();
     an_absurd_clock_is_no_verdict();
     a_unit_that_requires_etcd_is_named();
+    a_silent_systemd_is_no_verdict();
     moves::send(3, 4);
     operator::edit_member(3, |member| member["host"]["dataDir"] = "/data/etcd".into());
     lacking_tools_are_named();
     a_folder_that_the_unit_cannot_write_is_refused();
     a_failed_command_ends_a_start();
+    a_dynamic_user_may_exist();
 }
 
 /// Puts a script in the place of a program, while `then` runs.
@@ -34,6 +36,12 @@ fn an_absurd_clock_is_no_verdict() {
             plan("--restart h3 --check-hosts", 0).mentions(&["the dates of the certificates"]);
         });
     }
+}
+
+fn a_silent_systemd_is_no_verdict() {
+    with_stand_in(3, "systemctl", "exit 1", || {
+        plan("--restart h3 --check-hosts", 1).mentions(&["systemctl does not answer"]);
+    });
 }
 
 fn a_unit_that_requires_etcd_is_named() {
@@ -79,4 +87,13 @@ fn a_failed_command_ends_a_start() {
     assert_eq!(processes(4), [0; 0]);
     apply("", 0);
     assert_eq!(status(4).id, id);
+}
+
+/// systemd then takes that user, and gives it nothing outside of a state directory.
+fn a_dynamic_user_may_exist() {
+    let id = status(4).id;
+    write(5, DROP_IN, "[Service]\nDynamicUser=yes\nReadWritePaths=/data/etcd\n");
+    moves::send(3, 5);
+    apply("", 0);
+    assert_eq!(status(5).id, id);
 }

@@ -2,6 +2,7 @@
 
 use std::path::absolute;
 
+use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use crate::base::amount::now;
@@ -98,16 +99,16 @@ async fn add_members(
     let listed = on_disks.flat_map(|member| &member.client_urls);
     let listed = listed.chain(settings.lost.members.iter().flat_map(|member| &member.client_urls));
     settings.members = settings.members.iter().chain(listed).cloned().collect();
-    if shows_majority_down(&remains.survey, wanted, &settings.lost) {
-        began = began.checked_sub(START).unwrap_or(began);
-    }
     // If no disk has a member list, the plan explains how to inspect the disks.
     let is_unknown = settings.lost.members.is_empty();
     let is_silence = |why: &Finding| {
         why.severity == Severity::NotYet && (why.code != code::MAY_HAVE_QUORUM || is_unknown)
     };
-    let cluster = Cluster::new(settings)?;
+    let (lost, cluster) = (settings.lost.clone(), Cluster::new(settings)?);
     cluster.watch_lost_members();
+    if shows_majority_down(&remains.survey, wanted, &lost, &cluster).await {
+        began = began.checked_sub(START).unwrap_or(began);
+    }
     let live = match look_until_settled(&cluster, began).await {
         Ok(live) => live,
         // Continue only if no member answers. A member that rejects us may be alive.
@@ -121,14 +122,22 @@ async fn add_members(
     Ok(revision)
 }
 
-/// Whether so many hosts have no process that it is pointless to wait for members that are starting.
-fn shows_majority_down(survey: &Survey, wanted: &Wanted, lost: &Observation) -> bool {
+/// Whether so many hosts are off or have no process that it is pointless to wait for members that are starting.
+async fn shows_majority_down(
+    survey: &Survey,
+    wanted: &Wanted,
+    lost: &Observation,
+    cluster: &Cluster,
+) -> bool {
     let may_start = |voter: &&LiveMember| {
         let entry = wanted.topology.members.iter().find(|entry| entry.peer_urls == voter.peer_urls);
         let disk = entry.and_then(|entry| survey.disks.get(&entry.name));
         disk.is_none_or(|disk| disk.as_ref().is_some_and(|disk| disk.state == DiskState::Runs))
     };
-    let (voters, healthy) = (lost.voters().count(), lost.voters().filter(may_start).count());
+    let silent =
+        join_all(lost.voters().filter(may_start).map(|voter| cluster.is_silent(voter))).await;
+    let (voters, healthy) =
+        (lost.voters().count(), silent.iter().filter(|is_off| !**is_off).count());
     voters > 0 && !Standing { voters, healthy }.has_quorum()
 }
 

@@ -42,6 +42,8 @@ pub(crate) struct Sandbox {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 enum Access {
+    /// systemd makes it for the unit.
+    Own,
     /// The unit may write there.
     Writable,
     /// This directive forbids it.
@@ -63,7 +65,9 @@ impl Sandbox {
         let is_dynamic = unit.value("DynamicUser").is_some_and(|value| is_yes(&value));
         let name = || unit.specifiers.unit.split(['@', '.']).next().unwrap_or_default().to_owned();
         // A command that begins with `+` runs outside of the sandbox.
-        let is_exempt = unit.value("ExecStart").is_some_and(|command| command.starts_with('+'));
+        let is_exempt = unit
+            .value("ExecStart")
+            .is_some_and(|command| command.trim_start_matches(['-', '@', ':']).starts_with('+'));
         Self {
             dynamic_user: is_dynamic.then(|| unit.value("User").unwrap_or_else(name)),
             folders: if is_exempt { BTreeMap::new() } else { folders(unit, is_dynamic) },
@@ -71,12 +75,34 @@ impl Sandbox {
         }
     }
 
-    /// The directive that keeps the unit from writing to a path.
-    pub(crate) fn forbids_writing(&self, path: &str) -> Option<&str> {
-        match Path::new(path).ancestors().find_map(|folder| self.folders.get(folder.to_str()?))? {
-            Access::Writable => None,
+    /// The directive that keeps the unit from writing to a path. `links` has the real path of each of its
+    /// [`folders`](Self::folders) that a link is a part of.
+    pub(crate) fn forbids_writing(
+        &self,
+        path: &str,
+        links: &BTreeMap<String, String>,
+    ) -> Option<&str> {
+        match self.access(path, links)? {
+            Access::Own | Access::Writable => None,
             Access::ReadOnly(directive) => Some(directive),
         }
+    }
+
+    /// Whether a path is in a folder that systemd makes for the unit, and gives to its user.
+    pub(crate) fn owns(&self, path: &str) -> bool {
+        self.access(path, &BTreeMap::new()) == Some(&Access::Own)
+    }
+
+    /// The folders that its directives name.
+    pub(crate) fn folders(&self) -> impl Iterator<Item = &str> {
+        self.folders.keys().map(String::as_str)
+    }
+
+    fn access(&self, path: &str, links: &BTreeMap<String, String>) -> Option<&Access> {
+        Path::new(path).ancestors().filter_map(Path::to_str).find_map(|folder| {
+            let linked = links.iter().filter(|(_, real)| *real == folder).map(|(link, _)| &**link);
+            [folder].into_iter().chain(linked).find_map(|name| self.folders.get(name))
+        })
     }
 
     /// The credential that the unit finds at a path. Of a folder, it finds each file as `ID_NAME`.
@@ -119,8 +145,8 @@ fn folders(unit: &LoadedUnit, is_dynamic: bool) -> BTreeMap<String, Access> {
     if is_yes(&home) || ["read-only", "tmpfs"].contains(&&*home) {
         forbid(&HOMES, format!("ProtectHome={home}"));
     }
-    if system == "strict" && !is_dynamic {
-        for exempt in HOMES.into_iter().chain(["/dev"]) {
+    if folders.contains_key("/") {
+        for exempt in HOMES.into_iter().filter(|_| !is_dynamic).chain(["/dev"]) {
             folders.entry(exempt.to_owned()).or_insert(Access::Writable);
         }
     }
@@ -138,9 +164,8 @@ fn folders(unit: &LoadedUnit, is_dynamic: bool) -> BTreeMap<String, Access> {
     }
     for (directive, parent) in OWN_FOLDERS {
         for name in paths(directive) {
-            folders.insert(format!("{parent}/{name}"), Access::Writable);
-            folders
-                .extend(is_dynamic.then(|| (format!("{parent}/private/{name}"), Access::Writable)));
+            folders.insert(format!("{parent}/{name}"), Access::Own);
+            folders.extend(is_dynamic.then(|| (format!("{parent}/private/{name}"), Access::Own)));
         }
     }
     folders
@@ -185,7 +210,9 @@ mod tests {
     #[test]
     fn the_longest_folder_decides_who_may_write() {
         let strict = "ProtectSystem=strict\nReadWritePaths=-/data/ /srv\nReadOnlyPaths=/srv/old";
+        let links = [("/srv".to_owned(), "/mnt/srv".to_owned())].into();
         for (lines, path, forbidden_by) in [
+            (strict, "/mnt/srv/etcd", None),
             ("", "/data", None),
             (strict, "/data/etcd", None),
             (strict, "/database", Some("ProtectSystem=strict")),
@@ -196,7 +223,11 @@ mod tests {
             ("DynamicUser=yes\nStateDirectory=etcd", "/var/lib/private/etcd/default", None),
             ("DynamicUser=yes\nStateDirectory=etcd", "/var/lib/other", Some("DynamicUser=yes")),
         ] {
-            assert_eq!(sandbox(lines).forbids_writing(path), forbidden_by, "{lines}: {path}");
+            assert_eq!(
+                sandbox(lines).forbids_writing(path, &links),
+                forbidden_by,
+                "{lines}: {path}"
+            );
         }
     }
 

@@ -150,7 +150,7 @@ pub(crate) enum DataState {
     /// The database is lost.
     #[strum(to_string = "a log without a database")]
     WithoutDatabase,
-    /// Something that is not etcd's log.
+    /// The log cannot be read, or is not etcd's.
     #[strum(serialize = "the data of another member", to_string = "a log that cannot be read")]
     Unreadable,
 }

@@ -33,6 +33,12 @@ pub(crate) struct Readiness {
     /// Whether the unit's user or one of its groups does not exist.
     #[serde(skip_serializing_if = "is_default")]
     pub lacks_account: bool,
+    /// Whether systemd makes up the unit's user at each start.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_made_up_user: bool,
+    /// The real paths of the WAL directory and of the folders of the unit's sandbox, where a link makes them differ.
+    #[serde(skip_serializing_if = "is_default")]
+    pub links: BTreeMap<String, String>,
     /// The size of the data.
     #[serde(rename = "usedKiB")]
     pub used_kib: u64,

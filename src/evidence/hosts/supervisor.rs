@@ -101,7 +101,11 @@ impl Supervisor {
 
     /// The credential that a path in etcd's settings names.
     pub(crate) fn credential(&self, path: &str) -> Option<Credential> {
-        if let Self::Unit(unit) = self { unit.sandbox.credential(path) } else { None }
+        self.sandbox()?.credential(path)
+    }
+
+    pub(crate) fn sandbox(&self) -> Option<&Sandbox> {
+        if let Self::Unit(unit) = self { Some(&unit.sandbox) } else { None }
     }
 
     /// Who must be able to read the file for a path in etcd's settings.

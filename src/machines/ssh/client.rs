@@ -11,6 +11,7 @@ use crate::base::finding::Finding;
 use crate::machines::Terminal;
 use crate::machines::script::{Script, UNLIMITED, with_stderr};
 use crate::machines::ssh::login::Login;
+use crate::machines::ssh::recent_answers::RecentAnswers;
 use crate::machines::ssh::shell::{Broken, SSH_FAILED, Shell};
 use crate::topology::Ssh;
 
@@ -20,6 +21,7 @@ const BEGIN_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(super) struct SshClient {
     login: Login,
+    pub recent: RecentAnswers,
     /// The shell of each host. It is locked, and taken out, while it runs a script.
     shells: std::sync::Mutex<BTreeMap<String, Arc<Mutex<Option<Shell>>>>>,
 }
@@ -39,7 +41,11 @@ pub(super) struct Call {
 impl SshClient {
     /// `folder` is the folder of the topology file.
     pub(super) fn new(settings: Ssh, folder: &Path) -> Self {
-        Self { login: Login::new(settings, folder), shells: std::sync::Mutex::default() }
+        Self {
+            login: Login::new(settings, folder),
+            recent: RecentAnswers::default(),
+            shells: std::sync::Mutex::default(),
+        }
     }
 
     pub(super) fn set_terminal(&mut self, terminal: Arc<dyn Terminal>) {
@@ -52,6 +58,7 @@ impl SshClient {
         script: &Script,
         on_line: &mut (dyn FnMut(String) + Send),
     ) -> Result<(), Finding> {
+        self.recent.forget();
         let text = script.to_string();
         self.start(&script.host, &text, UNLIMITED, script.failure()).await?.finish(on_line).await
     }

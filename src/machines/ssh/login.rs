@@ -18,11 +18,14 @@ use crate::machines::subprocess::without_password;
 use crate::topology::Ssh;
 
 use config::HostConfig;
-use failure::{cannot_work, forbids_shell, needs_password};
-use password::PASSWORD;
+use failure::{cannot_work, needs_password, rejects_password};
+use password::{PASSWORD, SudoPassword};
 
 /// How long a host may take from accepting the connection to running the shell.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The same where a master may take the request. It does so even if its host is off, and no timeout of ssh applies.
+const MASTER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How to log in, for all hosts of a command.
 #[derive(Debug)]
@@ -73,7 +76,8 @@ impl Login {
         let mut state = PASSWORD.lock().await;
         let password = state.get(to.host, self.terminal.as_ref()).await;
         // PAM may accept a key of the agent instead.
-        if let (Err(why), false) = (&password, to.config.forwards_agent()) {
+        let may_need_none = to.config.forwards_agent() && matches!(*state, SudoPassword::Missing);
+        if let (Err(why), false) = (&password, may_need_none) {
             return Err(why.clone());
         }
         // The prompt is put together on the host, so that a login script which prints its command does not ask.
@@ -83,7 +87,7 @@ impl Login {
         if greeting == Greeting::Ready {
             return Ok(shell);
         }
-        let password = password?;
+        let password = password.inspect_err(|_| *state = SudoPassword::Needed)?;
         // It counts as rejected until this host has accepted it, even if the wait is cut short.
         let before = state.reject_for(to.host);
         let answer = match shell.write(password.line().as_bytes(), LOGIN_TIMEOUT).await {
@@ -95,15 +99,15 @@ impl Login {
                 *state = before;
                 Ok(shell)
             }
-            Err(broken) if forbids_shell(&broken) => {
-                *state = before;
-                Err(to.explain(broken))
-            }
+            Ok(Greeting::AsksForPassword) => Err(password::rejected(to.host)),
+            Err(broken) if rejects_password(&broken) => Err(password::rejected(to.host)),
             Err(broken @ (Broken::Stalled(_) | Broken::Ended { status: SSH_FAILED, .. })) => {
                 Err(to.explain(broken))
             }
-            Ok(Greeting::AsksForPassword) | Err(Broken::Ended { .. }) => {
-                Err(password::rejected(to.host))
+            // sudo has failed for another reason, which must not close the other hosts too.
+            Err(broken @ Broken::Ended { .. }) => {
+                *state = before;
+                Err(to.explain(broken))
             }
         }
     }
@@ -138,6 +142,7 @@ impl Destination<'_> {
     }
 
     fn limit(&self) -> Duration {
-        self.config.connect_timeout().saturating_add(LOGIN_TIMEOUT)
+        let login = if self.config.has_control_path() { MASTER_TIMEOUT } else { LOGIN_TIMEOUT };
+        self.config.connect_timeout().saturating_add(login)
     }
 }

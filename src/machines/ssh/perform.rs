@@ -40,7 +40,7 @@ impl SshDriver {
             if self.probe(job).await?.facts.data.state == DataState::Whole {
                 return self.perform_once(job, say).await;
             }
-            sleep(Duration::from_secs(1)).await;
+            self.wait_for_change().await;
         }
         Err(Finding::not_yet("E0427", format!("{} has not written its log yet", job.member)))
     }
@@ -54,14 +54,21 @@ impl SshDriver {
         // Only what the operator was told of before the first step is renamed. The script checks the owner again.
         let found = self.gathered.hosts.of_job(start).and_then(|site| site.facts().ok());
         let Some(owner) = found.and_then(|found| found.data.owner) else { return Ok(()) };
-        let Some(job) = start.put_aside_removed(owner, live, &[]) else { return Ok(()) };
-        let facts = self.probe(start).await?.facts;
-        if facts.data.owner != Some(owner) {
+        let Some(job) = start.put_aside_removed(owner, live) else { return Ok(()) };
+        let probed = self.probe(start).await?;
+        if probed.facts.data.owner != Some(owner) {
             return Ok(());
         }
-        let host =
-            Host { aside_suffix: Some(owner.removed_suffix()), ..Host::probed(&job, &facts) };
-        self.client.run(&Script::over_ssh(&job, &host), &mut |line| say(line.into())).await
+        let host = Host {
+            aside_suffix: Some(owner.removed_suffix()),
+            ..Host::probed(&job, &probed.facts)
+        };
+        let say = &mut |line: String| say(line.into());
+        // A host that was off during the removal starts its etcd again and again.
+        if probed.is_supervised() {
+            self.client.run(&Script::over_ssh(&job.stop_at(job.place()), &host), say).await?;
+        }
+        self.client.run(&Script::over_ssh(&job, &host), say).await
     }
 
     async fn perform_once(
@@ -93,6 +100,11 @@ impl SshDriver {
             self.verify_settings(job, old_pid.filter(|_| host.restarts(job))).await?;
         }
         Ok(())
+    }
+
+    async fn wait_for_change(&self) {
+        sleep(Duration::from_secs(1)).await;
+        self.client.recent.forget();
     }
 
     /// Whether this start undoes a failed move. The member then keeps the settings that it has on its old host.
@@ -172,7 +184,7 @@ impl SshDriver {
             if !is_old(&facts) {
                 break;
             }
-            sleep(Duration::from_secs(1)).await;
+            self.wait_for_change().await;
             facts = self.probe(job).await?.facts;
         }
         let differences = Drift::between(entry, &facts).from_file;

@@ -180,6 +180,7 @@ impl End<'_> {
         let script = Script::of_transfer(&self.job, &host, main);
         let (owner, listing) = (quote(&host.owner.unwrap_or_default()), self.contents.listing());
         let text = format!("BLOCK={BLOCK} OWNER={owner} LISTING={listing}\nexec 4<&0\n{script}");
+        self.ssh.recent.forget();
         self.ssh.start(self.host(), &text, STALL, cannot_copy(&self.job).help(HELP)).await
     }
 

@@ -91,7 +91,18 @@ impl<'a> SettingsSource<'a> {
         }
         for key in LISTENERS.iter().filter(|key| values.contains_key(*key)).collect::<Vec<_>>() {
             let listeners = urls(&values, key);
-            let own = listeners.iter().filter(|url| facts.machine.has_address(url.host()));
+            // If the host's addresses are unknown, one that is still the peer's is not among them.
+            let of_peer = urls(&self.facts.settings().unwrap_or_default(), key);
+            let is_of_peer = |url: &Url| {
+                let is_anywhere = url.is_localhost() || url.is_wildcard() || url.is_socket();
+                facts.machine.addresses.is_empty()
+                    && facts.machine != self.facts.machine
+                    && !is_anywhere
+                    && of_peer.contains(url)
+            };
+            let own = listeners
+                .iter()
+                .filter(|url| facts.machine.has_address(url.host()) && !is_of_peer(url));
             values.insert(
                 key.clone(),
                 own.map(|url| self.with_own_port(url)).collect::<Urls>().to_string(),

@@ -82,27 +82,39 @@ struct Side<'a> {
 impl Side<'_> {
     /// The default listen URLs, with addresses in the place of the `0.0.0.0` that stands for a host name.
     fn narrowed(&self, present: &Urls, facts: &HostFacts) -> Urls {
-        let outer: Vec<_> = present
-            .iter()
-            .filter(|url| url.port().is_some() && !url.is_localhost())
-            .filter(|url| facts.machine.has_address(url.host()))
-            .collect();
-        let names = self.advertised.iter().map(Url::canonical_host);
-        let resolved: BTreeSet<_> =
-            names.filter_map(|name| facts.resolved.get(&name)).flatten().cloned().collect();
-        let listened: BTreeSet<_> = outer.iter().map(|url| url.canonical_host()).collect();
-        let is_open = outer.iter().any(|url| url.is_wildcard());
-        // A name that is not resolved to this host may lead to it by NAT, so the listeners are the best guess.
-        let choices = [&resolved & &listened, resolved, listened];
-        let addresses = choices.into_iter().find(|addresses| !addresses.is_empty() && !is_open);
-        let narrow = |url: &Url| match &addresses {
-            Some(addresses) if url.is_wildcard() => {
-                addresses.iter().map(|address| url.on_host(address)).collect()
+        let narrow = |url: &Url| {
+            let addresses = self.addresses_for(url, present, facts);
+            if !url.is_wildcard() || addresses.is_empty() {
+                return vec![url.clone()];
             }
-            _ => vec![url.clone()],
+            addresses.iter().map(|address| url.on_host(address)).collect()
         };
         let mut seen = BTreeSet::new();
         self.wanted.iter().flat_map(narrow).filter(|url| seen.insert(url.clone())).collect()
+    }
+
+    /// The addresses that serve the host names with the port of `wanted`. Empty: the wildcard stays.
+    fn addresses_for(&self, wanted: &Url, present: &Urls, facts: &HostFacts) -> BTreeSet<String> {
+        let is_outer = |url: &&Url| {
+            url.port().is_some() && !url.is_localhost() && facts.machine.has_address(url.host())
+        };
+        let mut outer: Vec<_> = present.iter().filter(is_outer).collect();
+        // The listeners on other ports count only if the port changes.
+        if outer.iter().any(|url| url.port() == wanted.port()) {
+            outer.retain(|url| url.port() == wanted.port());
+        }
+        if outer.iter().all(|url| url.is_wildcard()) && !outer.is_empty() {
+            return BTreeSet::new();
+        }
+        outer.retain(|url| !url.is_wildcard());
+        let listened: BTreeSet<_> = outer.iter().map(|url| url.canonical_host()).collect();
+        let names = self.advertised.iter().filter(|url| url.port() == wanted.port());
+        let resolved = names.filter_map(|url| facts.resolved.get(&url.canonical_host()));
+        let chosen: BTreeSet<_> = resolved
+            .flat_map(|all| if all.is_disjoint(&listened) { all.clone() } else { all & &listened })
+            .collect();
+        // A name that stands for no address of this host may lead to it by NAT, so the listeners are the best guess.
+        if chosen.is_empty() { listened } else { chosen }
     }
 
     fn merge(&self, present: &Urls, is_default: bool, machine: &HostIdentity) -> Urls {

@@ -59,3 +59,14 @@ fn a_new_member_listens_on_the_address_of_its_name() {
     assert!(written.ends_with("ETCD_LISTEN_PEER_URLS=https://10.0.0.4:2380"), "{written}");
     assert!(!written.contains("0.0.0.0:"), "{written}");
 }
+
+#[test]
+fn listeners_on_other_ports_change_nothing() {
+    for other in ["http://0.0.0.0:4001", "http://192.168.0.3:4001"] {
+        for addresses in [&["10.0.0.3"][..], &[]] {
+            let mut bed = renamed(addresses);
+            bed.store(3, "ETCD_LISTEN_CLIENT_URLS", &format!("https://10.0.0.3:2379,{other}"));
+            assert_eq!(listeners(&bed), [""; 0], "{other} {addresses:?}");
+        }
+    }
+}

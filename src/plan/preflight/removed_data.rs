@@ -1,10 +1,9 @@
 //! A host that comes back: a member joins where the data of a removed one still is. That data is renamed first.
 
 use crate::base::finding::Finding;
-use crate::cluster::op::Op;
-use crate::evidence::hosts::{DataState, HostFacts};
+use crate::evidence::hosts::{DataState, HostFacts, Owner};
 use crate::plan::job::Job;
-use crate::plan::preflight::{Reviewer, checks};
+use crate::plan::preflight::{Reviewer, checks, moves};
 
 impl Reviewer<'_> {
     /// The facts of a start's site once the data of a removed member is renamed, and the findings about that.
@@ -13,12 +12,15 @@ impl Reviewer<'_> {
         start: &Job,
         facts: HostFacts,
     ) -> (HostFacts, Vec<Finding>) {
-        let earlier = self.plan.steps.iter().filter(|step| step.id < start.step);
-        let removals = earlier.filter(|step| step.op() == Op::Remove);
-        let removed: Vec<_> = removals.filter_map(|step| step.member_id).collect();
-        let (live, owner) = (&self.plan.base, facts.data.owner);
+        // An earlier step may remove the owner. A member that moves here does not join.
+        let is_listed = |owner: &Owner| {
+            let name = self.plan.base.member(owner.member).map(|member| self.plan.name(member));
+            start.members.iter().any(|(listed, _)| Some(listed) == name.as_ref())
+        };
+        let is_join = moves::moved(self.plan, &start.member).is_none();
+        let owner = facts.data.owner.filter(|owner| is_join && !is_listed(owner));
         let Some((owner, job)) =
-            owner.and_then(|owner| Some((owner, start.put_aside_removed(owner, live, &removed)?)))
+            owner.and_then(|owner| Some((owner, start.put_aside_before_join(owner)?)))
         else {
             return (facts, Vec::new());
         };

@@ -4,6 +4,7 @@ use super::fixture::Bed;
 use crate::cluster::member::{ClusterId, Health, MemberId};
 use crate::evidence::hosts::{DataState, Owner};
 use crate::plan::job::Job;
+use crate::topology::DataPolicy;
 
 const REMOVED: MemberId = MemberId(0xdead);
 
@@ -36,9 +37,21 @@ fn only_the_idle_data_of_a_removed_member_is_renamed() {
 #[test]
 fn only_a_quorum_confirms_a_removal() {
     let Bed { mut live, topology, .. } = Bed::replacement();
-    let (join, owner) =
-        (Job::at_home(&topology.members[2]), Owner { member: REMOVED, cluster: live.cluster_id });
-    assert!(join.put_aside_removed(owner, &live, &[]).is_some());
+    let (join, owner) = (
+        Job { cluster: Some(live.cluster_id), ..Job::at_home(&topology.members[2]) },
+        Owner { member: REMOVED, cluster: live.cluster_id },
+    );
+    assert!(join.put_aside_removed(owner, &live).is_some());
     live.members.iter_mut().skip(1).for_each(|member| member.health = Health::Unknown);
-    assert!(join.put_aside_removed(owner, &live, &[]).is_none());
+    assert!(join.put_aside_removed(owner, &live).is_none());
+}
+
+/// Nothing would rename it before the copy.
+#[test]
+fn a_move_onto_such_data_is_refused() {
+    let mut bed = with_data_of(REMOVED, None);
+    let entry = &mut bed.topology.members[2];
+    (entry.name, entry.data) = ("m3".into(), DataPolicy::Copy);
+    (bed.hosts.0[2].entry, bed.hosts.0[3].entry) = (None, Some("m3".into()));
+    assert!(bed.findings().contains("has the data of another member"), "{}", bed.findings());
 }

@@ -401,3 +401,20 @@ fn data_stays_if_a_check_lacks_its_program() {
         assert!(refusal.contains(why) && folder.path("old/member").exists(), "{refusal}");
     }
 }
+
+/// A failing disk must not make the data look like this member's, nor like another's.
+#[test]
+fn data_whose_log_cannot_be_read_stays() {
+    let folder = Folder::new("{ kind: manual }");
+    let dir = folder.path("data");
+    fill(&dir, &log(MEMBER, true));
+    confirm(&dir);
+    folder.program("od", "exit 1");
+    let at = DataLocation { data_dir: Some(dir.display().to_string()), ..at("10.0.0.3") };
+    let cluster = CLUSTER;
+    for task in [HostTask::Wipe { at: at.clone() }, HostTask::PutAside { at, cluster }] {
+        let (is_done, told) = run_by_hand(&folder, task);
+        assert!(!is_done && told.contains("has a log that cannot be read"), "{told}");
+        assert!(dir.join("member/snap/db").exists());
+    }
+}

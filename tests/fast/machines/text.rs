@@ -166,19 +166,19 @@ fn a_check_that_fails_without_a_word_does_not_pass() {
     assert_eq!(said, "problem mute the check mute could not run\n");
 }
 
-/// `0.0.0.0` is the default for a host name, and must not take the place of an address.
+/// `0.0.0.0` is the default for a host name, and must not take the place of an address that the host has.
 #[test]
 fn a_script_keeps_the_address_that_etcd_listens_on() {
     let functions = include_str!("../../../src/machines/scripts/start/write_settings_by_hand.sh");
-    for (present, expected) in [
-        (
-            "http://127.0.0.1:2379,http://10.0.0.3:2379",
-            "http://127.0.0.1:2379,http://10.0.0.3:2379",
-        ),
-        ("https://[fd00::3]:2379", "http://[fd00::3]:2379"),
-        ("http://localhost:2379", "http://0.0.0.0:2379"),
-    ] {
+    let host = "MEMBER=m3; ip() { echo 'inet 10.0.0.3/24 inet 10.1.0.3/24 inet6 fd00::3/64'; }";
+    let listeners = |present: &str| {
         let calls = format!("listen \"$(narrowed http://0.0.0.0:2379 '{present}')\" '{present}'");
-        assert_eq!(run("sh", &["-es"], &format!("{functions}{calls}")).0.trim(), expected);
+        run("sh", &["-es"], &format!("{functions}{host}; {calls}")).0
+    };
+    let kept = "http://127.0.0.1:2379,http://10.1.0.3:4001,http://10.0.0.3:2379";
+    assert_eq!(listeners(kept).trim(), kept);
+    assert_eq!(listeners("https://[fd00::3]:2379").trim(), "http://[fd00::3]:2379");
+    for useless in ["http://localhost:2379", "http://10.9.9.9:2379"] {
+        assert!(listeners(useless).starts_with("http://0.0.0.0:2379\nm3 will listen on all"));
     }
 }

@@ -19,7 +19,10 @@ data() {
     if [ -e "$DATA_DIR/member" ]; then echo "data without a log"; else echo "no data"; fi
     return
   fi
-  begin=$(head -c 16384 "$log" | od -A n -t x1 -v | tr -d ' \n')
+  if ! begin=$(od -A n -t x1 -v -N 16384 "$log") || ! begin=$(echo "$begin" | tr -d ' \n'); then
+    echo "a log that cannot be read"
+    return
+  fi
   case $begin in
   *"$IDS"*00000000[08][0-7]080210*)
     # etcd rebuilds a lost database only if there is no snapshot: neither a file nor a record of kind 5. A

@@ -13,6 +13,7 @@ machine() {
   read -r uptime _ </proc/uptime
   printf 'name %s\nid %s\nuptime %s\n' "$name" "$id" "$uptime"
   date '+time %s.%N'
+  [ ! -d /run/systemd/system ] || echo systemd
   # sudo stands between this shell and ssh only if it logs what passes.
   read -r parent <"/proc/$PPID/comm"
   for stream in 0 1; do
@@ -29,7 +30,7 @@ lacking() {
     for program; do command -v "$program" >/dev/null || echo "$work $program"; done
   }
   has probe awk cut df dirname du grep head od sed sort timeout tr
-  has step basename cp flock install mktemp rm seq sha256sum sync tee touch
+  has step basename cp flock getent install mktemp rm seq sha256sum sync tee touch
   has move b2sum mountpoint nproc split truncate
   has check bash ip ss
   find / -maxdepth 0 -lname '' -printf '' || echo 'probe find -printf'
@@ -133,9 +134,23 @@ account() {
 dynamic_account() {
   name=$1 group=$2
   shift 2
-  grep -q "^$name:" /etc/passwd || name=nobody group=
+  is_static passwd "$name" || { name=nobody && echo made-up; }
+  is_static group "$group" || group=
   account "$name" "$group" "$@"
   user=root
+}
+
+# is_static passwd|group NAME: systemd gives dynamic users and groups the ids from 61184 to 65519.
+is_static() {
+  getent "$1" "$2" | awk -F : '$3 < 61184 || $3 > 65519 { found = 1 } END { exit !found }'
+}
+
+# The paths that a link is a part of, each with the path that it leads to.
+links() {
+  for path; do
+    real=$(readlink -m "$path")
+    [ "$real" = "$path" ] || printf 'path %s\nreal %s\n' "$path" "$real"
+  done
 }
 
 # space DATA-DIR WAL-DIR
@@ -161,7 +176,8 @@ existing() {
   echo "$1"
 }
 
-# readable FILE [by-systemd]: how etcd finds a file, and the certificates in it. systemd reads a credential as root.
+# readable FILE [by-systemd]: how etcd finds a file, and the certificates in it. systemd reads a credential as root,
+# and gives the unit all that is in its own folders.
 readable() {
   if [ ! -e "$1" ]; then
     echo missing

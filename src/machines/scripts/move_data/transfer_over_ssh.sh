@@ -182,8 +182,11 @@ put_in_place() {
   use .partial
   is_as_listed
   is_unused
-  [ "$(data)" != "the data of another member" ] ||
-    fail "$DATA_DIR has the data of another member" "if nobody needs it, rename the folder member there"
+  found=$(data)
+  case $found in "the data of another member" | "a log that cannot be read")
+    fail "$DATA_DIR has $found" "if nobody needs it, rename the folder member there"
+    ;;
+  esac
   chown -R --reference="$DATA_DIR" "$folder" "$log_folder"
   [ ! -e "$WAL_DIR" ] || rmdir "$WAL_DIR" 2>/dev/null || mv -T --backup=numbered "$WAL_DIR" "$WAL_DIR.old"
   [ ! -e "$DATA_DIR/member" ] || mv -T --backup=numbered "$DATA_DIR/member" "$DATA_DIR/member.old"

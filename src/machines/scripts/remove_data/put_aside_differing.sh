@@ -8,6 +8,7 @@ elif [ "$found" = "no data" ]; then
   echo "$DATA_DIR has no data of $MEMBER: nothing is put aside"
   exit
 else
+  [ "$found" != "a log that cannot be read" ] || fail "$DATA_DIR has $found" "see whether its disk can be read"
   [ "$found" != "the data of another member" ] ||
     fail "$DATA_DIR has $found, and not that of $MEMBER" "write where its data is: host.dataDir"
   keep_down

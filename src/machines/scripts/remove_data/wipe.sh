@@ -1,7 +1,8 @@
 lock_host
 pids=$(processes)
 [ -z "$pids" ] || fail "process $pids works on $DATA_DIR" "stop it first"
-case $(data) in
+found=$(data)
+case $found in
 "no data")
   [ "$UNIT" = none ] && [ -z "${is_guess:-}" ] ||
     echo "$DATA_DIR has no data: if that of $MEMBER is elsewhere, delete it by hand"
@@ -14,11 +15,12 @@ case $(data) in
   keep_down
   mv "$DATA_DIR/member" "$DATA_DIR/member.old-$(date +%s)"
   ;;
-*)
+"its data" | "an empty log" | "a log without a database")
   keep_down
   # The directory itself may be a mount point. Rename first, so that etcd cannot start on half-deleted data.
   [ ! -e "$DATA_DIR/member" ] || mv "$DATA_DIR/member" "$DATA_DIR/removed"
   [ -z "$WAL_DIR" ] || find "$WAL_DIR" -mindepth 1 -delete
   ;;
+*) fail "$DATA_DIR has $found" "see whether its disk can be read" ;;
 esac
 rm -rf "$DATA_DIR/removed"

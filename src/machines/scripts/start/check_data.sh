@@ -12,6 +12,7 @@ may_start() {
     fail "$DATA_DIR has $found, and not that of $MEMBER" \
       "see whether this is its host, host.unit its unit, and host.dataDir its directory; if nobody needs that data: stop its etcd, and mv $DATA_DIR/member $DATA_DIR/member.old"
     ;;
+  */"a log that cannot be read") fail "$DATA_DIR has $found" "see whether its disk can be read" ;;
   */"data without a log")
     fail "$DATA_DIR has $found" \
       "write host.walDir if it is elsewhere; if it is lost: etcdplan plan --replace $MEMBER"

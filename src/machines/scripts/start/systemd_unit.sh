@@ -37,15 +37,19 @@ start_unit() {
 give_data_to_unit() {
   owner=$(property User)
   is_dynamic=$(property DynamicUser)
-  [ -n "$owner" ] && [ "$is_dynamic" != yes ] || owner=root
-  group=$(id -g "$owner")
-  [ -e "$DATA_DIR/member" ] || install -d -m 700 -o "$owner" -g "$group" "$DATA_DIR"
+  # A dynamic user exists only while its unit runs, unless the host has one of that name.
+  [ "$is_dynamic" != yes ] || id "$owner" >/dev/null 2>&1 || owner=
+  group=$(id -g "${owner:-root}")
+  [ -e "$DATA_DIR/member" ] || install -d -m 700 -o "${owner:-root}" -g "$group" "$DATA_DIR"
   make_log_parent
-  [ "$is_dynamic" = yes ] || return 0
-  # A dynamic user exists only while its unit runs. systemd gives it a state directory with all that is in it, but
-  # takes the owner of the directory for that of all its files.
+  [ "$is_dynamic" = yes ] && [ -z "$(processes)" ] || return 0
+  # Restored and moved data may still be root's. systemd gives a state directory to the user with all that is in it,
+  # but takes the owner of the directory for that of all its files.
+  for folder in "$DATA_DIR" ${WAL_DIR:+"$WAL_DIR"}; do
+    [ -z "$owner" ] || [ ! -e "$folder" ] || chown -R "$owner:$group" "$folder/"
+  done
   for state in $(property StateDirectory); do
     state=/var/lib/${state%%:*}/
-    [ ! -e "$state" ] || [ -n "$(processes)" ] || chown -R --reference="$state" "$state"
+    [ -n "$owner" ] || [ ! -e "$state" ] || chown -R --reference="$state" "$state"
   done
 }

@@ -14,8 +14,17 @@ listen() {
 
 # narrowed WANTED PRESENT: 0.0.0.0 only stands for a host name, so the address that etcd listens on takes its place.
 narrowed() {
-  address=$(echo "$2" | tr , '\n' | sed -nE 's,^https?://(.*):[0-9]+$,\1,p' | grep -vE '^(127\.|localhost$|\[::1]$)' | head -n 1)
-  echo "$1" | sed "s,//0\.0\.0\.0:,//${address:-0.0.0.0}:,g"
+  port=${1##*//0.0.0.0:}
+  for address in $(echo "$2" | tr , '\n' | sed -nE "s,^https?://(.*):${port%%,*}\$,\\1,p" | tr -d '[]'); do
+    case $address in 127.* | localhost | ::1) continue ;; esac
+    # The host may have been given another address.
+    [ "$address" = 0.0.0.0 ] || ! command -v ip >/dev/null || ip -o address | grep -qF " $address/" || continue
+    case $address in *:*) address=[$address] ;; esac
+    echo "$1" | sed "s,//0\.0\.0\.0:,//$address:,g"
+    return
+  done
+  echo "$MEMBER will listen on all addresses: to avoid that, write host.listenPeerURLs and host.listenClientURLs" >&2
+  echo "$1"
 }
 
 # Puts the settings of the member that the unit does not have yet into `missing`.

@@ -15,9 +15,15 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const PROXIED_CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// `BatchMode` makes ssh refuse where it would ask, also about a host key. `ControlMaster=no` still uses the user's
-/// master, and never makes one that would end with this process.
-const ALWAYS: [&str; 4] =
-    ["BatchMode=yes", "ControlMaster=no", "ClearAllForwardings=yes", "LogLevel=ERROR"];
+/// master, and never makes one that would end with this process. Only `ServerAliveInterval` ends the wait for a host
+/// that loses its power during a script.
+const ALWAYS: [&str; 5] = [
+    "BatchMode=yes",
+    "ControlMaster=no",
+    "ClearAllForwardings=yes",
+    "LogLevel=ERROR",
+    "ServerAliveInterval=5",
+];
 
 /// These would keep the shell from running, or from getting its input. An older ssh does not know them.
 const IF_KNOWN: [(&str, &str); 4] = [
@@ -52,17 +58,15 @@ impl HostConfig {
         let known = IF_KNOWN.iter().filter(|(name, _)| self.get(name).is_some());
         options.extend(known.map(|(name, value)| format!("{name}={value}")));
         options.push(format!("ConnectTimeout={}", self.connect_timeout().as_secs()));
-        // Nothing else would end the wait for a host that loses its power during a script.
-        if self.seconds("serveraliveinterval").is_none() {
-            options.push("ServerAliveInterval=5".to_owned());
-        }
         options.iter().map(|option| format!("-o{option}")).collect()
     }
 
     pub(super) fn connect_timeout(&self) -> Duration {
         let default =
             if self.jump_host().is_some() { PROXIED_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT };
-        self.seconds("connecttimeout").unwrap_or(default)
+        // `none` and 0 both turn it off.
+        let seconds = self.get("connecttimeout").and_then(|seconds| seconds.parse().ok());
+        seconds.filter(|seconds| *seconds > 0).map_or(default, Duration::from_secs)
     }
 
     /// The host of `ProxyJump`, or the program of `ProxyCommand`.
@@ -75,17 +79,16 @@ impl HostConfig {
         matches!(self.get("stricthostkeychecking"), Some("true" | "yes" | "ask" | "accept-new"))
     }
 
+    pub(super) fn has_control_path(&self) -> bool {
+        self.get("controlpath").is_some_and(|path| path != "none")
+    }
+
     pub(super) fn forwards_agent(&self) -> bool {
         self.get("forwardagent").is_some_and(|value| value != "no")
     }
 
     fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
-    }
-
-    /// `None` for `none` and for 0, which both turn an option off.
-    fn seconds(&self, name: &str) -> Option<Duration> {
-        self.get(name)?.parse().ok().filter(|seconds| *seconds > 0).map(Duration::from_secs)
     }
 }
 
@@ -94,15 +97,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_users_timeouts_stay_and_an_older_ssh_gets_no_newer_option() {
+    fn the_users_timeout_stays_and_an_older_ssh_gets_no_newer_option() {
         let rest = |text| HostConfig::parse(text).overrides().split_off(ALWAYS.len()).join(" ");
+        assert_eq!(rest("connecttimeout none"), "-oConnectTimeout=5");
+        assert_eq!(rest("proxyjump bastion"), "-oConnectTimeout=30");
         assert_eq!(
-            rest("connecttimeout none\nserveraliveinterval 0"),
-            "-oConnectTimeout=5 -oServerAliveInterval=5"
-        );
-        assert_eq!(rest("proxyjump bastion\nserveraliveinterval 60"), "-oConnectTimeout=30");
-        assert_eq!(
-            rest("connecttimeout 60\nserveraliveinterval 1\nremotecommand tmux attach"),
+            rest("connecttimeout 60\nremotecommand tmux attach"),
             "-oremotecommand=none -oConnectTimeout=60"
         );
     }

@@ -45,15 +45,13 @@ const OF_SSH: [Cause; 6] = [
     },
 ];
 
-const FORBIDS_SHELL: Cause = Cause {
-    // sudo-rs is "afraid I can't do that".
-    signs: &["is not allowed to", "not in the sudoers", "may not run sudo", "I can't do that"],
-    problem: "sudo does not let this user run a shell",
-    help: "allow it `sh` as root, or log in as root: `driver.ssh.user`",
-};
-
 const OF_SUDO: [Cause; 3] = [
-    FORBIDS_SHELL,
+    Cause {
+        // sudo-rs is "afraid I can't do that".
+        signs: &["is not allowed to", "not in the sudoers", "may not run sudo", "I can't do that"],
+        problem: "sudo does not let this user run a shell",
+        help: "allow it `sh` as root, or log in as root: `driver.ssh.user`",
+    },
     Cause {
         signs: &["must have a tty"],
         problem: "sudo asks for a terminal",
@@ -69,6 +67,10 @@ const OF_SUDO: [Cause; 3] = [
 /// What `sudo -n` says, and what sudo-rs does.
 const NEEDS_PASSWORD: [&str; 2] = ["a password is required", "authentication is required"];
 
+/// What they say after a wrong password, if they do not ask again.
+const REJECTS_PASSWORD: [&str; 4] =
+    ["incorrect password", "try again", "uthentication fail", "authentication attempts"];
+
 /// What ssh says if its jump host or its proxy ends the connection.
 const PROXY_FAILS: [&str; 2] = ["kex_exchange_identification", "UNKNOWN port 65535"];
 
@@ -80,22 +82,28 @@ pub(super) fn needs_password(broken: &Broken) -> bool {
     matches!(broken, Broken::Ended { stderr, .. } if line_with(stderr, &NEEDS_PASSWORD).is_some())
 }
 
-pub(super) fn forbids_shell(broken: &Broken) -> bool {
-    matches!(broken, Broken::Ended { stderr, .. } if line_with(stderr, FORBIDS_SHELL.signs).is_some())
+pub(super) fn rejects_password(broken: &Broken) -> bool {
+    matches!(broken, Broken::Ended { stderr, .. } if line_with(stderr, &REJECTS_PASSWORD).is_some())
 }
 
 impl Destination<'_> {
     pub(super) fn explain(&self, broken: Broken) -> Finding {
         let host = self.host;
         let login = shell_words::join(self.arguments.iter().map(String::as_str).chain([host]));
-        let no_shell = || {
+        let no_shell = |problem| {
             let help = format!("this must work: `ssh {login} sudo sh -c true`");
-            cannot_work(host, "the login gives no root shell").help(help)
+            cannot_work(host, problem).help(help)
         };
         let (status, stderr) = match broken {
             Broken::Ended { status, stderr } => (status, stderr),
             Broken::Stalled(limit) => {
-                return no_shell().detail(format!("no answer within {limit:?}"));
+                let through = if self.config.has_control_path() {
+                    ", perhaps through a master that hangs"
+                } else {
+                    ""
+                };
+                return no_shell("it does not answer")
+                    .detail(format!("waited for {limit:?}{through}"));
             }
         };
         // The other lines are then about the jump host.
@@ -116,7 +124,7 @@ impl Destination<'_> {
             return Finding::not_yet("E0510", format!("lost the connection to `{host}`"))
                 .details(stderr);
         }
-        no_shell().details(stderr)
+        no_shell("the login gives no root shell").details(stderr)
     }
 }
 

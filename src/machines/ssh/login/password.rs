@@ -21,6 +21,8 @@ pub(super) enum SudoPassword {
     Unasked,
     /// Neither the environment nor the operator has given one.
     Missing,
+    /// There is none, and sudo has asked although the agent was forwarded.
+    Needed,
     Given(Password),
     /// This host did not accept it. A few wrong passwords lock an account, which all hosts may share.
     Rejected(String),
@@ -46,7 +48,7 @@ impl SudoPassword {
                 Err(asks.detail(format!("`{SUDO_PASSWORD}` has more than one line")))
             }
             Self::Given(password) => Ok(password.clone()),
-            Self::Unasked | Self::Missing => {
+            Self::Unasked | Self::Missing | Self::Needed => {
                 Err(asks.help(format!("run this on a terminal, or set `{SUDO_PASSWORD}`")))
             }
             Self::Rejected(by) if by == host => Err(rejected(host)),

@@ -52,9 +52,12 @@ impl<'a> Inventory<'a> {
             "unit_files",
         ];
         let [lacking, machine, addresses, listeners, environment, databases, kubelets, unit_files] =
-            session.ask_each(questions.map(str::to_owned)).await?;
+            session.recall_each(questions.map(str::to_owned)).await?;
         let get = |name| machine.get(name).unwrap_or_default();
         let lacking = lacking_tools(&session.host, &lacking)?;
+        if machine.get("systemd").is_some() && environment.0.is_empty() {
+            return Err(session.cannot_look().detail("`systemctl` does not answer"));
+        }
         let now = parse::clock(get("time"));
         let booted = now.zip(parse::milliseconds(get("uptime"))).map(|(now, uptime)| now - uptime);
         let processes = parse::processes(&databases, booted);
@@ -62,7 +65,7 @@ impl<'a> Inventory<'a> {
         names.extend(processes.iter().filter_map(|process| process.unit.as_deref()));
         names.extend(given);
         let units = session
-            .ask(&Vec::from_iter((!names.is_empty()).then(|| question("units", names))))
+            .recall(&Vec::from_iter((!names.is_empty()).then(|| question("units", names))))
             .await?;
         let mut inventory = Self {
             session,
@@ -114,7 +117,7 @@ impl<'a> Inventory<'a> {
         let questions = new.iter().map(|paths| {
             question("directory", [&paths.data, paths.wal.as_deref().unwrap_or_default()])
         });
-        let answers = self.session.ask(&questions.collect::<Vec<_>>()).await?;
+        let answers = self.session.recall(&questions.collect::<Vec<_>>()).await?;
         for (directories, answer) in new.into_iter().zip(answers) {
             let found = parse::directory(&answer, &directories.data, directories.wal.as_deref());
             self.directories.insert(directories, found);
@@ -172,7 +175,8 @@ impl<'a> Inventory<'a> {
             }
             let questions: Vec<_> =
                 lacking.iter().map(|pattern| format!("files {}", shell_pattern(pattern))).collect();
-            for (pattern, answer) in lacking.into_iter().zip(self.session.ask(&questions).await?) {
+            for (pattern, answer) in lacking.into_iter().zip(self.session.recall(&questions).await?)
+            {
                 self.files.insert(pattern, parse::files(&answer));
             }
         }

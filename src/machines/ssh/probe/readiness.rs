@@ -30,12 +30,14 @@ impl Inventory<'_> {
         let values = wanted.effective(facts);
         // Include the current certificates: a member uses them with its peers until its own restart.
         let running = facts.process.as_ref().and_then(|process| process.settings.as_ref());
-        let mut paths = BTreeMap::new();
+        let (sandbox, mut paths) = (facts.supervisor.sandbox(), BTreeMap::new());
         for settings in running.into_iter().chain([&values]) {
             for (key, path) in files(settings, &facts.supervisor) {
                 let credential =
                     settings.get(key).and_then(|path| facts.supervisor.credential(path));
-                let arguments = [path.as_str()].into_iter().chain(credential.map(|_| "by-systemd"));
+                let is_given =
+                    credential.is_some() || sandbox.is_some_and(|sandbox| sandbox.owns(&path));
+                let arguments = [path.as_str()].into_iter().chain(is_given.then_some("by-systemd"));
                 paths.insert(path.clone(), question("readable", arguments));
             }
         }
@@ -61,11 +63,14 @@ impl Inventory<'_> {
             mentions(own),
             or_nothing(facts.process.as_ref().map(|process| format!("restorer {}", process.pid))),
             or_nothing(facts.unit_to_stop().map(|unit| question("dependents", [unit]))),
+            or_nothing(sandbox.map(|sandbox| {
+                question("links", sandbox.folders().chain(facts.data.wal_dir.as_deref()))
+            })),
         ];
         questions.extend(paths.values().cloned());
         let mut answers = self.session.ask(&questions).await?.into_iter();
-        let [account, space, version, images, reach, doubt, mentions, restorer, dependents] =
-            [(); 9].map(|()| answers.next().unwrap_or_default());
+        let [account, space, version, images, reach, doubt, mentions, restorer, dependents, links] =
+            [(); 10].map(|()| answers.next().unwrap_or_default());
         facts.doubt = Some(doubt.0).filter(|doubt| !doubt.is_empty());
         facts.forced_in = facts.forced_in.take().or_else(|| parse::forced_in(&mentions));
         let ports: Vec<_> = LISTENERS
@@ -91,6 +96,8 @@ impl Inventory<'_> {
                 .filter(|unit| !unit.ends_with(".target"))
                 .map(str::to_owned)
                 .collect(),
+            has_made_up_user: account.get("made-up").is_some(),
+            links: links.records("path").iter().filter_map(link).collect(),
             lacks_account: account.get("missing").is_some(),
             used_kib: space.all("du").filter_map(|line| number(line, 0)).sum(),
             free_kib: space.get("df").and_then(|line| number(line, 3)),
@@ -182,6 +189,10 @@ fn installed(answer: &Answer, values: &Values) -> Option<Version> {
         answer.0.lines().find_map(|line| line.strip_prefix("etcd Version: ")?.parse().ok());
     let of_image = values.get(&Key::IMAGE).and_then(|image| image_version(image));
     printed.or(of_image)
+}
+
+fn link(record: &Answer) -> Option<(String, String)> {
+    Some((record.get("path")?.to_owned(), record.get("real")?.to_owned()))
 }
 
 fn is_rejection(line: &str) -> bool {

@@ -139,8 +139,7 @@ impl Probed<'_> {
     }
 
     async fn ask(&self, question: String) -> Result<Answer, Finding> {
-        let [answer] = self.inventory.session.ask_each([question]).await?;
-        Ok(answer)
+        Ok(self.inventory.session.ask(&[question]).await?.pop().unwrap_or_default())
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use tokio::time::Instant;
 
 use crate::base::finding::Finding;
 use crate::machines::script::{probe_functions, quote};
@@ -51,20 +52,39 @@ impl Session<'_> {
         for question in questions {
             script.extend([question, "\nprintf '\\n%s\\n' '", &mark, "'\n"]);
         }
-        let cannot = Finding::error("E0511", format!("cannot look at `{}`", self.host));
-        let mut lines = self.ssh.start(&self.host, &script, limit, cannot).await?.lines().await?;
+        let mut lines =
+            self.ssh.start(&self.host, &script, limit, self.cannot_look()).await?.lines().await?;
         lines.pop();
         let answers = lines.split(|line| *line == mark);
         Ok(answers.map(|lines| Answer(lines.join("\n").trim_end().to_owned())).collect())
     }
 
-    /// [`ask`](Self::ask), for a fixed number of questions.
-    pub(super) async fn ask_each<const N: usize>(
+    /// [`ask`](Self::ask), for questions that only read. Those that were just answered are not asked again.
+    pub(super) async fn recall(&self, questions: &[String]) -> Result<Vec<Answer>, Finding> {
+        let (recent, asked_at) = (&self.ssh.recent, Instant::now());
+        let known: Option<Vec<_>> =
+            questions.iter().map(|question| recent.get(&self.host, question).map(Answer)).collect();
+        if let Some(answers) = known {
+            return Ok(answers);
+        }
+        let answers = self.ask(questions).await?;
+        for (question, Answer(answer)) in questions.iter().zip(&answers) {
+            recent.insert(&self.host, question, answer, asked_at);
+        }
+        Ok(answers)
+    }
+
+    /// [`recall`](Self::recall), for a fixed number of questions.
+    pub(super) async fn recall_each<const N: usize>(
         &self,
         questions: [String; N],
     ) -> Result<[Answer; N], Finding> {
-        let mut answers = self.ask(&questions).await?.into_iter();
+        let mut answers = self.recall(&questions).await?.into_iter();
         Ok(questions.map(|_| answers.next().unwrap_or_default()))
+    }
+
+    pub(super) fn cannot_look(&self) -> Finding {
+        Finding::error("E0511", format!("cannot look at `{}`", self.host))
     }
 }
 

@@ -4,7 +4,7 @@ use crate::base::finding::Finding;
 use crate::cluster::member::Health;
 use crate::config::Key;
 use crate::evidence::databases::{QUOTA, quota_setting};
-use crate::evidence::hosts::{DataState, Owner, Supervisor};
+use crate::evidence::hosts::{DataState, HostFacts, Owner, Supervisor, Unit};
 use crate::plan::host_settings::data_dir;
 use crate::plan::preflight::checks::Start;
 use crate::plan::progress::stale::disks::another_recovery;
@@ -117,7 +117,11 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
         let problem = format!("{user} cannot use `{folder}`, which leads to the data or the log");
         start.refusal(problem).help("give it the owner and mode that it has on the other members")
     });
-    let missing = readiness.missing_folder.iter().filter(|_| start.job.is_new()).map(|folder| {
+    let sandbox = start.facts.supervisor.sandbox();
+    let is_unexpected = |folder: &&String| {
+        start.job.is_new() && !sandbox.is_some_and(|sandbox| sandbox.owns(folder))
+    };
+    let missing = readiness.missing_folder.iter().filter(is_unexpected).map(|folder| {
         Finding::warning(
             "W0521",
             format!("`{}`: `{folder}` is not there, and will be made", start.host()),
@@ -129,29 +133,28 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
 
 /// A hardened unit sees most folders read-only. etcd makes a new log in a folder beside its WAL directory.
 pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
-    let (Supervisor::Unit(unit), data) = (&start.facts.supervisor, &start.facts.data) else {
-        return Vec::new();
-    };
-    let forbids = |path| unit.sandbox.forbids_writing(path);
-    // systemd follows a link in the unit's paths.
-    let of_data = forbids(&data.path).filter(|_| forbids(&data.real_path).is_some());
-    let log = data.wal_dir.as_deref().map(|wal| match wal.rsplit_once('/') {
-        Some((parent, _)) if start.job.is_new() && !parent.is_empty() => parent,
-        _ => wal,
+    let HostFacts { supervisor, data, readiness, .. } = start.facts;
+    let Supervisor::Unit(Unit { name, sandbox, .. }) = supervisor else { return Vec::new() };
+    let links = &readiness.links;
+    let log = data.wal_dir.as_ref().map(|wal| [wal, links.get(wal).unwrap_or(wal)]);
+    let log = log.map(|paths| {
+        paths.map(|wal| match wal.rsplit_once('/') {
+            Some((parent, _)) if start.job.is_new() && !parent.is_empty() => parent,
+            _ => wal.as_str(),
+        })
     });
-    let of_log = log.and_then(|log| Some((log, forbids(log)?)));
-    let problems = of_data.map(|directive| (&*data.path, directive)).into_iter().chain(of_log);
-    let findings = problems.map(|(path, directive)| {
-        let refusal = start
-            .refusal(format!("`{}` may not write to `{path}`", unit.name))
-            .detail(format!("it has `{directive}`"));
-        if unit.sandbox.dynamic_user.is_some() {
-            return refusal
-                .help("choose a folder in its `StateDirectory=`: `host.dataDir`, `host.walDir`");
+    let problem = |[path, real]: [&str; 2]| {
+        let refusal = start.refusal(format!("`{name}` may not write to `{path}`"));
+        if readiness.has_made_up_user && start.job.is_new() && !sandbox.owns(path) {
+            let help = "choose a folder in its `StateDirectory=`: `host.dataDir`, `host.walDir`";
+            return Some(refusal.detail("it has `DynamicUser=yes`").help(help));
         }
-        refusal.help(format!("add `ReadWritePaths={path}` to it in a drop-in"))
-    });
-    findings.collect()
+        let directive =
+            sandbox.forbids_writing(path, links).and(sandbox.forbids_writing(real, links))?;
+        let help = format!("add `ReadWritePaths={path}` to it in a drop-in");
+        Some(refusal.detail(format!("it has `{directive}`")).help(help))
+    };
+    [[&*data.path, &*data.real_path]].into_iter().chain(log).filter_map(problem).collect()
 }
 
 /// The leader sends its whole database, which takes extra space until the member has applied it.

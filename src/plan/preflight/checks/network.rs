@@ -45,15 +45,15 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
 /// Warns if a member would begin to listen on all addresses only because its host name gives none.
 pub(super) fn listens_no_wider(start: &Start<'_>) -> Vec<Finding> {
     let guessed: Vec<_> = start.job.entry.iter().flat_map(MemberSpec::guessed_listeners).collect();
-    let has_wildcard = |urls: &Option<String>| {
-        urls.iter().flat_map(|urls| urls.split(',')).any(|url| Url::observed(url).is_wildcard())
+    let open_ports = |urls: &Option<String>| -> BTreeSet<_> {
+        let urls = urls.iter().flat_map(|urls| urls.split(',')).map(Url::observed);
+        urls.filter(Url::is_wildcard).map(|url| url.port()).collect()
     };
     let mut of_peers = start.peers.iter().flat_map(|peer| &peer.listeners);
     let is_like_peers = start.job.is_new() && of_peers.any(is_on_all_addresses);
     let widened = start.changes.iter().filter(|change| {
         guessed.contains(&change.key.as_str())
-            && has_wildcard(&change.to)
-            && !has_wildcard(&change.from)
+            && !open_ports(&change.to).is_subset(&open_ports(&change.from))
     });
     let lines: Vec<_> = widened
         .filter_map(|change| Some(format!("`{}={}`", change.key, change.to.as_ref()?)))
