@@ -36,7 +36,7 @@ fn the_cluster_is_adopted() -> Master {
     let (master, long) = (Master::open(1), folder().join("t".repeat(45)));
     let known = folder().join("ssh/new_hosts");
     let config = logins::ssh_config(&format!(
-        "Host {} h1\nControlMaster auto\nControlPath {}\nPubkeyAuthentication no\n\
+        "Host {}\nControlMaster auto\nControlPath {}\nPubkeyAuthentication no\n\
          Host *\nRemoteCommand tmux attach\nRequestTTY yes\nLocalForward 12379 127.0.0.1:2379\n\
          ExitOnForwardFailure yes\nStrictHostKeyChecking accept-new\nUserKnownHostsFile {}",
         address(1),
@@ -97,6 +97,8 @@ fn the_members_get_host_names() {
         file = file.replace(&format!("//{}:", address(host)), &format!("//h{host}:"));
     }
     fs::write(desk().join(TOPOLOGY), file.replace("data: copy", "data: auto")).unwrap();
+    // Its master allows one session, so it must go by one name.
+    operator::edit_member(1, |member| member["host"]["address"] = address(1).into());
     assert!(!apply("", 0).all.contains("0.0.0.0"));
     assert!(HOSTS.map(process).iter().zip(processes).all(|(now, before)| *now != before));
     assert_eq!(listeners(), before);
@@ -109,7 +111,7 @@ fn two_of_three_are_lost() {
     cut(5);
     bed::run(1, "systemctl stop etcd");
     etcdplan(&format!("status -f {TOPOLOGY} --hosts"), 1)
-        .mentions(&["h1 h1 etcd.service, etcd is down", "h3 h3 not seen"]);
+        .mentions(&["h1 10.77.0.11 etcd.service, etcd is down", "h3 h3 not seen"]);
     operator::edit(|topology| {
         topology["members"].as_sequence_mut().unwrap().retain(|member| member["name"] == "h1");
     });

@@ -13,10 +13,13 @@ pub(crate) fn run(_: &Layout) {
     an_absurd_clock_is_no_verdict();
     a_unit_that_requires_etcd_is_named();
     a_silent_systemd_is_no_verdict();
+    // The move makes `/data`, under a umask that would close it to etcd.
+    write(4, "/home/ops/.bashrc", "umask 027\n");
     moves::send(3, 4);
     operator::edit_member(3, |member| member["host"]["dataDir"] = "/data/etcd".into());
     lacking_tools_are_named();
     a_folder_that_the_unit_cannot_write_is_refused();
+    a_short_copy_stops_nothing();
     a_failed_command_ends_a_start();
     a_dynamic_user_may_exist();
 }
@@ -59,15 +62,17 @@ fn lacking_tools_are_named() {
     let before = process(3);
     for (host, program, script, named) in [
         // As BusyBox.
-        (4, "find", r#"case $* in *-printf*) exit 1 ;; esac"#, "find -printf"),
-        (4, "mv", r#"case $* in *--backup*) exit 1 ;; esac"#, "mv --backup"),
-        // As uutils before 0.6, it takes more from a pipe than it needs.
+        (4, "find", "case $* in *-printf*) exit 1 ;; esac", "find -printf"),
+        // It takes more from a pipe than it needs.
         (3, "dd", r#"cat | /usr/bin/dd "$@"; exit"#, "dd iflag=count_bytes"),
     ] {
         with_stand_in(host, program, script, || {
             apply("", 3).mentions(&["E0550", &format!("10.77.0.1{host} lacks {named}")]);
         });
     }
+    bed::run(4, "cp /usr/bin/mv /opt/busybox; ln -s /opt/busybox /usr/local/sbin/mv");
+    apply("", 3).mentions(&["10.77.0.14 lacks mv --backup"]);
+    bed::run(4, "rm /usr/local/sbin/mv");
     assert_eq!(process(3), before);
 }
 
@@ -77,10 +82,17 @@ fn a_folder_that_the_unit_cannot_write_is_refused() {
     write(4, DROP_IN, "[Service]\nProtectSystem=strict\nReadWritePaths=/data/etcd\n");
 }
 
-/// The move also makes `/data`, under a umask that would close it to etcd.
+fn a_short_copy_stops_nothing() {
+    let before = process(3);
+    with_stand_in(3, "dd", "[ $1 != if=/dev/fd/5 ] || exit 0", || {
+        let output = operator::Run::start("apply -f bed.yaml --yes").finish();
+        output.mentions(&["E0530", "has sent less than it was asked for"]);
+    });
+    assert_eq!(process(3), before);
+}
+
 fn a_failed_command_ends_a_start() {
     let id = status(3).id;
-    write(4, "/home/ops/.bashrc", "umask 027\n");
     with_stand_in(4, "systemctl", "[ $1 != daemon-reload ] || exit 1", || {
         apply("", 5).mentions(&["a command has failed during the start of h3"]);
     });

@@ -54,7 +54,7 @@ pub(super) struct Shell {
 /// Why a shell is of no further use.
 #[derive(Debug)]
 pub(super) enum Broken {
-    /// ssh has ended, with the status of the script or with [`SSH_FAILED`].
+    /// The script or ssh has ended too soon, with the status of the script or with [`SSH_FAILED`].
     Ended { status: i32, stderr: Vec<String> },
     /// Nothing has moved for this long.
     Stalled(Duration),
@@ -161,7 +161,14 @@ impl Shell {
         limit: Duration,
     ) -> Result<&'b [u8], Broken> {
         match timeout(limit, (&mut self.output).take(most).read(buffer)).await {
-            Ok(Ok(length @ 1..)) => Ok(buffer.get(..length).unwrap_or_default()),
+            Ok(Ok(length @ 1..)) => {
+                let bytes = buffer.get(..length).unwrap_or_default();
+                if bytes.ends_with(self.mark.as_bytes()) {
+                    let stderr = vec!["it has sent less than it was asked for".to_owned()];
+                    return Err(Broken::Ended { status: 0, stderr });
+                }
+                Ok(bytes)
+            }
             Ok(_) => Err(self.ended(limit).await),
             Err(_) => Err(Broken::Stalled(limit)),
         }

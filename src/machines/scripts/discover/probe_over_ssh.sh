@@ -37,9 +37,10 @@ lacking() {
   [ "$(readlink -m /dev/none/none)" = /dev/none/none ] || echo 'probe readlink -m'
   [ "$(stat -L -c %u /proc/1)" -ge 0 ] || echo 'probe stat -c'
   base64 -w 0 </dev/null >/dev/null || echo 'probe base64 -w'
-  mv -T --backup=numbered --version >/dev/null || echo 'step mv --backup'
-  chown --reference=/ --version >/dev/null || echo 'step chown --reference'
-  sync -f --version >/dev/null || echo 'move sync -f'
+  # A probe runs no program that is made to change something.
+  for needed in 'mv --backup' 'chown --reference'; do
+    case $(readlink -f "$(command -v "${needed% *}")") in '' | */busybox | */toybox) echo "step $needed" ;; esac
+  done
   # It must count in bytes, and leave the rest of a pipe to the next program.
   rest=$(echo abcdef | { dd bs=256K skip=1 count=2 iflag=fullblock,skip_bytes,count_bytes status=none && tr a-z A-Z; })
   [ "$rest" = bcDEF ] || echo 'move dd iflag=count_bytes'

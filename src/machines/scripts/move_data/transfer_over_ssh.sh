@@ -129,7 +129,9 @@ send() {
     for range in $ranges; do
       offset=${range%:*} length=${range#*:}
       there=$((size - offset > length ? length : size > offset ? size - offset : 0))
-      [ "$there" = 0 ] || dd if=/dev/fd/5 bs=256K skip="$offset" count="$there" iflag=skip_bytes,count_bytes status=none
+      # Without fullblock, the dd of uutils before 0.6 loses what a short write leaves.
+      [ "$there" = 0 ] ||
+        dd if=/dev/fd/5 bs=256K skip="$offset" count="$there" iflag=fullblock,skip_bytes,count_bytes status=none
       [ "$there" = "$length" ] || head -c $((length - there)) /dev/zero
     done
     unset IFS
