@@ -34,16 +34,7 @@ use crate::report::status;
 
 pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> {
     let console = Console { can_ask: console.can_ask && !args.no_input, ..console };
-    if args.pause && !console.can_ask {
-        let message = "`--pause` needs a terminal: to stop after a step, pass `--until`";
-        return Err(Finding::error("E0005", message).into());
-    }
-    // Checked even if nothing would change, so that a pipeline fails now and not on its first real change.
-    if !args.yes && !console.can_ask {
-        let finding = Finding::error("E0005", "cannot ask for confirmation: pass `--yes`")
-            .detail("there is no terminal, or CI or `--no-input` is set");
-        return Err(finding.into());
-    }
+    check_can_ask(args, console)?;
     let saved = args.plan.as_deref().map(file::plan).transpose()?;
     let wanted = match (&saved, &args.file) {
         (Some(plan), _) => Wanted::of_plan(plan)?,
@@ -141,6 +132,19 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         }
         Ok(exit)
     })
+}
+
+/// Checked even if nothing would change, so that a pipeline fails now and not on its first real change.
+fn check_can_ask(args: &Apply, console: Console) -> Result<(), Finding> {
+    if args.pause && !console.can_ask {
+        let message = "`--pause` needs a terminal: to stop after a step, pass `--until`";
+        return Err(Finding::error("E0005", message));
+    }
+    if !args.yes && !console.can_ask {
+        return Err(Finding::error("E0005", "cannot ask for confirmation: pass `--yes`")
+            .detail("there is no terminal, or CI or `--no-input` is set"));
+    }
+    Ok(())
 }
 
 /// An empty plan counts as success only if the cluster is healthy.

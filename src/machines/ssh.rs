@@ -95,7 +95,7 @@ impl SshDriver {
         let found = self.gathered.hosts.of_job(job).and_then(|site| site.facts().ok());
         let template = self.gathered.templates.get(&job.member).filter(|_| job.starts());
         let target = Target::of_job(job, &self.topology, found);
-        let mut probed = Probed::find(&self.client, target, template).await?;
+        let mut probed = Box::pin(Probed::find(&self.client, target, template)).await?;
         // The listeners were planned with these addresses.
         probed.facts.resolved = found.map(|found| found.resolved.clone()).unwrap_or_default();
         Ok(probed)

@@ -97,7 +97,7 @@ fn the_members_get_host_names() {
         file = file.replace(&format!("//{}:", address(host)), &format!("//h{host}:"));
     }
     fs::write(desk().join(TOPOLOGY), file.replace("data: copy", "data: auto")).unwrap();
-    // Its master allows one session, so it must go by one name.
+    // Its master is configured for this address.
     operator::edit_member(1, |member| member["host"]["address"] = address(1).into());
     assert!(!apply("", 0).all.contains("0.0.0.0"));
     assert!(HOSTS.map(process).iter().zip(processes).all(|(now, before)| *now != before));

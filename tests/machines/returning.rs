@@ -19,7 +19,7 @@ pub(crate) fn run(layout: &Layout) {
     // A moment in which the old etcd runs is refused, and the help says to stop it.
     wait_for("a moment without the old etcd", || {
         let ended = Run::start(&format!("apply -f {TOPOLOGY} --yes")).finish();
-        assert!(ended.code == Some(0) || ended.all.contains("process"));
+        assert!(matches!(ended.code, Some(0 | 3)));
         (ended.code == Some(0)).then_some(())
     });
     assert_eq!(voters(3), [1, 2, 3]);

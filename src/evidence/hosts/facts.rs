@@ -65,10 +65,10 @@ pub(crate) struct HostFacts {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct LackingTools {
-    pub for_steps: Vec<String>,
-    pub for_moves: Vec<String>,
+    pub steps: Vec<String>,
+    pub moves: Vec<String>,
     /// Without these, only a check is skipped.
-    pub for_checks: Vec<String>,
+    pub checks: Vec<String>,
 }
 
 /// The host itself.

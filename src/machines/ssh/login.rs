@@ -5,6 +5,7 @@ mod failure;
 mod password;
 
 use std::collections::BTreeSet;
+use std::mem;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -24,7 +25,7 @@ use password::{PASSWORD, SudoPassword};
 /// How long a host may take from accepting the connection to running the shell.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The same where a master may take the request. It does so even if its host is off, and no timeout of ssh applies.
+/// The same through a master. That takes the request even if its host is off, and no timeout of ssh applies.
 const MASTER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How to log in, for all hosts of a command.
@@ -88,8 +89,8 @@ impl Login {
             return Ok(shell);
         }
         let password = password.inspect_err(|_| *state = SudoPassword::Needed)?;
-        // It counts as rejected until this host has accepted it, even if the wait is cut short.
-        let before = state.reject_for(to.host);
+        // No other host gets it until this one has accepted it, even if the wait is cut short.
+        let before = mem::replace(&mut *state, SudoPassword::Unconfirmed(to.host.to_owned()));
         let answer = match shell.write(password.line().as_bytes(), LOGIN_TIMEOUT).await {
             Ok(()) => shell.greeting(LOGIN_TIMEOUT).await,
             Err(broken) => Err(broken),
@@ -99,8 +100,8 @@ impl Login {
                 *state = before;
                 Ok(shell)
             }
-            Ok(Greeting::AsksForPassword) => Err(password::rejected(to.host)),
-            Err(broken) if rejects_password(&broken) => Err(password::rejected(to.host)),
+            Ok(Greeting::AsksForPassword) => Err(state.reject_for(to.host)),
+            Err(broken) if rejects_password(&broken) => Err(state.reject_for(to.host)),
             Err(broken @ (Broken::Stalled(_) | Broken::Ended { status: SSH_FAILED, .. })) => {
                 Err(to.explain(broken))
             }
@@ -142,7 +143,7 @@ impl Destination<'_> {
     }
 
     fn limit(&self) -> Duration {
-        let login = if self.config.has_control_path() { MASTER_TIMEOUT } else { LOGIN_TIMEOUT };
+        let login = if self.config.has_master() { MASTER_TIMEOUT } else { LOGIN_TIMEOUT };
         self.config.connect_timeout().saturating_add(login)
     }
 }

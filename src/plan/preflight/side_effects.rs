@@ -28,9 +28,9 @@ impl Reviewer<'_> {
 
 /// The host of a dead member that only has to be stopped never blocks the repair of the cluster.
 fn tools(job: &Job, host: &str, facts: &HostFacts) -> Option<Finding> {
-    let mut lacking = facts.lacking.for_steps.clone();
+    let mut lacking = facts.lacking.steps.clone();
     if matches!(job.op(), Op::MoveData { .. }) {
-        lacking.extend_from_slice(&facts.lacking.for_moves);
+        lacking.extend_from_slice(&facts.lacking.moves);
     }
     let refusal = (!lacking.is_empty()).then(|| LackingTools::refusal(host, &lacking))?;
     let only_cleans_up = job.targets_dead_member() && matches!(job.op(), Op::Stop { .. });

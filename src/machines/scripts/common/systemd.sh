@@ -9,3 +9,8 @@ is_in_use() {
   systemctl show "$1" --property ActiveState,UnitFileState,WantedBy,RequiredBy |
     grep -qE '^ActiveState=(activ|reloading|deactiv)|^UnitFileState=enabled|By=.*\.target'
 }
+
+# is_static passwd|group NAME: systemd gives dynamic users and groups the ids from 61184 to 65519.
+is_static() {
+  getent "$1" "$2" | awk -F : '$3 < 61184 || $3 > 65519 { found = 1 } END { exit !found }'
+}

@@ -141,11 +141,6 @@ dynamic_account() {
   user=root
 }
 
-# is_static passwd|group NAME: systemd gives dynamic users and groups the ids from 61184 to 65519.
-is_static() {
-  getent "$1" "$2" | awk -F : '$3 < 61184 || $3 > 65519 { found = 1 } END { exit !found }'
-}
-
 # The paths that a link is a part of, each with the path that it leads to.
 links() {
   for path; do

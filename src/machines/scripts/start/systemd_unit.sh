@@ -38,7 +38,7 @@ give_data_to_unit() {
   owner=$(property User)
   is_dynamic=$(property DynamicUser)
   # A dynamic user exists only while its unit runs, unless the host has one of that name.
-  [ "$is_dynamic" != yes ] || id "$owner" >/dev/null 2>&1 || owner=
+  [ "$is_dynamic" != yes ] || is_static passwd "$owner" || owner=
   group=$(id -g "${owner:-root}")
   [ -e "$DATA_DIR/member" ] || install -d -m 700 -o "${owner:-root}" -g "$group" "$DATA_DIR"
   make_log_parent

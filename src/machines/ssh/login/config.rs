@@ -1,6 +1,7 @@
 //! What the user's ssh configuration says about a host, and the few options that must differ from it.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -15,14 +16,15 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const PROXIED_CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// `BatchMode` makes ssh refuse where it would ask, also about a host key. `ControlMaster=no` still uses the user's
-/// master, and never makes one that would end with this process. Only `ServerAliveInterval` ends the wait for a host
+/// master, and never makes one that would end with this process. Only the `ServerAlive` options end the wait for a host
 /// that loses its power during a script.
-const ALWAYS: [&str; 5] = [
+const ALWAYS: [&str; 6] = [
     "BatchMode=yes",
     "ControlMaster=no",
     "ClearAllForwardings=yes",
     "LogLevel=ERROR",
     "ServerAliveInterval=5",
+    "ServerAliveCountMax=3",
 ];
 
 /// These would keep the shell from running, or from getting its input. An older ssh does not know them.
@@ -79,8 +81,9 @@ impl HostConfig {
         matches!(self.get("stricthostkeychecking"), Some("true" | "yes" | "ask" | "accept-new"))
     }
 
-    pub(super) fn has_control_path(&self) -> bool {
-        self.get("controlpath").is_some_and(|path| path != "none")
+    /// Whether the socket of a master is there.
+    pub(super) fn has_master(&self) -> bool {
+        self.get("controlpath").is_some_and(|path| Path::new(path).exists())
     }
 
     pub(super) fn forwards_agent(&self) -> bool {

@@ -97,7 +97,7 @@ impl Destination<'_> {
         let (status, stderr) = match broken {
             Broken::Ended { status, stderr } => (status, stderr),
             Broken::Stalled(limit) => {
-                let through = if self.config.has_control_path() {
+                let through = if self.config.has_master() {
                     ", perhaps through a master that hangs"
                 } else {
                     ""

@@ -1,7 +1,7 @@
 //! The password for sudo: where it comes from, and whether it may still be tried.
 
 use std::sync::Arc;
-use std::{env, fmt, mem};
+use std::{env, fmt};
 
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
@@ -24,6 +24,8 @@ pub(super) enum SudoPassword {
     /// There is none, and sudo has asked although the agent was forwarded.
     Needed,
     Given(Password),
+    /// It was sent to this host, which has not said whether it is right.
+    Unconfirmed(String),
     /// This host did not accept it. A few wrong passwords lock an account, which all hosts may share.
     Rejected(String),
 }
@@ -52,15 +54,19 @@ impl SudoPassword {
                 Err(asks.help(format!("run this on a terminal, or set `{SUDO_PASSWORD}`")))
             }
             Self::Rejected(by) if by == host => Err(rejected(host)),
+            Self::Unconfirmed(by) => Err(asks.detail(format!(
+                "none is sent, because the connection to `{by}` was lost while it was tried"
+            ))),
             Self::Rejected(by) => {
                 Err(asks.detail(format!("none is sent, because `{by}` has not accepted it")))
             }
         }
     }
 
-    /// Returns the state before.
-    pub(super) fn reject_for(&mut self, host: &str) -> Self {
-        mem::replace(self, Self::Rejected(host.to_owned()))
+    /// Records that a host has rejected it, and returns the error.
+    pub(super) fn reject_for(&mut self, host: &str) -> Finding {
+        *self = Self::Rejected(host.to_owned());
+        rejected(host)
     }
 }
 
@@ -70,7 +76,7 @@ impl Password {
     }
 }
 
-pub(super) fn rejected(host: &str) -> Finding {
+fn rejected(host: &str) -> Finding {
     cannot_work(host, "sudo rejects the password")
         .detail("it is tried on no other host, because more attempts may lock the account")
         .help("run the same command again with the right one")

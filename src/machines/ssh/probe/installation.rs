@@ -18,7 +18,7 @@ pub(super) enum Installation {
     Unit {
         state: UnitState,
         /// `None`: the unit is masked.
-        service: Option<Service>,
+        service: Option<Box<Service>>,
         lacks_program: bool,
     },
     Pod {
@@ -33,7 +33,7 @@ pub(super) enum Installation {
 
 impl Installation {
     pub(super) fn unit(state: &UnitState, manager: &Manager, files: &Files) -> Option<Self> {
-        let service = Service::read(&state.names, manager, files);
+        let service = Service::read(&state.names, manager, files).map(Box::new);
         let etcd = service.as_ref().and_then(|service| service.etcd.as_ref().ok());
         let lacks_program = etcd.is_some_and(|etcd| files.get(&etcd.program).is_none());
         (service.is_some() || state.is_masked).then(|| Self::Unit {

@@ -187,15 +187,12 @@ impl<'a> Inventory<'a> {
 /// Without the probe's own tools, its other answers would be wrong.
 fn lacking_tools(host: &str, answer: &Answer) -> Result<LackingTools, Finding> {
     let tools = |work| answer.all(work).map(str::to_owned).collect::<Vec<_>>();
-    let lacking = LackingTools {
-        for_steps: tools("step"),
-        for_moves: tools("move"),
-        for_checks: tools("check"),
-    };
+    let lacking =
+        LackingTools { steps: tools("step"), moves: tools("move"), checks: tools("check") };
     if answer.get("probe").is_none() {
         return Ok(lacking);
     }
-    Err(LackingTools::refusal(host, &[tools("probe"), lacking.for_steps].concat()))
+    Err(LackingTools::refusal(host, &[tools("probe"), lacking.steps].concat()))
 }
 
 /// A pattern as one word for the shell, in which only its wildcards have a meaning.

@@ -94,6 +94,10 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             .refusal(format!("`{path}` has {state}"))
             .help("empty it, or write another directory: `host.dataDir`")
             .into(),
+        DataState::Unreadable => start
+            .refusal(format!("`{path}` has {}", data.state))
+            .help(format!("if its data is lost, replace it: `--replace {member}`"))
+            .into(),
         state => start
             .refusal(format!("{member} has lost its data, and with it its votes"))
             .detail(format!("`{path}` has {state}"))
@@ -135,7 +139,7 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
 pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
     let HostFacts { supervisor, data, readiness, .. } = start.facts;
     let Supervisor::Unit(Unit { name, sandbox, .. }) = supervisor else { return Vec::new() };
-    let links = &readiness.links;
+    let (links, is_arriving) = (&readiness.links, start.job.is_new() || start.job.is_restored());
     let log = data.wal_dir.as_ref().map(|wal| [wal, links.get(wal).unwrap_or(wal)]);
     let log = log.map(|paths| {
         paths.map(|wal| match wal.rsplit_once('/') {
@@ -145,7 +149,7 @@ pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
     });
     let problem = |[path, real]: [&str; 2]| {
         let refusal = start.refusal(format!("`{name}` may not write to `{path}`"));
-        if readiness.has_made_up_user && start.job.is_new() && !sandbox.owns(path) {
+        if readiness.has_made_up_user && is_arriving && !sandbox.owns(path) {
             let help = "choose a folder in its `StateDirectory=`: `host.dataDir`, `host.walDir`";
             return Some(refusal.detail("it has `DynamicUser=yes`").help(help));
         }

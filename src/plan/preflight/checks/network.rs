@@ -49,22 +49,24 @@ pub(super) fn listens_no_wider(start: &Start<'_>) -> Vec<Finding> {
         let urls = urls.iter().flat_map(|urls| urls.split(',')).map(Url::observed);
         urls.filter(Url::is_wildcard).map(|url| url.port()).collect()
     };
-    let mut of_peers = start.peers.iter().flat_map(|peer| &peer.listeners);
-    let is_like_peers = start.job.is_new() && of_peers.any(is_on_all_addresses);
+    // A new member is no wider than a peer that listens on all addresses at the same port.
+    let of_peers = start.peers.iter().flat_map(|peer| &peer.listeners);
+    let of_peers = of_peers.filter(|listener| start.job.is_new() && is_on_all_addresses(listener));
+    let of_peers: BTreeSet<_> = of_peers.map(|listener| Some(listener.port)).collect();
     let widened = start.changes.iter().filter(|change| {
-        guessed.contains(&change.key.as_str())
-            && !open_ports(&change.to).is_subset(&open_ports(&change.from))
+        let before = &open_ports(&change.from) | &of_peers;
+        guessed.contains(&change.key.as_str()) && !open_ports(&change.to).is_subset(&before)
     });
     let lines: Vec<_> = widened
         .filter_map(|change| Some(format!("`{}={}`", change.key, change.to.as_ref()?)))
         .collect();
-    let warning = listens_everywhere(&start.job.member)
-        .detail(format!("its host name stands for no address of `{}`", start.host()));
-    Vec::from_iter((!lines.is_empty() && !is_like_peers).then(|| warning.details(lines)))
+    Vec::from_iter(
+        (!lines.is_empty()).then(|| listens_everywhere(&start.job.member).details(lines)),
+    )
 }
 
 pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
-    let gaps = start.facts.lacking.for_checks.iter().map(|tool| {
+    let gaps = start.facts.lacking.checks.iter().map(|tool| {
         let what = match tool.as_str() {
             "ip" => "the addresses to listen on",
             "ss" => "whether its ports are free",
