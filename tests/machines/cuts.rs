@@ -203,7 +203,7 @@ fn trapped(host: usize) -> Option<(u32, String)> {
 /// The old script stays trapped while etcdplan goes on: until that ends, waits for the host's lock, or is
 /// trapped on another host.
 fn cut_connection(apply: &mut Run, host: usize, session: u32, hosts: &[usize]) {
-    run(host, &format!("kill -KILL {session}"));
+    run(host, &format!("kill -KILL {session} || [ ! -e /proc/{session} ]"));
     // A script that only reads takes no lock, so the next one may be trapped beside it.
     let is_trapped_again = || trapped(host).is_some_and(|(next, _)| next != session);
     let waits = || {
