@@ -110,8 +110,11 @@ fn two_of_three_are_lost() {
     cut(3);
     cut(5);
     bed::run(1, "systemctl stop etcd");
-    etcdplan(&format!("status -f {TOPOLOGY} --hosts"), 1)
-        .mentions(&["h1 10.77.0.11 etcd.service, etcd is down", "h3 h3 not seen"]);
+    etcdplan(&format!("status -f {TOPOLOGY} --hosts"), 1).mentions(&[
+        "h1 10.77.0.11 etcd.service, etcd is down",
+        "h3 h3 not seen",
+        "seen: 1, with a running etcd: 0",
+    ]);
     operator::edit(|topology| {
         topology["members"].as_sequence_mut().unwrap().retain(|member| member["name"] == "h1");
     });

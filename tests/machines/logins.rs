@@ -112,7 +112,7 @@ fn without_a_password_sudo_never_asks() {
 
 fn a_wrong_password_is_tried_once() {
     export(VARIABLE, "touch /wrong");
-    status("").mentions(&["sudo rejects the password", "has not accepted it"]);
+    status("").mentions(&["sudo rejects the password", "has rejected it"]);
     let tried = wait_for("the log of PAM", || {
         Some(failures().iter().filter(|count| **count > 0).count()).filter(|hosts| *hosts > 0)
     });
@@ -158,7 +158,7 @@ fn host_keys_count_as_the_user_says() {
     output.mentions(&["host key is unknown"]);
     assert_eq!(seen, 0);
     let (seen, output) = with("no");
-    output.mentions(&["the host key of 10.77.0.12 is not checked", "none is sent"]);
+    output.mentions(&["the host key of 10.77.0.12 is not checked", "no password is sent"]);
     assert_eq!(seen, 1);
     let (seen, output) = with("accept-new");
     assert_eq!((seen, output.all.contains("W0550")), (3, false));

@@ -71,7 +71,7 @@ impl Login {
     async fn open_with_password(&self, to: &Destination<'_>) -> Result<Shell, Finding> {
         if !to.config.checks_host_key() {
             return Err(cannot_work(to.host, "sudo asks for a password")
-                .detail("none is sent, because `StrictHostKeyChecking no` lets any machine pose as this host")
+                .detail("no password is sent, because `StrictHostKeyChecking no` lets any machine pose as this host")
                 .help("set `StrictHostKeyChecking` to `accept-new` or `yes` for it"));
         }
         let mut state = PASSWORD.lock().await;

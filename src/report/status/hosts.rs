@@ -9,7 +9,7 @@ use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 use crate::evidence::certificates::WARNING_DAYS;
 use crate::evidence::hosts::{FileState, HostFacts, Hosts, Site, unchecked};
-use crate::report::{Cell, Column, Depth, Report, Row, Section, Sign, code, counted};
+use crate::report::{Cell, Column, Depth, Report, Row, Section, Sign, code};
 
 const DAY: i64 = 24 * 60 * 60;
 
@@ -65,8 +65,7 @@ impl HostStatus {
         Report {
             subject: "No member answers".into(),
             facts: Vec::new(),
-            headline: format!("etcd runs on {running} of the {} seen.", counted(seen, "host"))
-                .into(),
+            headline: format!("Hosts seen: {seen}, with a running etcd: {running}.").into(),
             notes: Vec::new(),
             findings: Vec::new(),
             sections: Vec::from_iter(section(hosts)),

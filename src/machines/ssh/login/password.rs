@@ -55,11 +55,11 @@ impl SudoPassword {
             }
             Self::Rejected(by) if by == host => Err(rejected(host)),
             Self::Unconfirmed(by) => Err(asks.detail(format!(
-                "none is sent, because the connection to `{by}` was lost while it was tried"
+                "no password is sent, because the connection to `{by}` was lost while it was tried"
             ))),
-            Self::Rejected(by) => {
-                Err(asks.detail(format!("none is sent, because `{by}` has not accepted it")))
-            }
+            Self::Rejected(by) => Err(asks
+                .detail(format!("no password is sent, because `{by}` has rejected it"))
+                .help("run the same command again with the right one")),
         }
     }
 
