@@ -14,9 +14,10 @@
     reason = "a benchmark may panic, and prints its figures"
 )]
 
+#[expect(dead_code, reason = "other benchmarks ask for more")]
+mod figures;
+
 use std::process::{Command, Stdio};
-use std::thread::sleep;
-use std::time::Duration;
 use std::{env, fs, iter};
 
 use etcd_client::{Client, Txn, TxnOp};
@@ -107,22 +108,8 @@ fn measure(servers: &Servers, program: &str, (name, script): Task) {
     // What earlier tasks have written must not slow this one down.
     shell(servers, "", "rm -rf out; mkdir out; sync -f .").status().unwrap();
     let began = Instant::now();
-    let mut process = shell(servers, program, script).spawn().unwrap();
-    let mut peak = 0;
-    let status = loop {
-        peak = peak.max(peak_kib(process.id()).unwrap_or_default());
-        match process.try_wait().unwrap() {
-            Some(status) => break status,
-            None => sleep(Duration::from_millis(2)),
-        }
-    };
+    let (status, peak) = figures::with_peak_memory(&mut shell(servers, program, script));
     let (seconds, failed) =
         (began.elapsed().as_secs_f64(), if status.success() { "" } else { " FAILED" });
-    println!("  {seconds:6.2} s  {:5} MiB  {name:22} {program}{failed}", peak >> 10);
-}
-
-/// The most memory that a process has had so far. `wait4` would count its children too.
-fn peak_kib(process: u32) -> Option<u64> {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
-    status.split_once("VmHWM:")?.1.split_whitespace().next()?.parse().ok()
+    println!("  {seconds:6.2} s  {peak:5} MiB  {name:22} {program}{failed}");
 }

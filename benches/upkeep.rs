@@ -13,14 +13,16 @@
     reason = "a benchmark may panic, and prints its figures"
 )]
 
+#[expect(dead_code, reason = "other benchmarks ask for more")]
+mod figures;
 #[path = "../tests/live/writers.rs"]
 #[expect(dead_code, reason = "tests ask for more")]
 mod writers;
 
 use std::env;
 use std::process::Command;
-use std::time::Duration;
 
+use figures::spread;
 use support::{Program, Servers};
 use tokio::time::Instant;
 use writers::{Writers, connect};
@@ -75,11 +77,4 @@ fn run(servers: &Servers, line: &str) {
     shell.env("URL", servers.client_url(1)).env("XDG_STATE_HOME", servers.file(""));
     let output = shell.output().unwrap();
     assert!(output.status.success(), "{line}\n{}", String::from_utf8_lossy(&output.stderr));
-}
-
-fn spread(mut times: Vec<Duration>) -> String {
-    times.sort_unstable();
-    let [median, least, most] = [times.get(times.len() / 2), times.first(), times.last()]
-        .map(|it| it.unwrap().as_secs_f64());
-    format!("{median:6.3} s ({least:6.3} to {most:6.3})")
 }

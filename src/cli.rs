@@ -9,6 +9,7 @@ mod backup;
 mod connection;
 mod console;
 mod diagnostic;
+mod doctor;
 mod exit;
 mod explain;
 mod file;
@@ -86,6 +87,7 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
         Command::Show(args) => show::run(args, console),
         Command::Validate(args) => validate::run(args, console),
         Command::Status(args) => status::run(args, console),
+        Command::Doctor(args) => doctor::run(args, console),
         Command::Observe(args) => live::observe(args, console),
         Command::Adopt(args) => live::adopt(args, console),
         Command::Backup(args) => backup::run(args, console),

@@ -64,12 +64,13 @@
 //! | `cli/` | arguments, prompts and exit codes; it gathers evidence and prints, and does not plan |
 //! | `compat/` | only what earlier releases need: format 1, and the released functions and paths |
 //! | `apply/` | the run: `run/` decides without I/O, and `live/` performs |
-//! | `report/` | plans and status as text, Markdown, HTML and JSON |
+//! | `report/` | plans, status and diagnoses as text, Markdown, HTML and JSON |
 //! | `machines/` | the drivers, which work on hosts, and their shell scripts |
 //! | `etcd/` | the live cluster, through etcd's API |
 //! | `storage/` | etcd's files: the WAL, the database and backups |
 //! | `sim/` | a cluster in memory, for tests and the model check |
 //! | `plan/` | how a plan is made, and how far it has come |
+//! | `diagnosis/` | the verdicts of `doctor` |
 //! | `safety/` | every rule about one step |
 //! | `evidence/` | what was seen besides the member list |
 //! | `config/` | etcd's configuration on a host: units, pods and files |
@@ -106,6 +107,9 @@
 //! | | What does a member listen on? | `plan/host_settings/listeners.rs`, `plan/host_names.rs` |
 //! | | How does it log in, and become root? | `machines/ssh/login.rs` |
 //! | | Which commands start and stop etcd? | `machines/scripts/start/`, `machines/scripts/stop/` |
+//! | `doctor` | How is speed measured, and space? | `etcd/examine.rs`, `storage/keyspace.rs` |
+//! | | Which limits apply? | `diagnosis/` |
+//! | backups | How does a restore drill stay private? | `etcd/drill.rs`, `storage/scratch.rs` |
 //! | output | What stays out of every output? | `evidence/secret.rs` |
 //! | | Which exit code? | `cli/exit.rs` |
 //!
@@ -143,6 +147,7 @@ pub mod cli;
 mod cluster;
 mod compat;
 mod config;
+mod diagnosis;
 pub mod etcd;
 mod evidence;
 #[doc(hidden)]

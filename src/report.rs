@@ -15,6 +15,7 @@ mod aligned;
 mod chart;
 mod clients;
 mod diagnostics;
+pub(crate) mod doctor;
 mod html;
 mod integrations;
 mod markdown;
@@ -34,6 +35,7 @@ use crate::cluster::quorum::Standing;
 
 pub(crate) use aligned::bare;
 pub(crate) use diagnostics::{OUTPUT_VERSION, diagnostics};
+pub(crate) use doctor::Checkup;
 pub use html::html;
 pub(crate) use html::html_page;
 pub use integrations::{dot, github, gitlab};

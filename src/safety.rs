@@ -34,6 +34,7 @@ use crate::topology::{MinCanLose, Policy};
 pub(crate) use alarms::alarm_is_back;
 pub use disturbances::{troubles, unfinished_apply};
 pub(crate) use evidence::NamedEvidence;
+pub(crate) use known_bugs::of_version as known_bugs_of;
 pub use quorum::missed_floor;
 pub(crate) use trust::Trust;
 pub(crate) use versions::goes_back;
@@ -123,6 +124,7 @@ const EVIDENCE_RULES: &[Rule] = &[
     certificates::member_can_come_back,
     v2_keys::none_block_the_upgrade,
     defragmentation::no_snapshot_is_under_way,
+    defragmentation::no_backup_is_read,
     alarms::all_have_room,
 ];
 

@@ -8,9 +8,11 @@ mod backup;
 mod backup_contents;
 mod bbolt;
 mod force_new_cluster;
+mod keyspace;
 mod member_list;
 mod protobuf;
 mod salvage;
+mod scratch;
 mod unpacked_backup;
 mod v2_keys;
 mod wal;
@@ -33,10 +35,12 @@ use bbolt::BoltDatabase;
 use member_list::{MembersById, RaftSnapshot};
 use wal::Wal;
 
-pub(crate) use backup::ends_with_digest;
 pub use backup::read_backup;
+pub(crate) use backup::{disable_authentication, ends_with_digest};
 pub(crate) use backup_contents::{Contents, contents};
-pub(crate) use salvage::Replay;
+pub(crate) use keyspace::{count_keys, read_keyspace};
+pub(crate) use salvage::{Replay, cause_of_failure};
+pub(crate) use scratch::{PrivateFolder, unlinked_file};
 pub(crate) use unpacked_backup::UnpackedBackup;
 
 /// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery has put aside. `None`: it has no

@@ -2,6 +2,7 @@
 
 mod apply;
 mod backup;
+mod doctor;
 mod follow_up;
 mod hosts;
 mod live;
@@ -20,7 +21,8 @@ use clap::{ArgAction, Args, ColorChoice, Parser, Subcommand, ValueEnum};
 use color_print::cstr;
 
 pub(super) use apply::{Apply, Lock};
-pub(super) use backup::{Backup, BackupCommand};
+pub(super) use backup::{Backup, BackupCommand, Verify};
+pub(super) use doctor::{Doctor, DoctorFormat};
 pub(super) use follow_up::command_line;
 pub(super) use hosts::{HostFlags, Login};
 pub(super) use live::{Adopt, Cluster, Observe};
@@ -47,6 +49,7 @@ members you want; etcdplan gets there one safe step at a time.
         <cyan>show</>      Show a saved plan, or what an earlier run did
         <cyan>validate</>  Check topology files, offline
 <bold,green>Look</>    <cyan>status</>    Show members, health, and how many more may fail
+        <cyan>doctor</>    Find why a cluster is slow, and what fills it
         <cyan>observe</>   Record the live cluster, for `plan --live`
         <cyan>adopt</>     Write a topology file from a live cluster
 <bold,green>Rescue</>  <cyan>backup</>    Save a verified copy of the database
@@ -55,7 +58,6 @@ members you want; etcdplan gets there one safe step at a time.
         <cyan>salvage</>   Rebuild the database from a data directory, replaying its WAL
 <bold,green>Learn</>   <cyan>sandbox</>   Run a local etcd cluster to practise on
         <cyan>explain</>   Explain a code such as E0310
-
 <cyan>etcdplan COMMAND --help</> has options and examples. Also: completions, schema
 "
 );
@@ -105,6 +107,8 @@ pub(super) enum Command {
     Validate(Validate),
     /// Show members, health, and how many more may fail
     Status(Status),
+    /// Find why a cluster is slow, and what fills it
+    Doctor(Doctor),
     /// Record the live cluster, for `plan --live`
     Observe(Observe),
     /// Write a topology file from a live cluster
@@ -168,6 +172,7 @@ impl Command {
     pub(super) fn fails_in_json(&self) -> bool {
         match self {
             Self::Status(args) => args.format == StatusFormat::Json,
+            Self::Doctor(args) => args.format == DoctorFormat::Json,
             Self::Backup(args) => args.format == TextOrJson::Json,
             Self::Explain { format, .. } => *format == TextOrJson::Json,
             Self::Recover(args) => args.output.format == Format::Json,

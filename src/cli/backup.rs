@@ -45,7 +45,9 @@ struct Saved {
 
 pub(super) fn run(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     match &args.command {
-        Some(BackupCommand::Verify { files }) => block_on(verify::run(files, args, console)),
+        Some(BackupCommand::Verify(asked)) => {
+            block_on(until_interrupted(verify::run(asked, args, console)))
+        }
         None if [&args.dir, &args.out].into_iter().flatten().any(|path| path == "-") => {
             block_on(stream(args, console))
         }

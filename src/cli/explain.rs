@@ -61,3 +61,13 @@ fn as_json(page: &str) -> Value {
 fn pages() -> impl Iterator<Item = &'static str> {
     PAGES.split("\n## ").skip(1)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_that_only_saved_plans_have_is_explained() {
+        assert!(find("W0382").unwrap().contains("earlier releases"));
+    }
+}

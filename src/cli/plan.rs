@@ -147,6 +147,7 @@ impl OneFile<'_> {
                         "replace",
                         "defragment",
                         "free_space",
+                        "if_free",
                         "trust",
                         "allow_outage",
                         "bootstrap",

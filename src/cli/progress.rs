@@ -37,8 +37,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// How often the log says how far a copy is.
 const COPY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The width of a copy's bar.
-const BAR: u8 = 20;
+/// The width of a progress bar.
+pub(super) const BAR: u8 = 20;
 
 /// Shorter waits are not reported.
 const SOON: Duration = Duration::from_secs(1);
@@ -137,9 +137,7 @@ impl Operator for ProgressView {
     fn show_copy(&mut self, progress: &CopyProgress) {
         let time = self.began.get_or_insert_with(Instant::now).elapsed();
         if self.console.can_redraw {
-            let (full, empty) = if is_unicode() { ("█", "░") } else { ("#", "-") };
-            let done = progress.parts_done(BAR);
-            let bar = full.repeat(done.into()) + &empty.repeat((BAR - done).into());
+            let bar = bar(progress.parts_done(BAR));
             self.console.redraw(&format!("    {:>2}  {bar}  {progress}", self.done + 1));
         } else if time > SOON && self.logged.is_none_or(|logged| logged.elapsed() > COPY_INTERVAL) {
             self.logged = Some(Instant::now());
@@ -264,6 +262,12 @@ impl ProgressView {
         let step = self.steps.get(self.done).map_or("", String::as_str);
         self.console.note(format!("[{}/{}] {step}: {fact}", self.done + 1, self.steps.len()));
     }
+}
+
+/// A progress bar, with this many of its [`BAR`] parts done.
+pub(super) fn bar(done: u8) -> String {
+    let (full, empty) = if is_unicode() { ("█", "░") } else { ("#", "-") };
+    full.repeat(done.min(BAR).into()) + &empty.repeat(BAR.saturating_sub(done).into())
 }
 
 /// `3 voters, can lose 1`

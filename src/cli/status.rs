@@ -14,6 +14,7 @@ use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
 use crate::cli::look::look;
 use crate::cli::{Exit, block_on, file, hosts, until_interrupted};
+use crate::cluster::observation::Observation;
 use crate::etcd::Cluster;
 use crate::report::{Depth, HostStatus, OUTPUT_VERSION, Status, diagnostics, text};
 use crate::topology;
@@ -99,19 +100,30 @@ async fn examine(
 ) -> Result<Status, Vec<Finding>> {
     let began = Instant::now();
     let live = look(cluster).await?;
+    Ok(assess(cluster, &live, began.elapsed(), named, verifies).await)
+}
+
+/// Adds the certificates and a comparison of the data to an observation, which `took` this long.
+pub(super) async fn assess(
+    cluster: &Cluster,
+    live: &Observation,
+    took: Duration,
+    named: Option<&topology::Cluster>,
+    verifies: bool,
+) -> Status {
     let name = named.map(|named| named.name.as_str());
     let mut status = Status::new(live.clone(), name).with_databases(cluster.databases());
-    status.findings.splice(0..0, named.and_then(|named| named.check_id(&live).err()));
-    let certificates = cluster.certificates(&live, None, began.elapsed());
+    status.findings.splice(0..0, named.and_then(|named| named.check_id(live).err()));
+    let certificates = cluster.certificates(live, None, took);
     let compared = async {
         if verifies {
-            status.verified(cluster.verify(&live).await)
+            status.verified(cluster.verify(live).await)
         } else {
-            status.compared(cluster.compare(&live).await)
+            status.compared(cluster.compare(live).await)
         }
     };
     let (certificates, status) = join(certificates, compared).await;
-    Ok(status.with_certificates(certificates))
+    status.with_certificates(certificates)
 }
 
 /// Prints a line of JSON for each observation, or the text whenever it changes. A failed observation is printed too.

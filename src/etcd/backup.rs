@@ -54,7 +54,7 @@ impl Cluster {
         // The temporary file is readable only by its owner, and is deleted if the backup fails.
         let partial = tempfile::Builder::new().prefix(".etcdplan-").tempfile_in(folder)?;
         let mut received = File::from_std(partial.reopen()?);
-        self.receive(endpoint, &mut received).await?;
+        self.receive(endpoint, &mut received, |_| {}).await?;
         let written = partial.reopen()?;
         let size = written.metadata()?.len();
         // Hash on another thread while the file is synced, so that lock renewal keeps running.
@@ -69,11 +69,19 @@ impl Cluster {
         Ok(size)
     }
 
-    async fn receive(&self, endpoint: &Url, file: &mut File) -> Result<()> {
+    /// Writes a member's database to an open file, without syncing it. `progress` gets the bytes received so far.
+    pub(crate) async fn receive(
+        &self,
+        endpoint: &Url,
+        file: &mut File,
+        mut progress: impl FnMut(u64),
+    ) -> Result<()> {
         let mut snapshot = self.snapshot(endpoint).await?;
-        let mut file = BufWriter::with_capacity(1 << 20, file);
+        let (mut file, mut received) = (BufWriter::with_capacity(1 << 20, file), 0);
         while let Some(message) = next(&mut snapshot).await? {
             file.write_all(message.blob()).await?;
+            received += u64::try_from(message.blob().len())?;
+            progress(received);
         }
         Ok(file.flush().await?)
     }

@@ -9,6 +9,7 @@ use tonic::Code;
 use super::connect::Encoding;
 use super::connection_settings::is_https;
 use super::login::is_auth_error;
+use super::metrics::Metrics;
 use super::{Cluster, error_message, timeouts};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, code};
@@ -26,12 +27,21 @@ pub(super) struct EndpointError {
 pub(super) enum Presence {
     /// There was no response.
     Unknown,
+    /// etcd serves its metrics there, so the network works, but it has not answered the request in time.
+    Stalled,
     /// The request never left this machine.
     Unasked,
     /// The host refused the connection: nothing listens there.
     Refused,
     /// A process answers but rejects us. A member there is not dead, whatever its peers report.
     Answers,
+}
+
+impl EndpointError {
+    /// Whether the request got no response, so that it may have timed out.
+    pub(super) const fn is_unanswered(&self) -> bool {
+        matches!(self.presence, Presence::Unknown | Presence::Stalled)
+    }
 }
 
 impl Cluster {
@@ -42,8 +52,7 @@ impl Cluster {
         if message.starts_with("etcdserver: ") || message.starts_with("auth: ") {
             return rejected(self.refusal(endpoint, &message));
         }
-        if matches!(error, ClientError::GRpcStatus(status) if status.code() == Code::DeadlineExceeded)
-        {
+        if is_late(error) {
             return unreachable(endpoint, &message);
         }
         if matches!(error, ClientError::GRpcStatus(status) if causes(status).any(is_timeout)) {
@@ -73,7 +82,11 @@ impl Cluster {
         &self,
         endpoint: &Url,
         error: &ClientError,
+        page: Option<&Metrics>,
     ) -> EndpointError {
+        if let Some(page) = page.filter(|_| is_late(error)) {
+            return stalled(endpoint, page);
+        }
         let mut explained = self.explain(endpoint, error).await;
         if explained.finding.code == code::NOT_PERMITTED && self.settings.user.is_some() {
             let why = "other users need the page `/metrics`, which this URL does not serve \
@@ -152,6 +165,21 @@ pub(super) fn rejected(finding: Finding) -> EndpointError {
 /// The error for a host that accepts no connection in time.
 pub(super) fn no_connection(endpoint: &Url) -> EndpointError {
     unreachable(endpoint, &format!("no answer within {}", TimeSpan(timeouts::CONNECT)))
+}
+
+fn is_late(error: &ClientError) -> bool {
+    matches!(error, ClientError::GRpcStatus(status) if status.code() == Code::DeadlineExceeded)
+}
+
+/// A status needs a lock of the database, and the metrics do not.
+fn stalled(endpoint: &Url, page: &Metrics) -> EndpointError {
+    let cause = match page.disk_stall() {
+        _ if page.is_defragmenting() => "it is defragmenting".to_owned(),
+        Some(stall) => format!("its disk may be slow; {stall}"),
+        None => "its disk or its CPU may be slow".to_owned(),
+    };
+    let problem = format!("`{endpoint}` serves its metrics, but no status in time: {cause}");
+    EndpointError { presence: Presence::Stalled, finding: Finding::not_yet("E0410", problem) }
 }
 
 fn unreachable(endpoint: &Url, message: &str) -> EndpointError {

@@ -14,6 +14,7 @@ use super::login::is_auth_error;
 use super::metrics::Metrics;
 use super::timeouts;
 use super::{Cluster, error_message};
+use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId};
@@ -74,8 +75,20 @@ impl Cluster {
         let endpoint = member.and_then(|member| member.endpoint.as_ref());
         let silent = || Finding::not_yet("E0427", format!("{} does not answer", action.member));
         let defragment = async |mut client: Client| client.defragment().await;
-        let answer = self.ask(endpoint.ok_or_else(silent)?, limit, defragment).await;
-        answer.map(drop).map_err(|error| failure(action, &error))
+        let endpoint = endpoint.ok_or_else(silent)?;
+        let Err(error) = self.ask(endpoint, limit, defragment).await else { return Ok(()) };
+        // The backup may have begun after the last observation.
+        let page = self.metrics(endpoint, Encoding::Gzip).await;
+        let cause = page.filter(Metrics::streams_backup).map(|_| {
+            format!("a client is reading a backup from {}, which blocks it", action.member)
+        });
+        Err(failure(action, &error).details(cause))
+    }
+
+    /// The size of a member's database file, and how much of it is in use.
+    pub(crate) async fn database_sizes(&self, member: &LiveMember) -> Option<(Size, Size)> {
+        let status = self.status(member.endpoint.as_ref()?).await.ok()?;
+        Some((Size(status.db_size.cast_unsigned()), Size(status.db_size_in_use.cast_unsigned())))
     }
 
     /// Deactivates an alarm for every member that it names. CORRUPT stays active for members that are still

@@ -11,25 +11,42 @@ use tokio::time::{Instant, timeout};
 
 use super::Cluster;
 use super::connect::Encoding;
-use crate::base::amount::Size;
+use crate::base::amount::{Size, latency};
 use crate::base::url::Url;
 use crate::base::version::Version;
 use crate::cluster::member::MemberId;
+use crate::evidence::histogram::Histogram;
 
 /// The prefixes of the series that are kept. The page has about 2,000 other lines.
-const WANTED: [&str; 11] = [
+const WANTED: [&str; 17] = [
     "etcd_cluster_version",
     "etcd_debugging_mvcc_compact_revision",
     "etcd_debugging_mvcc_current_revision",
+    "etcd_debugging_mvcc_db_compaction_last",
+    "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count",
     "etcd_debugging_mvcc_keys_total",
+    "etcd_debugging_mvcc_slow_watcher_total",
     "etcd_debugging_snap_save_total_duration_seconds_count",
+    BACKEND_COMMIT,
     "etcd_disk_defrag_inflight",
+    WAL_FSYNC,
     "etcd_mvcc_db_total_size_in_",
     "etcd_network_active_peers",
+    ROUND_TRIP,
     "etcd_network_snapshot_",
     "etcd_server_",
     "process_start_time_seconds",
 ];
+
+/// Marks the series about backups among those of all gRPC calls. They are kept too.
+const BACKUP_CALLS: &str = "grpc_method=\"Snapshot\"";
+
+pub(super) const WAL_FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
+pub(super) const BACKEND_COMMIT: &str = "etcd_disk_backend_commit_duration_seconds";
+pub(super) const ROUND_TRIP: &str = "etcd_network_peer_round_trip_time_seconds";
+
+/// A WAL fsync of this length explains why a member answers late. etcd's mixin warns from here on.
+const STALL: Duration = Duration::from_millis(500);
 
 /// The error that `Status` lists when the member has no leader.
 pub(super) const NO_LEADER: &str = "etcdserver: no leader";
@@ -83,8 +100,10 @@ impl Cluster {
 impl Metrics {
     /// Parses a page. `None`: it has none of the wanted series.
     pub(super) fn read(page: &str) -> Option<Self> {
-        let lines = page.lines().filter(|line| WANTED.iter().any(|name| line.starts_with(name)));
-        let series = lines.filter_map(|line| {
+        let is_wanted = |line: &&str| {
+            line.contains(BACKUP_CALLS) || WANTED.iter().any(|name| line.starts_with(name))
+        };
+        let series = page.lines().filter(is_wanted).filter_map(|line| {
             let (series, value) = line.rsplit_once(' ')?;
             Some((series.to_owned(), value.parse().ok()?))
         });
@@ -138,6 +157,45 @@ impl Metrics {
         active.any(|(series, _)| GAUGES.iter().any(|gauge| series.starts_with(gauge)))
     }
 
+    /// Whether a client is reading a backup: more such calls have started than ended.
+    pub(super) fn streams_backup(&self) -> bool {
+        let calls = |name: &str| -> f64 {
+            self.0.iter().filter(|(series, _)| series.starts_with(name)).map(|(_, n)| n).sum()
+        };
+        calls("grpc_server_started_total") > calls("grpc_server_handled_total")
+    }
+
+    /// Says that the member's disk has stalled, if it has since the process started.
+    pub(super) fn disk_stall(&self) -> Option<String> {
+        let longest = self.histogram(WAL_FSYNC, None)?.longest().filter(|time| *time >= STALL)?;
+        Some(format!(
+            "since its start, its disk has needed more than {} for a WAL fsync",
+            latency(longest)
+        ))
+    }
+
+    /// A histogram of durations. Those about the network have one for each `peer`.
+    pub(super) fn histogram(&self, name: &str, peer: Option<MemberId>) -> Option<Histogram> {
+        let (sum, bucket) = match peer {
+            Some(MemberId(id)) => (
+                format!("{name}_sum{{To=\"{id:x}\"}}"),
+                format!("{name}_bucket{{To=\"{id:x}\",le=\""),
+            ),
+            None => (format!("{name}_sum"), format!("{name}_bucket{{le=\"")),
+        };
+        let bounds = self.0.keys().filter_map(|series| {
+            let bound = series.strip_prefix(&bucket)?.strip_suffix("\"}")?.parse().ok()?;
+            // The last bound is `+Inf`.
+            Some((Duration::try_from_secs_f64(bound).ok(), self.number(series)?))
+        });
+        Some(Histogram::from_cumulative(bounds.collect(), self.duration(&sum)?))
+    }
+
+    /// The member whose page this is.
+    pub(super) fn owner(&self) -> Option<MemberId> {
+        self.labels("server_id").next()?.parse().ok()
+    }
+
     /// Whether the process has sent its whole database to a peer.
     pub(super) fn has_sent_snapshot(&self, to: MemberId) -> bool {
         self.number(&format!("etcd_network_snapshot_send_success{{To=\"{:x}\"}}", to.0)) > Some(0)
@@ -152,7 +210,7 @@ impl Metrics {
     /// 3.5.28 to 3.5.31, and in 3.6.0 to 3.6.11. A follower's metrics do not name its leader.
     pub(super) fn status(&self) -> Option<PbStatusResponse> {
         let is_set = |name| self.number(name).map(|value| value == 1);
-        let id = self.labels("server_id").next()?.parse::<MemberId>().ok()?;
+        let id = self.owner()?;
         let errors =
             if is_set("etcd_server_has_leader")? { vec![] } else { vec![NO_LEADER.into()] };
         let revision =
@@ -186,8 +244,12 @@ impl Metrics {
     }
 
     /// A whole number, which the page writes as `1.79753001383e+09`.
-    fn number(&self, name: &str) -> Option<u64> {
-        Duration::try_from_secs_f64(*self.0.get(name)?).ok().map(|seconds| seconds.as_secs())
+    pub(super) fn number(&self, name: &str) -> Option<u64> {
+        self.duration(name).map(|seconds| seconds.as_secs())
+    }
+
+    pub(super) fn duration(&self, name: &str) -> Option<Duration> {
+        Duration::try_from_secs_f64(*self.0.get(name)?).ok()
     }
 }
 
@@ -231,6 +293,33 @@ process_start_time_seconds 1.79548982279e+09
         let sent = page(r#"send_success{To="a1"} 1"#);
         assert!(!sent.transfers_snapshot());
         assert!(sent.has_sent_snapshot(MemberId(0xa1)) && !sent.has_sent_snapshot(MemberId(0xa2)));
+    }
+
+    #[test]
+    fn a_page_tells_of_a_backup_and_a_stalled_disk() {
+        let calls = |started, cancelled| {
+            let page = format!(
+                "grpc_server_started_total{{grpc_method=\"Snapshot\"}} {started}\n\
+                 grpc_server_started_total{{grpc_method=\"Watch\"}} 9\n\
+                 grpc_server_handled_total{{grpc_code=\"OK\",grpc_method=\"Snapshot\"}} 2\n\
+                 grpc_server_handled_total{{grpc_code=\"Canceled\",grpc_method=\"Snapshot\"}} {cancelled}"
+            );
+            Metrics::read(&page).unwrap()
+        };
+        assert!(calls(3, 0).streams_backup() && !calls(3, 1).streams_backup());
+
+        let fsyncs = |all| {
+            let page = format!(
+                "{WAL_FSYNC}_bucket{{le=\"0.001\"}} 4\n{WAL_FSYNC}_bucket{{le=\"4.096\"}} 4\n\
+                 {WAL_FSYNC}_bucket{{le=\"+Inf\"}} {all}\n{WAL_FSYNC}_sum 5.1"
+            );
+            Metrics::read(&page).unwrap().disk_stall()
+        };
+        assert_eq!(
+            fsyncs(5).unwrap(),
+            "since its start, its disk has needed more than 4.1 s for a WAL fsync"
+        );
+        assert_eq!(fsyncs(4), None);
     }
 
     #[test]

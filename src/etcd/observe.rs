@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use super::answers::{Answer, Answers};
 use super::connect::Encoding;
-use super::endpoint_error::{EndpointError, Presence, no_connection, not_etcd, rejected};
+use super::endpoint_error::{EndpointError, no_connection, not_etcd, rejected};
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
 use super::silence::Port;
@@ -30,7 +30,7 @@ const NEAR: Duration = Duration::from_millis(10);
 /// The outcome of reading the record of the last apply from one member.
 pub(super) struct ReadOutcome {
     /// The member served the read through its leader.
-    is_linearizable: bool,
+    pub(super) is_linearizable: bool,
     last_apply: Option<LastApply>,
 }
 
@@ -207,13 +207,12 @@ impl Cluster {
                     self.state().pages.remove(endpoint);
                     self.ask_by_page(endpoint, status).await
                 }
-                None => return Err(self.explain_status(endpoint, &error).await),
+                None => return Err(self.explain_status(endpoint, &error, metrics.as_ref()).await),
             },
         };
         let from = status.header.unwrap_or_default();
         // Behind a load balancer, the page may come from a different member.
-        let owner = |page: &Metrics| page.status()?.header.map(|owner| owner.member_id);
-        let is_page_of = |page: &Metrics, id| owner(page).is_none_or(|owner| owner == id);
+        let is_page_of = |page: &Metrics, id| page.owner().is_none_or(|owner| owner.0 == id);
         let metrics = metrics.filter(|page| is_page_of(page, from.member_id));
         let mut answer = Answer { from, status, metrics, ..Answer::default() };
         let past = &self.settings.lost;
@@ -325,7 +324,7 @@ impl Cluster {
 fn is_late(answer: &Result<Answer, EndpointError>) -> bool {
     match answer {
         Ok(answer) => !answer.reads && !answer.status.is_learner,
-        Err(error) => error.presence == Presence::Unknown,
+        Err(error) => error.is_unanswered(),
     }
 }
 
@@ -351,6 +350,7 @@ fn databases(answers: &Answers, seen: &Observation) -> Databases {
             keys: page.and_then(Metrics::keys),
             in_use: Size(status.db_size_in_use.cast_unsigned()),
             transfers_snapshot: page.is_some_and(Metrics::transfers_snapshot),
+            streams_backup: page.is_some_and(Metrics::streams_backup),
         };
         Some((member.id, database))
     };

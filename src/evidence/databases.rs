@@ -7,6 +7,8 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -42,6 +44,54 @@ pub(crate) struct Database {
     /// Whether the member sends, receives or applies a snapshot.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub transfers_snapshot: bool,
+    /// Whether a client is reading a backup from the member.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub streams_backup: bool,
+}
+
+/// How much of a database must be free for a defragmentation to be worth its pause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeastFree {
+    /// A share of the file.
+    Percent(u8),
+    /// An amount.
+    Bytes(Size),
+}
+
+impl LeastFree {
+    pub(crate) fn is_reached(self, free: Size, Size(file): Size) -> bool {
+        match self {
+            Self::Percent(percent) => {
+                free.0.saturating_mul(100) >= file.saturating_mul(percent.into())
+            }
+            Self::Bytes(least) => free >= least,
+        }
+    }
+}
+
+impl FromStr for LeastFree {
+    type Err = &'static str;
+
+    /// A bare number is refused: `40` is more likely a percentage than 40 bytes.
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let least = match text.strip_suffix('%') {
+            Some(percent) => {
+                percent.trim().parse().ok().filter(|percent| *percent <= 100).map(Self::Percent)
+            }
+            None if text.ends_with(char::is_alphabetic) => text.parse().ok().map(Self::Bytes),
+            None => None,
+        };
+        least.ok_or("write a share from 0% to 100%, such as 40%, or a size such as 500MiB")
+    }
+}
+
+impl fmt::Display for LeastFree {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Percent(percent) => write!(f, "{percent} %"),
+            Self::Bytes(size) => size.fmt(f),
+        }
+    }
 }
 
 impl Databases {
@@ -49,11 +99,16 @@ impl Databases {
         self.0.get(&member.id).copied()
     }
 
+    /// The size of a member's file, and of its free pages.
+    pub(crate) fn size_and_free(&self, member: &LiveMember) -> Option<(Size, Size)> {
+        let (size, in_use) = (member.db_size?, self.get(member)?.in_use);
+        Some((size, Size(size.0.saturating_sub(in_use.0))))
+    }
+
     /// Whether a defragmentation would free next to nothing. Writes leave a few free pages at all times.
     pub(crate) fn has_nothing_to_free(&self, member: &LiveMember) -> bool {
-        self.get(member).zip(member.db_size).is_some_and(|(database, Size(size))| {
-            size.saturating_sub(database.in_use.0) <= (size / 20).max(256 << 10)
-        })
+        self.size_and_free(member)
+            .is_some_and(|(Size(size), Size(free))| free <= (size / 20).max(256 << 10))
     }
 }
 
@@ -63,7 +118,8 @@ impl Database {
         self.compacted >= Some(self.revision)
     }
 
-    /// An estimate of what is in use after a compaction, if each revision wrote one value of average size.
+    /// An estimate of what is in use after a compaction, if each revision wrote one value of average size. It can be
+    /// wrong by orders of magnitude, so it only fills the released field `expectedSize`.
     pub(crate) fn in_use_after_compaction(self) -> Size {
         let Some((keys, compacted)) = self.keys.zip(self.compacted) else { return self.in_use };
         let values = self.revision.saturating_sub(compacted).max(keys).max(1);

@@ -2,6 +2,7 @@
 
 use crate::base::finding::Finding;
 use crate::cluster::member::Name;
+use crate::evidence::databases::LeastFree;
 use crate::plan::Source;
 use crate::plan::diff::Requests;
 
@@ -55,10 +56,13 @@ pub struct ChangeRequest {
 /// `--defragment` or `--free-space`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpkeepRequest {
-    /// `--defragment NAME`.
-    Defragment(Vec<Name>),
-    /// `--defragment all`.
-    DefragmentAll,
+    /// `--defragment`.
+    Defragment {
+        /// The members that it names. `None`: `all`.
+        members: Option<Vec<Name>>,
+        /// `--if-free`.
+        if_free: Option<LeastFree>,
+    },
     /// `--free-space`.
     FreeSpace,
 }

@@ -11,7 +11,7 @@ use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::comparison::names;
-use crate::evidence::databases::{Database, Databases, with_more_room};
+use crate::evidence::databases::{Database, Databases};
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Evidence;
 use crate::plan::diff::{self, Change, ChangeKind, Requests};
@@ -132,7 +132,7 @@ impl Planner<'_> {
     /// The leader comes last, so that leadership moves once.
     fn defragmentations(&self) -> Result<Vec<Action>, Finding> {
         let mut members = self.members()?;
-        members.retain(|member| !self.is_done(member));
+        members.retain(|member| !self.is_done(member) && self.too_little_free(member).is_none());
         members.sort_by_key(|member| (self.plan.base.leads(member), self.plan.name(member)));
         members.dedup();
         let defragment = |member: &LiveMember| {
@@ -144,7 +144,7 @@ impl Planner<'_> {
 
     fn members(&self) -> Result<Vec<&LiveMember>, Finding> {
         let all = &self.plan.base.members;
-        let UpkeepRequest::Defragment(asked) = self.request else {
+        let UpkeepRequest::Defragment { members: Some(asked), .. } = self.request else {
             return Ok(all.iter().filter(|member| can_be_defragmented(member)).collect());
         };
         let find = |name: &Name| {
@@ -161,6 +161,18 @@ impl Planner<'_> {
         asked.iter().map(find).collect()
     }
 
+    /// Why `--if-free` skips this member, if it does. A member whose sizes are unknown is not skipped.
+    fn too_little_free(&self, member: &LiveMember) -> Option<String> {
+        let UpkeepRequest::Defragment { if_free: Some(least), .. } = self.request else {
+            return None;
+        };
+        let (size, free) = self.databases.size_and_free(member)?;
+        let percent = free.0.saturating_mul(100).checked_div(size.0).unwrap_or_default();
+        (!least.is_reached(free, size)).then(|| {
+            format!("{member} has {free} free of {size} ({percent} %), which is less than {least}")
+        })
+    }
+
     /// Whether an earlier run has left nothing to free on this member.
     fn is_done(&self, member: &LiveMember) -> bool {
         let name = self.plan.name(member);
@@ -170,7 +182,7 @@ impl Planner<'_> {
         };
         // Before and during a compaction, the history counts as in use.
         let is_without_history = match self.request {
-            UpkeepRequest::Defragment(_) | UpkeepRequest::DefragmentAll => earlier.is_some(),
+            UpkeepRequest::Defragment { .. } => earlier.is_some(),
             UpkeepRequest::FreeSpace => {
                 let then = earlier.and_then(|earlier| earlier.base.member(member.id)?.db_size);
                 let was_left_out =
@@ -210,10 +222,19 @@ impl Planner<'_> {
     }
 
     fn warnings(&self) -> Vec<Finding> {
-        if matches!(self.request, UpkeepRequest::Defragment(_)) {
-            return Vec::from_iter(self.unchecked());
-        }
-        [self.left_out(), self.not_enough(), self.unchecked()].into_iter().flatten().collect()
+        let names_members =
+            matches!(self.request, UpkeepRequest::Defragment { members: Some(_), .. });
+        let left_out = self.left_out().filter(|_| !names_members);
+        [left_out, self.skipped(), self.unchecked()].into_iter().flatten().collect()
+    }
+
+    fn skipped(&self) -> Option<Finding> {
+        let members = self.members().ok()?.into_iter();
+        let lines: BTreeSet<_> =
+            members.filter_map(|member| self.too_little_free(member)).collect();
+        let finding =
+            Finding::warning("W0385", "`--if-free` skips members that have little to free");
+        (!lines.is_empty()).then(|| finding.details(lines))
     }
 
     fn left_out(&self) -> Option<Finding> {
@@ -238,24 +259,6 @@ impl Planner<'_> {
         let finding = Finding::warning("W0384", format!("`/metrics` of {silent} could not be read"))
             .detail("so the run may see neither a snapshot that is under way, nor a quota that is too small");
         (!silent.is_empty()).then_some(finding)
-    }
-
-    fn not_enough(&self) -> Option<Finding> {
-        let voters = self.plan.base.voters().filter(|_| *self.request == UpkeepRequest::FreeSpace);
-        let mut expected = voters.filter_map(|voter| Some((voter, self.expected_size(voter)?)));
-        let (member, size) = expected.find(|(member, size)| {
-            LiveMember { db_size: Some(*size), ..(*member).clone() }.is_nearly_full()
-        })?;
-        let (database, quota) = (self.databases.get(member)?, member.quota?);
-        let message = "this will probably not free enough: the keys need a larger quota";
-        let basis = database.keys.zip(database.compacted).map(|(keys, compacted)| {
-            let revisions = database.revision.saturating_sub(compacted);
-            format!("that is a guess, from {keys} keys and {revisions} revisions of history")
-        });
-        let finding = Finding::warning("W0382", message)
-            .detail(format!("{member} would keep {size}, and has a quota of {quota}"))
-            .details(basis);
-        Some(with_more_room(finding, size))
     }
 }
 

@@ -26,7 +26,7 @@ pub(super) fn aligned(
     let texts =
         rows.iter().map(|row| row.cells.iter().map(|cell| vec![bare(&cell.text)]).collect());
     let texts: Vec<Texts> = texts.collect();
-    let limits = narrowed(&texts, room);
+    let limits = narrowed(&texts, &section.columns, room);
     let texts: Vec<Texts> = texts.into_iter().map(|row| wrapped(row, &limits)).collect();
     let widths = widths(&texts);
     let rows = rows.into_iter().zip(&texts);
@@ -48,10 +48,13 @@ fn widths(rows: &[Texts]) -> Vec<usize> {
     widths
 }
 
-/// Shrinks the widest columns to fit. Words are never split, because operators copy names and addresses.
-fn narrowed(rows: &[Texts], room: usize) -> Vec<usize> {
-    let words = |cell: &Vec<String>| cell.join(" ").split(' ').map(Into::into).collect();
-    let words = rows.iter().map(|row| row.iter().map(words).collect());
+/// Shrinks the widest columns of text to fit. Words are never split, because operators copy names and addresses.
+fn narrowed(rows: &[Texts], columns: &[Column], room: usize) -> Vec<usize> {
+    let words = |(cell, column): (&Vec<String>, &Column)| match column {
+        Column::Text(_) => cell.join(" ").split(' ').map(Into::into).collect(),
+        Column::Number(_) => cell.clone(),
+    };
+    let words = rows.iter().map(|row| row.iter().zip(columns).map(words).collect());
     let (mut widths, least) = (widths(rows), widths(&words.collect::<Vec<Texts>>()));
     let excess = widths.iter().map(|width| width + 2).sum::<usize>().saturating_sub(room);
     for _ in 0..excess {

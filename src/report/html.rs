@@ -12,7 +12,7 @@ use crate::report::{
     Cell, Column, Depth, Report, Row, Section, can_lose, chart, explanation, label,
 };
 
-const STYLE: &str = include_str!("style.css");
+pub(super) const STYLE: &str = include_str!("style.css");
 
 /// Writes the report.
 pub fn html(report: &Report) -> String {
@@ -25,18 +25,23 @@ pub(crate) fn html_page(reports: &[Report]) -> String {
         [report] => format!("{} · {}", bare(&report.subject), report.headline.as_str()),
         _ => format!("{} clusters", reports.len()),
     };
+    page(&title, STYLE, &html! { @for report in reports { (body(report)) } })
+}
+
+/// A whole page, which may use this style sheet and load nothing else.
+pub(super) fn page(title: &str, style: &str, body: &Markup) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
             head {
                 meta charset="utf-8";
-                meta http-equiv="Content-Security-Policy" content=(policy());
+                meta http-equiv="Content-Security-Policy" content=(policy(style));
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta name="color-scheme" content="light dark";
                 title { (title) }
-                style { (PreEscaped(STYLE)) }
+                style { (PreEscaped(style)) }
             }
-            body { @for report in reports { (body(report)) } }
+            body { (body) }
         }
     };
     page.into_string()
@@ -51,7 +56,7 @@ fn body(report: &Report) -> Markup {
             @for note in &report.notes { p { (inline(note)) } }
         }
         main {
-            @for finding in &report.findings { (self::finding(finding)) }
+            @for finding in &report.findings { (self::finding(label(finding.severity), finding)) }
             @for section in &report.sections { (self::section(section)) }
         }
         footer {
@@ -63,16 +68,16 @@ fn body(report: &Report) -> Markup {
 }
 
 /// The Content Security Policy, which allows only the page's own style sheet.
-fn policy() -> String {
-    let digest = BASE64_STANDARD.encode(Sha256::digest(STYLE));
+fn policy(style: &str) -> String {
+    let digest = BASE64_STANDARD.encode(Sha256::digest(style));
     format!("default-src 'none'; style-src 'sha256-{digest}'; base-uri 'none'; form-action 'none'")
 }
 
-fn finding(finding: &Finding) -> Markup {
+pub(super) fn finding(label: &str, finding: &Finding) -> Markup {
     html! {
         section class={ "finding " (class(finding.severity)) } {
             h2 {
-                span.label { (label(finding.severity)) } (inline(&finding.message)) " "
+                span.label { (label) } (inline(&finding.message)) " "
                 span.code { (finding.code) }
             }
             @for line in explanation(finding) { p { (inline(&line)) } }
@@ -80,7 +85,7 @@ fn finding(finding: &Finding) -> Markup {
     }
 }
 
-fn section(section: &Section) -> Markup {
+pub(super) fn section(section: &Section) -> Markup {
     let body = if section.columns.len() == 1 { difference(section) } else { table(section) };
     html! {
         @if section.depth == Depth::Verbose {
@@ -147,7 +152,7 @@ fn cells(section: &Section, row: &Row) -> Markup {
     }
 }
 
-fn cell(cell: &Cell) -> Markup {
+pub(super) fn cell(cell: &Cell) -> Markup {
     let text = inline(&cell.text);
     if cell.is_alarming {
         html! { strong { (text) } }
@@ -160,7 +165,7 @@ fn class(severity: Severity) -> &'static str {
     if severity == Severity::Warning { "warning" } else { "refused" }
 }
 
-fn inline(text: &Text) -> Markup {
+pub(super) fn inline(text: &Text) -> Markup {
     let run = |style, run: &str| match style {
         Style::Plain => html! { (run) },
         Style::Code => html! { code { (run) } },

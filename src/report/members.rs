@@ -67,10 +67,18 @@ pub(super) fn state(live: &Observation, member: &LiveMember) -> Cell {
         Health::Healthy => String::new(),
         // A disk may list a member that never published its client URLs.
         Health::Unknown if member.client_urls.is_empty() => ", client URL unknown".to_owned(),
-        health => format!(", {health}"),
+        _ => format!(", {}", condition(member)),
     };
     let text = format!("{role}{health}").into();
     Cell { text, is_alarming: !is_healthy }
+}
+
+/// A member's health in words. "Unreachable" would blame the network for a member that runs and may only be slow.
+pub(super) fn condition(member: &LiveMember) -> String {
+    match member.health {
+        Health::Unknown if member.connected => "not answering".to_owned(),
+        health => health.to_string(),
+    }
 }
 
 /// Where clients reach the cluster, if that changes.

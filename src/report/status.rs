@@ -14,7 +14,7 @@ use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::{Databases, nearly_full};
 use crate::evidence::hosts::Hosts;
-use crate::report::members::state;
+use crate::report::members::{condition, state};
 use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
 
@@ -35,12 +35,12 @@ pub(crate) struct Status {
     /// The worst first. Empty: the cluster is healthy.
     pub findings: Vec<Finding>,
     /// What will go wrong later. The cluster is still healthy.
-    warnings: Vec<Finding>,
+    pub warnings: Vec<Finding>,
     pub data: Comparison,
     /// Absent without `--check-data`.
     pub verification: Option<Verification>,
     databases: Databases,
-    certificates: Certificates,
+    pub certificates: Certificates,
     /// Empty without `--hosts`.
     pub hosts: Vec<HostStatus>,
 }
@@ -162,7 +162,7 @@ fn members(live: &Observation, members: &[&LiveMember]) -> Section {
 }
 
 fn down(member: &LiveMember) -> Finding {
-    let mut finding = Finding::warning("W0305", format!("{member} is {}", member.health));
+    let mut finding = Finding::warning("W0305", format!("{member} is {}", condition(member)));
     finding.details.extend(member.reason.clone());
     if member.health.may_run() {
         return finding;

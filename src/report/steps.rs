@@ -1,5 +1,6 @@
 //! What is done, in order, and how many voters may fail meanwhile.
 
+use crate::base::amount::Size;
 use crate::base::text::Text;
 use crate::cluster::action::Origin;
 use crate::cluster::observation::LiveMember;
@@ -71,9 +72,7 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         Op::Backup { .. } => format!("save a backup from {member}"),
         Op::Compact { revision } => format!("compact the history to revision {revision}"),
         Op::Defragment { expected_size } => {
-            let sizes = live.and_then(|live| live.db_size).zip(expected_size);
-            let sizes = sizes.map(|(now, then)| format!(" from {now} to about {then}"));
-            format!("defragment {member}{}", sizes.unwrap_or_default())
+            format!("defragment {member}{}", sizes(plan, live, expected_size).unwrap_or_default())
         }
         Op::Disarm { alarm } => format!("disarm the {alarm} alarm"),
     };
@@ -82,6 +81,17 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     }
     let by_hand = if step.by == Performer::Hand { " (by hand)" } else { "" };
     format!("{what}{by_hand}").into()
+}
+
+/// What was measured of a member's database. After a compaction, the expected size is only a guess. Otherwise it is the
+/// space in use.
+fn sizes(plan: &Plan, live: Option<&LiveMember>, expected: Option<Size>) -> Option<String> {
+    let size = live?.db_size?;
+    let compacts = plan.steps.iter().any(|step| matches!(step.op(), Op::Compact { .. }));
+    Some(match expected.filter(|_| !compacts) {
+        Some(in_use) => format!(" ({size}, {in_use} in use)"),
+        None => format!(" ({size})"),
+    })
 }
 
 /// If the data of a step's member is copied ahead, returns the number of the step that the copy precedes, and the new

@@ -13,8 +13,8 @@ use crate::report::{Depth, Report, Section, Sign, explanation, label};
 
 const WIDTH: usize = 80;
 
-const PLAIN: Ink = Ink::new();
-const STRONG: Ink = PLAIN.bold();
+pub(super) const PLAIN: Ink = Ink::new();
+pub(super) const STRONG: Ink = PLAIN.bold();
 const FAINT: Ink = PLAIN.dimmed();
 const CAUTION: Ink = AnsiColor::Yellow.on_default().bold();
 
@@ -29,9 +29,7 @@ pub fn text(report: &Report, depth: Depth) -> String {
     }
     for finding in &report.findings {
         page.push(String::new());
-        page.extend(message(finding));
-        let lines = explanation(finding);
-        page.extend(lines.iter().flat_map(|line| paragraph("  ", evidence(line), line)));
+        page.extend(self::finding(label(finding.severity), finding));
     }
     page.push(String::new());
     page.push(paint(STRONG, report.headline.as_str()));
@@ -39,7 +37,7 @@ pub fn text(report: &Report, depth: Depth) -> String {
     page.join("\n") + "\n"
 }
 
-fn table(section: &Section, depth: Depth) -> Vec<String> {
+pub(super) fn table(section: &Section, depth: Depth) -> Vec<String> {
     let section = section.in_numbers();
     // The lines of a diff are copied into files, so they stay whole.
     let room = if section.columns.len() == 1 { usize::MAX } else { WIDTH - 2 };
@@ -61,16 +59,17 @@ fn table(section: &Section, depth: Depth) -> Vec<String> {
     lines
 }
 
-/// What is wrong: `Refused: removing m2 would lose quorum  [E0310]`.
-fn message(finding: &Finding) -> Vec<String> {
-    let (label, message) = (label(finding.severity), finding.message.as_str());
+/// What is wrong, as in `Refused: removing m2 would lose quorum  [E0310]`, with the evidence and the help below.
+pub(super) fn finding(label: &str, finding: &Finding) -> Vec<String> {
+    let message = finding.message.as_str();
     let ink = if finding.severity == Severity::Warning { CAUTION } else { ALARM };
     let lines = wrap("", &format!("{label}{message}  [{}]", finding.code).into()).into_iter();
     let lines = lines.map(|line| match line.strip_prefix(label) {
         Some(rest) => paint(ink, label) + &paint(STRONG, rest),
         None => paint(STRONG, &line),
     });
-    lines.collect()
+    let below = explanation(finding);
+    lines.chain(below.iter().flat_map(|line| paragraph("  ", evidence(line), line))).collect()
 }
 
 /// Colours the detail lines that show changed settings as a diff.
@@ -83,7 +82,7 @@ fn evidence(line: &Text) -> Ink {
 }
 
 /// The lines of a paragraph, painted.
-fn paragraph(margin: &str, ink: Ink, text: &Text) -> Vec<String> {
+pub(super) fn paragraph(margin: &str, ink: Ink, text: &Text) -> Vec<String> {
     wrap(margin, text).into_iter().map(|line| paint(ink, &line)).collect()
 }
 
@@ -105,6 +104,6 @@ fn wrap(margin: &str, text: &Text) -> Vec<String> {
     textwrap::wrap(&text, options).into_iter().map(|line| line.replace(FIXED, " ")).collect()
 }
 
-fn paint(ink: Ink, text: &str) -> String {
+pub(super) fn paint(ink: Ink, text: &str) -> String {
     if text.trim().is_empty() { text.to_owned() } else { format!("{ink}{text}{ink:#}") }
 }

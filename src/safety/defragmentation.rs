@@ -52,6 +52,16 @@ pub(super) fn no_snapshot_is_under_way(case: &Case<'_>) -> Option<Finding> {
     Some(Finding::not_yet("E0382", message))
 }
 
+/// A defragmentation cannot close the old file while a backup is read from it, and blocks its member for all that time.
+pub(super) fn no_backup_is_read(case: &Case<'_>) -> Option<Finding> {
+    when(matches!(case.op, Op::Defragment { .. }))?;
+    let member = case.evidence.member(case.member)?;
+    when(case.evidence.databases.as_ref()?.get(member)?.streams_backup)?;
+    let message =
+        format!("{} must wait: a client is reading a backup from it", case.action.doing());
+    Finding::not_yet("E0382", message).help("wait for that backup, or end it").into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -71,6 +81,7 @@ mod tests {
                 keys: None,
                 in_use: Size(0),
                 transfers_snapshot,
+                streams_backup: false,
             };
             let databases =
                 Databases(live.leader.map(|leader| (leader, database)).into_iter().collect());

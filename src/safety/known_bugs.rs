@@ -2,27 +2,42 @@
 
 use std::ops::Range;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::base::version::Version;
 use crate::cluster::op::Op;
 use crate::safety::Case;
 
 /// A bug in some etcd versions that an action can trigger.
 struct KnownBug {
-    is_met_by: fn(&Case<'_>) -> bool,
+    trigger: Trigger,
     /// Each range runs from the first affected version to the first fixed one.
     versions: &'static [Range<Version>],
     what: &'static str,
     source: &'static str,
 }
 
+enum Trigger {
+    Step(fn(&Case<'_>) -> bool),
+    /// A member is upgraded to this minor version of etcd 3, or to a later one.
+    UpgradeTo(u16),
+}
+
 const fn v(minor: u16, patch: u16) -> Version {
     Version::new(3, minor, patch)
 }
 
-/// Whether a member is upgraded to this minor version of etcd 3, or to a later one.
-fn goes_to(case: &Case<'_>, minor: u16) -> bool {
-    matches!(case.op, Op::Restart { version: Some(to), .. } if to >= v(minor, 0))
+/// The releases that can lose data in any crash. All other bugs need a step to trigger them.
+const LOSES_WRITES: Range<Version> = v(5, 0)..v(5, 6);
+
+impl Trigger {
+    fn is_met_by(&self, case: &Case<'_>) -> bool {
+        match self {
+            Self::Step(is_met_by) => is_met_by(case),
+            Self::UpgradeTo(minor) => {
+                matches!(case.op, Op::Restart { version: Some(to), .. } if to >= v(*minor, 0))
+            }
+        }
+    }
 }
 
 /// Omits bugs that a rule or the run already prevents: etcd issues 9173, 15096 and 21694, and 3.4 and 3.5 dropping a
@@ -31,73 +46,73 @@ fn goes_to(case: &Case<'_>, minor: u16) -> bool {
 /// (`failed to nodeToMember`).
 const KNOWN_BUGS: &[KnownBug] = &[
     KnownBug {
-        is_met_by: |case| case.promotes(),
+        trigger: Trigger::Step(|case| case.promotes()),
         versions: &[v(5, 1)..v(5, 20)],
         what: "an upgrade to 3.6 turns a member that was promoted back into a learner",
         source: "etcd issue 19557",
     },
     KnownBug {
-        is_met_by: |case| goes_to(case, 6),
+        trigger: Trigger::UpgradeTo(6),
         versions: &[v(5, 1)..v(5, 24)],
         what: "members that were promoted under 3.5.1 to 3.5.19 turn back into learners with 3.6",
         source: "etcd issues 19557 and 20793",
     },
     KnownBug {
-        is_met_by: |case| goes_to(case, 6),
+        trigger: Trigger::UpgradeTo(6),
         versions: &[v(4, 0)..v(5, 26)],
         what: "members that were removed long ago can come back with 3.6",
         source: "etcd issue 20967",
     },
     KnownBug {
-        is_met_by: |case| goes_to(case, 6),
+        trigger: Trigger::UpgradeTo(6),
         versions: &[v(5, 0)..v(5, 32)],
         what: "its `etcdutl check v2store` overlooks data with which 3.6 does not start",
         source: "etcd's guide to the upgrade from 3.5 to 3.6",
     },
     KnownBug {
-        is_met_by: |case| goes_to(case, 7),
+        trigger: Trigger::UpgradeTo(7),
         versions: &[v(6, 0)..v(6, 11)],
         what: "it may not work beside members with 3.7",
         source: "etcd's guide to the upgrade from 3.6 to 3.7",
     },
     KnownBug {
-        is_met_by: |case| case.promotes(),
+        trigger: Trigger::Step(|case| case.promotes()),
         versions: &[v(6, 0)..v(6, 4)],
         what: "a member may fail to start when it replays a promotion",
         source: "etcd pull request 20387",
     },
     KnownBug {
-        is_met_by: |case| case.adds() || case.promotes(),
-        versions: &[v(5, 0)..v(5, 6)],
+        trigger: Trigger::Step(|case| case.adds() || case.promotes()),
+        versions: &[LOSES_WRITES],
         what: "members can come to hold different data after a crash",
         source: "etcd issues 13766 and 13908",
     },
     KnownBug {
-        is_met_by: |case| case.adds(),
+        trigger: Trigger::Step(|case| case.adds()),
         versions: &[v(4, 20)..v(4, 22), v(5, 5)..v(5, 6)],
         what: "with authentication, a member that joins by a snapshot denies writes that the others apply",
         source: "etcd pull requests 14648 and 14649",
     },
     KnownBug {
-        is_met_by: |case| case.adds(),
+        trigger: Trigger::Step(|case| case.adds()),
         versions: &[v(4, 0)..v(4, 38), v(5, 0)..v(5, 23), v(6, 0)..v(6, 5)],
         what: "a defragmentation while a new member receives a snapshot corrupts its data",
         source: "etcd change logs of 3.4.38, 3.5.23 and 3.6.5",
     },
     KnownBug {
-        is_met_by: |case| matches!(case.op, Op::Defragment { .. }),
+        trigger: Trigger::Step(|case| matches!(case.op, Op::Defragment { .. })),
         versions: &[v(4, 0)..v(4, 4)],
         what: "a defragmentation after an interrupted one can bring deleted data back",
         source: "etcd pull request 11613",
     },
     KnownBug {
-        is_met_by: |case| matches!(case.op, Op::Defragment { .. }),
+        trigger: Trigger::Step(|case| matches!(case.op, Op::Defragment { .. })),
         versions: &[v(5, 0)..v(5, 6)],
         what: "a member that crashes while it defragments can come back with a wrong revision",
         source: "etcd pull request 14733",
     },
     KnownBug {
-        is_met_by: |case| matches!(case.op, Op::Defragment { .. }),
+        trigger: Trigger::Step(|case| matches!(case.op, Op::Defragment { .. })),
         versions: &[v(4, 0)..v(4, 35), v(5, 0)..v(5, 17)],
         what: "a member crashes if its disk has no room for the defragmented copy",
         source: "etcd pull requests 18842 and 18843",
@@ -106,7 +121,7 @@ const KNOWN_BUGS: &[KnownBug] = &[
 
 /// A warning for each bug that the action can trigger.
 pub(super) fn met_by(case: &Case<'_>) -> impl Iterator<Item = Finding> {
-    let met = KNOWN_BUGS.iter().filter(|bug| (bug.is_met_by)(case));
+    let met = KNOWN_BUGS.iter().filter(|bug| bug.trigger.is_met_by(case));
     met.filter_map(|bug| {
         let mut versions = case.cluster.members.values().filter_map(|member| member.version);
         let (version, fixed) = versions.find_map(|version| {
@@ -118,4 +133,40 @@ pub(super) fn met_by(case: &Case<'_>) -> impl Iterator<Item = Finding> {
             .help(format!("upgrade to {fixed} or later first"))
             .into()
     })
+}
+
+/// The bugs that can hit a cluster while it stays on its minor version. It is an error if one needs no step.
+pub(crate) fn of_version(version: Version) -> Option<Finding> {
+    let fixed =
+        |bug: &KnownBug| Some(bug.versions.iter().find(|range| range.contains(&version))?.end);
+    let bugs = KNOWN_BUGS
+        .iter()
+        .filter(|bug| matches!(bug.trigger, Trigger::Step(_)) && fixed(bug).is_some());
+    let all_fixed = bugs.clone().filter_map(fixed).max()?;
+    let finding = Finding::warning("W0304", format!("etcd {version} has known bugs"))
+        .details(bugs.map(|bug| format!("{} ({})", bug.what, bug.source)))
+        .help(format!("upgrade to {all_fixed} or later, by `cluster.version` in the file: `etcdplan plan -f FILE`"));
+    let severity =
+        if LOSES_WRITES.contains(&version) { Severity::Error } else { Severity::Warning };
+    Some(Finding { severity, ..finding })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_version_that_loses_writes_needs_action() {
+        let found = |version| {
+            of_version(version).map(|found| (found.severity, found.help[0].as_str().to_owned()))
+        };
+        let upgrade = |to| {
+            format!(
+                "upgrade to {to} or later, by `cluster.version` in the file: `etcdplan plan -f FILE`"
+            )
+        };
+        assert_eq!(found(v(5, 2)), Some((Severity::Error, upgrade("3.5.23"))));
+        assert_eq!(found(v(4, 23)), Some((Severity::Warning, upgrade("3.4.38"))));
+        assert_eq!((found(v(5, 23)), found(v(4, 38))), (None, None));
+    }
 }

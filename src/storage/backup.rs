@@ -66,6 +66,18 @@ impl UnpackedBackup {
             _ => finding,
         })
     }
+
+    /// Reads the database with one of the functions of `keyspace.rs`.
+    pub(crate) fn scan<T>(&self, read: impl FnOnce(&File) -> io::Result<T>) -> Result<T, Finding> {
+        let file = File::open(self.path()).map_err(unreadable(self.source()))?;
+        read(&file)
+            .map_err(|error| Finding { severity: Severity::Error, ..broken(self.source(), error) })
+    }
+}
+
+/// Turns authentication off in a data directory that was restored for a drill.
+pub(crate) fn disable_authentication(data_dir: &Path) -> io::Result<()> {
+    BoltDatabase::disable_authentication(&data_dir.join("member/snap/db"))
 }
 
 pub(super) fn broken(path: &Path, reason: impl Display) -> Finding {

@@ -46,17 +46,28 @@ pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
 /// The current revision of a database. The revision of a compaction counts too, because a compaction removes
 /// the last revision if that was a deletion (`restore` in etcd's `kvstore.go`).
 pub(super) fn revision(database: &BoltDatabase) -> u64 {
-    let compactions = [&b"finishedCompactRev"[..], b"scheduledCompactRev"];
-    let compactions = compactions.map(|key| database.get(b"meta", key));
-    let revisions = compactions.into_iter().chain([database.last_key(b"key")]).flatten();
-    revisions.filter_map(|bytes| Some(u64::from_be_bytes(*bytes.first_chunk()?))).fold(1, u64::max)
+    let last = database.last_key(b"key").and_then(|key| main_revision(&key));
+    last.max(compacted_revision(database)).unwrap_or_default().max(1)
+}
+
+/// The revision of the last compaction, finished or not. `None`: there was none.
+pub(super) fn compacted_revision(database: &BoltDatabase) -> Option<u64> {
+    let keys = [&b"finishedCompactRev"[..], b"scheduledCompactRev"];
+    keys.into_iter().filter_map(|key| main_revision(&database.get(b"meta", key)?)).max()
+}
+
+fn main_revision(bytes: &[u8]) -> Option<u64> {
+    Some(u64::from_be_bytes(*bytes.first_chunk()?))
 }
 
 impl Contents {
     /// The warnings to show before this backup is restored. `user` and `password` are the operator's login.
     pub(crate) fn warnings(&self, user: Option<&str>, password: Option<&str>) -> Vec<Finding> {
-        let alarms = self.alarms.iter().filter_map(|kind| alarm(*kind));
-        alarms.chain(self.has_authentication.then(|| self.users(user, password))).collect()
+        self.alarms().chain(self.has_authentication.then(|| self.users(user, password))).collect()
+    }
+
+    pub(crate) fn alarms(&self) -> impl Iterator<Item = Finding> {
+        self.alarms.iter().filter_map(|kind| alarm(*kind))
     }
 
     fn users(&self, user: Option<&str>, password: Option<&str>) -> Finding {

@@ -1,4 +1,4 @@
-//! Minimal access to etcd's bbolt database: only what a recovery needs.
+//! Minimal access to etcd's bbolt database: only what a recovery and a count of the keys need.
 //!
 //! The file is a sequence of pages. The first two are meta pages, which point to the tree of buckets. They
 //! are written alternately, so one is always intact. Each bucket is a tree too, and a small one is stored
@@ -67,9 +67,13 @@ impl BoltDatabase {
 
     /// Opens a database. Fails if it is truncated or both meta pages are damaged.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
+        Self::from_file(&File::open(path)?)
+    }
+
+    pub(super) fn from_file(file: &File) -> io::Result<Self> {
         // The offset of the second meta page is the page size, which depends on the machine.
         let offsets = [0, 1 << 12, 1 << 13, 1 << 14, 1 << 15, 1 << 16];
-        let found = offsets.map(|offset| Self::read_meta(File::open(path)?, offset));
+        let found = offsets.map(|offset| Self::read_meta(file.try_clone()?, offset));
         let whole = found.into_iter().collect::<io::Result<Vec<_>>>()?.into_iter().flatten();
         let broken = || io::Error::new(io::ErrorKind::InvalidData, "it is truncated or damaged");
         whole.max_by_key(|database| database.transaction).ok_or_else(broken)
@@ -123,6 +127,49 @@ impl BoltDatabase {
         true
     }
 
+    /// Visits each key of a bucket with its value, the last key first. Returns the size of the bucket's pages.
+    pub(super) fn visit(
+        &self,
+        bucket: &[u8],
+        mut visit: impl FnMut(&[u8], &[u8]),
+    ) -> io::Result<u64> {
+        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "a page of it is damaged");
+        let buckets = self.leaf(self.root, Seek::Key(bucket)).ok_or_else(damaged)?;
+        let Some(value) = buckets.value(bucket) else { return Ok(0) };
+        let mut page = self.bucket_root(&buckets, value).ok_or_else(damaged)?;
+        let (mut waiting, mut size) = (Vec::new(), 0);
+        loop {
+            size += u64::try_from(page.bytes.len()).unwrap_or_default();
+            // A damaged tree may have cycles.
+            if size > self.size() {
+                return Err(damaged());
+            }
+            let entries: Vec<_> = page.entries().collect();
+            if page.is_leaf() {
+                for (key, value) in entries.into_iter().rev() {
+                    visit(key, page.bytes.get(value).ok_or_else(damaged)?);
+                }
+            } else {
+                waiting.extend(entries.iter().filter_map(|(_, child)| page.number(child.start, 8)));
+            }
+            let Some(next) = waiting.pop() else { return Ok(size) };
+            page = self
+                .page(next)
+                .filter(|page| page.number(0, 8) == Some(next))
+                .ok_or_else(damaged)?;
+        }
+    }
+
+    /// The size of all pages, used or free.
+    pub(super) const fn size(&self) -> u64 {
+        self.pages * self.page_size
+    }
+
+    pub(super) fn bucket_names(&self) -> Vec<Vec<u8>> {
+        let page = self.leaf(self.root, Seek::FIRST);
+        page.iter().flat_map(BoltPage::entries).map(|(name, _)| name.to_vec()).collect()
+    }
+
     /// The index of the last log entry applied to the database.
     pub(super) fn index(&self) -> u64 {
         self.number(b"consistent_index").unwrap_or_default()
@@ -148,6 +195,15 @@ impl BoltDatabase {
         file.sync_all()
     }
 
+    /// Turns authentication off in a private copy, which can then be read without the passwords of its time.
+    pub(super) fn disable_authentication(path: &Path) -> io::Result<()> {
+        const FLAG: &[u8] = b"authEnabled";
+        let Some(page) = Self::open(path)?.bucket(b"auth", Seek::Key(FLAG)) else { return Ok(()) };
+        let Some(value) = page.value(FLAG).filter(|value| !value.is_empty()) else { return Ok(()) };
+        let offset = page.offset + u64::try_from(value.start).map_err(io::Error::other)?;
+        File::options().write(true).open(path)?.write_all_at(&[0], offset)
+    }
+
     pub(super) fn get(&self, bucket: &[u8], key: &[u8]) -> Option<Vec<u8>> {
         let page = self.bucket(bucket, Seek::Key(key))?;
         page.bytes.get(page.value(key)?).map(<[u8]>::to_vec)
@@ -169,20 +225,27 @@ impl BoltDatabase {
 
     /// A leaf of a bucket.
     fn bucket(&self, name: &[u8], seek: Seek<'_>) -> Option<BoltPage> {
-        let page = self.leaf(self.root, Seek::Key(name))?;
-        let value = page.value(name)?;
+        let buckets = self.leaf(self.root, Seek::Key(name))?;
+        self.descend(self.bucket_root(&buckets, buckets.value(name)?)?, seek)
+    }
+
+    /// The first page of the bucket that has this value in a page of buckets.
+    fn bucket_root(&self, buckets: &BoltPage, value: Range<usize>) -> Option<BoltPage> {
         let inner = value.start + HEAD..value.end;
-        match page.number(value.start, 8)? {
+        match buckets.number(value.start, 8)? {
             0 => Some(BoltPage {
-                offset: page.offset + u64::try_from(inner.start).ok()?,
-                bytes: page.bytes.get(inner)?.to_vec(),
+                offset: buckets.offset + u64::try_from(inner.start).ok()?,
+                bytes: buckets.bytes.get(inner)?.to_vec(),
             }),
-            root => self.leaf(root, seek),
+            root => self.page(root),
         }
     }
 
     fn leaf(&self, root: u64, seek: Seek<'_>) -> Option<BoltPage> {
-        let mut page = self.page(root)?;
+        self.descend(self.page(root)?, seek)
+    }
+
+    fn descend(&self, mut page: BoltPage, seek: Seek<'_>) -> Option<BoltPage> {
         // Limit the depth: no valid tree is deeper, and a damaged one may have cycles.
         for _ in 0..32 {
             if page.is_leaf() {

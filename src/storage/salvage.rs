@@ -73,6 +73,13 @@ pub(super) fn stopped(
     Ok((directories, found))
 }
 
+/// The line of etcd's log that most likely says why it has ended.
+pub(crate) fn cause_of_failure(log: &str) -> Option<&str> {
+    let is_cause =
+        |line: &&str| ["panic", "fatal", " C | "].iter().any(|marker| line.contains(marker));
+    log.lines().find(is_cause).or_else(|| log.lines().last())
+}
+
 impl Replay<'_> {
     /// Writes the database of a stopped member to a new file, with the entries of its log applied.
     pub(crate) async fn to_file(self, file: &Path) -> Result<Inspection, Finding> {
@@ -165,13 +172,9 @@ impl Replay<'_> {
                 break;
             }
             if let Some(status) = shell.try_wait().map_err(failed)? {
-                let is_cause = |line: &&str| {
-                    ["panic", "fatal", " C | "].iter().any(|marker| line.contains(marker))
-                };
-                let cause = logged.lines().find(is_cause).or_else(|| logged.lines().last());
                 let message = format!("`{}` could not apply the log: {status}", etcd.display());
                 return Err(Finding::error("E0491", message)
-                    .detail(cause.unwrap_or_default())
+                    .details(cause_of_failure(&logged))
                     .help("name the etcd that wrote the data: `--etcd PROGRAM`"));
             }
             sleep(Duration::from_millis(20)).await;

@@ -1,14 +1,11 @@
 //! A backup as a plain database file. A compressed or archived backup is unpacked into a temporary file.
 
 use std::fs::{self, File};
-use std::io;
-use std::os::unix::process::CommandExt as _;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf, absolute};
-use std::process::{Child, Command, Stdio};
-
-use tempfile::NamedTempFile;
 
 use super::archive_formats::{ArchiveFormat, UnpackError};
+use super::scratch::PrivateFolder;
 use super::unreadable;
 use crate::base::finding::Finding;
 use crate::base::state_folder::state_folder;
@@ -17,15 +14,14 @@ use crate::base::state_folder::state_folder;
 #[derive(Debug)]
 pub(crate) struct UnpackedBackup {
     source: PathBuf,
-    copy: Option<(ArchiveFormat, Temporary)>,
+    copy: Option<UnpackedCopy>,
 }
 
-/// A file that only its owner can read, and that does not outlive this process.
 #[derive(Debug)]
-struct Temporary {
-    file: NamedTempFile,
-    /// Deletes the file when its standard input is closed, which also happens if this process is killed.
-    remover: Option<Child>,
+struct UnpackedCopy {
+    format: ArchiveFormat,
+    path: PathBuf,
+    _folder: PrivateFolder,
 }
 
 impl UnpackedBackup {
@@ -43,12 +39,12 @@ impl UnpackedBackup {
             copy = unpack(path, format, &folder);
         }
         let copy = copy.map_err(|error| error.finding(path, format))?;
-        Ok(Self { source, copy: Some((format, copy)) })
+        Ok(Self { source, copy: Some(copy) })
     }
 
     /// The database: the file itself if it is not packed.
     pub(crate) fn path(&self) -> &Path {
-        self.copy.as_ref().map_or(&self.source, |(_, copy)| copy.file.path())
+        self.copy.as_ref().map_or(&self.source, |copy| &copy.path)
     }
 
     /// The file that the user named.
@@ -58,7 +54,7 @@ impl UnpackedBackup {
 
     /// The format that it was packed with.
     pub(crate) fn format(&self) -> Option<String> {
-        self.copy.as_ref().map(|(format, _)| format.to_string())
+        self.copy.as_ref().map(|copy| copy.format.to_string())
     }
 
     /// Refuses a packed file. A restore script that the operator runs manually needs a plain database.
@@ -79,33 +75,16 @@ fn detect_format(path: &Path) -> Result<Option<ArchiveFormat>, Finding> {
     File::open(path).and_then(ArchiveFormat::detect).map_err(unreadable(path))
 }
 
-fn unpack(path: &Path, format: ArchiveFormat, folder: &Path) -> Result<Temporary, UnpackError> {
+fn unpack(path: &Path, format: ArchiveFormat, folder: &Path) -> Result<UnpackedCopy, UnpackError> {
     let file = File::open(path).map_err(UnpackError::Read)?;
     if !format.is_built_in() {
         return Err(UnpackError::Unsupported(format));
     }
-    let mut copy = Temporary::new(folder).map_err(UnpackError::Write)?;
-    format.unpack(file, copy.file.as_file_mut())?;
-    Ok(copy)
-}
-
-impl Temporary {
-    fn new(folder: &Path) -> io::Result<Self> {
-        fs::create_dir_all(folder)?;
-        let file = tempfile::Builder::new().prefix(".etcdplan-").tempfile_in(folder)?;
-        let mut remover = Command::new("sh");
-        remover.args(["-c", r#"trap '' TERM HUP; read -r _; rm -f "$1""#, "sh"]).arg(file.path());
-        // Our environment may hold a password.
-        remover.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-        // The remover gets its own process group, so that Ctrl-C does not reach it.
-        remover.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        Ok(Self { file, remover: remover.spawn().ok() })
-    }
-}
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        // `wait` closes the remover's input. If the remover fails, `NamedTempFile` still deletes the file.
-        drop(self.remover.as_mut().map(Child::wait));
-    }
+    let folder = fs::create_dir_all(folder).and_then(|()| PrivateFolder::new_in(folder));
+    let folder = folder.map_err(UnpackError::Write)?;
+    let path = folder.path().join("db");
+    let mut options = File::options();
+    let copy = options.read(true).write(true).create_new(true).mode(0o600).open(&path);
+    format.unpack(file, &mut copy.map_err(UnpackError::Write)?)?;
+    Ok(UnpackedCopy { format, path, _folder: folder })
 }

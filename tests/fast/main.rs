@@ -18,6 +18,7 @@ mod advice;
 mod certificates;
 mod codes;
 mod data;
+mod doctor;
 mod documents;
 mod exploration;
 mod failed_joins;

@@ -70,10 +70,22 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
             "restart" => change.members.restart = names(),
             "replace" => change.members.replace = names(),
             "trust" => change.trust = Some(value.to_owned()),
-            "defragment" if value == "all" => upkeep = Some(UpkeepRequest::DefragmentAll),
+            // `all`, `m1 m2`, or `all if-free 40%`.
             "defragment" => {
-                upkeep =
-                    Some(UpkeepRequest::Defragment(value.split(' ').map(Into::into).collect()));
+                let (members, least) = value.split_once(" if-free ").unwrap_or((value, ""));
+                let members =
+                    (members != "all").then(|| members.split(' ').map(Into::into).collect());
+                upkeep = Some(UpkeepRequest::Defragment { members, if_free: least.parse().ok() });
+            }
+            // Each database has 100 MiB, of which this many are in use.
+            "in-use" => {
+                let mut all = serde_json::Map::new();
+                for (member, in_use) in live.members.iter_mut().zip(value.split(' ')) {
+                    member.db_size = Some(Size(100 << 20));
+                    let database = json!({ "revision": 1000, "inUse": format!("{in_use}MiB") });
+                    all.insert(member.id.to_string(), database);
+                }
+                evidence.databases = serde_json::from_value(all.into()).unwrap();
             }
             "free-space" => upkeep = Some(UpkeepRequest::FreeSpace),
             // The remaining flags stand for topology settings or observed values.

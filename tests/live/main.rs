@@ -22,6 +22,8 @@ mod certificates;
 mod changes;
 mod commands;
 mod divergence;
+mod doctor;
+mod drills;
 mod endpoints;
 mod in_place;
 mod interruptions;

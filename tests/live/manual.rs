@@ -49,6 +49,16 @@ fn a_cluster_is_adopted_changed_and_watched() {
     assert!(!output.contains("look at prod-eu"), "{output}");
 }
 
+/// The servers of a test share a busy machine, so `doctor` may well find a slow disk.
+#[test]
+fn a_cluster_is_examined() {
+    let backup = "mkdir backups; mv $(etcdplan backup -f prod-eu.yaml .) backups/prod-eu-2026-11-24T115547Z.db";
+    let commands = blocks("examples/doctor", "etcdplan").concat().replace('\n', " || [ $? = 3 ]\n");
+    let output =
+        run(6, &Program::all()[0], &[PROD_EU, backup, &commands, "grep -c Latency doctor.html"]);
+    assert_eq!(output.matches("Space by prefix").count(), 2, "{output}");
+}
+
 #[test]
 fn pipelines_plan_and_apply() {
     let checkout = "

@@ -127,13 +127,8 @@ async fn a_full_cluster_takes_writes_again() {
     }
 }
 
-#[tokio::test]
-async fn keys_that_fill_the_quota_need_a_larger_one() {
-    let stage = with_small_quota(&newest(), "m2 m3 m4");
-    stage.run("plan -f test.yaml --restart all -o small.json", 0);
-    fill(&stage, |n| format!("large/{n}")).await;
-    let told = stage.run("apply -f test.yaml --defragment m2 --yes", 0);
-    assert!(told.contains("destroyed.\nBut the NOSPACE alarm still blocks writes."), "{told}");
+/// Adds keys until `--free-space` no longer makes room.
+async fn stay_full(stage: &Stage) {
     // Free pages make room for a few more keys.
     let mut round = 0;
     let told = loop {
@@ -143,9 +138,33 @@ async fn keys_that_fill_the_quota_need_a_larger_one() {
         }
         round += 1;
         assert!(round < 20, "the database never stays full");
-        fill(&stage, |n| format!("more/{round}/{n}")).await;
+        fill(stage, |n| format!("more/{round}/{n}")).await;
     };
-    assert!(told.contains("W0382") && told.contains("E0383"), "{told}");
+    assert!(told.contains("E0383"), "{told}");
+}
+
+#[tokio::test]
+async fn deleted_keys_make_room() {
+    let stage = with_small_quota(&newest(), "m2 m3 m4");
+    fill(&stage, |n| format!("large/{n}")).await;
+    stay_full(&stage).await;
+    client(&stage)
+        .await
+        .delete("large/", Some(etcd_client::DeleteOptions::new().with_prefix()))
+        .await
+        .unwrap();
+    stage.run("apply -f test.yaml --free-space --yes", 0);
+    client(&stage).await.put("after", "", None).await.unwrap();
+}
+
+#[tokio::test]
+async fn keys_that_fill_the_quota_need_a_larger_one() {
+    let stage = with_small_quota(&newest(), "m2 m3 m4");
+    stage.run("plan -f test.yaml --restart all -o small.json", 0);
+    fill(&stage, |n| format!("large/{n}")).await;
+    let told = stage.run("apply -f test.yaml --defragment m2 --yes", 0);
+    assert!(told.contains("destroyed.\nBut the NOSPACE alarm still blocks writes."), "{told}");
+    stay_full(&stage).await;
     stage.write("m2 m3 m4");
     set_quota(&stage, 32 * MIB);
     stage.run("apply -f test.yaml --restart all --yes", 0);
@@ -213,6 +232,35 @@ async fn a_run_that_continues_skips_what_is_defragmented() {
     stage.run("apply -f test.yaml --restart all --yes --until 1", 0);
     stage.run("apply -f test.yaml --defragment m2 --yes", 0);
     assert!(stage.run("plan -f test.yaml --restart all", 0).contains("1 of 4 steps are done"));
+}
+
+#[tokio::test]
+async fn a_timer_defragments_only_what_has_space_to_free_and_waits_for_a_backup() {
+    const TIMER: &str = "apply -f test.yaml --defragment all --if-free 40% --yes";
+    let stage = Stage::new(&newest(), "m2 m3 m4");
+    let mut m3 = client(&stage).await;
+    for n in 0..20 {
+        m3.put(format!("kept/{n}"), vec![7; 100 << 10], None).await.unwrap();
+    }
+    fragment(&stage).await;
+    // etcd counts the free pages when it commits, and frees them one commit later.
+    for _ in 0..3 {
+        m3.put("tick", "", None).await.unwrap();
+        m3.hash().await.unwrap();
+    }
+    let told = stage.run("apply -f test.yaml --defragment m2 --yes", 0);
+    assert!(told.contains("the database of m2 now has 2."), "{told}");
+
+    // Nobody reads this stream, so it stays open.
+    let backup = m3.snapshot().await.unwrap();
+    let told = stage.run("apply -f test.yaml --defragment m3 --yes --step-timeout 2s", 3);
+    assert!(told.contains("a client is reading a backup"), "{told}");
+    drop(backup);
+    m3.put("tick", "", None).await.unwrap();
+
+    let told = stage.run(TIMER, 0);
+    assert!(told.contains("m2 has ") && told.contains("0 added, 2 changed"), "{told}");
+    assert!(stage.run(TIMER, 0).contains("No changes."));
 }
 
 #[tokio::test]

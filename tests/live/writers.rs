@@ -1,6 +1,7 @@
 //! Clients that write while a cluster changes, and remember what was acknowledged.
 
 use std::collections::BTreeSet;
+use std::mem;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
@@ -42,11 +43,11 @@ impl Writers {
 
     /// Stops the writers and checks that this member has every acknowledged write. Returns the number of
     /// writes and the longest gap between them.
-    pub(crate) async fn verify(self, endpoint: &str) -> (u64, Duration) {
+    pub(crate) async fn verify(mut self, endpoint: &str) -> (u64, Duration) {
         self.is_over.store(true, Ordering::Relaxed);
         let mut acknowledged = 0;
         let client = connect(endpoint).await.unwrap();
-        for (writer, written) in self.threads.into_iter().enumerate() {
+        for (writer, written) in mem::take(&mut self.threads).into_iter().enumerate() {
             let written = written.join().unwrap();
             let options = GetOptions::new().with_prefix();
             let found = client.kv_client().get(format!("writer{writer}/"), Some(options)).await;
@@ -59,6 +60,12 @@ impl Writers {
         }
         let gap = self.longest_gap.lock().unwrap().1;
         (acknowledged, gap)
+    }
+}
+
+impl Drop for Writers {
+    fn drop(&mut self) {
+        self.is_over.store(true, Ordering::Relaxed);
     }
 }
 

@@ -1,4 +1,4 @@
-//! A real kube-apiserver is the client, while the leader's static pod is replaced, and after a recovery.
+//! A real kube-apiserver is the client: while the leader's static pod is replaced, after a recovery, and for `doctor`.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -7,10 +7,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value;
 
 use crate::bed::{self, address, folder, static_pods, wait_for};
-use crate::cluster::{endpoint, leader, voters};
+use crate::cluster::{endpoint, etcdctl, leader, voters};
 use crate::layouts::Layout;
 use crate::operator::{self, Run, TOPOLOGY};
 
@@ -73,6 +74,47 @@ pub(crate) fn continues_after_a_recovery(_: &Layout) {
     println!("the same kube-apiserver has its old object and a new one");
 }
 
+/// `doctor` finds the keys and bytes that etcdctl finds, for every prefix that it lists.
+pub(crate) fn keys_are_counted(_: &Layout) {
+    operator::adopt();
+    static_pods(&["apiserver", "5", &[1, 2, 3].map(endpoint).join(",")]);
+    wait_for("the apiserver", || create("first").then_some(()));
+    for n in 0..200 {
+        let event = format!(
+            r#"{{"metadata":{{"name":"e{n}"}},"involvedObject":{{"namespace":"kube-public"}}}}"#
+        );
+        assert!(
+            post("/api/v1/namespaces/kube-public/events", &event) && create(&format!("map{n}"))
+        );
+    }
+    let seen = operator::etcdplan(&format!("doctor -f {TOPOLOGY} --format json"), 0).stdout;
+    let keys = serde_json::from_str::<Value>(&seen).unwrap()["keyspace"].take();
+    let (prefixes, revision) = (keys["prefixes"].as_array().unwrap(), keys["revision"].to_string());
+    for prefix in prefixes {
+        let name = prefix["name"].as_str().unwrap();
+        let found = etcdctl(1, &["get", "--prefix", "--rev", &revision, name]).unwrap();
+        let found = found["kvs"].as_array().unwrap();
+        let length = |text: &Value| BASE64_STANDARD.decode(text.as_str().unwrap()).unwrap().len();
+        let bytes: usize =
+            found.iter().map(|key| length(&key["key"]) + length(&key["value"])).sum();
+        assert_eq!(
+            (&prefix["keys"], &prefix["liveBytes"]),
+            (&found.len().into(), &bytes.into()),
+            "{name}"
+        );
+    }
+    assert!(
+        prefixes
+            .iter()
+            .any(|prefix| prefix["name"] == "/registry/events/" && prefix["keys"] == 200)
+    );
+    println!(
+        "{} prefixes of {} keys have etcdctl's counts and bytes",
+        prefixes.len(),
+        keys["total"]["keys"]
+    );
+}
+
 /// Creates objects without retries. Returns the acknowledged names, and the number of failures.
 fn write(is_over: &AtomicBool) -> (BTreeSet<String>, usize) {
     let (mut acknowledged, mut failed) = (BTreeSet::new(), 0);
@@ -89,9 +131,13 @@ fn write(is_over: &AtomicBool) -> (BTreeSet<String>, usize) {
 }
 
 fn create(name: &str) -> bool {
-    let mut post = curl(MAPS);
-    post.args(["--header", "Content-Type: application/json", "--data"]);
-    post.arg(format!(r#"{{"metadata":{{"name":"{name}"}}}}"#)).output().unwrap().status.success()
+    post(MAPS, &format!(r#"{{"metadata":{{"name":"{name}"}}}}"#))
+}
+
+fn post(path: &str, object: &str) -> bool {
+    let mut post = curl(path);
+    post.args(["--header", "Content-Type: application/json", "--data", object]);
+    post.output().unwrap().status.success()
 }
 
 #[derive(Debug, PartialEq)]

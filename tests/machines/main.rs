@@ -122,6 +122,12 @@ const STORIES: &[Story] = &[
         by_name: &[HARD_WAY, DEBIAN, CONFIG_FILE],
     },
     Story { name: "pods", run: pods::run, by_default: &[], by_name: &[STATIC_PODS] },
+    Story {
+        name: "doctor",
+        run: apiserver::keys_are_counted,
+        by_default: &[],
+        by_name: &[STATIC_PODS],
+    },
     Story { name: "apiserver", run: apiserver::run, by_default: &[], by_name: &[STATIC_PODS] },
     Story {
         name: "cut-edit",

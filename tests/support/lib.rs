@@ -14,6 +14,7 @@ mod openssl;
 mod program;
 mod relay;
 mod servers;
+mod slow_link;
 
 pub use certificates::Tls;
 pub use openssl::{Order, Pki};

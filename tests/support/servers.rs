@@ -1,9 +1,9 @@
 //! A cluster of real etcd processes.
 
-use std::env::consts::ARCH;
+use std::env::{self, consts::ARCH};
 use std::fs::{self, File};
 use std::net::TcpListener;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread::sleep;
@@ -24,6 +24,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub struct Servers {
     /// The etcd version that the members run.
     pub program: Program,
+    /// The port in the peer URLs. Members listen on 2380, so any other needs a relay.
+    pub(crate) peer_port: u16,
     network: String,
     /// Reserves the subnet for this cluster.
     _claim: TcpListener,
@@ -37,12 +39,25 @@ pub struct Servers {
 impl Servers {
     /// Starts `count` voters with these etcd flags, and waits until all of them are ready.
     pub fn start(program: &Program, count: usize, tls: Option<Tls>, flags: &[&str]) -> Self {
+        Self::start_in(&env::temp_dir(), program, count, tls, flags)
+    }
+
+    /// Like [`Servers::start`], with the data below `parent`.
+    pub fn start_in(parent: &Path, program: &Program, count: usize, tls: Option<Tls>, flags: &[&str]) -> Self {
+        let mut servers = Self::unstarted(parent, program, count, tls, flags);
+        (1..=count).for_each(|i| servers.run(i, "new"));
+        (1..=count).for_each(|i| servers.wait_until_ready(i));
+        servers
+    }
+
+    pub(crate) fn unstarted(parent: &Path, program: &Program, count: usize, tls: Option<Tls>, flags: &[&str]) -> Self {
         let (network, claim) = free_network();
-        let folder = tempfile::tempdir().unwrap();
+        let folder = tempfile::tempdir_in(parent).unwrap();
         if let Some(tls) = tls {
             tls.write(folder.path(), (1..10).map(|i| format!("{network}.{i}")).collect());
         }
-        let mut servers = Self {
+        Self {
+            peer_port: 2380,
             program: program.clone(),
             network,
             _claim: claim,
@@ -51,10 +66,7 @@ impl Servers {
             flags: flags.iter().map(ToString::to_string).collect(),
             has_users: false,
             processes: (0..count).map(|_| None).collect(),
-        };
-        (1..=count).for_each(|i| servers.run(i, "new"));
-        (1..=count).for_each(|i| servers.wait_until_ready(i));
-        servers
+        }
     }
 
     /// Starts a process for a member that was added at the next [`Servers::peer_url`], and returns its
@@ -91,7 +103,7 @@ impl Servers {
     /// Suspends a member's process, and waits until all its threads have stopped.
     pub fn freeze(&self, i: usize) {
         self.signal(i, "-STOP");
-        let tasks = format!("/proc/{}/task", self.processes[i - 1].as_ref().unwrap().id());
+        let tasks = format!("/proc/{}/task", self.pid(i));
         let is_stopped = |task: std::io::Result<fs::DirEntry>| {
             let status = fs::read_to_string(task.unwrap().path().join("status"));
             status.is_ok_and(|status| status.contains("State:\tT"))
@@ -106,8 +118,13 @@ impl Servers {
         self.signal(i, "-CONT");
     }
 
+    /// The process id of a member that runs.
+    pub fn pid(&self, i: usize) -> u32 {
+        self.processes[i - 1].as_ref().unwrap().id()
+    }
+
     fn signal(&self, i: usize, signal: &str) {
-        let pid = self.processes[i - 1].as_ref().unwrap().id().to_string();
+        let pid = self.pid(i).to_string();
         assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
     }
 
@@ -171,7 +188,7 @@ impl Servers {
 
     /// Where its peers reach a member.
     pub fn peer_url(&self, i: usize) -> String {
-        format!("http://{}:2380", self.address(i))
+        format!("http://{}:{}", self.address(i), self.peer_port)
     }
 
     /// A path in the cluster's temporary folder, such as `ca.crt`, `client.crt` or `client.key`.
@@ -189,7 +206,7 @@ impl Servers {
         fs::read_to_string(self.file(&format!("m{i}.log"))).unwrap_or_default()
     }
 
-    fn run(&mut self, i: usize, state: &str) {
+    pub(crate) fn run(&mut self, i: usize, state: &str) {
         let (peer, client) = (self.peer_url(i), self.client_url(i));
         let members = 1..=self.processes.len();
         let members: Vec<_> = members.map(|i| format!("m{i}={}", self.peer_url(i))).collect();
@@ -198,7 +215,8 @@ impl Servers {
         let mut etcd = Command::new(self.program.path("etcd"));
         etcd.args(["--name", &format!("m{i}"), "--data-dir"]).arg(self.data_dir(i));
         etcd.args(["--initial-cluster", &members.join(","), "--initial-cluster-state", state]);
-        etcd.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
+        let listener = format!("http://{}:2380", self.address(i));
+        etcd.args(["--listen-peer-urls", &listener, "--initial-advertise-peer-urls", &peer]);
         etcd.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         etcd.args(["--unsafe-no-fsync", "--bcrypt-cost", "4"]);
         if let Some(tls) = self.tls {
@@ -213,7 +231,7 @@ impl Servers {
         self.processes[i - 1] = Some(etcd.spawn().unwrap());
     }
 
-    fn wait_until_ready(&self, i: usize) {
+    pub(crate) fn wait_until_ready(&self, i: usize) {
         let began = Instant::now();
         while !self.log(i).contains("ready to serve client requests") {
             assert!(began.elapsed() < PATIENCE, "m{i} does not serve: {}", self.log(i));

@@ -25,7 +25,11 @@ impl<O: Operator + Send> Live<'_, O> {
     }
 
     pub(super) async fn compact(&mut self, action: &Action, revision: u64) -> Result<(), Finding> {
-        self.access.cluster.compact(&self.progress.seen, action, revision, self.step_timeout).await
+        self.access
+            .cluster
+            .compact(&self.progress.seen, action, revision, self.step_timeout)
+            .await?;
+        self.tell_sizes(action).await
     }
 
     pub(super) async fn defragment(&mut self, action: &Action) -> Result<(), Finding> {
@@ -40,6 +44,16 @@ impl<O: Operator + Send> Live<'_, O> {
             lock.release().await;
             self.lock.wanted_at = self.began.elapsed();
         }
-        answer
+        answer?;
+        self.tell_sizes(action).await
+    }
+
+    /// Shows what a step has left of its member's database.
+    async fn tell_sizes(&mut self, action: &Action) -> Result<(), Finding> {
+        let Some(member) = self.progress.member(action) else { return Ok(()) };
+        let Some((size, in_use)) = self.access.cluster.database_sizes(member).await else {
+            return Ok(());
+        };
+        self.tell(&format!("the database of {member} now has {size}, with {in_use} in use").into())
     }
 }

@@ -23,6 +23,7 @@ pub(in crate::cli) struct Apply {
     /// Saved plan (see `plan -o`)
     #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
     #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
+    #[arg(conflicts_with = "if_free")]
     pub plan: Option<PathBuf>,
     /// Topology file: plan now, and apply that
     #[arg(short, long, group = "what")]

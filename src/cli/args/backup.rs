@@ -12,7 +12,8 @@ use crate::cli::args::{Cluster, TextOrJson};
 <bold,green>Examples:</>
   etcdplan backup -f prod.yaml --out /var/backups --keep 14
   etcdplan backup -f prod.yaml - | gzip > prod.db.gz
-  etcdplan backup verify /var/backups/*.db"))]
+  etcdplan backup verify /var/backups/*.db
+  etcdplan backup verify --restore /var/backups/newest.db"))]
 pub(in crate::cli) struct Backup {
     #[command(subcommand)]
     pub command: Option<BackupCommand>,
@@ -41,9 +42,18 @@ pub(in crate::cli) struct Backup {
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum BackupCommand {
     /// Check that backups are complete and unchanged
-    Verify {
-        /// Backup files
-        #[arg(required = true, value_name = "FILE")]
-        files: Vec<PathBuf>,
-    },
+    Verify(Verify),
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Verify {
+    /// Backup files
+    #[arg(required = true, value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+    /// Also restore each into a private etcd on this machine, start that, and read it
+    #[arg(long)]
+    pub restore: bool,
+    /// The etcd to start [default: the one on PATH]
+    #[arg(long, value_name = "PROGRAM", requires = "restore")]
+    pub etcd: Option<PathBuf>,
 }

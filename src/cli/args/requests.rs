@@ -2,6 +2,7 @@
 
 use clap::Args;
 
+use crate::evidence::databases::LeastFree;
 use crate::plan::request::UpkeepRequest;
 
 /// A plan of upkeep changes no member.
@@ -20,6 +21,10 @@ pub(in crate::cli) struct Requests {
     /// Shrink the database file of this member, or of `all`
     #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with_all = NOT_WITH_UPKEEP)]
     pub defragment: Vec<String>,
+    /// Skip members with less to free: `40%` of the file, or `500MiB`
+    #[arg(long, value_name = "AMOUNT", requires = "defragment", conflicts_with = "free_space")]
+    #[arg(conflicts_with_all = NOT_WITH_UPKEEP)]
+    pub if_free: Option<LeastFree>,
     /// Compact, defragment all members, and end the NOSPACE alarm
     #[arg(long, conflicts_with_all = NOT_WITH_UPKEEP, conflicts_with = "defragment")]
     pub free_space: bool,
@@ -37,12 +42,11 @@ pub(in crate::cli) struct Requests {
 impl Requests {
     /// What `--defragment` or `--free-space` asks for.
     pub(in crate::cli) fn upkeep(&self) -> Option<UpkeepRequest> {
-        match self.defragment.as_slice() {
-            [] => self.free_space.then_some(UpkeepRequest::FreeSpace),
-            [all] if all == "all" => Some(UpkeepRequest::DefragmentAll),
-            names => Some(UpkeepRequest::Defragment(
-                names.iter().map(|name| name.as_str().into()).collect(),
-            )),
-        }
+        let members = match self.defragment.as_slice() {
+            [] => return self.free_space.then_some(UpkeepRequest::FreeSpace),
+            [all] if all == "all" => None,
+            names => Some(names.iter().map(|name| name.as_str().into()).collect()),
+        };
+        Some(UpkeepRequest::Defragment { members, if_free: self.if_free })
     }
 }

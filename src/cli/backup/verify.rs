@@ -1,24 +1,22 @@
 //! `etcdplan backup verify`: whether files are backups that can be restored.
 
-use std::env;
 use std::fmt::Display;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::path::Path;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
+use serde::de::IgnoredAny;
 use serde_json::json;
-use tokio::process::Command;
+use tokio::task::spawn_blocking;
 
-use crate::base::amount::Size;
+use crate::base::amount::{Size, latency};
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
-use crate::base::version::Version;
 use crate::cli::Exit;
-use crate::cli::args::{Backup, TextOrJson};
+use crate::cli::args::{Backup, TextOrJson, Verify};
 use crate::cli::console::Console;
-use crate::cli::file::unreadable;
+use crate::etcd::{Drill, EtcdPrograms, snapshot_tool, tool_command};
 use crate::report::{OUTPUT_VERSION, counted};
-use crate::storage::UnpackedBackup;
+use crate::storage::{Contents, UnpackedBackup, contents, count_keys};
 
 /// A backup whose digest and pages are intact.
 #[derive(Serialize)]
@@ -30,28 +28,37 @@ pub(super) struct Verified {
     packed: Option<String>,
     bytes: u64,
     sha256: String,
-    /// Whether etcd's own program has read it, and found the following numbers.
+    /// Whether etcd's own program has read it too.
     read_back: bool,
-    revision: Option<u64>,
-    keys: Option<u64>,
-}
-
-/// What `etcdutl snapshot status` prints.
-#[derive(Clone, Copy, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(in crate::cli) struct SnapshotStatus {
     revision: u64,
-    total_key: u64,
+    /// The keys that exist, without their history.
+    keys: u64,
+    /// The oldest minor version of etcd that can run it: `3.5`.
+    needs_etcd: Option<String>,
+    /// Present with `--restore`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restored: Option<Drill>,
 }
 
 pub(super) async fn run(
-    files: &[PathBuf],
+    asked: &Verify,
     args: &Backup,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
+    let (files, etcdutl) = (&asked.files, args.etcdutl.as_deref());
+    let programs = if asked.restore {
+        Some(EtcdPrograms::find(asked.etcd.as_deref(), etcdutl).await?)
+    } else {
+        None
+    };
     let (mut good, mut bad, mut findings) = (Vec::new(), Vec::new(), Vec::new());
     for path in files {
-        match verify(path, args.etcdutl.as_deref()).await {
+        console.redraw(&format!("Checking {}", Text::from(path.display()).as_str()));
+        let verified = match &programs {
+            Some(programs) => drill(path, programs, console).await,
+            None => verify(path, etcdutl).await,
+        };
+        match verified {
             Ok(backup) => good.push(backup),
             Err(finding) => {
                 let path = path.to_string_lossy();
@@ -73,80 +80,94 @@ pub(super) async fn run(
 
 /// Checks a backup, and reads it back with the given `etcdutl`, or else with the one on `PATH`.
 pub(super) async fn verify(path: &Path, etcdutl: Option<&Path>) -> Result<Verified, Finding> {
-    let file = UnpackedBackup::open(path)
-        .map_err(|finding| Finding { severity: Severity::Error, ..finding })?;
-    let backup = file.verify_snapshot()?;
-    let program =
-        if let Some(explicit) = etcdutl { Some(explicit.to_owned()) } else { reader().await };
-    let status = match program {
-        Some(program) => Some(read_back(&file, &program).await?),
-        None => None,
+    let (file, _, verified) = read(path).await?;
+    let program = match etcdutl {
+        Some(named) => Some(named.to_owned()),
+        None => snapshot_tool(None).await,
     };
-    Ok(Verified {
-        path: backup.path,
-        packed: file.format(),
-        bytes: file.path().metadata().map_err(|error| unreadable(path, &error))?.len(),
-        sha256: backup.sha256,
-        read_back: status.is_some(),
-        revision: status.map(|status| status.revision),
-        keys: status.map(|status| status.total_key),
-    })
+    let Some(program) = program else { return Ok(verified) };
+    read_back(&file, &program).await?;
+    Ok(Verified { read_back: true, ..verified })
+}
+
+/// Checks a backup, and restores it into a private etcd.
+async fn drill(
+    path: &Path,
+    programs: &EtcdPrograms,
+    console: Console,
+) -> Result<Verified, Finding> {
+    let (file, contents, verified) = read(path).await?;
+    let restored = programs.drill(&file, &contents.facts, verified.keys).await?;
+    let in_file = |warning: Finding| warning.detail(format!("the file is `{}`", path.display()));
+    console.report(&contents.alarms().map(in_file).collect::<Vec<_>>());
+    Ok(Verified { read_back: true, restored: Some(restored), ..verified })
+}
+
+/// Checks the digest and the pages, and counts the keys. This runs on another thread, so that Ctrl-C is noticed.
+async fn read(path: &Path) -> Result<(UnpackedBackup, Contents, Verified), Finding> {
+    let path = path.to_owned();
+    let read = spawn_blocking(move || {
+        let file = UnpackedBackup::open(&path)?;
+        let backup = file.verify_snapshot()?;
+        let contents = contents(file.path())?;
+        let facts = &contents.facts;
+        // A new cluster records 3.0 for its first seconds.
+        let version = facts.version.filter(|version| version.minor > 0);
+        let verified = Verified {
+            path: backup.path,
+            packed: file.format(),
+            bytes: facts.size.0,
+            sha256: backup.sha256,
+            read_back: false,
+            revision: facts.revision,
+            keys: file.scan(count_keys)?,
+            needs_etcd: version.map(|version| format!("{}.{}", version.major, version.minor)),
+            restored: None,
+        };
+        Ok((file, contents, verified))
+    });
+    let read = read.await.map_err(|error| Finding::error("E0002", error))?;
+    read.map_err(|finding| Finding { severity: Severity::Error, ..finding })
 }
 
 /// Opens a backup with the etcd tool that would restore it.
 pub(in crate::cli) async fn read_back(
     file: &UnpackedBackup,
     program: &Path,
-) -> Result<SnapshotStatus, Finding> {
+) -> Result<(), Finding> {
     let failed = |reason: &dyn Display| {
         let message = format!("`{}` cannot read `{}`", program.display(), file.source().display());
         Finding::error("E0477", message).detail(reason)
     };
-    let mut status = command(program);
+    let mut status = tool_command(program);
     status.args(["snapshot", "status", "--write-out", "json", "--"]).arg(file.path());
     let output = status.output().await.map_err(|error| failed(&error))?;
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
         return Err(failed(&output.status).details(stderr.trim().lines().last()));
     }
-    serde_json::from_slice(&output.stdout).map_err(|error| failed(&error))
-}
-
-/// etcdctl reads backups up to 3.5, and etcdutl from 3.5 on.
-async fn reader() -> Option<PathBuf> {
-    let folders = env::var_os("PATH")?;
-    let find = |name| {
-        env::split_paths(&folders).map(|folder| folder.join(name)).find(|path| path.is_file())
-    };
-    if let Some(etcdutl) = find("etcdutl") {
-        return Some(etcdutl);
-    }
-    let etcdctl = find("etcdctl")?;
-    let stdout = command(&etcdctl).arg("version").output().await.ok()?.stdout;
-    let stdout = String::from_utf8_lossy(&stdout);
-    let version: Version =
-        stdout.lines().next()?.strip_prefix("etcdctl version: ")?.parse().ok()?;
-    (version < Version::new(3, 6, 0)).then_some(etcdctl)
-}
-
-/// Our environment may hold a password, or variables that conflict with the flags.
-fn command(program: &Path) -> Command {
-    let mut command = Command::new(program);
-    command.env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
-    command.env("ETCDCTL_API", "3").stdin(Stdio::null()).kill_on_drop(true);
-    command
+    serde_json::from_slice::<IgnoredAny>(&output.stdout).map(drop).map_err(|error| failed(&error))
 }
 
 impl Verified {
     pub(super) fn text(&self) -> String {
-        let content = match self.revision.zip(self.keys) {
-            Some((revision, keys)) => row("revision", revision) + &row("keys", keys),
-            None => row("keys", "not read back: there is no etcdutl on PATH"),
+        let restored = |drill: Drill| {
+            format!("in {}, and read with etcd {}", latency(drill.time), drill.etcd_version)
         };
-        let size = row("size", format!("{} ({} bytes)", Size(self.bytes), self.bytes));
-        let path = Text::from(&self.path);
-        let packed = self.packed.as_ref().map(|packing| row("packed", packing)).unwrap_or_default();
-        format!("{}\n{packed}{size}{content}{}", path.as_str(), row("sha256", &self.sha256))
+        let unread = "not read back: there is no etcdutl on PATH";
+        let rows = [
+            ("packed", self.packed.clone()),
+            ("size", Some(format!("{} ({} bytes)", Size(self.bytes), self.bytes))),
+            ("revision", Some(self.revision.to_string())),
+            ("keys", Some(self.keys.to_string())),
+            ("needs", self.needs_etcd.as_ref().map(|version| format!("etcd {version} or later"))),
+            ("sha256", Some(self.sha256.clone())),
+            ("etcdutl", (!self.read_back).then(|| unread.to_owned())),
+            ("restored", self.restored.map(restored)),
+        ];
+        let rows: String =
+            rows.into_iter().filter_map(|(name, value)| Some(row(name, value?))).collect();
+        format!("{}\n{rows}", Text::from(&self.path).as_str())
     }
 }
 

@@ -90,7 +90,12 @@ impl ClusterView<'_> {
         let metrics = self.by_member.values().filter_map(|answer| answer.metrics.as_ref());
         self.has_open_port(member)
             || self.endpoint_errors(member).any(|error| error.presence == Presence::Answers)
+            || self.is_stalled(member)
             || metrics.flat_map(Metrics::active_peers).any(|peer| peer == MemberId(member.id))
+    }
+
+    fn is_stalled(&self, member: &PbMember) -> bool {
+        self.endpoint_errors(member).any(|error| error.presence == Presence::Stalled)
     }
 
     /// The errors from a member's client URLs.
@@ -121,7 +126,7 @@ impl ClusterView<'_> {
             Health::Dead => {
                 Some(format!("{}; no other member is connected to it", endpoint_errors()).into())
             }
-            Health::Unknown if self.is_heard_of(listed) => Some(
+            Health::Unknown if self.is_heard_of(listed) && !self.is_stalled(listed) => Some(
                 (endpoint_errors() + "; it may be running: peers are or can be connected").into(),
             ),
             Health::Unknown => Some(endpoint_errors().into()),
@@ -148,19 +153,25 @@ impl ClusterView<'_> {
 
     /// Why a voter serves no read although the cluster has a leader.
     fn why_no_read(&self, listed: &PbMember) -> String {
-        let status = self.by_member.get(&MemberId(listed.id)).map(|answer| &answer.status);
+        let answer = self.by_member.get(&MemberId(listed.id));
+        let status = answer.map(|answer| &answer.status);
         let unapplied =
             status.map_or(0, |status| status.raft_index.saturating_sub(status.raft_applied_index));
-        if status.is_some_and(|status| status.errors.iter().any(|error| error.contains(NO_LEADER)))
-        {
-            "it has lost contact with the leader: if this lasts, check the network between them"
-                .to_owned()
-        } else if unapplied > 0 {
-            format!(
-                "it has received {unapplied} entries that it has not applied: its disk is slow, or it is defragmenting"
+        let has_no_leader = status
+            .is_some_and(|status| status.errors.iter().any(|error| error.contains(NO_LEADER)));
+        let (seen, guess) = if has_no_leader {
+            (
+                "it has lost contact with the leader".to_owned(),
+                "its disk or the network may be slow",
             )
+        } else if unapplied > 0 {
+            let seen = format!("it has received {unapplied} entries that it has not applied");
+            (seen, "its disk is slow, or it is defragmenting")
         } else {
-            "it follows the leader, but served no read in time: a disk, a CPU or the network may be slow".to_owned()
-        }
+            let seen = "it follows the leader, but served no read in time".to_owned();
+            (seen, "a disk, a CPU or the network may be slow")
+        };
+        let stall = answer.and_then(|answer| answer.metrics.as_ref()?.disk_stall());
+        format!("{seen}: {guess}{}", stall.map(|stall| format!("; {stall}")).unwrap_or_default())
     }
 }

@@ -58,7 +58,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     }
     let mut finding = Finding::not_yet(code::NO_ANSWER, "no member of the cluster answers");
     let mut voters_may_run = false;
-    let is_silent = endpoint_errors.iter().any(|(_, error)| error.presence == Presence::Unknown);
+    let is_silent = endpoint_errors.iter().any(|(_, error)| error.is_unanswered());
     for (url, answer) in answered(answers) {
         finding = finding.detail(format!("`{url}` is a learner, which does not list the members"));
         // A learner keeps reporting its last leader forever, but its peer connections are current.

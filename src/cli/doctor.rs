@@ -1,0 +1,142 @@
+//! `etcdplan doctor`: why a cluster is slow, and what fills it.
+
+use std::path::Path;
+
+use futures_util::future::join;
+use tokio::fs::File;
+use tokio::time::Instant;
+
+use crate::base::amount::{Size, now};
+use crate::base::finding::{Finding, Severity};
+use crate::base::json;
+use crate::base::text::Text;
+use crate::cli::args::{Doctor, DoctorFormat};
+use crate::cli::console::Console;
+use crate::cli::look::look;
+use crate::cli::progress::{BAR, bar};
+use crate::cli::status::assess;
+use crate::cli::{Exit, block_on, file};
+use crate::cluster::observation::Observation;
+use crate::etcd::{Cluster, backup_source, with_needed_role};
+use crate::evidence::examination::{Examination, NotMeasured};
+use crate::evidence::keyspace::Keyspace;
+use crate::report::{Checkup, Depth, Status};
+use crate::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
+
+pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>> {
+    let checkup = match &args.backup {
+        Some(path) => {
+            of_backup(path, console).map_err(|why| Finding { severity: Severity::Error, ..why })?
+        }
+        None => block_on(Box::pin(of_cluster(args, console)))?,
+    };
+    match args.format {
+        DoctorFormat::Text => console.print(&checkup.text(if args.verbose {
+            Depth::Verbose
+        } else {
+            Depth::Normal
+        }))?,
+        DoctorFormat::Json => console.print_json(&json::write(&checkup))?,
+        DoctorFormat::Html => console.print(&checkup.html())?,
+    };
+    Ok(if checkup.findings.is_empty() { Exit::Done } else { Exit::Refused })
+}
+
+async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Finding>> {
+    let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
+    let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
+    let topology = wanted.as_ref().map(|wanted| &wanted.topology);
+    let named = topology.map(|topology| &topology.cluster);
+    let began = Instant::now();
+    let live = look(&cluster).await?;
+    named.map(|named| named.check_id(&live)).transpose()?;
+
+    console.redraw(&format!("Watching the members for {} s", args.window));
+    let status = assess(&cluster, &live, began.elapsed(), named, false);
+    let (status, mut seen) = join(status, cluster.examine(&live, topology, args.window)).await;
+    // The snapshot comes after the window, because it loads a disk and the network.
+    let keys = if args.no_keys {
+        Err("`--no-keys` is set".into())
+    } else {
+        read_keys(&cluster, &live, console).await
+    };
+    match keys {
+        Ok(keys) => seen.set_keyspace(keys),
+        Err(reason) => {
+            seen.not_measured.push(NotMeasured { what: "space by prefix and key".into(), reason });
+            match cluster.count_leases().await {
+                Ok(leases) => seen.leases = Some(leases),
+                Err(reason) => seen.skip("leases", reason),
+            }
+        }
+    }
+    name_unchecked(&status, &mut seen);
+    Ok(Checkup::of_cluster(named.map(|named| named.name.as_str()), &status, seen))
+}
+
+/// Reads a snapshot into a file without a name, and counts its keys. The error says why that was not possible.
+async fn read_keys(
+    cluster: &Cluster,
+    live: &Observation,
+    console: Console,
+) -> Result<Keyspace, Text> {
+    let (member, endpoint) = backup_source(live).map_err(|_| "no voter answers")?;
+    let size = member.db_size.ok_or("the size of the database is not known")?;
+    let mut copy = File::from_std(unlinked_file(size).map_err(|why| in_one_line(&why))?);
+    let reading =
+        progress(format!("Reading a snapshot of {}", Text::from(member).as_str()), size, console);
+    let received = cluster.receive(endpoint, &mut copy, reading).await;
+    received.map_err(|error| with_needed_role(&error.to_string()))?;
+    let keys = read_keyspace(
+        &copy.into_std().await,
+        progress("Counting its keys".to_owned(), size, console),
+    );
+    let keys = keys.map_err(|error| format!("the snapshot of {member} cannot be read: {error}"))?;
+    Ok(Keyspace { source: member.into(), ..keys })
+}
+
+fn name_unchecked(status: &Status, seen: &mut Examination) {
+    for url in &status.certificates.unreached {
+        seen.skip(
+            format!("the certificate at `{url}`"),
+            "there was no handshake with it from this machine",
+        );
+    }
+    for reason in &status.data.unchecked {
+        seen.skip("whether the members hold the same data", reason.as_str());
+    }
+    if status.data.limit().is_some() {
+        let reason = "only revisions were compared; `etcdplan status --check-data` compares hashes, as `root`";
+        seen.skip("whether the members hold the same values", reason);
+    }
+}
+
+fn of_backup(path: &Path, console: Console) -> Result<Checkup, Finding> {
+    let (file, name) = (UnpackedBackup::open(path)?, path.display().to_string());
+    file.read()?;
+    let contents = contents(file.path())?;
+    let counting = progress("Counting the keys".to_owned(), contents.facts.size, console);
+    let keys =
+        Keyspace { source: (&name).into(), ..file.scan(|file| read_keyspace(file, counting))? };
+    let mut seen = Examination::default();
+    seen.set_keyspace(keys);
+    seen.skip("speed, health, certificates and the quota", "a backup does not show them");
+    Ok(Checkup::of_backup(&name, &now(), contents.alarms().collect(), seen))
+}
+
+/// Returns a function that takes the bytes done so far, and draws a bar for each new percent.
+fn progress(work: String, Size(all): Size, console: Console) -> impl FnMut(u64) {
+    let mut shown = None;
+    move |done| {
+        let percent = (done.saturating_mul(100) / all.max(1)).min(100);
+        if shown.replace(percent) != Some(percent) {
+            let parts = u8::try_from(percent * u64::from(BAR) / 100).unwrap_or(BAR);
+            console.redraw(&format!("{work}  {}  {percent} % of {}", bar(parts), Size(all)));
+        }
+    }
+}
+
+fn in_one_line(finding: &Finding) -> Text {
+    let parts = [&finding.message].into_iter().chain(&finding.details).chain(&finding.help);
+    parts.map(Text::as_str).collect::<Vec<_>>().join("; ").into()
+}

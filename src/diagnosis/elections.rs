@@ -1,0 +1,81 @@
+//! Whether the leader keeps changing.
+
+use super::{finding, listed};
+use crate::base::amount::age;
+use crate::base::finding::Finding;
+use crate::evidence::examination::Examination;
+use crate::evidence::speed::Speed;
+
+/// etcd's mixin alerts at this many changes within 15 minutes.
+const CHANGES: u64 = 4;
+
+/// How often a member must have seen the leader change.
+#[derive(Clone, Copy)]
+struct Rate {
+    /// The time for [`CHANGES`] changes, on average since the member's start.
+    period_seconds: u64,
+    /// That average hides recent changes on a member that has run for long.
+    in_window: u64,
+}
+
+const URGENT: Rate = Rate { period_seconds: 15 * 60, in_window: 2 };
+const NOTABLE: Rate = Rate { period_seconds: CHANGES * 60 * 60, in_window: 1 };
+
+pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
+    let often = |rate: Rate| -> Vec<_> {
+        seen.speeds().filter(|(_, speed)| rate.is_reached(speed)).collect()
+    };
+    let is_urgent = !often(URGENT).is_empty();
+    let affected = often(if is_urgent { URGENT } else { NOTABLE });
+    let (_, most) = affected.iter().max_by_key(|(_, speed)| speed.leader_changes.since_start)?;
+
+    // A member also counts a change when it finds the same leader again. The others then count none.
+    let is_witness =
+        |speed: &Speed| speed.uptime_seconds.map(|uptime| uptime * 2) >= most.uptime_seconds;
+    let calm = seen.speeds().filter(|(_, speed)| {
+        is_witness(speed) && speed.leader_changes.since_start < most.leader_changes.since_start / 2
+    });
+    let message = match calm.count() {
+        calm if calm > affected.len() => {
+            let members = listed(affected.iter().map(|(member, _)| member));
+            format!("contact with the leader keeps breaking for {members}")
+        }
+        _ if is_urgent => "the leader keeps changing".to_owned(),
+        _ if most.leader_changes.in_window() > 0 => {
+            "the leader has changed in the window".to_owned()
+        }
+        _ => "the leader changes often".to_owned(),
+    };
+    let counts = affected.iter().map(|(member, speed)| {
+        let (changes, time) = (&speed.leader_changes, speed.uptime_seconds.map(age));
+        let time = time.map_or("since its start".to_owned(), |time| format!("in {time}"));
+        format!(
+            "{member} has seen {} leader changes {time}, {} in the window",
+            changes.since_start,
+            changes.in_window()
+        )
+    });
+    let leaders: Vec<_> =
+        seen.speeds().filter(|(_, speed)| speed.has_led).map(|(member, _)| member).collect();
+    let leaders =
+        (leaders.len() > 1).then(|| format!("{} have led during the window", listed(leaders)));
+    let late = seen.speeds().filter(|(_, speed)| speed.late_heartbeats.since_start > 0).map(|(member, speed)| {
+        let count = speed.late_heartbeats.since_start;
+        format!("as the leader, {member} has sent {count} heartbeats late: its disk or its CPU has stalled")
+    });
+    let finding = finding(is_urgent, "W0712", message)
+        .details(counts.chain(leaders).chain(late))
+        .detail(format!("limit: {CHANGES} in 15 minutes (etcd's mixin), or 2 in the window; `--window 5m` shows the recent rate"))
+        .help("find in etcd's log who starts the elections or transfers: `journalctl -u etcd -g 'election|transfer'`");
+    Some(finding)
+}
+
+impl Rate {
+    fn is_reached(self, speed: &Speed) -> bool {
+        let (changes, all) = (&speed.leader_changes, speed.leader_changes.since_start);
+        let is_on_average =
+            |uptime: u64| all.saturating_mul(self.period_seconds) >= CHANGES.saturating_mul(uptime);
+        changes.in_window() >= self.in_window
+            || (all >= CHANGES && speed.uptime_seconds.is_some_and(is_on_average))
+    }
+}

@@ -1,0 +1,247 @@
+//! What fills the database: history, one prefix, leases, or free pages.
+
+use super::{finding, listed};
+use crate::base::amount::{Size, age};
+use crate::base::finding::Finding;
+use crate::evidence::examination::{DatabaseState, Examination};
+use crate::evidence::keyspace::{Keyspace, NamedUsage};
+
+/// Less space than this is not worth a word.
+const NOTABLE: u64 = 8 << 20;
+
+/// This many old revisions are worth a word, however small they are.
+const MANY_REVISIONS: u64 = 10_000;
+
+/// An application's cluster has fewer keys than this that are not its own, such as those of etcdplan.
+const STRAY_KEYS: u64 = 5;
+
+/// Whatever compacts regularly has done so within this many seconds.
+const COMPACTION_PERIOD: u64 = 24 * 60 * 60;
+
+/// etcd revokes at most this many leases in a second (`leaseRevokeRate` in `lessor.go`).
+const REVOKE_RATE: u64 = 1000;
+const MANY_LEASES: u64 = 50 * REVOKE_RATE;
+
+/// etcd's mixin alerts if less than half of a file is in use, and that is more than this.
+const LARGE_DATABASE: u64 = 100 << 20;
+
+const FREE_HELP: &str = "drop the history now: `etcdplan apply -f FILE --free-space`";
+
+pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
+    let all = [
+        [long_history(seen), uncompacted(seen)]
+            .into_iter()
+            .flatten()
+            .max_by_key(|finding| finding.severity),
+        large_prefix(seen),
+        leases(seen),
+        free_pages(seen),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+/// The history, by the snapshot if there is one. Otherwise by the metrics, which give only a lower bound.
+struct History {
+    revision: u64,
+    compacted: Option<u64>,
+    is_large: bool,
+    evidence: String,
+}
+
+impl History {
+    fn of_snapshot(keys: &Keyspace) -> Self {
+        let (revisions, bytes, live) =
+            (keys.total.history_revisions, keys.total.history_bytes, keys.total.live_bytes);
+        Self {
+            revision: keys.revision,
+            compacted: keys.compacted_revision,
+            is_large: revisions >= MANY_REVISIONS || bytes > live.max(NOTABLE),
+            evidence: format!(
+                "{revisions} old revisions take {}, and {} keys take {}",
+                Size(bytes),
+                keys.total.keys,
+                Size(live)
+            ),
+        }
+    }
+
+    fn of_metrics(database: DatabaseState) -> Self {
+        let DatabaseState { revision, compacted_revision, keys, .. } = database;
+        // Each revision after the first wrote or deleted at least one key.
+        let old = revision.saturating_sub(compacted_revision.unwrap_or(1)).saturating_sub(keys);
+        let in_use = database.file_bytes.saturating_sub(database.free_bytes);
+        Self {
+            revision,
+            compacted: compacted_revision,
+            is_large: old >= MANY_REVISIONS || (old > keys && in_use > NOTABLE),
+            evidence: format!(
+                "at least {old} old revisions are kept for {keys} keys, and {} are in use",
+                Size(in_use)
+            ),
+        }
+    }
+}
+
+fn uncompacted(seen: &Examination) -> Option<Finding> {
+    let newest =
+        seen.databases().map(|(_, database)| database).max_by_key(|database| database.revision);
+    let history =
+        seen.keyspace.as_ref().map(History::of_snapshot).or(newest.map(History::of_metrics))?;
+    let idle =
+        seen.databases().filter_map(|(_, database)| database.seconds_without_compaction).max();
+    let last = match (history.compacted, idle.filter(|idle| *idle > COMPACTION_PERIOD)) {
+        (None, _) => format!("it was never compacted, in {} revisions", history.revision),
+        (Some(at), Some(idle)) => {
+            format!("the last compaction, to revision {at}, was at least {} ago", age(idle))
+        }
+        (Some(_), None) => return None,
+    };
+    if !history.is_large {
+        return None;
+    }
+    if let Some(retention) = seen.auto_compaction() {
+        let message = "auto-compaction is configured, and has not compacted this history yet";
+        let setting = format!(
+            "its retention is `{}`, if the leader runs with the file's settings",
+            retention.as_str()
+        );
+        let finding = Finding::warning("W0720", message).details([history.evidence, last, setting]);
+        return Some(finding.help(FREE_HELP));
+    }
+    let finding = Finding::error("W0720", "nothing compacts the history, so the database grows until it is full")
+        .details([history.evidence, last])
+        .details(seen.keyspace.as_ref().and_then(most_history))
+        .detail(format!(
+            "limit: {MANY_REVISIONS} old revisions, or a history that is larger than both {} and the current values (etcdplan's own)",
+            Size(NOTABLE)
+        ))
+        .help(
+            "unless kube-apiserver is about to compact, write `ETCD_AUTO_COMPACTION_RETENTION: 1h` into `host.env`: \
+             `etcdplan apply -f FILE --restart all`",
+        );
+    Some(finding.help(FREE_HELP))
+}
+
+fn long_history(seen: &Examination) -> Option<Finding> {
+    let keys = seen.keyspace.as_ref()?;
+    let (bytes, limit) = (keys.total.history_bytes, QuotaShare::of(seen));
+    if bytes <= keys.total.live_bytes.max(NOTABLE) {
+        return None;
+    }
+    let finding =
+        finding(limit.is_reached(bytes), "W0720", format!("the history takes {}", Size(bytes)))
+            .detail(History::of_snapshot(keys).evidence)
+            .details(most_history(keys))
+            .detail(limit.described);
+    Some(finding.help(FREE_HELP))
+}
+
+fn most_history(keys: &Keyspace) -> Option<String> {
+    let NamedUsage { name, usage } =
+        dominant(keys, |prefix| prefix.usage.history_bytes > keys.total.history_bytes / 2)?;
+    Some(format!("{} of the history is under `{}`", Size(usage.history_bytes), name.as_str()))
+}
+
+fn large_prefix(seen: &Examination) -> Option<Finding> {
+    let keys = seen.keyspace.as_ref()?;
+    let all = keys.total.live_bytes;
+    let NamedUsage { name, usage } =
+        dominant(keys, |prefix| prefix.usage.live_bytes > (all / 2).max(NOTABLE))?;
+    // One that holds everything, in several parts, is only the root of its application.
+    let has_parts = keys
+        .prefixes
+        .iter()
+        .any(|longer| longer.name != *name && longer.name.as_str().starts_with(name.as_str()));
+    if has_parts && keys.total.keys.saturating_sub(usage.keys) < STRAY_KEYS {
+        return None;
+    }
+    let (name, bytes, limit) = (name.as_str(), usage.live_bytes, QuotaShare::of(seen));
+    let message =
+        format!("`{name}` holds {} % of the data", bytes.saturating_mul(100) / all.max(1));
+    // A name with escapes or an ellipsis cannot be typed.
+    let typed =
+        if name.contains(['\\', '…']) { "PREFIX".into() } else { shell_words::quote(name) };
+    let finding = finding(limit.is_reached(bytes), "W0721", message)
+        .detail(format!("its {} keys take {} of {}", usage.keys, Size(bytes), Size(all)))
+        .detail(limit.described)
+        .help(format!("see which keys these are, and have their owner delete some: `etcdctl get --prefix --keys-only --limit 20 -- {typed}`"));
+    Some(finding)
+}
+
+/// The longest prefix that has a majority of something. All of Kubernetes is under `/registry/`, which says nothing.
+fn dominant(keys: &Keyspace, has_most: impl Fn(&NamedUsage) -> bool) -> Option<&NamedUsage> {
+    // Prefixes with a majority extend each other, so the last by name is the longest.
+    keys.prefixes.iter().rfind(|prefix| has_most(prefix) && prefix.name.as_str() != "/registry/")
+}
+
+/// How much one kind of data may take before it needs action.
+struct QuotaShare {
+    /// Absent if the quota is unknown, or there is none.
+    bytes: Option<u64>,
+    described: String,
+}
+
+impl QuotaShare {
+    fn of(seen: &Examination) -> Self {
+        let bytes =
+            seen.databases().filter_map(|(_, database)| Some(database.quota_bytes? / 4)).min();
+        let size = bytes.map_or("which is not known".to_owned(), |bytes| Size(bytes).to_string());
+        Self { bytes, described: format!("limit: a quarter of the quota, {size} (etcdplan's own)") }
+    }
+
+    fn is_reached(&self, bytes: u64) -> bool {
+        self.bytes.is_some_and(|limit| bytes >= limit)
+    }
+}
+
+fn leases(seen: &Examination) -> Option<Finding> {
+    let leases = seen.leases.filter(|leases| leases.count >= MANY_LEASES)?;
+    let (count, mut finding) =
+        (leases.count, Finding::error("W0722", format!("there are {leases}")));
+    if let Some(keys) = &seen.keyspace {
+        let leased = keys.total.keys_with_lease;
+        let owner =
+            dominant(keys, |prefix| prefix.usage.keys_with_lease > leased / 2).map(|prefix| {
+                format!(
+                    "{} keys with a lease are under `{}`",
+                    prefix.usage.keys_with_lease,
+                    prefix.name.as_str()
+                )
+            });
+        finding = finding
+            .detail(format!("{} of them have no key", keys.leases_without_keys))
+            .details(owner);
+    }
+    let finding = finding
+        .detail(format!("etcd revokes {REVOKE_RATE} in a second, so keys may expire {} late", age(count / REVOKE_RATE)))
+        .detail(format!("limit: {MANY_LEASES} (etcdplan's own)"))
+        .help("find the client by a lease's keys, and make it reuse leases: `etcdctl lease list`, `etcdctl lease timetolive --keys ID`");
+    Some(finding)
+}
+
+fn free_pages(seen: &Examination) -> Option<Finding> {
+    let is_sparse =
+        |database: DatabaseState| database.free_bytes > (database.file_bytes / 2).max(NOTABLE);
+    let sparse: Vec<_> = seen.databases().filter(|(_, database)| is_sparse(*database)).collect();
+    sparse.first()?;
+    // etcd reuses free pages, but the quota counts them.
+    let is_urgent = sparse.iter().any(|(_, database)| {
+        database.file_bytes.saturating_sub(database.free_bytes) > LARGE_DATABASE
+            || database.quota_bytes.is_some_and(|quota| database.file_bytes > quota / 2)
+    });
+    let message = format!(
+        "most of the database file is free on {}",
+        listed(sparse.iter().map(|(member, _)| member))
+    );
+    let sizes = sparse.iter().map(|(member, database)| {
+        format!("{member}: {} of {}", Size(database.free_bytes), Size(database.file_bytes))
+    });
+    let finding = finding(is_urgent, "W0723", message)
+        .details(sizes)
+        .detail(format!(
+            "limit: half of the file is free, and either {} are in use (etcd's mixin) or the file has half of its quota",
+            Size(LARGE_DATABASE)
+        ))
+        .help("shrink the files: `etcdplan apply -f FILE --defragment all --if-free 40%`");
+    Some(finding)
+}

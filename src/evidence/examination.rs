@@ -1,0 +1,134 @@
+//! All that `doctor` has measured. Its JSON holds this as it is, so a verdict can be checked without the cluster.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::text::Text;
+use crate::cluster::member::MemberId;
+use crate::evidence::keyspace::Keyspace;
+use crate::evidence::speed::{Latency, Reads, Speed};
+
+/// The measurements of a live cluster, or of a backup.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Examination {
+    /// For how long the members were watched. Absent for a backup.
+    pub(crate) window_seconds: Option<u64>,
+    /// Sorted by name.
+    pub(crate) members: Vec<ExaminedMember>,
+    pub(crate) keyspace: Option<Keyspace>,
+    pub(crate) leases: Option<Leases>,
+    pub(crate) not_measured: Vec<NotMeasured>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ExaminedMember {
+    pub id: MemberId,
+    pub name: Text,
+    /// The host in its first peer URL.
+    pub host: Text,
+    /// Whether it was the leader before the window.
+    pub leader: bool,
+    pub settings: Tuning,
+    pub database: Option<DatabaseState>,
+    pub speed: Option<Speed>,
+    pub reads: Option<Reads>,
+}
+
+/// Settings that no metric shows. They are known only from etcd's command line or the topology file.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Tuning {
+    pub heartbeat_milliseconds: Option<u64>,
+    pub auto_compaction_retention: Option<Text>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct DatabaseState {
+    pub file_bytes: u64,
+    pub free_bytes: u64,
+    /// Absent if it has no limit.
+    pub quota_bytes: Option<u64>,
+    pub keys: u64,
+    pub revision: u64,
+    /// Absent if the history was never compacted.
+    pub compacted_revision: Option<u64>,
+    /// At least this long has passed since the last compaction. Absent if etcd does not say.
+    pub seconds_without_compaction: Option<u64>,
+}
+
+/// How many leases exist.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Leases {
+    pub count: u64,
+    /// If not, there are more: their list was too long to receive.
+    pub exact: bool,
+}
+
+/// A check that could not run.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct NotMeasured {
+    pub what: Text,
+    pub reason: Text,
+}
+
+impl Examination {
+    pub(crate) fn member(&self, id: MemberId) -> Option<&ExaminedMember> {
+        self.members.iter().find(|member| member.id == id)
+    }
+
+    /// The members whose metrics were read.
+    pub(crate) fn speeds(&self) -> impl Iterator<Item = (&ExaminedMember, &Speed)> {
+        self.members.iter().filter_map(|member| Some((member, member.speed.as_ref()?)))
+    }
+
+    pub(crate) fn databases(&self) -> impl Iterator<Item = (&ExaminedMember, DatabaseState)> {
+        self.members.iter().filter_map(|member| Some((member, member.database?)))
+    }
+
+    /// The retention of the leader's auto-compaction. No other member compacts.
+    pub(crate) fn auto_compaction(&self) -> Option<&Text> {
+        let leader = self.members.iter().find(|member| member.leader).or(self.members.first());
+        leader?.settings.auto_compaction_retention.as_ref()
+    }
+
+    pub(crate) fn set_keyspace(&mut self, keys: Keyspace) {
+        (self.leases, self.keyspace) =
+            (Some(Leases { count: keys.leases, exact: true }), Some(keys));
+    }
+
+    /// Every two members, once.
+    pub(crate) fn pairs(&self) -> impl Iterator<Item = (&ExaminedMember, &ExaminedMember)> {
+        let members = self.members.iter().enumerate();
+        members.flat_map(|(index, one)| {
+            self.members.iter().skip(index + 1).map(move |other| (one, other))
+        })
+    }
+
+    pub(crate) fn skip(&mut self, what: impl Into<Text>, reason: impl Into<Text>) {
+        self.not_measured.push(NotMeasured { what: what.into(), reason: reason.into() });
+    }
+}
+
+impl ExaminedMember {
+    pub(crate) fn round_trips_to(&self, peer: &Self) -> Option<&Latency> {
+        self.speed.as_ref()?.round_trips.get(&peer.id)
+    }
+}
+
+impl fmt::Display for Leases {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (more, plural) =
+            (if self.exact { "" } else { "more than " }, if self.count == 1 { "" } else { "s" });
+        write!(f, "{more}{} lease{plural}", self.count)
+    }
+}
+
+impl fmt::Display for ExaminedMember {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name.as_str())
+    }
+}

@@ -1,0 +1,116 @@
+//! What takes the space in a database. It names keys, and holds no value.
+
+use std::fmt::Write as _;
+use std::ops::AddAssign;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::text::{Text, acts};
+
+/// How many bytes of a key's name are shown.
+const LONGEST_NAME: usize = 200;
+
+/// The keys of one snapshot.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Keyspace {
+    /// The member or the file that the snapshot came from.
+    pub source: Text,
+    pub revision: u64,
+    /// Absent if the history was never compacted.
+    pub compacted_revision: Option<u64>,
+    pub file_bytes: u64,
+    /// The pages of the file that nothing uses.
+    pub free_bytes: u64,
+    pub total: Usage,
+    /// The prefixes that take the most space, sorted by name. Each includes the longer ones that begin with it.
+    pub prefixes: Vec<NamedUsage>,
+    pub largest_keys: Vec<NamedUsage>,
+    pub most_rewritten_keys: Vec<NamedUsage>,
+    pub leases: u64,
+    pub leases_without_keys: u64,
+}
+
+/// A prefix or a key.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct NamedUsage {
+    pub name: Text,
+    #[serde(flatten)]
+    pub usage: Usage,
+}
+
+/// The space that some keys take. Bytes are those of names and values, without etcd's own overhead.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Usage {
+    pub keys: u64,
+    /// Of the current value of each key.
+    pub live_bytes: u64,
+    /// Earlier values and deletions, which a compaction drops.
+    pub history_revisions: u64,
+    pub history_bytes: u64,
+    pub keys_with_lease: u64,
+}
+
+impl Usage {
+    pub(crate) const fn bytes(self) -> u64 {
+        self.live_bytes + self.history_bytes
+    }
+}
+
+impl AddAssign for Usage {
+    fn add_assign(&mut self, more: Self) {
+        self.keys += more.keys;
+        self.live_bytes += more.live_bytes;
+        self.history_revisions += more.history_revisions;
+        self.history_bytes += more.history_bytes;
+        self.keys_with_lease += more.keys_with_lease;
+    }
+}
+
+impl NamedUsage {
+    /// A key can have any bytes. Those that are no visible text are written as `\xNN`, and so are the backslash and
+    /// the backtick, which would end the name in a message.
+    pub(crate) fn new(key: &[u8], usage: Usage) -> Self {
+        let mut name = String::new();
+        for chunk in key.get(..LONGEST_NAME).unwrap_or(key).utf8_chunks() {
+            for character in chunk.valid().chars() {
+                // `Text` would take `a:b@c` for a URL with a password, and hide a part of the name.
+                let is_special =
+                    ['\\', '`'].contains(&character) || (character == '@' && name.contains(':'));
+                if acts(character) || is_special {
+                    escape(character.encode_utf8(&mut [0; 4]).as_bytes(), &mut name);
+                } else {
+                    name.push(character);
+                }
+            }
+            escape(chunk.invalid(), &mut name);
+        }
+        if key.len() > LONGEST_NAME {
+            name.push('…');
+        }
+        Self { name: name.into(), usage }
+    }
+}
+
+fn escape(bytes: &[u8], name: &mut String) {
+    for byte in bytes {
+        // Writing to a `String` cannot fail.
+        let _ = write!(name, "\\x{byte:02x}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_visible_text() {
+        let name = |key: &[u8]| NamedUsage::new(key, Usage::default()).name.as_str().to_owned();
+        assert_eq!(name("/größe/<b> a".as_bytes()), "/größe/<b> a");
+        assert_eq!(name(b"\x1b[2J\n\xff`\\"), r"\x1b[2J\x0a\xff\x60\x5c");
+        assert_eq!(name("\u{202e}".as_bytes()), r"\xe2\x80\xae");
+        assert_eq!(name(b"a@b/mailto:c@d"), r"a@b/mailto:c\x40d");
+        assert_eq!(name(&[b'a'; 300]), "a".repeat(200) + "…");
+    }
+}

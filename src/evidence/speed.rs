@@ -1,0 +1,96 @@
+//! How fast a member works, since its process started and during a short window.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::member::MemberId;
+use crate::evidence::histogram::Histogram;
+
+/// What a member's metrics have shown. They are read several times, which divides the window into intervals.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Speed {
+    /// By this machine's clock.
+    pub uptime_seconds: Option<u64>,
+    /// Whether it was the leader at any reading.
+    pub has_led: bool,
+    pub wal_fsync: Latency,
+    pub backend_commit: Latency,
+    /// etcd's own probes of each peer.
+    pub round_trips: BTreeMap<MemberId, Latency>,
+    /// The first leader of a process is not counted.
+    pub leader_changes: Counter,
+    /// Heartbeats that it sent too late as the leader.
+    pub late_heartbeats: Counter,
+    pub failed_proposals: Counter,
+    /// Requests that took more than 100 ms to apply. etcd counts slow reads too.
+    pub slow_applies: Counter,
+    pub pending_proposals: Gauge,
+    /// Entries that are committed and not applied yet.
+    pub unapplied_entries: Gauge,
+    pub slow_watchers: Gauge,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Latency {
+    pub since_start: Histogram,
+    pub in_window: Histogram,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Counter {
+    pub since_start: u64,
+    /// What each interval of the window has added.
+    pub increases: Vec<u64>,
+}
+
+/// The value at each reading.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Gauge(pub Vec<u64>);
+
+/// The times of reads that etcdplan has sent to a member during the window.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Reads {
+    /// The member answers these alone, so they show the way from this machine.
+    pub serializable: Histogram,
+    /// For these it asks the leader, and the leader asks a quorum.
+    pub linearizable: Histogram,
+}
+
+impl Counter {
+    pub(crate) fn in_window(&self) -> u64 {
+        self.increases.iter().sum()
+    }
+
+    /// Whether it rose in most intervals. One stall can add much to a single interval.
+    pub(crate) fn keeps_rising(&self) -> bool {
+        self.increases.iter().filter(|increase| **increase > 0).count() * 2 > self.increases.len()
+    }
+}
+
+impl Gauge {
+    /// What it has had throughout the window. A single reading does not show that.
+    pub(crate) fn least(&self) -> u64 {
+        self.0.iter().copied().min().filter(|_| self.0.len() > 1).unwrap_or_default()
+    }
+
+    pub(crate) fn most(&self) -> u64 {
+        self.0.iter().copied().max().unwrap_or_default()
+    }
+}
+
+impl Reads {
+    /// How long the usual linearizable read has waited inside the cluster.
+    pub(crate) fn usual_wait(&self) -> Option<Duration> {
+        Some(self.linearizable.median()?.saturating_sub(self.serializable.median()?))
+    }
+
+    /// How long the quickest one has waited. Load delays some reads, and distance delays all.
+    pub(crate) fn least_wait(&self) -> Option<Duration> {
+        Some(self.linearizable.shortest()?.saturating_sub(self.serializable.shortest()?))
+    }
+}

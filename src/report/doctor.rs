@@ -1,0 +1,154 @@
+//! What `doctor` prints: the findings first, then the measurements, then what could not be measured.
+
+mod page;
+mod tables;
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use crate::base::finding::{Finding, Severity};
+use crate::base::text::Text;
+use crate::cluster::member::ClusterId;
+use crate::diagnosis::{diagnose, needs_action};
+use crate::evidence::examination::{Examination, NotMeasured};
+use crate::report::aligned::bare;
+use crate::report::text::{self, PLAIN, STRONG, paint, paragraph};
+use crate::report::{Depth, OUTPUT_VERSION, Status, code, counted};
+use crate::safety::{known_bugs_of, unfinished_apply};
+
+/// An examination with its verdicts. Every format and the exit code follow from this.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Checkup {
+    format_version: &'static str,
+    /// The name of the cluster, its id, or the backup's file.
+    #[serde(skip)]
+    subject: Text,
+    #[serde(rename = "clusterID")]
+    cluster_id: Option<ClusterId>,
+    observed_at: String,
+    /// What needs action, the worst first.
+    pub findings: Vec<Finding>,
+    /// What is worth knowing.
+    warnings: Vec<Finding>,
+    #[serde(flatten)]
+    seen: Examination,
+}
+
+/// The page for measurements alone, without what `status` adds.
+pub fn checkup_page(name: &str, time: &str, seen: Examination) -> String {
+    Checkup::new(name, time, diagnose(&seen), seen).html()
+}
+
+impl Checkup {
+    /// All that `status` reports needs action, too.
+    pub(crate) fn of_cluster(name: Option<&str>, status: &Status, seen: Examination) -> Self {
+        let live = &status.live;
+        let as_error = |finding: &Finding| Finding { severity: Severity::Error, ..finding.clone() };
+        let versions: BTreeSet<_> =
+            live.members.iter().filter_map(|member| member.version).collect();
+        let mut findings: Vec<_> = status.findings.iter().map(as_error).collect();
+        let (urgent_bugs, bugs): (Vec<_>, Vec<_>) =
+            versions.into_iter().filter_map(known_bugs_of).partition(needs_action);
+        findings.extend(urgent_bugs.into_iter().chain(status.warnings.iter().map(as_error)));
+        findings.extend(diagnose(&seen).into_iter().chain(bugs).chain(unfinished_apply(live)));
+        let subject = name.map_or_else(|| live.cluster_id.to_string(), str::to_owned);
+        Self {
+            cluster_id: Some(live.cluster_id),
+            ..Self::new(&subject, &live.observed_at, findings, seen)
+        }
+    }
+
+    /// `alarms` are those that the backup would bring back.
+    pub(crate) fn of_backup(
+        file: &str,
+        time: &str,
+        alarms: Vec<Finding>,
+        seen: Examination,
+    ) -> Self {
+        Self::new(file, time, [diagnose(&seen), alarms].concat(), seen)
+    }
+
+    fn new(subject: &str, time: &str, all: Vec<Finding>, seen: Examination) -> Self {
+        let (findings, warnings) = all.into_iter().partition(needs_action);
+        let (subject, observed_at) = (code(subject).into(), time.to_owned());
+        Self {
+            format_version: OUTPUT_VERSION,
+            subject,
+            cluster_id: None,
+            observed_at,
+            findings,
+            warnings,
+            seen,
+        }
+    }
+
+    pub(crate) fn text(&self, depth: Depth) -> String {
+        let headline = paint(STRONG, &self.headline());
+        let mut blocks = vec![vec![format!("{}: {headline}", paint(STRONG, &bare(&self.subject)))]];
+        blocks.extend(self.labelled().map(|(label, finding)| text::finding(label, finding)));
+        let speed = [
+            tables::latencies(&self.seen),
+            tables::events(&self.seen),
+            tables::databases(&self.seen),
+        ];
+        let keys = self.seen.keyspace.iter().flat_map(|keys| {
+            [
+                tables::prefixes(keys, depth),
+                tables::largest_keys(keys, depth),
+                tables::most_rewritten_keys(keys, depth),
+            ]
+        });
+        let sections = speed.into_iter().chain(keys).filter(|section| !section.rows.is_empty());
+        blocks.extend(sections.map(|section| text::table(&section, Depth::Normal)));
+        blocks.push(
+            tables::summary(&self.seen)
+                .iter()
+                .flat_map(|line| paragraph("", PLAIN, line))
+                .collect(),
+        );
+        if !self.seen.not_measured.is_empty() {
+            let lines = self.not_measured().flat_map(|line| paragraph("  ", PLAIN, &line));
+            blocks.push([paint(STRONG, "Not measured")].into_iter().chain(lines).collect());
+        }
+        // The first line has scrolled away by now.
+        let worst = self
+            .findings
+            .first()
+            .map(|finding| format!("Most urgent: {}.", finding.message.as_str()));
+        blocks.push(
+            [headline]
+                .into_iter()
+                .chain(worst.into_iter().flat_map(|line| paragraph("", PLAIN, &line.into())))
+                .collect(),
+        );
+        let blocks: Vec<_> =
+            blocks.iter().filter(|block| !block.is_empty()).map(|block| block.join("\n")).collect();
+        blocks.join("\n\n") + "\n"
+    }
+
+    fn headline(&self) -> String {
+        let notes = match self.warnings.len() {
+            0 => String::new(),
+            count => format!(" {}.", counted(count, "note")),
+        };
+        match self.findings.len() {
+            0 => format!("Nothing needs action.{notes}"),
+            1 => format!("1 problem needs action.{notes}"),
+            count => format!("{count} problems need action.{notes}"),
+        }
+    }
+
+    fn labelled(&self) -> impl Iterator<Item = (&'static str, &Finding)> {
+        let problems = self.findings.iter().map(|finding| ("Problem: ", finding));
+        problems.chain(self.warnings.iter().map(|finding| ("Note: ", finding)))
+    }
+
+    fn not_measured(&self) -> impl Iterator<Item = Text> {
+        let lines = self.seen.not_measured.iter();
+        lines.map(|NotMeasured { what, reason }| {
+            format!("{}: {}", what.as_str(), reason.as_str()).into()
+        })
+    }
+}

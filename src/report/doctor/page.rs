@@ -1,0 +1,141 @@
+//! The diagnosis as a page: latencies against their limits, and bars of the space.
+//!
+//! The charts are SVG with lengths in percent. The page's policy allows no `style` attribute.
+
+use std::time::Duration;
+
+use maud::{Markup, html};
+
+use super::Checkup;
+use super::tables::{self, Timing};
+use crate::base::amount::{Size, latency};
+use crate::evidence::histogram::Histogram;
+use crate::evidence::keyspace::{Keyspace, Usage};
+use crate::report::aligned::bare;
+use crate::report::html::{self, STYLE, inline, section};
+use crate::report::{Depth, counted};
+
+/// The scale of a latency is logarithmic, from this many times below its limit to as many above.
+const SPAN: f64 = 100.0;
+
+impl Checkup {
+    pub(crate) fn html(&self) -> String {
+        let (seen, headline) = (&self.seen, self.headline());
+        let lists = seen.keyspace.iter().flat_map(|keys| {
+            [
+                tables::largest_keys(keys, Depth::Verbose),
+                tables::most_rewritten_keys(keys, Depth::Verbose),
+            ]
+        });
+        let lists = lists.chain([tables::events(seen), tables::databases(seen)]);
+        let timings = Timing::all(seen);
+        let body = html! {
+            header {
+                p { "etcdplan doctor · " (inline(&self.subject)) }
+                h1.refused[!self.findings.is_empty()] { (headline) }
+            }
+            main {
+                @for (label, finding) in self.labelled() { (html::finding(label, finding)) }
+                @if !timings.is_empty() { (latencies(&timings)) }
+                @if let Some(keys) = &seen.keyspace { (space(keys)) }
+                @for list in lists.filter(|list| !list.rows.is_empty()) { div.scrolls { (section(&list)) } }
+                @if !seen.not_measured.is_empty() {
+                    section { h2 { "Not measured" } @for line in self.not_measured() { p { (inline(&line)) } } }
+                }
+            }
+            footer {
+                @for line in tables::summary(seen) { p { (inline(&line)) } }
+                span { "seen " code { (self.observed_at) } }
+            }
+        };
+        let style = [STYLE, include_str!("page.css")].concat();
+        html::page(&format!("{} · {headline}", bare(&self.subject)), &style, &body)
+    }
+}
+
+fn latencies(timings: &[Timing<'_>]) -> Markup {
+    html! { section {
+        h2 { "Latency" }
+        p.legend {
+            "Each bar runs from the median to the 99th percentile: the upper one in the window, the lower one since "
+            "the member's start. The line is the limit, and each tick is a factor of ten."
+        }
+        table.charted { @for group in timings.chunk_by(|one, next| one.kind == next.kind) { @if let [first, ..] = group {
+            thead { tr {
+                th scope="col" { (first.kind) }
+                th.limit scope="col" { "limit " (latency(first.limit)) }
+                th.number scope="col" { "window" }
+                th.number scope="col" { "since start" }
+            } }
+            tbody { @for timing in group { tr {
+                td { (inline(&(&timing.subject).into())) }
+                td.bars { (ranges(timing)) }
+                td.number { (html::cell(&timing.cell(Some(timing.in_window)))) }
+                td.number { (html::cell(&timing.cell(timing.since_start))) }
+            } } }
+        } } }
+    } }
+}
+
+fn ranges(timing: &Timing<'_>) -> Markup {
+    let place = |time: Duration| {
+        let decades = time.div_duration_f64(timing.limit).log(SPAN);
+        // A limit of zero gives no number.
+        if decades.is_nan() { 0.0 } else { 50.0 + 50.0 * decades.clamp(-1.0, 1.0) }
+    };
+    let range = |times: Option<&Histogram>, y: &str, class: &str| {
+        let Some((median, p99)) = times.and_then(|times| times.median().zip(times.p99())) else {
+            return html! {};
+        };
+        let state = if p99 > timing.limit { "over" } else { "within" };
+        html! { line class={ (class) " " (state) } x1=(percent(place(median))) x2=(percent(place(p99))) y1=(y) y2=(y) {} }
+    };
+    html! { svg aria-hidden="true" {
+        rect.beyond x="50%" width="50%" height="100%" {}
+        @for x in ["25%", "75%"] { line.tick x1=(x) x2=(x) y2="100%" {} }
+        line.bound x1="50%" x2="50%" y2="100%" {}
+        (range(Some(timing.in_window), "35%", "range"))
+        (range(timing.since_start, "70%", "range earlier"))
+    } }
+}
+
+fn space(keys: &Keyspace) -> Markup {
+    let prefixes = tables::shown_prefixes(keys, Depth::Normal).into_iter();
+    let rows = [("all keys".to_owned(), keys.total)]
+        .into_iter()
+        .chain(prefixes.map(|prefix| (tables::name(prefix), prefix.usage)));
+    html! { section {
+        h2 { "Space by prefix" }
+        p.legend { "Blue is the current values, and amber their history. Each prefix includes the longer ones." }
+        table.charted {
+            thead { tr {
+                th scope="col" { "prefix" }
+                td {}
+                @for heading in ["keys", "live", "history"] { th.number scope="col" { (heading) } }
+            } }
+            tbody { @for (name, usage) in rows { tr {
+                td { (inline(&name.into())) }
+                td.bars { (bar(usage, keys.total)) }
+                td.number { (usage.keys) }
+                td.number { (Size(usage.live_bytes)) }
+                td.number title=(counted(usage.history_revisions, "old revision")) { (Size(usage.history_bytes)) }
+            } } }
+        }
+    } }
+}
+
+fn bar(usage: Usage, total: Usage) -> Markup {
+    let share = |bytes: u64| {
+        let per_mille =
+            u16::try_from(bytes.saturating_mul(1000) / total.bytes().max(1)).unwrap_or_default();
+        percent(f64::from(per_mille) / 10.0)
+    };
+    html! { svg aria-hidden="true" {
+        rect.live y="25%" width=(share(usage.live_bytes)) height="50%" {}
+        rect.history x=(share(usage.live_bytes)) y="25%" width=(share(usage.history_bytes)) height="50%" {}
+    } }
+}
+
+fn percent(value: f64) -> String {
+    format!("{value:.1}%")
+}

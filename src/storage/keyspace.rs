@@ -1,0 +1,211 @@
+//! Counts what takes the space in a database.
+//!
+//! The bucket `key` has an entry for each revision of each key, in the order of the revisions. It is read backwards, so
+//! the first entry of a key is its current value, and all others are history. No name is kept for each key, only a hash:
+//! memory grows by some 50 bytes for each key, however large the database is.
+
+mod prefixes;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::hash::{DefaultHasher, Hasher as _};
+use std::io;
+use std::num::NonZeroU32;
+
+use super::backup_contents::{compacted_revision, revision};
+use super::bbolt::BoltDatabase;
+use super::protobuf::{number, part};
+use crate::evidence::keyspace::{Keyspace, NamedUsage, Usage};
+
+use prefixes::PrefixTree;
+
+/// How many of the largest keys are listed, and of the most rewritten ones.
+const LISTED_KEYS: usize = 10;
+
+/// Reads a snapshot. `progress` gets the bytes that are counted so far.
+pub(crate) fn read_keyspace(file: &File, mut progress: impl FnMut(u64)) -> io::Result<Keyspace> {
+    let database = BoltDatabase::from_file(file)?;
+    let mut count = Count::of(&database, PrefixTree::default(), &mut progress)?;
+    if !count.prefixes.is_exact() {
+        let chosen = count.into_chosen_prefixes();
+        count = Count::of(&database, chosen, &mut progress)?;
+    }
+    let (mut leases, mut leases_without_keys) = (0, 0);
+    let mut used = count.used;
+    used += database.visit(b"lease", |_, lease| {
+        leases += 1;
+        leases_without_keys += u64::from(!count.leases_with_keys.contains(&number(lease, 1)));
+    })?;
+    for bucket in database.bucket_names().iter().filter(|name| *name != b"key" && *name != b"lease")
+    {
+        used += database.visit(bucket, |_, _| {})?;
+    }
+    Ok(Keyspace {
+        revision: revision(&database),
+        compacted_revision: compacted_revision(&database),
+        file_bytes: database.size(),
+        free_bytes: database.size().saturating_sub(used),
+        total: count.prefixes.total(),
+        prefixes: count.prefixes.heaviest(),
+        largest_keys: count.largest.named(),
+        most_rewritten_keys: count.most_rewritten.named(),
+        leases,
+        leases_without_keys,
+        ..Keyspace::default()
+    })
+}
+
+/// How many keys exist. Up to 3.5, `etcdutl snapshot status` counts all their revisions instead.
+pub(crate) fn count_keys(file: &File) -> io::Result<u64> {
+    let (mut seen, mut keys) = (BTreeSet::new(), 0);
+    BoltDatabase::from_file(file)?.visit(b"key", |revision, entry| {
+        let entry = Revision::new(revision, entry);
+        keys += u64::from(seen.insert(entry.key_hash()) && !entry.is_deletion);
+    })?;
+    Ok(keys)
+}
+
+/// An entry of the bucket `key`: `KeyValue` in etcd's `kv.proto`.
+struct Revision<'a> {
+    key: &'a [u8],
+    /// Of the name and the value.
+    bytes: u64,
+    lease: Option<u64>,
+    is_deletion: bool,
+}
+
+impl<'a> Revision<'a> {
+    fn new(revision: &[u8], entry: &'a [u8]) -> Self {
+        let key = part(entry, 1);
+        Self {
+            key,
+            bytes: (key.len() + part(entry, 5).len()).try_into().unwrap_or_default(),
+            lease: Some(number(entry, 6)).filter(|lease| *lease != 0),
+            // The revision has 17 bytes, and a tombstone has a mark after them.
+            is_deletion: revision.get(17) == Some(&b't'),
+        }
+    }
+
+    /// Among ten million keys, two have the same hash in one of 370,000 databases.
+    fn key_hash(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(self.key);
+        hasher.finish()
+    }
+}
+
+/// One pass over all revisions.
+#[derive(Default)]
+struct Count {
+    /// By the hash of each key.
+    keys: BTreeMap<u64, KeyCount>,
+    prefixes: PrefixTree,
+    largest: Ranking,
+    most_rewritten: Ranking,
+    leases_with_keys: BTreeSet<u64>,
+    /// The size of the bucket's pages.
+    used: u64,
+}
+
+/// What a [`Usage`] needs for one key, in less memory. A value has less than 4 GiB.
+#[derive(Clone, Copy)]
+struct KeyCount {
+    /// Absent for a deleted key.
+    live_bytes: Option<NonZeroU32>,
+    has_lease: bool,
+    history_revisions: u32,
+    history_bytes: u64,
+}
+
+impl Count {
+    fn of(
+        database: &BoltDatabase,
+        prefixes: PrefixTree,
+        progress: &mut impl FnMut(u64),
+    ) -> io::Result<Self> {
+        let mut count = Self { prefixes, ..Self::default() };
+        count.used = database.visit(b"key", |revision, entry| {
+            count.add(&Revision::new(revision, entry));
+            progress(count.prefixes.total().bytes());
+        })?;
+        Ok(count)
+    }
+
+    fn add(&mut self, revision: &Revision<'_>) {
+        let Revision { key, bytes, lease, is_deletion } = *revision;
+        let mut is_live = false;
+        let of_key = self.keys.entry(revision.key_hash()).or_insert_with(|| {
+            is_live = !is_deletion;
+            let live_bytes =
+                NonZeroU32::new(bytes.try_into().unwrap_or(u32::MAX)).filter(|_| is_live);
+            KeyCount {
+                live_bytes,
+                has_lease: lease.is_some(),
+                history_revisions: 0,
+                history_bytes: 0,
+            }
+        });
+        if is_live {
+            self.leases_with_keys.extend(lease);
+            self.prefixes.add(key, of_key.usage());
+        } else {
+            of_key.history_revisions = of_key.history_revisions.saturating_add(1);
+            of_key.history_bytes += bytes;
+            let usage = Usage { history_revisions: 1, history_bytes: bytes, ..Usage::default() };
+            self.prefixes.add(key, usage);
+        }
+        let usage = of_key.usage();
+        self.largest.offer(usage.live_bytes, key, usage);
+        self.most_rewritten.offer(usage.history_revisions, key, usage);
+    }
+
+    /// Frees the memory of this pass, and keeps only the prefixes to count in the next.
+    fn into_chosen_prefixes(self) -> PrefixTree {
+        self.prefixes.into_chosen()
+    }
+}
+
+impl KeyCount {
+    fn usage(self) -> Usage {
+        Usage {
+            keys: self.live_bytes.is_some().into(),
+            live_bytes: self.live_bytes.map_or(0, NonZeroU32::get).into(),
+            history_revisions: self.history_revisions.into(),
+            history_bytes: self.history_bytes,
+            keys_with_lease: self.has_lease.into(),
+        }
+    }
+}
+
+/// The keys with the highest score, in descending order.
+#[derive(Default)]
+struct Ranking(Vec<Ranked>);
+
+struct Ranked {
+    score: u64,
+    key: Vec<u8>,
+    usage: Usage,
+}
+
+impl Ranking {
+    /// Adds or updates a key. Its score never falls from one call to the next.
+    fn offer(&mut self, score: u64, key: &[u8], usage: Usage) {
+        let lowest = self.0.get(LISTED_KEYS - 1).map_or(1, |last| last.score);
+        if score < lowest {
+            return;
+        }
+        let is_full = self.0.len() == LISTED_KEYS;
+        match self.0.iter_mut().find(|ranked| ranked.key == key) {
+            Some(ranked) => (ranked.score, ranked.usage) = (score, usage),
+            None if score == lowest && is_full => return,
+            None => self.0.push(Ranked { score, key: key.to_vec(), usage }),
+        }
+        self.0.sort_by_key(|ranked| Reverse(ranked.score));
+        self.0.truncate(LISTED_KEYS);
+    }
+
+    fn named(&self) -> Vec<NamedUsage> {
+        self.0.iter().map(|ranked| NamedUsage::new(&ranked.key, ranked.usage)).collect()
+    }
+}

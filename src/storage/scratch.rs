@@ -1,0 +1,103 @@
+//! Temporary space for a copy of a database. A copy holds every secret, so only its owner can read it, and it does not
+//! outlive this process.
+
+use std::fs::{self, File};
+use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf, absolute};
+use std::process::{Child, Command, Stdio};
+use std::{env, io};
+
+use rustix::fs::statvfs;
+use tempfile::TempDir;
+
+use crate::base::amount::Size;
+use crate::base::finding::Finding;
+
+/// The most room that must stay free beside a copy. etcd may use the same disk, and stops when that is full.
+const SPARE: u64 = 512 << 20;
+
+/// Waits for the end of its input, ends its process group, and deletes the folder.
+const CLEAN_UP: &str =
+    r#"trap '' TERM HUP; read -r _; kill 0; rm -rf "$1" || { sleep 1; rm -rf "$1"; }"#;
+
+/// A folder that is deleted when this is dropped, or when the process is killed.
+#[derive(Debug)]
+pub(crate) struct PrivateFolder {
+    folder: TempDir,
+    /// Runs [`CLEAN_UP`]. Its input also ends if this process is killed. Absent in a container without a shell.
+    cleaner: Option<Child>,
+}
+
+/// A file without a name, for a copy of this size. The system deletes it when it is closed.
+pub(crate) fn unlinked_file(size: Size) -> Result<File, Finding> {
+    with_room(size, |folder| tempfile::tempfile_in(folder))
+}
+
+impl PrivateFolder {
+    pub(crate) fn with_room(size: Size) -> Result<Self, Finding> {
+        with_room(size, Self::new_in)
+    }
+
+    pub(super) fn new_in(parent: &Path) -> io::Result<Self> {
+        let mut builder = tempfile::Builder::new();
+        builder.prefix(".etcdplan-").permissions(fs::Permissions::from_mode(0o700));
+        let folder = builder.tempdir_in(absolute(parent)?)?;
+        let mut cleaner = Command::new("/bin/sh");
+        cleaner.args(["-c", CLEAN_UP, "sh"]).arg(folder.path());
+        // Our environment may hold a password.
+        cleaner.env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
+        // The cleaner gets its own process group, so that Ctrl-C does not reach it.
+        cleaner.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        Ok(Self { folder, cleaner: cleaner.spawn().ok() })
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// Makes a program run in this folder, and end before the folder is deleted.
+    pub(crate) fn contain(&self, program: &mut Command) {
+        program.current_dir(self.path());
+        if let Some(cleaner) = &self.cleaner {
+            program.process_group(cleaner.id().cast_signed());
+        }
+    }
+}
+
+impl Drop for PrivateFolder {
+    fn drop(&mut self) {
+        // `wait` closes the cleaner's input. If the cleaner fails, `TempDir` still deletes the folder.
+        drop(self.cleaner.as_mut().map(Child::wait));
+    }
+}
+
+/// Creates something in `TMPDIR`, or else in the first usual folder that has room. `/tmp` is often in memory.
+fn with_room<T>(Size(size): Size, create: impl Fn(&Path) -> io::Result<T>) -> Result<T, Finding> {
+    let folders = match env::var_os("TMPDIR").filter(|folder| !folder.is_empty()) {
+        Some(folder) => vec![PathBuf::from(folder)],
+        None => vec!["/var/tmp".into(), "/tmp".into()],
+    };
+    let needed = Size(size.saturating_add(size.min(SPARE)));
+    let mut reasons = Vec::new();
+    for folder in folders {
+        let created = statvfs(&folder).map_err(io::Error::from).and_then(|disk| {
+            let free = Size(disk.f_bavail.saturating_mul(disk.f_frsize));
+            if free < needed {
+                Err(io::Error::other(format!("only {free} are free")))
+            } else {
+                create(&folder)
+            }
+        });
+        match created {
+            Ok(created) => return Ok(created),
+            Err(error) => reasons.push(format!("`{}`: {error}", folder.display())),
+        }
+    }
+    Err(Finding::error(
+        "E0701",
+        format!("no temporary folder has {needed} of room for a copy of the database"),
+    )
+    .details(reasons)
+    .help("set TMPDIR to a folder that has the room"))
+}

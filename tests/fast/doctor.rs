@@ -1,0 +1,154 @@
+//! The verdicts of `doctor` on what `live/doctor/causes.rs` has measured on real clusters.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::fs;
+
+use etcdplan::finding::{Finding, Severity};
+use etcdplan::internal::{checkup_page, diagnose};
+use serde_json::{Value, json};
+
+fn recorded(name: &str) -> Value {
+    serde_json::from_slice(&fs::read(format!("tests/fast/doctor/{name}.json")).unwrap()).unwrap()
+}
+
+fn findings(measured: Value) -> Vec<Finding> {
+    diagnose(&serde_json::from_value(measured).unwrap())
+}
+
+fn verdicts(measured: Value) -> Vec<String> {
+    let label =
+        |finding: &Finding| if finding.severity == Severity::Warning { "note" } else { "problem" };
+    findings(measured)
+        .iter()
+        .map(|finding| format!("{}: {}", label(finding), finding.message.as_str()))
+        .collect()
+}
+
+/// `doctor.txt` has the verdicts for each version, and for 3.5 their full text.
+#[test]
+fn each_fault_is_named() {
+    let files = fs::read_dir("tests/fast/doctor").unwrap().map(|file| file.unwrap().path());
+    let names = files.map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned());
+    let all: BTreeMap<_, _> = names.map(|name| (name.clone(), recorded(&name))).collect();
+    let mut told = String::new();
+    for (name, measured) in all {
+        writeln!(told, "{name}").unwrap();
+        for (verdict, finding) in verdicts(measured.clone()).iter().zip(findings(measured)) {
+            writeln!(told, "  {verdict}").unwrap();
+            for line in finding.to_string().lines().skip(1).filter(|_| name.ends_with("3.5")) {
+                writeln!(told, "  {line}").unwrap();
+            }
+        }
+    }
+    crate::compare("doctor.txt", include_str!("doctor.txt"), &told);
+}
+
+/// `tests/pages` opens this page in a browser, and `examples/picture` draws it for the manual.
+#[test]
+fn the_page_shows_speed_and_space() {
+    let (mut measured, slow) = (recorded("huge-prefix-3.5"), recorded("slow-leader-disk-3.5"));
+    measured["windowSeconds"] = slow["windowSeconds"].clone();
+    for member in 0..3 {
+        measured["members"][member]["speed"] = slow["members"][member]["speed"].clone();
+        measured["members"][member]["reads"] = slow["members"][member]["reads"].clone();
+    }
+    let measured = serde_json::from_value(measured).unwrap();
+    let page = checkup_page("prod-eu", "2026-11-24T11:55:47Z", measured);
+    crate::compare("doctor.html", include_str!("doctor.html"), &page);
+}
+
+/// The verdicts on a recording in which these values are changed. `*` stands for each member.
+fn with(name: &str, changes: &[(&str, Value)]) -> Vec<String> {
+    let mut measured = recorded(&format!("{name}-3.5"));
+    for (path, value) in changes {
+        for member in ["0", "1", "2"] {
+            *measured.pointer_mut(&path.replace('*', member)).unwrap() = value.clone();
+        }
+    }
+    verdicts(measured)
+}
+
+#[test]
+fn only_load_that_lasts_needs_action() {
+    let speed = |name: &str, value| with("idle", &[(&format!("/members/1/speed/{name}"), value)]);
+    assert_eq!(speed("slowApplies/increases", json!([0, 90, 4, 0, 0])), [""; 0]);
+    assert_eq!(
+        speed("slowApplies/increases", json!([1, 2, 0, 1, 1])),
+        ["problem: requests take too long on m2"]
+    );
+    assert_eq!(speed("slowWatchers", json!([0, 3, 3, 0, 1, 1])), [""; 0]);
+    assert_eq!(
+        speed("slowWatchers", json!([2, 3, 3, 1, 1, 1])),
+        ["problem: watchers fall behind on m2"]
+    );
+    assert_eq!(
+        speed("failedProposals/increases", json!([1, 1, 1, 0, 1])),
+        ["note: writes fail on m2"]
+    );
+    assert_eq!(
+        speed("failedProposals/increases", json!([9, 9, 9, 0, 9])),
+        ["problem: writes fail on m2"]
+    );
+    assert_eq!(speed("unappliedEntries", json!([5100, 5000])), ["problem: writes pile up on m2"]);
+}
+
+#[test]
+fn leader_changes_count_by_their_rate() {
+    let after = |seconds: u64| {
+        with(
+            "idle",
+            &[
+                ("/members/*/speed/leaderChanges/sinceStart", json!(8)),
+                ("/members/*/speed/uptimeSeconds", json!(seconds)),
+            ],
+        )
+    };
+    assert_eq!(after(1800), ["problem: the leader keeps changing"]);
+    assert_eq!(after(7200), ["note: the leader changes often"]);
+    assert_eq!(after(86_400), [""; 0]);
+    let one = with("idle", &[("/members/2/speed/leaderChanges/sinceStart", json!(8))]);
+    assert_eq!(one, ["problem: contact with the leader keeps breaking for m3"]);
+}
+
+#[test]
+fn a_longer_heartbeat_allows_a_longer_link() {
+    let verdicts = with(
+        "slow-link-of-followers",
+        &[("/members/*/settings/heartbeatMilliseconds", json!(500))],
+    );
+    assert_eq!(verdicts, ["note: the link between m2 and m3 is far slower than the others"]);
+}
+
+#[test]
+fn history_needs_no_action_while_something_compacts() {
+    let retention = ("/members/*/settings/autoCompactionRetention", json!("1h"));
+    assert_eq!(
+        with("uncompacted-without-keys", &[retention]),
+        ["note: auto-compaction is configured, and has not compacted this history yet"]
+    );
+    let after = |seconds: u64| {
+        let compacted = ("/members/*/database/compactedRevision", json!(2));
+        with(
+            "uncompacted-without-keys",
+            &[compacted, ("/members/*/database/secondsWithoutCompaction", json!(seconds))],
+        )
+    };
+    assert_eq!((after(300).len(), after(200_000).len()), (0, 1));
+}
+
+#[test]
+fn free_pages_need_action_in_a_large_file() {
+    let free = |file: u64, free: u64| {
+        with(
+            "idle",
+            &[
+                ("/members/0/database/fileBytes", json!(file << 20)),
+                ("/members/0/database/freeBytes", json!(free << 20)),
+            ],
+        )
+    };
+    assert_eq!(free(100, 40), [""; 0]);
+    assert_eq!(free(100, 90), ["note: most of the database file is free on m1"]);
+    assert_eq!(free(500, 300), ["problem: most of the database file is free on m1"]);
+}
