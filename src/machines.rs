@@ -20,9 +20,11 @@ mod check;
 mod disks;
 mod exec;
 mod force_new_cluster;
+mod hooks;
 mod local;
 mod manual;
 mod process;
+mod programs;
 pub mod script;
 mod ssh;
 mod subprocess;
@@ -61,6 +63,8 @@ pub use crate::plan::job::Job;
 #[derive(Debug)]
 pub struct Machines {
     driver: HostDriver,
+    /// The folder of the topology file.
+    folder: PathBuf,
     /// The values that plans withhold. A driver gets its jobs with these values, and its output is shown without.
     secrets: Secrets,
 }
@@ -91,7 +95,7 @@ impl Machines {
             DriverKind::Process => HostDriver::Process(ProcessDriver::new(topology, folder)),
             DriverKind::Exec => HostDriver::Exec(ExecDriver::new(topology, folder)),
         };
-        Ok(Self { driver, secrets: Secrets::default() })
+        Ok(Self { driver, folder: folder.to_owned(), secrets: Secrets::default() })
     }
 
     /// Sets the values that plans withhold, so that each job gets them back.
@@ -148,6 +152,16 @@ impl Machines {
             (entry.name.clone(), inspected, states)
         });
         disks::collect(join_all(inspections).await)
+    }
+
+    /// The data directory of a job's member, as far as the driver knows it after the hosts were checked.
+    pub(crate) fn data_directory(&self, job: &Job) -> Option<String> {
+        let found = match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.data_directory(job),
+            HostDriver::Process(process) => Some(process.data_directory(job)),
+            HostDriver::Manual(_) | HostDriver::Exec(_) => None,
+        };
+        found.or_else(|| job.place().data_dir.clone())
     }
 
     /// The script that the operator must run for this job. `None`: [`perform`](Self::perform) does the job.

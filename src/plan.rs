@@ -8,11 +8,13 @@
 pub(crate) mod assumed_health;
 mod bootstrap;
 mod change;
+mod destroy;
 pub(crate) mod diff;
 mod divergence;
 pub(crate) mod document;
 mod draft;
 mod failed_joins;
+pub(crate) mod hooks;
 mod host_names;
 pub(crate) mod host_settings;
 pub(crate) mod job;

@@ -37,8 +37,8 @@ pub(crate) use evidence::NamedEvidence;
 pub(crate) use known_bugs::of_version as known_bugs_of;
 pub use quorum::missed_floor;
 pub(crate) use trust::Trust;
-pub(crate) use versions::goes_back;
 pub use versions::unreachable_version;
+pub(crate) use versions::{can_downgrade, goes_back};
 
 // The path of earlier releases.
 pub use crate::compat::planning::assess;
@@ -107,6 +107,8 @@ const RULES: &[Rule] = &[
     addresses::certificates_come_first,
     versions::versions_fit_together,
     versions::restart_fits_the_cluster,
+    versions::all_take_part_in_a_downgrade,
+    versions::learners_fit_the_older_etcd,
     data::nobody_starts_without_data,
     data::no_restart_cures_corruption,
     data::data_is_used_once,

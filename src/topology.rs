@@ -6,6 +6,7 @@
 mod deserialize;
 mod driver;
 mod findings;
+mod hooks;
 mod load;
 mod members;
 mod older_keys;
@@ -29,6 +30,7 @@ use crate::cluster::member::{ClusterId, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 
 pub use driver::{Driver, DriverKind, Exec, Process, Ssh};
+pub(crate) use hooks::{Hook, Hooks};
 pub use load::{Loaded, load};
 pub(crate) use load::{TopologyFile, load_file, load_values};
 pub use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPolicy};
@@ -39,7 +41,7 @@ pub use reserved_variables::identity;
 /// Which members an etcd cluster should have.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[schemars(title = "etcdplan topology")]
+#[schemars(title = "etcdplan topology", transform = hooks::add_to_schema)]
 pub struct Topology {
     /// The version of this format: `etcdplan/v1`.
     pub api_version: String,

@@ -18,6 +18,11 @@ pub trait Environment {
     /// Observes the cluster, and checks that this run still holds the lock.
     fn observe(&mut self) -> impl Future<Output = Observed>;
 
+    /// Does what is left to do for earlier steps. `Ok(true)`: there was something, so the observation is outdated.
+    fn follow_up(&mut self, _next: &Action) -> impl Future<Output = Result<bool, Finding>> {
+        async { Ok(false) }
+    }
+
     /// Lets the operator pause the run before an action. `Ok(true)`: the run was paused, so the observation is
     /// outdated.
     fn pause(&mut self, before: &Action) -> impl Future<Output = Result<bool, Finding>>;
@@ -103,5 +108,8 @@ pub async fn run_plan(
 
 /// `Ok(true)`: time has passed, so the action must be judged again.
 async fn get_ready(world: &mut impl Environment, action: &Action) -> Result<bool, Finding> {
-    Ok(world.pause(action).await? || world.gather(action).await || world.prepare(action).await?)
+    Ok(world.follow_up(action).await?
+        || world.pause(action).await?
+        || world.gather(action).await
+        || world.prepare(action).await?)
 }

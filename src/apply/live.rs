@@ -3,6 +3,7 @@
 mod deadline;
 mod evidence;
 mod foreign_cluster;
+mod hooks;
 mod hosts;
 mod lock;
 mod moves;
@@ -39,6 +40,7 @@ use crate::plan::progress::Progress;
 pub(crate) use deadline::Deadline;
 use deadline::unless_aborted;
 use evidence::GatheredEvidence;
+use hooks::HookState;
 use lock::RunLock;
 use record::Record;
 
@@ -67,6 +69,12 @@ pub trait Operator {
 
     /// Shows how far a copy of a member's data is, up to ten times a second.
     fn show_copy(&mut self, _progress: &CopyProgress) {}
+
+    /// Shows that a hook begins. It may change something, although no step has been performed.
+    #[doc(hidden)]
+    fn show_hook(&mut self, line: &Text) {
+        self.show(Event::Output(line));
+    }
 
     /// Asks whether the last script shown has been run. Also false if there is no operator to ask.
     fn confirm(&mut self) -> impl Future<Output = bool>;
@@ -111,11 +119,18 @@ pub(crate) async fn run_live(
         progress: Progress { finished_at, ..Progress::new(plan, seen) },
         evidence: GatheredEvidence::default(),
         prepared: Prepared::new(overrides.skips_hashes),
+        hooks: HookState::default(),
         last_defragmented: None,
     };
     live.read_outage().await?;
     live.deadline = Deadline::after(options.timeout);
-    let end = run_plan(plan, options, &mut live).await;
+    let mut end = run_plan(plan, options, &mut live).await;
+    if let Err(failed) = Box::pin(live.end_hooks()).await {
+        end = Err(end.err().into_iter().flatten().chain([failed]).collect());
+    }
+    if end.is_ok() {
+        live.wait_for_end_of_downgrade().await;
+    }
     live.record_end(end.is_ok()).await;
     live.end_outage().await;
     live.lock.release().await;
@@ -137,6 +152,7 @@ struct Live<'a, O> {
     progress: Progress<'a>,
     evidence: GatheredEvidence,
     prepared: Prepared,
+    hooks: HookState,
     /// The member that was last asked to defragment, as it was then.
     last_defragmented: Option<LiveMember>,
 }
@@ -162,6 +178,10 @@ impl<O: Operator + Send> Environment for Live<'_, O> {
         Observed { look, seen, unfinished_upkeep, failed_start }
     }
 
+    async fn follow_up(&mut self, next: &Action) -> Result<bool, Finding> {
+        Box::pin(self.return_to_service(Some(next))).await
+    }
+
     async fn pause(&mut self, before: &Action) -> Result<bool, Finding> {
         self.operator.pause(before).await
     }
@@ -173,7 +193,8 @@ impl<O: Operator + Send> Environment for Live<'_, O> {
     async fn prepare(&mut self, before: &Action) -> Result<bool, Finding> {
         let (seen, features) = (&self.progress.seen, self.evidence.features());
         let Some(preparation) = self.prepared.take_next(self.plan, before, seen, features) else {
-            return Ok(false);
+            // The hooks come last, so that a member is out of service for as short a time as possible.
+            return Box::pin(self.run_hook_before(before)).await;
         };
         self.do_preparation(&preparation).await.map(|()| true)
     }
@@ -183,7 +204,7 @@ impl<O: Operator + Send> Environment for Live<'_, O> {
         self.record_intent().await?;
         // Taking the lock has proved that no other apply is running. The lock cannot be kept while its cluster is
         // stopped.
-        if self.sees_rolled_back_cluster() {
+        if self.sees_ending_cluster() {
             self.lock.release().await;
         }
         // A membership call ends within seconds, and must do so while this run holds the lock.
@@ -250,6 +271,8 @@ impl<O: Operator + Send> Live<'_, O> {
             Op::Disarm { alarm } => {
                 self.access.cluster.disarm(&self.progress.seen, action, alarm).await
             }
+            Op::EnableDowngrade { to } => self.access.cluster.enable_downgrade(action, to).await,
+            Op::CancelDowngrade => self.access.cluster.cancel_downgrade(action).await,
         }
     }
 
@@ -301,8 +324,8 @@ impl<O: Operator + Send> Live<'_, O> {
         self.access.journal.remark(line.as_str())
     }
 
-    /// Whether the last observation is of the cluster that a roll-back replaces.
-    fn sees_rolled_back_cluster(&self) -> bool {
-        self.plan.rolls_back(self.progress.seen.cluster_id)
+    /// Whether the last observation is of a cluster that this plan ends.
+    fn sees_ending_cluster(&self) -> bool {
+        self.plan.ends_cluster(self.progress.seen.cluster_id)
     }
 }

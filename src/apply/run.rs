@@ -138,7 +138,7 @@ impl<'p> Run<'p> {
         let decision = self.decide(observed);
         match (decision, self.request_to_stop(look.interrupts)) {
             (Ok(Decision::AllDone), _) => {
-                self.try_again().map_or_else(|| Next::End(Ok(self.left_to_do(look))), Next::Act)
+                self.try_again().map_or_else(|| Next::End(self.result(look)), Next::Act)
             }
             (Ok(Decision::Perform(_) | Decision::RolledBack), Some(stop)) => {
                 Next::End(Err(stop.into()))
@@ -271,6 +271,15 @@ impl<'p> Run<'p> {
         }
     }
 
+    /// How a run ends that has no step left. A cluster is not destroyed while one of its members may run.
+    fn result(&self, look: &Look) -> Result<Vec<Finding>, Vec<Finding>> {
+        let failed = self.failed.keys().filter_map(|id| self.plan.steps.get(id - 1));
+        match self.plan.not_destroyed(failed.map(|step| &step.action.member)) {
+            Some(finding) => Err([self.failures(), vec![finding]].concat()),
+            None => Ok(self.left_to_do(look)),
+        }
+    }
+
     /// What the operator has to do although every step is done.
     ///
     /// A removal disarms its member's alarm by a second call, which may fail or never be sent. The step is
@@ -325,7 +334,9 @@ const fn is_resent(op: Op<'_>) -> bool {
         | Op::Promote
         | Op::MoveLeader { .. }
         | Op::UpdatePeerUrls { .. }
-        | Op::Remove => true,
+        | Op::Remove
+        | Op::EnableDowngrade { .. }
+        | Op::CancelDowngrade => true,
         Op::Start { .. }
         | Op::Stop { .. }
         | Op::Restart { .. }

@@ -29,6 +29,11 @@ impl Version {
         Self { major, minor, patch }
     }
 
+    /// The minor version, in the form in which etcd reports a cluster version: 3.5.0.
+    pub(crate) const fn without_patch(self) -> Self {
+        Self::new(self.major, self.minor, 0)
+    }
+
     /// Whether two members of these versions can be in one cluster: the same minor
     /// version, or one apart.
     pub const fn is_beside(self, other: Self) -> bool {

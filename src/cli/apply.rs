@@ -27,6 +27,7 @@ use crate::cluster::quorum::Standing;
 use crate::etcd::{self, ApplyState, Cluster};
 use crate::machines::Machines;
 use crate::plan::document::Document;
+use crate::plan::job::Job;
 use crate::plan::progress::stale::disks::check_disks;
 use crate::plan::purpose::Purpose;
 use crate::plan::{Plan, Step, Summary};
@@ -61,13 +62,14 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         if !plan.applyable {
             return Ok(Exit::after(&plan.findings));
         }
-        if plan.steps.is_empty() {
+        // A plan without steps has hooks only if a member is still out of service.
+        if plan.steps.is_empty() && plan.hooks().programs().next().is_none() {
             return Ok(without_steps(&plan, cluster, args, console).await);
         }
         let by_todays_rules = plan.check_safe_now()?;
         console.report(&by_todays_rules);
         let mut options = options(args, &plan)?;
-        if plan.is_recovery() {
+        if plan.is_recovery() || plan.purpose() == Purpose::Destroy {
             // Surviving members may be unable to return the member list, so take it from the plan.
             settings.lost = plan.base.clone();
             cluster = Cluster::new(settings)?;
@@ -122,6 +124,10 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
                 .note(format!("The backup stays in the data directory: {}", why.message.as_str()));
         }
         let ended = match ended {
+            Ok(()) if plan.purpose() == Purpose::Destroy => {
+                name_data_left(&plan, &access.machines, console);
+                Ok(Outcome::default())
+            }
             Ok(()) => Ok(Outcome::examine(&plan, &cluster, !args.no_verify, interrupts).await),
             Err(findings) => Err(findings),
         };
@@ -196,6 +202,21 @@ fn warn_of_the_lost(plan: &Document, console: Console) {
     }
 }
 
+/// Names the directories that a destroyed cluster leaves behind.
+fn name_data_left(plan: &Document, machines: &Machines, console: Console) {
+    console.note("");
+    for job in Job::all(plan) {
+        let dir = machines
+            .data_directory(&job)
+            .map_or("its data directory".to_owned(), |dir| format!("`{dir}`"));
+        console.note(format!(
+            "The data of {} stays in {dir} on `{}`.",
+            job.member,
+            job.place().host
+        ));
+    }
+}
+
 /// Prints the id of a new cluster, which the file does not contain yet.
 fn name_new_cluster(plan: &Document, args: &Apply, console: Console) {
     let is_unnamed = args.requests.bootstrap && plan.topology.cluster.id.is_none();
@@ -230,6 +251,9 @@ fn options(args: &Apply, plan: &Plan) -> Result<RunOptions, Finding> {
 
 /// Asks for the cluster's name if the plan removes a voter or lowers fault tolerance, otherwise for `yes`.
 fn confirm(plan: &Document, args: &Apply, console: Console) -> Result<(), Finding> {
+    if plan.purpose() == Purpose::Destroy {
+        return confirm_destruction(&plan.topology.cluster.name, args, console);
+    }
     let is_confirmed = |name: &str| args.confirm_lost.iter().any(|confirmed| confirmed == name);
     let unconfirmed = || plan.confirm_lost.iter().filter(|lost| !is_confirmed(lost));
     let unseen = |lost: &Name| format!("Could not inspect the machine of `{lost}`.");
@@ -271,6 +295,29 @@ fn confirm(plan: &Document, args: &Apply, console: Console) -> Result<(), Findin
         ask(&format!("`{cluster}` {standing}. To continue,"), cluster, console)
     } else {
         ask(&format!("This changes `{cluster}`. To continue,"), "yes", console)
+    }
+}
+
+/// `--yes` may stand in a script that is run with another file, so it does not replace the name.
+fn confirm_destruction(cluster: &str, args: &Apply, console: Console) -> Result<(), Finding> {
+    match &args.confirm_destroy {
+        Some(name) if name == cluster => Ok(()),
+        Some(name) => Err(Finding::error(
+            "E0007",
+            format!("cancelled: this plan destroys `{cluster}`, not `{name}`; nothing was changed"),
+        )),
+        None if console.can_ask => ask(
+            &format!("This stops every member of `{cluster}` for good. To continue,"),
+            cluster,
+            console,
+        ),
+        None => {
+            Err(Finding::error("E0005", "`--yes` does not confirm that a cluster is destroyed")
+                .help(format!(
+                    "name the cluster: `{}`",
+                    shell_words::join(["--confirm-destroy", cluster])
+                )))
+        }
     }
 }
 
@@ -316,8 +363,14 @@ fn conclude(
     progress: &ProgressView,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    let cluster = &plan.topology.cluster.name;
+    let (cluster, is_over) = (&plan.topology.cluster.name, ended.is_ok());
     let state = |standing: Option<Standing>| match standing {
+        _ if plan.purpose() == Purpose::Destroy => {
+            format!(
+                "`{cluster}` {}",
+                if is_over { "is stopped and disabled" } else { "may still run" }
+            )
+        }
         Some(standing) => format!("`{cluster}` has {}", in_words(standing)),
         None => format!("`{cluster}` could not be observed at the end"),
     };
@@ -344,8 +397,8 @@ fn conclude(
         return Ok(Exit::after(&findings));
     }
     let (done, all) = (progress.done, progress.steps.len());
-    console
-        .note(format!("Stopped after {done} of {all} steps. {}. Left:", state(progress.standing)));
+    let (standing, left) = (state(progress.standing), if done < all { " Left:" } else { "" });
+    console.note(format!("Stopped after {done} of {all} steps. {standing}.{left}"));
     for (number, step) in (1..).zip(&progress.steps).skip(done) {
         console.note(format!("   {number:>2}  {step}"));
     }

@@ -21,7 +21,7 @@ use crate::plan::Source;
 use crate::plan::document::Document;
 use crate::plan::request::{Request, Task};
 use crate::report::PlanView;
-use crate::topology::{self, ExtraPolicy, Topology, TopologyFile};
+use crate::topology::{self, ExtraPolicy, Hooks, Topology, TopologyFile};
 
 /// The size limit for input files. It is generous: a member or a step takes a few kilobytes.
 const LARGEST: u64 = 64 << 20;
@@ -37,6 +37,7 @@ pub(super) struct Wanted {
     pub(super) topology: Topology,
     secrets: Secrets,
     pub(super) extra_policy: ExtraPolicy,
+    pub(super) hooks: Hooks,
     /// Warnings about the file.
     pub(super) warnings: Vec<Finding>,
 }
@@ -56,6 +57,7 @@ impl Wanted {
             warnings: self.warnings.clone(),
             allow_outage: false,
             removes_failed_joins: self.extra_policy.removes_failed_joins,
+            hooks: self.hooks.clone(),
         }
     }
 
@@ -88,10 +90,10 @@ impl Wanted {
             return Err(Finding::error("E0416", message)
                 .help("put the plan's topology file at that path: only its secrets are read"));
         }
-        // A saved plan has this among its requirements.
-        let extra_policy = ExtraPolicy::default();
+        // A saved plan has these among its requirements.
+        let (extra_policy, hooks) = Default::default();
         let (text_digest, warnings) = (source.sha256.clone(), Vec::from_iter(changed));
-        Ok(Self { source, text_digest, topology, secrets, extra_policy, warnings })
+        Ok(Self { source, text_digest, topology, secrets, extra_policy, hooks, warnings })
     }
 }
 
@@ -114,7 +116,8 @@ pub(super) fn parse_topology(file: String, bytes: &[u8]) -> Result<Wanted, Vec<F
             .help("show it, or apply it: `etcdplan show PLAN`, `etcdplan apply PLAN`")
             .into());
     }
-    let TopologyFile { mut topology, extra_policy, warnings } = topology::load_file(&file, bytes)?;
+    let TopologyFile { mut topology, extra_policy, hooks, warnings } =
+        topology::load_file(&file, bytes)?;
     let (secrets, text_digest) = (Secrets::withhold(&mut topology), sha256(bytes));
     // The digest of a file with secrets could be used to verify guesses of those secrets.
     let sha256 = match secret::first_withheld(&topology) {
@@ -127,6 +130,7 @@ pub(super) fn parse_topology(file: String, bytes: &[u8]) -> Result<Wanted, Vec<F
         topology,
         secrets,
         extra_policy,
+        hooks,
         warnings,
     })
 }

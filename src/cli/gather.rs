@@ -23,7 +23,7 @@ use crate::evidence::recording::{Evidence, Recording};
 use crate::machines::Machines;
 use crate::plan::progress::interrupted_move;
 use crate::plan::request::ChangeRequest;
-use crate::topology::{MemberSpec, Topology};
+use crate::topology::{Hook, MemberSpec, Topology};
 
 /// An observation with its evidence. Host names are resolved too, because two names may point to one machine.
 pub(super) async fn recording(
@@ -50,6 +50,12 @@ pub(super) async fn recording(
         listening: listening.unwrap_or_default(),
         removed_corrupt: cluster.removed_corrupt(&live).await,
         intent: cluster.intent(&live).await?,
+        out_of_service: match wanted
+            .filter(|wanted| wanted.hooks.program(Hook::AfterStart).is_some())
+        {
+            Some(_) => cluster.out_of_service(&live).await,
+            None => BTreeSet::new(),
+        },
         features: match wanted.and_then(|wanted| wanted.topology.cluster.version) {
             Some(version) => cluster.features(&live, version).await,
             None => Features::default(),

@@ -151,6 +151,8 @@ impl OneFile<'_> {
                         "trust",
                         "allow_outage",
                         "bootstrap",
+                        "downgrade",
+                        "destroy",
                         "check_hosts",
                         "sync_settings",
                     ];
@@ -187,10 +189,15 @@ pub(super) async fn plan_live(
         return Err(hosts::needs_ssh("--sync-settings").into());
     }
     let mut seen = match gather::recording(Some((wanted, machines)), cluster).await {
-        Err(why)
-            if requests.bootstrap && why.iter().all(|finding| finding.code == code::NO_ANSWER) =>
-        {
+        Err(why) if requests.bootstrap && is_silence(&why) => {
             return plan_bootstrap(wanted, machines).await;
+        }
+        Err(why) if requests.destroy && is_silence(&why) => {
+            let disks = machines.inspect_disks(&wanted.topology).await;
+            let mut seen = without_answer();
+            seen.evidence.checks.extend(disks.unchecked(&wanted.topology, "whose data is there"));
+            seen.evidence.remains.survey.disks = disks.disks();
+            seen
         }
         seen => seen?,
     };
@@ -218,12 +225,7 @@ async fn plan_bootstrap(
     machines: &mut Machines,
 ) -> Result<Document, Vec<Finding>> {
     let (topology, request) = (&wanted.topology, wanted.request(Task::Bootstrap));
-    let format_version = json::FORMAT_VERSION.to_owned();
-    let mut seen = Recording::from(Observation {
-        format_version,
-        observed_at: now(),
-        ..Observation::default()
-    });
+    let mut seen = without_answer();
     let plan = make(topology, &seen, &request);
     if !plan.applyable {
         return Ok(plan);
@@ -237,6 +239,16 @@ async fn plan_bootstrap(
     Ok(make(topology, &seen, &request))
 }
 
+fn is_silence(why: &[Finding]) -> bool {
+    why.iter().all(|finding| finding.code == code::NO_ANSWER)
+}
+
+/// The recording of a cluster of which no member answers.
+fn without_answer() -> Recording {
+    let format_version = json::FORMAT_VERSION.to_owned();
+    Observation { format_version, observed_at: now(), ..Observation::default() }.into()
+}
+
 /// What the flags of `plan` or `apply -f` ask of the planner.
 fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) -> Request {
     let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
@@ -248,11 +260,16 @@ fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) -> Request {
     let change = ChangeRequest {
         members: diff::Requests { restart, replace: named(&requests.replace) },
         trust: requests.trust.clone(),
+        downgrade: requests.downgrade,
         sync_settings: flags.sync_settings,
         continues_bootstrap: requests.bootstrap,
         omits_disarm: false,
     };
-    let task = requests.upkeep().map_or(Task::Change(change), Task::Upkeep);
+    let task = if requests.destroy {
+        Task::Destroy
+    } else {
+        requests.upkeep().map_or(Task::Change(change), Task::Upkeep)
+    };
     Request { allow_outage: requests.allow_outage, ..wanted.request(task) }
 }
 
@@ -318,6 +335,8 @@ fn several_files(args: &args::Plan) -> Result<Vec<PathBuf>, Finding> {
         (args.requests.trust.is_some(), "--trust"),
         (args.requests.allow_outage, "--allow-outage"),
         (args.requests.bootstrap, "--bootstrap"),
+        (args.requests.downgrade, "--downgrade"),
+        (args.requests.destroy, "--destroy"),
     ];
     if let Some((_, flag)) = for_one.iter().find(|(is_given, _)| *is_given) {
         let message = format!("`{flag}` is for one cluster, and there are several files");

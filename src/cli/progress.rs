@@ -21,7 +21,8 @@ use tokio::time::Instant;
 use crate::apply::Event;
 use crate::apply::live::Operator;
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::text::Text;
 use crate::cli::console::Console;
 use crate::cli::diagnostic::is_unicode;
 use crate::cluster::action::Action;
@@ -103,8 +104,15 @@ fn moves_leader(action: &Action) -> bool {
 impl Operator for ProgressView {
     /// Called at every observation, which also advances the spinner.
     fn show(&mut self, event: Event<'_>) {
-        if !matches!(event, Event::Look(..) | Event::Answer(_)) {
-            self.catch_up(matches!(event, Event::Act(action) if moves_leader(action)));
+        match event {
+            Event::Look(..) | Event::Answer(_) => {}
+            Event::Act(action) => self.catch_up(moves_leader(action)),
+            // Output may precede a move of leadership that has not begun.
+            Event::Output(_) => {
+                self.catch_up(true);
+                self.catch_up(self.began.is_none());
+            }
+            Event::Script(_) | Event::Wait(_) | Event::End(_) => self.catch_up(false),
         }
         match event {
             Event::Look(done, standing) => {
@@ -123,7 +131,10 @@ impl Operator for ProgressView {
             Event::Script(script) => self.hand_over(script),
             Event::Output(line) => self.console.note(format!("    {}", line.as_str())),
             // All steps are done, so the run succeeded. These findings are follow-up work for the operator.
-            Event::End(findings) if self.done == self.steps.len() => {
+            Event::End(findings)
+                if self.done == self.steps.len()
+                    && findings.iter().all(|finding| finding.code != code::NOT_DESTROYED) =>
+            {
                 let as_warning =
                     |finding: &Finding| Finding { severity: Severity::Warning, ..finding.clone() };
                 self.console.report(&findings.iter().map(as_warning).collect::<Vec<_>>());
@@ -132,6 +143,11 @@ impl Operator for ProgressView {
             Event::End(_) => self.done = self.done.min(self.seen),
             Event::Wait([]) | Event::Answer(_) => {}
         }
+    }
+
+    fn show_hook(&mut self, line: &Text) {
+        self.has_acted = true;
+        self.show(Event::Output(line));
     }
 
     fn show_copy(&mut self, progress: &CopyProgress) {

@@ -146,6 +146,16 @@ impl ClusterModel {
             Op::Backup { .. } => self.has_backup = true,
             Op::Defragment { .. } => _ = self.listed(name)?,
             Op::Disarm { alarm } => drop(self.disturbances.remove(&alarm.into())),
+            Op::EnableDowngrade { to } => {
+                if self.version.is_none_or(|now| to.is_minor_before(now)) {
+                    self.version = Some(to.without_patch());
+                    self.disturbances.insert(Disturbance::Downgrade);
+                }
+            }
+            Op::CancelDowngrade => {
+                self.disturbances.remove(&Disturbance::Downgrade);
+                self.raise_version();
+            }
             // Once the new cluster exists, the first three change nothing. The model has no history and no sizes, so
             // `plan/progress/done/upkeep.rs` says whether a compaction or a defragmentation is done.
             Op::PutAside { .. }
@@ -177,13 +187,14 @@ impl ClusterModel {
         }
     }
 
-    /// etcd raises the cluster version as soon as every member is known to run a later one.
+    /// etcd raises the cluster version as soon as every member is known to run a later one, unless a downgrade is enabled.
     fn raise_version(&mut self) {
         let least = self.members.values().map(|member| member.version).min().flatten();
         if let Some((now, least)) = self.version.zip(least)
             && now.is_minor_before(least)
+            && !self.disturbances.contains(&Disturbance::Downgrade)
         {
-            self.version = Some(Version::new(least.major, least.minor, 0));
+            self.version = Some(least.without_patch());
         }
     }
 

@@ -38,7 +38,7 @@ pub struct Observation {
     /// The cluster id that every answering member reports; absent if only a backup is left.
     #[serde(rename = "clusterID", default, skip_serializing_if = "json::is_default")]
     pub cluster_id: ClusterId,
-    /// The cluster version: the lowest minor version of its members.
+    /// The cluster version: the lowest minor version of its members, or the target of a downgrade once all are ready for it.
     pub version: Option<Version>,
     /// The members, sorted by id.
     pub members: Vec<LiveMember>,
@@ -359,7 +359,7 @@ impl Disturbance {
                 ),
             Self::Downgrade => Finding::refusal("E0332", "a downgrade of etcd is enabled")
                 .detail("a new member would have to be exactly one minor version lower")
-                .help("finish the downgrade, or cancel it: `etcdctl downgrade cancel`"),
+                .help("first finish it or call it off: write the older or the newer version as `cluster.version`, and apply only that"),
             Self::Election => Finding::not_yet("E0333", "an election is going on")
                 .help("try again: it takes 2 s, and longer where `--election-timeout` is larger")
                 .help("if it lasts, check the members' network, clocks, certificates"),

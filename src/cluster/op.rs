@@ -74,6 +74,10 @@ pub(crate) enum Op<'a> {
     Defragment { expected_size: Option<Size> },
     /// Ends an alarm, so that the cluster takes writes again.
     Disarm { alarm: AlarmKind },
+    /// Lowers the cluster version to the minor version of `to`, and has every member convert its data for that.
+    EnableDowngrade { to: Version },
+    /// Calls off a downgrade, so that the cluster version can rise again.
+    CancelDowngrade,
 }
 
 /// How a step reaches its member.
@@ -117,13 +121,19 @@ impl Op<'_> {
             Self::Backup { .. }
             | Self::Compact { .. }
             | Self::Defragment { .. }
-            | Self::Disarm { .. } => Channel::Maintenance,
+            | Self::Disarm { .. }
+            | Self::EnableDowngrade { .. }
+            | Self::CancelDowngrade => Channel::Maintenance,
         }
     }
 
     /// Whether the step leaves the member list and all hosts as they are.
     pub(crate) const fn is_upkeep(self) -> bool {
         matches!(self.channel(), Channel::Maintenance) || matches!(self, Self::MoveLeader { .. })
+    }
+
+    pub(crate) const fn controls_downgrade(self) -> bool {
+        matches!(self, Self::EnableDowngrade { .. } | Self::CancelDowngrade)
     }
 
     /// The etcd version that the step starts, if it starts one. `wanted` is the version in the topology file.

@@ -35,6 +35,7 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
     let values: Values =
         settings.map(|(name, value)| (Key::from_variable(name), value.clone())).collect();
     let start = Start {
+        awaits_install: false,
         topology: &plan.topology,
         members: &plan.base.members,
         job,

@@ -21,7 +21,7 @@ use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::plan::summary::Turnover;
 use crate::plan::{Plan, Source, Step, order, saved, target};
 use crate::safety::{Limits, NamedEvidence, judge};
-use crate::topology::Topology;
+use crate::topology::{Hooks, Topology};
 
 /// The inputs to a plan besides the file and the cluster.
 #[derive(Clone, Debug, Default)]
@@ -84,6 +84,7 @@ impl From<PlanOptions> for Request {
             warnings,
             allow_outage,
             removes_failed_joins: false,
+            hooks: Hooks::default(),
         }
     }
 }

@@ -197,9 +197,19 @@ impl<'a> ClusterView<'a> {
     /// The lowest minor version of all members, as etcd defines it. A new cluster reports 3.0 for a few
     /// seconds, which would mislead a plan, so the reported value is used only if a member does not answer.
     fn cluster_version(&self) -> Option<Version> {
-        let versions =
-            self.by_member.values().filter_map(|answer| answer.status.version.parse().ok());
-        let least = versions.min().map(|least: Version| Version::new(least.major, least.minor, 0));
+        let statuses = || self.by_member.values().map(|answer| &answer.status);
+        // etcd lowers the cluster version first, and each member converts its data seconds later. Only then does the
+        // older etcd start.
+        if self.downgrade().is_some() {
+            let stored = statuses().filter_map(|status| {
+                status.storage_version.parse().or(status.version.parse()).ok()
+            });
+            return stored.max().map(Version::without_patch);
+        }
+        let least = statuses()
+            .filter_map(|status| status.version.parse().ok())
+            .min()
+            .map(Version::without_patch);
         let metrics = self.by_member.values().filter_map(|answer| answer.metrics.as_ref());
         let reported = metrics.filter_map(Metrics::cluster_version).min();
         let is_silent = |member: &&PbMember| {

@@ -1,6 +1,7 @@
 //! The lock that prevents concurrent runs: a key in the cluster, attached to a lease.
 //!
-//! The key's value names the holder. If the holder dies, the lease expires and etcd deletes the key.
+//! The key's value names the holder and the cluster. If the holder dies, the lease expires and etcd deletes the key.
+//! A backup may contain the lock, so one that names another cluster has no holder here.
 
 use std::env;
 use std::os::linux::net::SocketAddrExt as _;
@@ -9,7 +10,7 @@ use std::process;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_client::{Client, Compare, CompareOp, Error, PutOptions, Txn, TxnOp};
+use etcd_client::{Client, Compare, CompareOp, Error, PutOptions, ResponseHeader, Txn, TxnOp};
 use rustix::system::uname;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
@@ -24,6 +25,9 @@ use crate::cluster::member::ClusterId;
 
 /// The lock's key. The etcd user that applies a plan needs read and write permission on it.
 const KEY: &str = "etcdplan/lock";
+
+/// What separates the holder from the cluster id in the value. Earlier releases write only the holder.
+const IN_CLUSTER: &str = ", in cluster ";
 
 /// How long a lock outlives its holder.
 const TTL: Duration = Duration::from_secs(15);
@@ -115,17 +119,24 @@ impl Lock {
     }
 
     async fn try_take(cluster: &Arc<Cluster>, holder: &str) -> Result<LockAttempt, Error> {
-        if let Some(other) = find_holder(cluster).await? {
-            return Ok(LockAttempt::Held(held(&other.name)));
+        match find_holder(cluster).await? {
+            Some(Holder { lease, is_restored: true, .. }) => {
+                let revoke = async |mut client: Client| client.lease_revoke(lease).await;
+                // If that fails, the lease has expired or will expire.
+                let _ = cluster.ask_any(timeouts::KEY, revoke).await;
+            }
+            Some(other) => return Ok(LockAttempt::Held(held(&other.name))),
+            None => {}
         }
         let sent = Instant::now();
         let grant =
             async |mut client: Client| client.lease_grant(TTL.as_secs().cast_signed(), None).await;
-        let lease = cluster.ask_any(timeouts::KEY, grant).await?.id();
+        let granted = cluster.ask_any(timeouts::KEY, grant).await?;
+        let lease = granted.id();
         let (renew, renewed) = watch::channel(sent);
         let keeper = tokio::spawn(keep_alive(Arc::clone(cluster), lease, renew)).abort_handle();
         let lock = Self { cluster: Arc::clone(cluster), lease, renewed, keeper };
-        let not_taken = match lock.write(holder).await {
+        let not_taken = match lock.write(holder, granted.header().map(cluster_id)).await {
             Ok(Some(found)) if found.lease == lease => return Ok(LockAttempt::Taken(lock)),
             Ok(Some(other)) => Ok(LockAttempt::Held(held(&other.name))),
             Ok(None) => Ok(LockAttempt::Held(held("one that has just ended"))),
@@ -136,13 +147,22 @@ impl Lock {
     }
 
     /// Writes the key unless it exists, and returns who holds the lock afterwards.
-    async fn write(&self, holder: &str) -> Result<Option<Holder>, Error> {
-        let put = TxnOp::put(KEY, holder, Some(PutOptions::new().with_lease(self.lease)));
+    async fn write(
+        &self,
+        holder: &str,
+        cluster: Option<ClusterId>,
+    ) -> Result<Option<Holder>, Error> {
+        let value = cluster.map_or(holder.to_owned(), |id| format!("{holder}{IN_CLUSTER}{id}"));
+        let put = TxnOp::put(KEY, value, Some(PutOptions::new().with_lease(self.lease)));
         let is_free = Compare::create_revision(KEY, CompareOp::Equal, 0);
         let txn = Txn::new().when([is_free]).and_then([put]);
         let written = async |mut client: Client| client.txn(txn.clone()).await;
         if self.cluster.ask_any(timeouts::KEY, written).await?.succeeded() {
-            return Ok(Some(Holder { name: holder.to_owned(), lease: self.lease }));
+            return Ok(Some(Holder {
+                name: holder.to_owned(),
+                lease: self.lease,
+                is_restored: false,
+            }));
         }
         // An earlier attempt may have written the key and lost the response, so it may still be ours.
         find_holder(&self.cluster).await
@@ -187,17 +207,24 @@ async fn discover_members(cluster: &Cluster) -> Result<(), Finding> {
 struct Holder {
     name: String,
     lease: i64,
+    /// The lock came with a backup of another cluster.
+    is_restored: bool,
 }
 
 async fn find_holder(cluster: &Cluster) -> Result<Option<Holder>, Error> {
     let found = cluster
         .ask_any(timeouts::KEY, async |mut client: Client| client.get(KEY, None).await)
         .await?;
-    let key = found.kvs().first();
-    Ok(key.map(|key| Holder {
-        name: String::from_utf8_lossy(key.value()).into_owned(),
-        lease: key.lease(),
-    }))
+    let Some(key) = found.kvs().first() else { return Ok(None) };
+    let value = String::from_utf8_lossy(key.value());
+    let (name, taken_in) = value.rsplit_once(IN_CLUSTER).unwrap_or((&value, ""));
+    let ids = taken_in.parse::<ClusterId>().ok().zip(found.header().map(cluster_id));
+    let is_restored = ids.is_some_and(|(then, now)| then.is_other_than(now));
+    Ok(Some(Holder { name: name.to_owned(), lease: key.lease(), is_restored }))
+}
+
+const fn cluster_id(header: &ResponseHeader) -> ClusterId {
+    ClusterId(header.cluster_id())
 }
 
 /// Identifies this run, so that other operators can find it: `alice on bastion (process 4711)`.

@@ -124,7 +124,7 @@ impl Cluster {
 
 /// The finding for a failed call. An interrupted call gets a *not yet*, and is sent again. A call that failed,
 /// for example on a full disk, or that used up its time is not repeated.
-fn failure(action: &Action, error: &Error) -> Finding {
+pub(super) fn failure(action: &Action, error: &Error) -> Finding {
     let message = error_message(error);
     let code = if let Error::GRpcStatus(status) = error { status.code() } else { Code::Unknown };
     if code == Code::DeadlineExceeded

@@ -50,6 +50,9 @@ pub struct Evidence {
     /// What the last apply set out to do, unless it has finished.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub intent: Option<Intent>,
+    /// The members for which an apply has yet to run the hook `afterStart`.
+    #[serde(rename = "outOfService", skip_serializing_if = "BTreeSet::is_empty")]
+    pub out_of_service: BTreeSet<MemberId>,
     /// What `--check-hosts` has seen on the hosts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hosts: Option<Hosts>,

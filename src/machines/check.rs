@@ -35,6 +35,7 @@ impl Machines {
                 self.check_without_probes(plan).await?
             }
         };
+        findings.extend(self.check_hooks(plan));
         findings.extend(self.check_data_for_upgrade(plan).await);
         permit(findings)
     }
@@ -55,7 +56,9 @@ impl Machines {
         // Check only dead members: a running member evidently has its data.
         let dead = jobs.iter().filter(|job| job.targets_dead_member());
         let data = join_all(dead.map(|job| self.check_data(job))).await;
-        let forced = join_all(jobs.iter().map(|job| self.check_not_forced(job))).await;
+        // That check includes the installed version, so it waits for the hook `install`.
+        let installed = jobs.iter().filter(|job| !plan.awaits_install(job));
+        let forced = join_all(installed.map(|job| self.check_not_forced(job))).await;
         findings.extend(data.into_iter().chain(forced).filter_map(Result::err));
         if let HostDriver::Process(process) = &self.driver
             && jobs.iter().any(Job::starts)

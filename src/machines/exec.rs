@@ -1,26 +1,20 @@
 //! The driver `exec`: runs the operator's programs instead of the scripts.
-//!
-//! They run without a shell, in the folder of the topology file. In their environment, `ETCDPLAN_*` describes
-//! the job, and `ETCD_*` can be passed to etcd unchanged.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::env;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::process::Command;
-
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cluster::action::Origin;
-use crate::cluster::aside::aside;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::evidence::v2::Inspection;
 use crate::machines::disks::{self, Inspected};
+use crate::machines::programs::{Call, environment, variables};
 use crate::machines::script::{Host, Runner, Script};
-use crate::machines::subprocess::{self, OnLine, Pipe};
+use crate::machines::subprocess::{OnLine, Pipe};
 use crate::machines::{force_new_cluster, local};
 use crate::plan::job::Job;
 use crate::topology::{Exec, Topology};
@@ -136,21 +130,12 @@ impl ExecDriver {
         limit: Duration,
         on_line: &mut OnLine<'_>,
     ) -> Result<(), Finding> {
-        let [name, arguments @ ..] = program else { return Ok(()) };
-        let mut command = Command::new(local::program_path(&self.folder, name));
-        command.args(arguments).current_dir(&self.folder).envs(environment(job));
-        command.env("ETCDPLAN_ACTION", action).env("ETCDPLAN_CLUSTER", &self.topology.cluster.name);
-        let vars = job.entry.as_ref().map_or(&self.topology.host.vars, |entry| &entry.host.vars);
-        for (name, value) in vars {
-            command.env(format!("ETCDPLAN_VAR_{}", name.to_uppercase()), value);
-        }
-        let problem = match subprocess::run(&mut command, "", limit, on_line).await {
-            Ok(Some(status)) if status.success() => return Ok(()),
-            Ok(Some(status)) => format!("`{name}` ended with {status}"),
-            Ok(None) => format!("`{name}` did not end within {limit:?}"),
-            Err(error) => format!("cannot run `{name}`: {error}"),
+        let call = Call {
+            program,
+            folder: &self.folder,
+            variables: variables(&self.topology, action, job),
         };
-        Err(Finding::error("E0511", problem))
+        call.run(limit, on_line).await.map_err(|problem| Finding::error("E0511", problem))
     }
 
     fn program(&self, job: &Job) -> Option<&[String]> {
@@ -166,58 +151,4 @@ impl ExecDriver {
     fn stopped(&self) -> MutexGuard<'_, BTreeSet<Name>> {
         self.stopped.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// A program's environment: the description of the job, and etcd's settings.
-fn environment(job: &Job) -> BTreeMap<String, String> {
-    let place = job.place();
-    let previous = if let Op::MoveData { from, .. } = job.op() { from } else { place };
-    let (live, entry) = (job.live.as_ref(), job.entry.as_ref());
-    let peer_urls = entry.map(|entry| &entry.peer_urls).or(live.map(|live| &live.peer_urls));
-    let client_urls = entry.map(|entry| &entry.client_urls).or(live.map(|live| &live.client_urls));
-    let data = match (job.starts(), job.is_new()) {
-        (false, _) => "any",
-        (true, true) => "empty",
-        (true, false) => "present",
-    };
-    let mut all = job.settings();
-    let mut set = |name: &str, value: String| all.insert(name.to_owned(), value);
-    set("ETCDPLAN_STEP", format!("s{}", job.step));
-    set("ETCDPLAN_PLAN_ID", job.plan.clone());
-    set("ETCDPLAN_MEMBER", job.name().to_string());
-    set("ETCDPLAN_MEMBER_ID", text(live.map(|live| live.id)));
-    set("ETCDPLAN_HOST", place.host.clone());
-    set("ETCDPLAN_PREVIOUS_HOST", previous.host.clone());
-    set("ETCDPLAN_PEER_URLS", text(peer_urls));
-    set("ETCDPLAN_PREVIOUS_PEER_URLS", text(live.map(|live| &live.peer_urls)));
-    set("ETCDPLAN_CLIENT_URLS", text(client_urls));
-    set("ETCDPLAN_DATA_DIR", place.data_dir.clone().unwrap_or_default());
-    set("ETCDPLAN_PREVIOUS_DATA_DIR", previous.data_dir.clone().unwrap_or_default());
-    set("ETCDPLAN_DATA", data.to_owned());
-    if let Some((lost, new)) = job.recovery {
-        set("ETCDPLAN_CLUSTER_ID", lost.to_string());
-        set("ETCDPLAN_NEW_CLUSTER_ID", new.to_string());
-        for (name, dir) in [("DIR", &place.data_dir), ("WAL_DIR", &place.wal_dir)] {
-            let renamed = dir.as_ref().map(|dir| aside(dir, lost));
-            set(&format!("ETCDPLAN_ASIDE_{name}"), renamed.unwrap_or_default());
-        }
-    }
-    if let Some(suffix) = job.quarantine_suffix() {
-        set("ETCDPLAN_CLUSTER_ID", text(job.cluster));
-        for (name, dir) in [("DIR", &place.data_dir), ("WAL_DIR", &place.wal_dir)] {
-            let aside = dir.as_ref().map(|dir| format!("{}.{suffix}", dir.trim_end_matches('/')));
-            set(&format!("ETCDPLAN_ASIDE_{name}"), text(aside));
-        }
-    }
-    if let Op::Restore { from, raise_revisions, token, .. } = job.op() {
-        let backup = if let Origin::Backup { path, .. } = from { path.as_str() } else { "" };
-        set("ETCDPLAN_BACKUP", backup.to_owned());
-        set("ETCDPLAN_REVISION_BUMP", raise_revisions.to_string());
-        set("ETCD_INITIAL_CLUSTER_TOKEN", token.to_owned());
-    }
-    all
-}
-
-fn text(value: Option<impl ToString>) -> String {
-    value.map(|value| value.to_string()).unwrap_or_default()
 }

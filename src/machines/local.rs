@@ -1,8 +1,10 @@
 //! What the drivers `manual`, `process` and `exec` share: they run scripts and programs on this machine.
 
+use std::env;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use rustix::fs::{Access, access};
 use tokio::task::spawn_blocking;
 
 use crate::base::finding::Finding;
@@ -35,6 +37,17 @@ pub(super) async fn output(script: &Script) -> Result<String, Finding> {
 /// A bare name is looked up on `PATH`; a path is relative to the folder of the topology file.
 pub(super) fn program_path(folder: &Path, program: &str) -> PathBuf {
     if program.contains('/') { folder.join(program) } else { program.into() }
+}
+
+/// Where a shell would look for a program.
+pub(super) fn on_path(name: &Path) -> Vec<PathBuf> {
+    env::split_paths(&env::var_os("PATH").unwrap_or_default())
+        .map(|folder| folder.join(name))
+        .collect()
+}
+
+pub(super) fn is_program(path: &Path) -> bool {
+    path.is_file() && access(path, Access::EXEC_OK).is_ok()
 }
 
 /// If the job restores a packed backup, unpacks it and returns the job with the path of the plain database. That

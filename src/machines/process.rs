@@ -7,7 +7,7 @@ use std::env;
 use std::fs;
 use std::path::{Path, PathBuf, absolute};
 
-use rustix::fs::{Access, access, statvfs};
+use rustix::fs::statvfs;
 use tokio::process::Command;
 
 use crate::base::finding::Finding;
@@ -20,9 +20,10 @@ use crate::cluster::survey::DiskState;
 use crate::evidence::hosts::Owner;
 use crate::evidence::remains::BackupFacts;
 use crate::machines::disks::{self, Inspected, WAL_SPACE};
+use crate::machines::force_new_cluster;
+use crate::machines::local::{self, is_program, on_path};
 use crate::machines::script::{Host, MoveSource, Runner, Script};
 use crate::machines::subprocess::{self, OnLine};
-use crate::machines::{force_new_cluster, local};
 use crate::plan::job::Job;
 use crate::storage;
 use crate::topology::Topology;
@@ -95,6 +96,10 @@ impl ProcessDriver {
             return Ok(());
         }
         force_new_cluster::check(job, &self.host(job)).await
+    }
+
+    pub(super) fn data_directory(&self, job: &Job) -> String {
+        self.folders(job).current.join("data").display().to_string()
     }
 
     /// Refuses a plan that starts a member if there is no etcd to start.
@@ -214,17 +219,6 @@ impl ProcessDriver {
         let previous = hosts.map(|host| folder(name, host)).into_iter().find(has_data);
         MemberFolders { current, previous }
     }
-}
-
-/// Where a shell would look for a program.
-fn on_path(name: &Path) -> Vec<PathBuf> {
-    env::split_paths(&env::var_os("PATH").unwrap_or_default())
-        .map(|folder| folder.join(name))
-        .collect()
-}
-
-fn is_program(path: &Path) -> bool {
-    path.is_file() && access(path, Access::EXEC_OK).is_ok()
 }
 
 /// Turns any name into a single safe path component.

@@ -11,7 +11,6 @@ use crate::evidence::hosts::{DataState, Owner};
 use crate::evidence::recording::Recording;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
 use crate::topology::{DataPolicy, Topology};
 
 /// A dead member that the file moves with its data counts as stopped, once that data was seen on its host. Without that
@@ -49,7 +48,7 @@ pub(super) fn caught_up(cluster: &mut ClusterModel) {
     behind.for_each(|member| member.health = Health::Healthy);
 }
 
-/// The cluster that a roll-back replaces counts as having no quorum, so that the rules of a recovery apply to it.
+/// A cluster that is rolled back or destroyed counts as having no quorum, so that the rules of a recovery apply to it.
 pub(super) fn without_quorum(cluster: &mut ClusterModel) {
     cluster.leader = None;
     cluster.disturbances.clear();
@@ -77,7 +76,7 @@ pub(crate) fn before_first_answer(plan: &Document, down: &BTreeSet<Name>) -> Obs
     for member in seen.members.iter_mut().filter(|member| member.health.may_run()) {
         if down.contains(&plan.name(member)) {
             member.health = Health::Dead;
-        } else if plan.purpose() == Purpose::RollBack {
+        } else if plan.ends_cluster(plan.base.cluster_id) {
             // An earlier run may have ended the quorum, so the run must not wait for the lock.
             member.health = Health::Unknown;
         }

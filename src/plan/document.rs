@@ -13,6 +13,7 @@ use crate::evidence::hosts::{HostSection, MemberChanges};
 use crate::evidence::intent::{Intent, Restarted};
 use crate::plan::Plan;
 use crate::plan::purpose::Purpose;
+use crate::topology::Hooks;
 
 /// What will be done to a cluster, and everything that people need to judge it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, JsonSchema)]
@@ -60,6 +61,15 @@ pub(crate) struct Requirements {
     /// `topology` has `(withheld)` for values that look secret. They are read from the topology file.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) withheld_values: bool,
+    /// A step enables or cancels a downgrade.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) downgrade: bool,
+    /// The steps stop the whole cluster for good, which is confirmed by its name.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) destroy: bool,
+    /// The operator's programs that run around the steps.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) hooks: Hooks,
 }
 
 impl Document {

@@ -88,6 +88,8 @@ impl Draft {
             |op: Op<'_>| op.channel() == Channel::Maintenance && !matches!(op, Op::Backup { .. });
         self.requires = Requirements {
             maintenance: self.steps.iter().map(Step::op).any(is_new_maintenance),
+            downgrade: self.controls_downgrade(),
+            destroy: self.purpose() == Purpose::Destroy,
             force_new_cluster: self.survivor().is_some(),
             roll_back: self.purpose() == Purpose::RollBack,
             withheld_values: secret::first_withheld(&self.topology).is_some(),

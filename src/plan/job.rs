@@ -108,6 +108,28 @@ impl Job {
         Some(Self { entry, ..job })
     }
 
+    /// What a hook is told about a member. `step` is the one that the hook precedes or follows, if there is one.
+    pub(crate) fn for_hook(
+        plan: &Document,
+        step: Option<&Step>,
+        member: &LiveMember,
+        live: &Observation,
+    ) -> Option<Self> {
+        let start = Op::Start { at: &plan.topology.place_of(member) }.on(&plan.name(member));
+        let id = step.map(|step| step.id).unwrap_or_default();
+        let job = Self::for_step(
+            plan,
+            &Step { id, member_id: Some(member.id), ..Step::new(start, "") },
+            live,
+        )?;
+        // A member that is about to move still has its old URLs.
+        let (peer_urls, client_urls) = (member.peer_urls.clone(), member.client_urls.clone());
+        Some(Self {
+            entry: job.entry.map(|entry| MemberSpec { peer_urls, client_urls, ..entry }),
+            ..job
+        })
+    }
+
     /// All jobs of a plan, each with the member list expected at its step.
     pub(crate) fn all(plan: &Document) -> Vec<Self> {
         let steps = plan.steps.iter().zip(&plan.stages);

@@ -11,8 +11,8 @@ use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::progress::resume::{self, Resumption};
 use crate::plan::request::{Request, Task};
 use crate::plan::{
-    bootstrap, change, divergence, failed_joins, preflight, recovery, target, upgrade, upkeep,
-    warnings,
+    bootstrap, change, destroy, divergence, failed_joins, hooks, preflight, recovery, target,
+    upgrade, upkeep, warnings,
 };
 use crate::topology::Topology;
 
@@ -29,6 +29,7 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
         });
     draft.warn(warnings::of_plan(&draft, seen.evidence.hosts.is_some()));
     failed_joins::require_removal(&mut draft, request);
+    hooks::require(&mut draft, &request.hooks, &seen.evidence.out_of_service);
     draft.add(notice);
     draft.add(seen.evidence.certificates.warnings(&seen.live));
     draft.add(draft.judge_remaining_steps(seen));
@@ -46,12 +47,16 @@ fn find_steps(
     request: &Request,
     sync: &SettingsSync,
 ) -> Result<(), Vec<Finding>> {
-    divergence::choose_trusted_data(draft, &seen.evidence.data, request)?;
+    // No data is copied or deleted in the end of a cluster, so it does not matter whose is right.
+    if !matches!(request.task, Task::Destroy) {
+        divergence::choose_trusted_data(draft, &seen.evidence.data, request)?;
+    }
     target::check(draft, &request.task)?;
     let Proposal { steps, warnings } = match &request.task {
         Task::Change(asked) => change::propose(draft, seen, asked, &sync.restarts)?,
         Task::Upkeep(asked) => upkeep::propose(draft, &seen.evidence, asked)?,
         Task::Bootstrap => bootstrap::propose(draft)?,
+        Task::Destroy => destroy::propose(draft, &seen.evidence.remains.survey.disks)?,
         Task::Recover { in_place } => recovery::propose(draft, &seen.evidence.remains, *in_place)?,
     };
     target::check_changes(draft, &request.task)?;

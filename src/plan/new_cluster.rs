@@ -6,9 +6,10 @@ use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 
 impl Document {
-    /// Whether this is the cluster that a roll-back replaces.
-    pub(crate) fn rolls_back(&self, cluster: ClusterId) -> bool {
-        self.purpose == Purpose::RollBack && cluster == self.base.cluster_id
+    /// Whether this is the cluster that a roll-back replaces, or that is destroyed.
+    pub(crate) fn ends_cluster(&self, cluster: ClusterId) -> bool {
+        matches!(self.purpose, Purpose::RollBack | Purpose::Destroy)
+            && cluster == self.base.cluster_id
     }
 
     /// The id of the cluster that this plan creates. `--force-new-cluster` creates none: it keeps the id.

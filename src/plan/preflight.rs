@@ -190,6 +190,7 @@ impl Reviewer<'_> {
             values,
             changes: &[],
             peers: &[],
+            awaits_install: false,
         };
         start.check_return().into_iter().map(|finding| as_warning("W0520", finding)).collect()
     }
@@ -281,7 +282,9 @@ impl Reviewer<'_> {
                 .member_id
                 .and_then(|id| plan.base.member(id))
                 .is_some_and(|live| matches!(live.health, Health::Healthy | Health::Behind)),
-            Purpose::Recovery | Purpose::RollBack | Purpose::Bootstrap => site.entry.is_some(),
+            Purpose::Recovery | Purpose::RollBack | Purpose::Bootstrap | Purpose::Destroy => {
+                site.entry.is_some()
+            }
         };
         let sites = hosts.0.iter().filter(is_well);
         let peers: Vec<_> = sites.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect();
@@ -294,6 +297,7 @@ impl Reviewer<'_> {
             values: &values,
             changes: &changes,
             peers: &peers,
+            awaits_install: plan.awaits_install(job),
         };
         findings.extend(start.check());
         findings.extend(checks::peers_accept(&start, &self.peers_at(job)));

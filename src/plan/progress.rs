@@ -84,9 +84,9 @@ impl<'p> Progress<'p> {
         let cluster = self.cluster();
         let expected = cluster.voters().filter(|(name, _)| !self.plan.does_without(name));
         let running = expected.filter(|(_, voter)| voter.health.may_run()).count();
-        // A roll-back stops the members regardless of their state, and an earlier run may already have stopped them.
+        // A plan that ends a cluster stops the members regardless of their state, and an earlier run may already have stopped them.
         let could_answer = Standing { healthy: running, ..cluster.standing() }.has_quorum()
-            && !self.plan.rolls_back(cluster.id);
+            && !self.plan.ends_cluster(cluster.id);
         // Members that reject our connection may still have a quorum.
         let is_rejected =
             |why: &[Finding]| why.iter().any(|finding| finding.code != code::NO_ANSWER);

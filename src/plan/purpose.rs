@@ -2,6 +2,7 @@
 
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::evidence::intent::is_upkeep;
 use crate::plan::Step;
 
@@ -18,11 +19,16 @@ pub enum Purpose {
     RollBack,
     /// It creates a cluster. Its `base` has only the first member, which has never run.
     Bootstrap,
+    /// It stops every member, and starts none.
+    Destroy,
 }
 
 impl Purpose {
     pub(crate) fn of(base: &Observation, steps: &[Step]) -> Self {
+        let only_stops =
+            !steps.is_empty() && steps.iter().all(|step| matches!(step.op(), Op::Stop { .. }));
         match base.members.as_slice() {
+            members if only_stops && steps.len() == members.len() => Self::Destroy,
             [LiveMember { role: Role::Voter, health: Health::Unstarted, .. }] => Self::Bootstrap,
             _ if !base.standing().has_quorum() => Self::Recovery,
             _ if steps.iter().any(|step| step.op().replaces_cluster()) => Self::RollBack,

@@ -65,7 +65,7 @@ pub(super) fn propose(
         Some(members) => restart::propose(draft, &roster, &members)?,
         None => restore::propose(draft, &roster, serving, remains, in_place)?,
     };
-    proposal.warnings.extend(backup::check(topology, remains, serving)?);
+    proposal.warnings.extend(backup::check(&roster, remains, serving)?);
     proposal.warnings.extend(who_was_a_member(&roster));
     Ok(proposal)
 }

@@ -5,6 +5,7 @@ use crate::cluster::member::Name;
 use crate::evidence::databases::LeastFree;
 use crate::plan::Source;
 use crate::plan::diff::Requests;
+use crate::topology::Hooks;
 
 /// The command line of `plan`, `apply -f` or `recover`.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +20,8 @@ pub struct Request {
     pub allow_outage: bool,
     /// `policy.onFailedJoin: remove`, for which a topology has no field.
     pub removes_failed_joins: bool,
+    /// `hooks`, for which it has none either.
+    pub hooks: Hooks,
 }
 
 /// Which planner proposes the steps.
@@ -30,6 +33,8 @@ pub enum Task {
     Upkeep(UpkeepRequest),
     /// Creates the cluster that the file describes, when nothing answers at its URLs.
     Bootstrap,
+    /// Stops all members for good.
+    Destroy,
     /// Brings back a cluster that has lost its quorum, or rolls one back to a backup.
     Recover {
         /// `--in-place`.
@@ -44,6 +49,8 @@ pub struct ChangeRequest {
     pub members: Requests,
     /// `--trust`.
     pub trust: Option<String>,
+    /// `--downgrade`.
+    pub downgrade: bool,
     /// `--sync-settings`.
     pub sync_settings: bool,
     /// `--bootstrap`, and a cluster answers: the plan may only finish that bootstrap.

@@ -116,7 +116,7 @@ impl Document {
             cluster.id = live.cluster_id.after_force_new_cluster();
             cluster.members.values_mut().for_each(|member| member.settled = false);
         }
-        if self.rolls_back(cluster.id) {
+        if self.ends_cluster(cluster.id) {
             assumed_health::without_quorum(&mut cluster);
         }
         cluster

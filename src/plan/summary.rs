@@ -79,6 +79,9 @@ impl<'p> Turnover<'p> {
         if purpose == Purpose::Bootstrap {
             joining.extend(plan.steps.first().map(|start| &start.action.member));
         }
+        if purpose == Purpose::Destroy {
+            leaving.extend(&changing);
+        }
         changing.retain(|name| !joining.contains(name) && !leaving.contains(name));
         Self { joining, changing, leaving }
     }

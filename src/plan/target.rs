@@ -23,8 +23,9 @@ pub(super) fn check(draft: &Draft, task: &Task) -> Result<(), Finding> {
             if is_tied_to_file(draft) { Ok(()) } else { Err(unrelated_cluster(draft)) }
         }
         Task::Bootstrap => is_not_pinned(&draft.topology),
-        // The disks say which cluster was lost, so `recovery/blockers.rs` compares them with the file.
-        Task::Recover { .. } => Ok(()),
+        // The disks say which cluster was lost, so `recovery/blockers.rs` compares them with the file. `destroy.rs`
+        // may need them too.
+        Task::Recover { .. } | Task::Destroy => Ok(()),
     }
 }
 

@@ -6,6 +6,7 @@ use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::url::Scheme;
 use crate::cluster::member::Health;
+use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::plan::diff::{Change, ChangeKind};
@@ -41,6 +42,9 @@ pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
         if let Op::Disarm { alarm } = step.op() {
             lasting.disturbances.remove(&alarm.into());
         }
+    }
+    if plan.controls_downgrade() || plan.downgrade().is_some() {
+        lasting.disturbances.remove(&Disturbance::Downgrade);
     }
     let troubles = troubles(&lasting).into_iter();
     let troubles = troubles.map(|trouble| Finding { severity: Severity::Warning, ..trouble });

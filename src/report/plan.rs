@@ -14,6 +14,7 @@ use crate::report::members::{difference, endpoints, members};
 use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
 use crate::report::{Report, code, counted};
+use crate::topology::Hook;
 
 /// The report of a plan, whether it has changes, has none, or is refused.
 pub(crate) fn of_plan(plan: &Document) -> Report {
@@ -88,11 +89,18 @@ fn notes(plan: &Document, is_well: bool) -> Vec<Text> {
         Purpose::Bootstrap => {
             format!("{}. They create a new, empty cluster.", counted(plan.steps.len(), "step"))
         }
+        Purpose::Destroy => {
+            format!(
+                "{}. They stop the cluster for good, and delete no data.",
+                counted(plan.steps.len(), "step")
+            )
+        }
         _ => outlook(plan.summary),
     };
     let notes = [outlook]
         .into_iter()
         .chain(preparations(plan))
+        .chain(hooks(plan))
         .chain(removed_data(plan))
         .chain(departure(plan))
         .chain(given_up(plan));
@@ -136,6 +144,23 @@ fn work(preparation: &Preparation) -> String {
         Preparation::ForceSnapshots { .. } => "makes the members write a raft snapshot".to_owned(),
         Preparation::VerifyHashes => "compares the hashes of the members' data".to_owned(),
     }
+}
+
+/// A line for each hook that runs, with its program.
+fn hooks(plan: &Document) -> impl Iterator<Item = String> {
+    plan.hooks().programs().filter_map(|(hook, program)| {
+        let steps: Vec<_> = plan.steps_with(hook).map(|step| step.id.to_string()).collect();
+        let steps = match steps.as_slice() {
+            [] => return None,
+            [only] => format!("step {only}"),
+            [first @ .., last] => format!("steps {} and {last}", first.join(", ")),
+        };
+        let when = if hook == Hook::AfterStart { "After" } else { "Before" };
+        Some(format!(
+            "{when} {steps}, `apply` runs the hook `{hook}`: {}.",
+            code(shell_words::join(program))
+        ))
+    })
 }
 
 /// A host that comes back still has the data of its removed member.

@@ -19,7 +19,7 @@ pub(super) fn steps(plan: &Document) -> Option<Section> {
         Purpose::Change | Purpose::Upkeep | Purpose::Recovery => {
             vec![moment("now").at(first.before)]
         }
-        Purpose::RollBack => vec![moment("now").at(plan.base.standing())],
+        Purpose::RollBack | Purpose::Destroy => vec![moment("now").at(plan.base.standing())],
         Purpose::Bootstrap => Vec::new(),
     };
     rows.extend(plan.steps.iter().map(|step| {
@@ -75,6 +75,10 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
             format!("defragment {member}{}", sizes(plan, live, expected_size).unwrap_or_default())
         }
         Op::Disarm { alarm } => format!("disarm the {alarm} alarm"),
+        Op::EnableDowngrade { to } => {
+            format!("convert the data of all members for etcd {}.{}", to.major, to.minor)
+        }
+        Op::CancelDowngrade => "call off the downgrade".to_owned(),
     };
     if let Some((_, host)) = copied_ahead.filter(|(before, _)| *before == step.id) {
         return format!("copy the data of {member} to {}, then {what}", code(&host)).into();

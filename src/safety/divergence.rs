@@ -33,7 +33,9 @@ pub(super) fn differing_data_does_not_spread(case: &Case<'_>) -> Option<Finding>
         | Op::ForceNewCluster { .. }
         | Op::Backup { .. }
         | Op::Defragment { .. }
-        | Op::Disarm { .. } => true,
+        | Op::Disarm { .. }
+        | Op::EnableDowngrade { .. }
+        | Op::CancelDowngrade => true,
     };
     if is_allowed { None } else { trust.refusal.clone() }
 }

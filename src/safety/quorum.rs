@@ -22,7 +22,9 @@ pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
         | Op::Remove
         | Op::Compact { .. }
         | Op::Defragment { .. }
-        | Op::Disarm { .. } => true,
+        | Op::Disarm { .. }
+        | Op::EnableDowngrade { .. }
+        | Op::CancelDowngrade => true,
         Op::Stop { .. } | Op::Restart { .. } => {
             case.target().is_some_and(is_running_voter) && !case.limits.allow_outage
         }

@@ -4,7 +4,7 @@ use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::safety::{Case, when};
+use crate::safety::{Case, is_down, when};
 
 /// Members may be at most one minor version apart, and none may be older than the cluster version: such a
 /// process exits with `incompatible with current running cluster`.
@@ -41,6 +41,37 @@ pub(super) fn restart_fits_the_cluster(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
+/// etcd accepts a downgrade while a member is down, and then does not lower the version until that member is back.
+pub(super) fn all_take_part_in_a_downgrade(case: &Case<'_>) -> Option<Finding> {
+    when(matches!(case.op, Op::EnableDowngrade { .. }))?;
+    let down = case
+        .cluster
+        .members
+        .iter()
+        .filter(is_down)
+        .map(|(name, member)| format!("{name} is {}", member.health));
+    let finding =
+        Finding::not_yet("E0215", "a downgrade needs every member to be healthy").details(down);
+    (!finding.details.is_empty())
+        .then(|| finding.help("bring it back or remove it first, with the version that runs"))
+}
+
+/// etcd 3.5 has no `--max-learners`, and allows one.
+pub(super) fn learners_fit_the_older_etcd(case: &Case<'_>) -> Option<Finding> {
+    let Op::EnableDowngrade { to } = case.op else { return None };
+    let learners = case.cluster.learners().count();
+    when(to < Version::new(3, 6, 0) && learners > 1)?;
+    Finding::refusal("E0215", format!("etcd {to} allows one learner, and there are {learners}"))
+        .help("promote or remove the others first, with the version that runs")
+        .into()
+}
+
+/// Whether etcd can lower its cluster version to that of `wanted`. The way from 3.5 to 3.4 needs a special flag, and
+/// does not convert the data.
+pub(crate) fn can_downgrade(cluster: Version, wanted: Version) -> bool {
+    wanted.is_minor_before(cluster) && wanted.is_beside(cluster) && wanted >= Version::new(3, 5, 0)
+}
+
 /// Whether a member returns to the minor version that is still the cluster version.
 pub(crate) fn goes_back(cluster: Version, live: Version, wanted: Version) -> bool {
     (cluster.major, cluster.minor) == (wanted.major, wanted.minor) && live.is_beside(wanted)
@@ -50,12 +81,13 @@ pub(crate) fn goes_back(cluster: Version, live: Version, wanted: Version) -> boo
 pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Option<Finding> {
     if wanted.is_minor_before(live) {
         let message = format!("{name} runs etcd {live}: a restart cannot downgrade it to {wanted}");
-        return Finding::refusal("E0209", message)
-            .detail(
-                "going back is possible only while another member still runs that minor version",
-            )
-            .help(format!("write {live}"))
-            .into();
+        let finding = Finding::refusal("E0209", message);
+        let finding = if can_downgrade(live, wanted) {
+            finding.help("to convert the members' data for that version first: `--downgrade`")
+        } else {
+            finding.detail("`--downgrade` goes back one minor version at a time, and not below 3.5")
+        };
+        return Some(finding.help(format!("write {live}")));
     }
     when(!live.is_beside(wanted))?;
     let (major, next) = (live.major, live.minor + 1);

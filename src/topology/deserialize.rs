@@ -3,26 +3,30 @@
 //! serde stops at the first invalid value. So that value is reported and removed, and deserialization is
 //! retried until it succeeds.
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use serde_path_to_error::{Path, Segment};
 
 use crate::base::spelling::nearest;
 use crate::cluster::member::MemberId;
-use crate::topology::Topology;
 use crate::topology::findings::Findings;
 use crate::topology::yaml_positions::escaped;
 
 /// The maximum number of attempts, each of which finds one error.
 const MAX_ATTEMPTS: usize = 100;
 
-/// Returns the topology, and whether it was read without any repairs. `None`: the file has too many errors.
-pub(super) fn read(mut file: Value, findings: &mut Findings) -> Option<(Topology, bool)> {
+/// Returns the file, and whether it was read without any repairs. `None`: the file has too many errors.
+pub(super) fn read<T: Serialize + DeserializeOwned>(
+    mut file: Value,
+    findings: &mut Findings,
+) -> Option<(T, bool)> {
     let mut is_whole = true;
     for _ in 0..MAX_ATTEMPTS {
-        match serde_path_to_error::deserialize::<_, Topology>(&file) {
-            Ok(topology) => {
-                reject_lenient_values(&file, &serde_json::to_value(&topology).ok()?, "", findings);
-                return Some((topology, is_whole));
+        match serde_path_to_error::deserialize::<_, T>(&file) {
+            Ok(read) => {
+                reject_lenient_values(&file, &serde_json::to_value(&read).ok()?, "", findings);
+                return Some((read, is_whole));
             }
             Err(error) => {
                 let (at, error) = (pointer(error.path()), error.into_inner().to_string());

@@ -6,7 +6,9 @@ use crate::base::finding::{Finding, Severity};
 use crate::topology::findings::Findings;
 use crate::topology::source::SourceText;
 use crate::topology::yaml_positions::PositionTree;
-use crate::topology::{ExtraPolicy, Topology, deserialize, older_keys, paste_errors, validate};
+use crate::topology::{
+    ExtraPolicy, Hooks, Topology, deserialize, hooks, older_keys, paste_errors, validate,
+};
 
 /// The maximum size of a topology file.
 const SIZE_LIMIT: usize = 1 << 20;
@@ -28,6 +30,7 @@ pub struct Loaded {
 pub(crate) struct TopologyFile {
     pub(crate) topology: Topology,
     pub(crate) extra_policy: ExtraPolicy,
+    pub(crate) hooks: Hooks,
     pub(crate) warnings: Vec<Finding>,
 }
 
@@ -37,11 +40,17 @@ pub(crate) struct TopologyFile {
 ///
 /// Everything that is wrong with it, in the order of the text.
 pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
-    let TopologyFile { topology, extra_policy, mut warnings } = load_file(file, bytes)?;
+    let TopologyFile { topology, extra_policy, hooks, mut warnings } = load_file(file, bytes)?;
     if extra_policy.removes_failed_joins {
         let message =
             "`policy.onFailedJoin` takes effect only in plans that the command line makes";
         warnings.push(Finding::warning("W0205", message));
+    }
+    if hooks.programs().next().is_some() {
+        warnings.push(Finding::warning(
+            "W0205",
+            "`hooks` run only in plans that the command line makes",
+        ));
     }
     Ok(Loaded { topology, warnings })
 }
@@ -111,10 +120,11 @@ fn lenient(file: &str, text: &str) -> Option<TopologyFile> {
 fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, Vec<Finding>> {
     validate::no_nul("", &values, &mut findings);
     let extra_policy = older_keys::take(&mut values, &mut findings);
+    let hooks = hooks::take(&mut values, &mut findings);
     let topology = read(values, &mut findings).filter(|_| findings.are_warnings());
     let list = in_order(findings.list);
     match topology {
-        Some(topology) => Ok(TopologyFile { topology, extra_policy, warnings: list }),
+        Some(topology) => Ok(TopologyFile { topology, extra_policy, hooks, warnings: list }),
         None => Err(list),
     }
 }
@@ -170,7 +180,7 @@ fn values(text: &str, source: &SourceText, findings: &mut Findings) -> Option<Va
 
 /// Validates the values. Returns the topology only if serde accepted them without repairs.
 fn read(values: Value, findings: &mut Findings) -> Option<Topology> {
-    let (mut topology, is_whole) = deserialize::read(values, findings)?;
+    let (mut topology, is_whole) = deserialize::read::<Topology>(values, findings)?;
     let is_good = findings.are_warnings();
     validate::parts(&topology, findings);
     if is_good {

@@ -140,7 +140,7 @@ pub(super) fn data_schema(schema: &mut Schema) {
     }
 }
 
-fn add_property(schema: &mut Schema, name: &str, property: Value) {
+pub(super) fn add_property(schema: &mut Schema, name: &str, property: Value) {
     if let Some(properties) = schema.get_mut("properties").and_then(Value::as_object_mut) {
         properties.insert(name.to_owned(), property);
     }

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use etcdplan::finding::Finding;
 use etcdplan::topology::load;
 use support::advice::follow;
 
@@ -56,7 +57,10 @@ fn files_are_repaired_as_they_are_told_to() {
         let path = format!("tests/fast/bad/{file}.yaml");
         let edited = Command::new("sed").env("LC_ALL", "C").args([edit, &path]).output();
         let loaded = load("file.yaml", &edited.unwrap().stdout);
-        assert!(loaded.is_ok_and(|loaded| loaded.warnings.is_empty()), "{line}");
+        // Only the library says that, whatever the hooks are.
+        let is_of_library =
+            |warning: &Finding| warning.message.as_str().starts_with("`hooks` run only");
+        assert!(loaded.is_ok_and(|loaded| loaded.warnings.iter().all(is_of_library)), "{line}");
         repaired.insert(format!("{file}.yaml"));
     }
     let bad = fs::read_dir("tests/fast/bad").unwrap().map(|file| file.unwrap().file_name());

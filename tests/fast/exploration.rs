@@ -625,6 +625,33 @@ fn a_cluster_is_upgraded() {
 }
 
 #[test]
+fn a_cluster_is_downgraded() {
+    check(
+        "voters=(m1*@3.6.14 m2@3.6.14 m3@3.6.14)",
+        "m1 m2 m3 --version 3.5.30 --runs-as 3.6.0 --downgrade",
+    );
+}
+
+#[test]
+fn a_downgrade_is_called_off() {
+    check(
+        "voters=(m1*@3.6.14 m2@3.5.30 m3@3.6.14) disturbances=(downgrade)",
+        "m1 m2 m3 --version 3.6.14 --runs-as 3.5.0",
+    );
+}
+
+#[test]
+fn a_cluster_is_destroyed() {
+    let plan = inputs(
+        "voters=(m1* m2 m3)",
+        "m1 m2 m3 --destroy --allow-outage --cluster-id 000000000000001d",
+    )
+    .document();
+    assert!(plan.goal().members.values().all(|member| member.health == Health::Stopped));
+    check_while_it_serves(&plan);
+}
+
+#[test]
 fn a_cluster_is_restarted() {
     check("voters=(m1* m2 m3)", "m1 m2 m3 --restart m1 m2 m3");
 }
@@ -719,9 +746,12 @@ fn a_lost_cluster_is_recovered() {
 
 #[test]
 fn a_cluster_is_rolled_back() {
-    let plan = roll_back("voters=(m1*@15 m2@15 m3@15)", &[], true);
-    let mut start = State::new(&plan, 1);
-    // The plan counts the cluster as one without a quorum. It still serves.
+    check_while_it_serves(&roll_back("voters=(m1*@15 m2@15 m3@15)", &[], true));
+}
+
+/// A plan that ends a cluster counts it as one without a quorum. It still serves.
+fn check_while_it_serves(plan: &Document) {
+    let mut start = State::new(plan, 1);
     start.servers.settle();
     assert!(start.servers.cluster.lost_quorum().is_none());
     let mut finished = HashSet::new();

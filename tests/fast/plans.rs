@@ -60,12 +60,15 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
     let mut topology: Topology = words.next().unwrap().parse().unwrap();
     let mut live: Observation = live.parse().unwrap();
     live.members.iter_mut().for_each(|member| member.started_at = Some(LONG_AGO));
-    let mut request = Request::default();
+    let (mut request, mut destroys) = (Request::default(), false);
     for flag in words {
         let (flag, value) = flag.split_once(' ').unwrap_or((flag, ""));
         let names = || value.split(' ').map(Into::into).collect();
         match flag {
             "allow-outage" => request.allow_outage = true,
+            "downgrade" => change.downgrade = true,
+            "destroy" => destroys = true,
+            "protect" => topology.members[0].protect = true,
             "bootstrap" => change.continues_bootstrap = true,
             "restart" => change.members.restart = names(),
             "replace" => change.members.replace = names(),
@@ -135,7 +138,8 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
             _ => panic!("unknown flag: {flag}"),
         }
     }
-    request.task = upkeep.map_or(Task::Change(change), Task::Upkeep);
+    request.task =
+        if destroys { Task::Destroy } else { upkeep.map_or(Task::Change(change), Task::Upkeep) };
     Inputs { topology, recording: Recording { live, evidence }, request }
 }
 

@@ -9,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread::{panicking, sleep};
 use std::time::Duration;
 
+use serde_yaml::Value;
 use support::{Program, Servers};
 use tempfile::TempDir;
 
@@ -44,6 +45,20 @@ impl Stage {
             self.servers.program.path("etcd").display(),
         );
         fs::write(self.folder.path().join("test.yaml"), text).unwrap();
+    }
+
+    pub(crate) fn edit(&self, change: impl FnOnce(&mut Value)) {
+        let path = self.folder.path().join("test.yaml");
+        let mut file = serde_yaml::from_slice(&fs::read(&path).unwrap()).unwrap();
+        change(&mut file);
+        fs::write(path, serde_yaml::to_string(&file).unwrap()).unwrap();
+    }
+
+    pub(crate) fn write_cluster_id(&self) {
+        let seen: Value =
+            serde_yaml::from_slice(&self.command("observe -f test.yaml").output().unwrap().stdout)
+                .unwrap();
+        self.edit(|file| file["cluster"]["id"] = seen["clusterID"].clone());
     }
 
     /// Every client URL that a member may have.

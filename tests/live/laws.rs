@@ -43,11 +43,14 @@ fn trial(kind: Kind, mishap: Mishap) -> Result<fn(&Scene), &'static str> {
     let only_if =
         |applies: bool, why, trial: fn(&Scene)| if applies { Ok(trial) } else { Err(why) };
     let (serves, backup) = (kind.begins_with_a_quorum(), kind.restores_a_backup());
-    let starts = kind != Kind::Upkeep;
+    let starts = !matches!(kind, Kind::Upkeep | Kind::Destroy);
     match mishap {
         Mishap::AppliedAgain => Ok(a_finished_plan_never_acts_again),
         Mishap::AppliedAfterLaterApply => Ok(an_older_plan_does_nothing),
         Mishap::OtherCluster => Ok(another_cluster_is_left_alone),
+        Mishap::NoHash | Mishap::MemberDies if kind == Kind::Destroy => {
+            Err("it keeps all data, and stops every member")
+        }
         Mishap::NoHash => Ok(|scene| without(scene, Request::Hash, &[2, 3, 4, 5])),
         Mishap::NoMetrics => Ok(|scene| without(scene, Request::Metrics, &[2, 3, 4, 5])),
         Mishap::NoHealth => {
@@ -111,6 +114,14 @@ fn a_finished_plan_never_acts_again(scene: &Scene) {
     scene.plan(0);
     scene.finish();
     assert!(scene.changes_nothing(APPLY, &[0]).contains("Every step was already done"));
+    // Without the journal, nothing shows that the members are disabled, and it does no harm to stop them again.
+    if scene.kind == Kind::Destroy {
+        scene.start(2);
+        scene.start(3);
+        assert_eq!(scene.value(3), "kept");
+        scene.changes_nothing(APPLY, &[4]);
+        return;
+    }
     scene.elsewhere(|| scene.changes_nothing(APPLY, &[0]));
     scene.stage.kill(&["m2", "m3", "m4", "m5"]);
     let briefly = format!("{APPLY} --step-timeout 2s");
@@ -153,7 +164,7 @@ fn without(scene: &Scene, request: Request, members: &[usize]) {
     for member in members {
         scene.relay(*member).withhold(request);
     }
-    let needs_m4 = [Kind::Growth, Kind::Upgrade, Kind::Upkeep, Kind::Move];
+    let needs_m4 = [Kind::Growth, Kind::Upgrade, Kind::Downgrade, Kind::Upkeep, Kind::Move];
     if request == Request::Any && needs_m4.contains(&scene.kind) {
         scene.changes_nothing(&scene.kind.planning(), &[3]);
         return;
@@ -221,14 +232,15 @@ fn another_backup_stops_nobody(scene: &Scene) {
 }
 
 fn a_small_quota_is_refused(scene: &Scene) {
-    scene.edit(|file| file["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = "4096".into());
+    scene.stage.edit(|file| file["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = "4096".into());
     assert!(scene.plan(3).contains("E0343"));
 }
 
-/// The user may take the lock, and do nothing else. That is enough for a roll-back, so its user may not even do that.
+/// The user may take the lock, and do nothing else. That is enough to stop a cluster, so there it may not even do that.
 fn missing_rights_stop_nobody(scene: &Scene) {
     scene.plan(0);
-    let grant = if scene.kind == Kind::RollBack { "other/" } else { "etcdplan/" };
+    let grant =
+        if matches!(scene.kind, Kind::RollBack | Kind::Destroy) { "other/" } else { "etcdplan/" };
     for line in [
         format!("user add root:{PASSWORD}"),
         format!("user add weak:{PASSWORD}"),

@@ -169,6 +169,30 @@ fn each_upgrade_goes_back_and_then_forward() {
 }
 
 #[test]
+#[ignore = "needs 3.5 to 3.7"]
+fn each_downgrade_is_called_off_and_then_finished() {
+    let all = ["3.7.", "3.6.", "3.5."].map(Program::release);
+    let sandbox = Sandbox::up(&all[0], 67);
+    sandbox.etcdctl("3", 0, "put key value");
+    for pair in all.windows(2) {
+        let [new, old] = pair else { unreachable!() };
+        sandbox.choose(old);
+        assert!(sandbox.apply("", 3).contains("--downgrade"));
+        sandbox.apply("--downgrade --until 2", 0);
+        sandbox.choose(new);
+        assert!(sandbox.finish(new).contains("call off the downgrade"));
+        sandbox.choose(old);
+        sandbox.apply("--downgrade --until 1", 0);
+        sandbox.finish(old);
+    }
+    // No downgrade is left enabled, so the cluster version rises again.
+    sandbox.choose(&all[1]);
+    sandbox.finish(&all[1]);
+    assert!(!sandbox.desk.run(&format!("status -f {FILE}"), 0).contains("downgrade"));
+    assert_eq!(sandbox.etcdctl("3", 2, "get key"), "key\nvalue\n");
+}
+
+#[test]
 #[ignore = "needs 3.5 and 3.6"]
 fn v2_keys_are_refused_until_they_are_deleted() {
     let [old, new] = ["3.5.", "3.6."].map(Program::release);

@@ -18,7 +18,9 @@ mod apiserver;
 mod bed;
 mod certificates;
 mod cluster;
+mod copies;
 mod cuts;
+mod downgrades;
 mod hard_recoveries;
 mod hardened;
 mod interruptions;
@@ -121,6 +123,8 @@ const STORIES: &[Story] = &[
         by_default: &[],
         by_name: &[HARD_WAY, DEBIAN, CONFIG_FILE],
     },
+    Story { name: "downgrades", run: downgrades::run, by_default: &[], by_name: &[HARD_WAY] },
+    Story { name: "copy", run: copies::run, by_default: &[], by_name: &[DEBIAN] },
     Story { name: "pods", run: pods::run, by_default: &[], by_name: &[STATIC_PODS] },
     Story {
         name: "doctor",
@@ -231,6 +235,8 @@ fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
     }
     let bed = if name.starts_with("upgrades::") {
         Bed::boot_with(&folder, layout.name, Some(&upgrades::first_etcd()))
+    } else if name.starts_with("downgrades::") {
+        Bed::boot_with(&folder, layout.name, Some(&downgrades::first_etcd()))
     } else {
         Bed::boot(&folder, layout.name)
     };

@@ -17,6 +17,11 @@ pub(crate) fn run(layout: &Layout) {
     operator::edit(|topology| topology["cluster"]["version"] = new.into());
     a_missing_image_is_refused(layout, new);
     the_image_tag_is_raised(layout, old, new);
+    for (version, flag) in [(old, "--downgrade"), (new, "")] {
+        operator::edit(|topology| topology["cluster"]["version"] = version.into());
+        apply(flag, 0);
+        assert!((1..=3).all(|host| status(host).version == version));
+    }
     a_pod_is_restarted(layout);
     a_member_is_replaced_in_place(layout);
     assert_no_changes();

@@ -92,7 +92,7 @@ fn is_refused(words: &[&str]) {
     assert_eq!(processes(), before);
 }
 
-fn pin(etcd: &Program) {
+pub(crate) fn pin(etcd: &Program) {
     operator::edit(|topology| topology["cluster"]["version"] = etcd.version.clone().into());
 }
 
@@ -112,6 +112,6 @@ fn count(etcd: &Program) -> usize {
     HOSTS.into_iter().filter(|host| status(*host).version == etcd.version).count()
 }
 
-fn assert_all_run(etcd: &Program) {
+pub(crate) fn assert_all_run(etcd: &Program) {
     assert_eq!(count(etcd), HOSTS.len(), "members with {}", etcd.version);
 }

@@ -1,5 +1,6 @@
 //! What ends the wait for work that has no time limit of its own: `--timeout`, and a second Ctrl-C.
 
+use std::fmt::Display;
 use std::future::pending;
 use std::time::Duration;
 
@@ -7,7 +8,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::base::finding::Finding;
-use crate::cluster::action::Action;
 
 /// How long an action may take that begins after the deadline.
 const TO_UNDO: Duration = Duration::from_secs(60);
@@ -41,7 +41,7 @@ impl Deadline {
 /// Waits for an action. If the wait is aborted, programs on this machine are terminated, and a backup leaves no partial
 /// file. etcd, and a script on another host, may finish their work.
 pub(super) async fn unless_aborted(
-    action: &Action,
+    action: impl Display,
     work: impl Future<Output = Result<(), Finding>>,
     mut interrupts: watch::Receiver<u32>,
     deadline: Deadline,

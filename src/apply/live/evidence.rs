@@ -71,7 +71,7 @@ impl GatheredEvidence {
 impl<O: Operator + Send> Live<'_, O> {
     /// Keeps the comparison of the data current, and drops the evidence for a start once it is outdated.
     pub(super) async fn refresh_evidence(&mut self) {
-        if !self.sees_rolled_back_cluster() {
+        if !self.sees_ending_cluster() {
             self.compare_data().await;
         }
         self.evidence.for_start.take_if(|start| !start.is_current(MAX_AGE, &self.progress.seen));

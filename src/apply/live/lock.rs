@@ -32,7 +32,7 @@ impl RunLock {
 impl<O: Operator + Send> Live<'_, O> {
     /// Whether the cluster has a quorum, so that the lock could be taken, and this run does not hold it yet.
     pub(super) fn lacks_lock(&self, cluster: &ClusterModel) -> bool {
-        let has_quorum = if self.sees_rolled_back_cluster() {
+        let has_quorum = if self.sees_ending_cluster() {
             self.can_lock()
         } else {
             cluster.standing().has_quorum()
@@ -41,7 +41,7 @@ impl<O: Operator + Send> Live<'_, O> {
     }
 
     fn can_lock(&self) -> bool {
-        let is_ending = self.sees_rolled_back_cluster() && !self.progress.done.is_empty();
+        let is_ending = self.sees_ending_cluster() && !self.progress.done.is_empty();
         self.progress.seen.standing().has_quorum() && !is_ending
     }
 

@@ -22,7 +22,7 @@ pub(crate) async fn check_hosts(
             driver.capabilities().probes_hosts || driver.has_check()
         }
         Purpose::Bootstrap => true,
-        Purpose::Recovery | Purpose::RollBack => false,
+        Purpose::Recovery | Purpose::RollBack | Purpose::Destroy => false,
     };
     // If the cluster does not answer, the run reports that.
     let now = if may_be_begun { cluster.look().await.ok() } else { None };
@@ -42,7 +42,14 @@ pub(crate) async fn check_rights(plan: &Document, cluster: &Cluster) -> Result<(
         let op = step.op();
         let changes_members =
             op.channel() == Channel::Membership && (guards_leader || !op.is_upkeep());
-        changes_members || matches!(op, Op::Backup { .. } | Op::Defragment { .. })
+        changes_members
+            || matches!(
+                op,
+                Op::Backup { .. }
+                    | Op::Defragment { .. }
+                    | Op::EnableDowngrade { .. }
+                    | Op::CancelDowngrade
+            )
     };
     // The steps of the other plans need the rights of a cluster that does not exist yet.
     let has_cluster = matches!(plan.purpose(), Purpose::Change | Purpose::Upkeep);

@@ -6,6 +6,7 @@ use crate::base::finding::{Finding, code};
 use crate::cluster::observation::Observation;
 use crate::etcd::ApplyState;
 use crate::evidence::intent::{Intent, Restarted};
+use crate::topology::Hook;
 
 /// What the cluster's record of the last apply says about this run's change.
 #[derive(PartialEq)]
@@ -27,6 +28,9 @@ pub(super) enum Record {
 impl<O: Operator + Send> Live<'_, O> {
     /// Takes over what an earlier run of the same change has recorded.
     pub(super) async fn read_intent(&mut self, seen: &Observation) -> Result<(), Finding> {
+        if self.plan.hooks().program(Hook::AfterStart).is_some() {
+            self.hooks.out_of_service.extend(self.access.cluster.out_of_service(seen).await);
+        }
         let (earlier, own) =
             (self.access.cluster.intent(seen).await?, self.plan.intent(Restarted::default()));
         if let Some(earlier) = earlier.as_ref().filter(|intent| intent.is_same_change(&own)) {
@@ -54,7 +58,7 @@ impl<O: Operator + Send> Live<'_, O> {
         if self.record == written
             || self.record == Record::Kept
             || self.progress.seen.leader.is_none()
-            || self.sees_rolled_back_cluster()
+            || self.sees_ending_cluster()
         {
             return Ok(());
         }

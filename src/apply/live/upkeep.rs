@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::apply::MAX_AGE;
 use crate::apply::live::{Live, Operator};
+use crate::apply::{Event, MAX_AGE};
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::plan::progress::stale::health::check_survived;
@@ -46,6 +46,16 @@ impl<O: Operator + Send> Live<'_, O> {
         }
         answer?;
         self.tell_sizes(action).await
+    }
+
+    /// An upgrade that began before the leader has ended the downgrade would leave it enabled.
+    pub(super) async fn wait_for_end_of_downgrade(&mut self) {
+        if let Some(to) = self.plan.downgrade()
+            && !self.access.cluster.wait_for_end_of_downgrade(to).await
+        {
+            let line = "the downgrade is still enabled: the leader ends it once every member runs the older etcd";
+            self.operator.show(Event::Output(&line.into()));
+        }
     }
 
     /// Shows what a step has left of its member's database.

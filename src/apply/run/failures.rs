@@ -1,13 +1,14 @@
 //! Failed steps that do not end the run at once. A member that could not be moved is put back first.
 //! Clean-ups after removed members are retried at the end, and then left to the operator.
 
-use crate::apply::run::Run;
+use crate::apply::run::{Condition, Run};
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
 use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::op::Op;
 use crate::plan::Step;
+use crate::plan::purpose::Purpose;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Failure {
@@ -58,12 +59,16 @@ impl Run<'_> {
         clean_ups.try_fold(seen.clone(), |cluster, step| cluster.after(&step.action))
     }
 
-    /// Whether the step only cleans up after a removed member, on a machine where no member starts later.
+    /// Whether the step only cleans up after a removed member or a destroyed cluster, on a machine where no member starts later.
     pub(super) fn is_cleaning_up(&self) -> bool {
         let Some(step) = self.current() else { return false };
         let (Op::Stop { at } | Op::Wipe { at } | Op::PutAside { at, .. }) = step.op() else {
             return false;
         };
+        // A member that still answers after its stop is waited for: its host has not failed.
+        if self.plan.purpose() == Purpose::Destroy {
+            return self.turn.condition != Some(Condition::AwaitsEffect);
+        }
         let needs_machine = |later: &Step| matches!(later.op(), Op::Start { at: location } if location.host == at.host);
         let now = self.plan.stages.get(step.id);
         let has_left = now.is_some_and(|now| !now.members.contains_key(&step.action.member));

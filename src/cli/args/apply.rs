@@ -23,7 +23,7 @@ pub(in crate::cli) struct Apply {
     /// Saved plan (see `plan -o`)
     #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
     #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
-    #[arg(conflicts_with = "if_free")]
+    #[arg(conflicts_with_all = ["if_free", "downgrade", "destroy"])]
     pub plan: Option<PathBuf>,
     /// Topology file: plan now, and apply that
     #[arg(short, long, group = "what")]
@@ -34,6 +34,9 @@ pub(in crate::cli) struct Apply {
     /// Do not ask. Does not imply `--allow-outage`
     #[arg(long, alias = "auto-approve")]
     pub yes: bool,
+    /// Confirm without a prompt that the cluster of this name is to be destroyed
+    #[arg(long, value_name = "NAME")]
+    pub confirm_destroy: Option<String>,
     /// Never ask: fail without `--yes`
     #[arg(long, env = "ETCDPLAN_NO_INPUT", hide_env_values = true)]
     #[arg(value_parser = clap::builder::FalseyValueParser::new())]

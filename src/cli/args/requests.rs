@@ -6,7 +6,8 @@ use crate::evidence::databases::LeastFree;
 use crate::plan::request::UpkeepRequest;
 
 /// A plan of upkeep changes no member.
-const NOT_WITH_UPKEEP: [&str; 5] = ["restart", "replace", "trust", "bootstrap", "sync_settings"];
+const NOT_WITH_UPKEEP: [&str; 7] =
+    ["restart", "replace", "trust", "bootstrap", "sync_settings", "downgrade", "destroy"];
 
 /// Changes requested by flags, in addition to those in the file.
 #[derive(Clone, Debug, Default, Args)]
@@ -37,6 +38,12 @@ pub(in crate::cli) struct Requests {
     /// Create the cluster, if all hosts are empty and nothing answers
     #[arg(long, conflicts_with_all = ["restart", "replace", "trust"])]
     pub bootstrap: bool,
+    /// Let `cluster.version` take the cluster back by one minor version
+    #[arg(long, conflicts_with = "bootstrap")]
+    pub downgrade: bool,
+    /// Stop and disable every member. No data is deleted
+    #[arg(long, conflicts_with_all = ["restart", "replace", "trust", "bootstrap", "sync_settings", "downgrade"])]
+    pub destroy: bool,
 }
 
 impl Requests {

@@ -53,7 +53,9 @@ impl Op<'_> {
             | Self::ForceNewCluster { .. }
             | Self::Backup { .. }
             | Self::Compact { .. }
-            | Self::Disarm { .. } => OnProcess::Nothing,
+            | Self::Disarm { .. }
+            | Self::EnableDowngrade { .. }
+            | Self::CancelDowngrade => OnProcess::Nothing,
         }
     }
 }

@@ -6,7 +6,7 @@
 //! | `Op` | in an `Action` | in JSON |
 //! |---|---|---|
 //! | `ForceNewCluster` | a `Restore` whose token is `in-place-without-ID` | the same |
-//! | `Compact`, `Defragment`, `Disarm` | a `Backup` whose `dir` is a NUL, the kind and its value | a `kind` of its own |
+//! | `Compact`, and all kinds after it | a `Backup` whose `dir` is a NUL, the kind and its value | a `kind` of its own |
 //!
 //! Every action converts to an `Op` and back without loss. A folder whose name looks like a later kind is escaped,
 //! so it stays a folder.
@@ -19,6 +19,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use strum::IntoStaticStr;
 
 use crate::base::amount::Size;
+use crate::base::version::Version;
 use crate::cluster::action::{Action, DataLocation, HostTask, Kind, MemberCall, Origin, Upkeep};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::op::{AlarmKind, Op};
@@ -29,6 +30,8 @@ const FORCE_NEW_CLUSTER: &str = "in-place-without-";
 const COMPACT: &str = "\0.compact";
 const DEFRAGMENT: &str = "\0!defragment";
 const DISARM: &str = "\0.disarm";
+const ENABLE_DOWNGRADE: &str = "\0.enableDowngrade";
+const CANCEL_DOWNGRADE: &str = "\0.cancelDowngrade";
 const ESCAPE: &str = "\0.backup ";
 
 impl Action {
@@ -222,6 +225,10 @@ impl Op<'_> {
                 Kind::Upkeep(Maintenance::<&str>::Defragment { expected_size }.into())
             }
             Self::Disarm { alarm } => Kind::Upkeep(Maintenance::<&str>::Disarm { alarm }.into()),
+            Self::EnableDowngrade { to } => {
+                Kind::Upkeep(Maintenance::<&str>::EnableDowngrade { to }.into())
+            }
+            Self::CancelDowngrade => Kind::Upkeep(Maintenance::<&str>::CancelDowngrade.into()),
         }
     }
 }
@@ -263,6 +270,13 @@ enum Maintenance<Text> {
         /// NOSPACE ends for all members, CORRUPT only for those that have left.
         alarm: AlarmKind,
     },
+    /// Lowers the cluster version, and has every member convert its data for that.
+    EnableDowngrade {
+        /// The version that the members are restarted with afterwards.
+        to: Version,
+    },
+    /// Calls off a downgrade.
+    CancelDowngrade,
 }
 
 impl<'a> Maintenance<&'a str> {
@@ -284,6 +298,8 @@ fn carried(dir: &str) -> Option<Maintenance<&'static str>> {
             Maintenance::Defragment { expected_size: size.parse().ok().map(Size) }
         }
         (DISARM, alarm) => Maintenance::Disarm { alarm: alarm.parse().ok()? },
+        (ENABLE_DOWNGRADE, to) => Maintenance::EnableDowngrade { to: to.parse().ok()? },
+        (CANCEL_DOWNGRADE, _) => Maintenance::CancelDowngrade,
         _ => return None,
     };
     let Upkeep::Backup { dir: written } = work.into();
@@ -303,6 +319,8 @@ impl<Text: AsRef<str>> From<Maintenance<Text>> for Upkeep {
             }
             Maintenance::Defragment { expected_size: None } => format!("{DEFRAGMENT} "),
             Maintenance::Disarm { alarm } => format!("{DISARM} {alarm}"),
+            Maintenance::EnableDowngrade { to } => format!("{ENABLE_DOWNGRADE} {to}"),
+            Maintenance::CancelDowngrade => format!("{CANCEL_DOWNGRADE} "),
         };
         Self::Backup { dir }
     }
@@ -315,6 +333,8 @@ impl<'a> From<Maintenance<&'a str>> for Op<'a> {
             Maintenance::Compact { revision } => Self::Compact { revision },
             Maintenance::Defragment { expected_size } => Self::Defragment { expected_size },
             Maintenance::Disarm { alarm } => Self::Disarm { alarm },
+            Maintenance::EnableDowngrade { to } => Self::EnableDowngrade { to },
+            Maintenance::CancelDowngrade => Self::CancelDowngrade,
         }
     }
 }
@@ -396,6 +416,8 @@ mod tests {
             (Op::Defragment { expected_size: None }, "defragment"),
             (Op::Defragment { expected_size: Some(Size(9)) }, "defragment"),
             (Op::Disarm { alarm: AlarmKind::NoSpace }, "disarm"),
+            (Op::EnableDowngrade { to: Version::new(3, 5, 30) }, "enableDowngrade"),
+            (Op::CancelDowngrade, "cancelDowngrade"),
         ] {
             let action = op.on(name);
             let json = serde_json::to_value(&action).unwrap();

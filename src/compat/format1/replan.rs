@@ -33,7 +33,7 @@ impl SavedPlan {
                 .help("look again: `etcdplan recover`")
                 .into());
         }
-        let TopologyFile { topology, mut warnings, extra_policy } =
+        let TopologyFile { topology, mut warnings, extra_policy, .. } =
             load_values(&self.source.file, &as_file(&self.topology))
                 .map_err(|findings| refused(&findings))?;
         let id = &self.plan_id;

@@ -45,7 +45,7 @@ impl ClusterView<'_> {
     }
 
     /// Members report an enabled downgrade since 3.6. Downgrades do not work in earlier versions.
-    fn downgrade(&self) -> Option<String> {
+    pub(super) fn downgrade(&self) -> Option<String> {
         let statuses = self.by_member.values().map(|answer| &answer.status);
         let mut downgrades = statuses.filter_map(|status| status.downgrade_info.as_ref());
         let enabled = downgrades.find(|downgrade| downgrade.enabled)?;

@@ -206,7 +206,9 @@ impl Recipe {
             | Op::Backup { .. }
             | Op::Compact { .. }
             | Op::Defragment { .. }
-            | Op::Disarm { .. } => ("work on", "exit 1", SupervisorUse::OnlyData),
+            | Op::Disarm { .. }
+            | Op::EnableDowngrade { .. }
+            | Op::CancelDowngrade => ("work on", "exit 1", SupervisorUse::OnlyData),
         };
         (Self { verb, main, parts: vec![Part::MemberData, Part::LockHost] }, role)
     }

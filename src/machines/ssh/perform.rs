@@ -71,6 +71,15 @@ impl SshDriver {
         self.client.run(&Script::over_ssh(&job, &host), say).await
     }
 
+    pub(in crate::machines) async fn check_installed(&self, restart: &Job) -> Result<(), Finding> {
+        self.client.recent.forget();
+        self.check_start(restart, &mut self.probe(restart).await?).await.map(drop)
+    }
+
+    pub(in crate::machines) fn data_directory(&self, job: &Job) -> Option<String> {
+        Some(self.gathered.hosts.of_job(job)?.facts().ok()?.data.path.clone())
+    }
+
     async fn perform_once(
         &self,
         job: &Job,
@@ -142,6 +151,7 @@ impl SshDriver {
             values,
             changes: &changes,
             peers: &[],
+            awaits_install: false,
         };
         // The warnings were shown before the first step.
         if let Some(obstacle) =

@@ -36,6 +36,8 @@ pub(crate) struct Start<'a> {
     pub changes: &'a [SettingChange],
     /// What was found on the hosts of the live members.
     pub peers: &'a [&'a Readiness],
+    /// The hook `install` has yet to provide the etcd that starts. That etcd is checked afterwards.
+    pub awaits_install: bool,
 }
 
 type Check = fn(&Start<'_>) -> Vec<Finding>;

@@ -10,6 +10,8 @@
 //! | `start` | the member is healthy, in a new [`Process`] |
 //! | `restart` | the member is healthy, in a [`Process`] that this plan started: `done/restarts.rs` |
 //! | `disarm` | the alarm is gone |
+//! | `enableDowngrade` | every member reports the older storage version |
+//! | `cancelDowngrade` | no member reports a downgrade |
 //! | `compact`, `defragment` | the size of the database: `done/upkeep.rs` |
 //! | any other | a driver or person has reported it, and nothing in the cluster contradicts that |
 
@@ -19,11 +21,12 @@ mod upkeep;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::{ClusterModel, Member};
-use crate::cluster::observation::LiveMember;
+use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{Channel, Op};
 use crate::plan::assumed_health;
 use crate::plan::progress::Progress;
 use crate::plan::progress::interrupted_move::has_moved;
+use crate::plan::purpose::Purpose;
 
 /// Who started the process that a member runs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +54,13 @@ impl Progress<'_> {
             | Op::UpdatePeerUrls { .. }
             | Op::Remove
             | Op::Start { .. }
-            | Op::Disarm { .. } => true,
+            | Op::Disarm { .. }
+            | Op::EnableDowngrade { .. }
+            | Op::CancelDowngrade => true,
+            // The silence of a member does not show that it will stay down, which is all that `--destroy` is for.
+            Op::Stop { .. } if self.plan.purpose() == Purpose::Destroy => {
+                member.is_some_and(|live| live.endpoint.is_some())
+            }
             Op::Stop { .. } => member.is_some(),
             Op::Restart { .. } => is_dated,
             Op::MoveData { .. }
@@ -138,8 +147,8 @@ impl Progress<'_> {
             | Op::Backup { .. }
             | Op::Compact { .. }
             | Op::Defragment { .. } => true,
-            // An alarm can be raised again.
-            Op::Disarm { .. } => false,
+            // An alarm can be raised again, and etcd's answers about a downgrade prove nothing.
+            Op::Disarm { .. } | Op::EnableDowngrade { .. } | Op::CancelDowngrade => false,
         }
     }
 
@@ -148,8 +157,12 @@ impl Progress<'_> {
     }
 }
 
-/// Whether the action only needs its member to become healthy. A starting process is not started again.
+/// Whether the action only has to be waited for. A starting process, for example, is not started again.
 pub(crate) fn is_under_way(action: &Action, cluster: &ClusterModel) -> bool {
+    // A second request fails once the version has dropped, while the members still convert their data.
+    if matches!(action.op(), Op::EnableDowngrade { .. }) {
+        return cluster.disturbances.contains(&Disturbance::Downgrade);
+    }
     let mut cluster = cluster.clone();
     let Some(member) = cluster.members.get_mut(&action.member) else { return false };
     let starts = matches!(member.health, Health::Behind | Health::Leaderless | Health::Isolated);

@@ -126,10 +126,10 @@ fn removed<'a>(intent: &'a Intent, now: &Observation) -> impl Iterator<Item = &'
     intent.base.members.iter().filter(|old| now.member(old.id).is_none())
 }
 
-/// The steps that change a member. Leadership moves whenever a step needs it.
+/// The steps that change a member or the cluster version. Leadership moves whenever a step needs it.
 fn work(steps: &[Step]) -> impl Iterator<Item = &Action> {
     let actions = steps.iter().map(|step| &step.action);
-    actions.filter(|action| !action.op().is_upkeep())
+    actions.filter(|action| !action.op().is_upkeep() || action.op().controls_downgrade())
 }
 
 /// Warns about work that the unfinished apply has left undone, if neither the members nor this plan show it.

@@ -5,22 +5,24 @@ use crate::base::finding::{Finding, Severity, permit};
 use crate::cluster::observation::Observation;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::remains::Remains;
+use crate::plan::recovery::roster::Roster;
 use crate::topology::Topology;
 
 /// `Ok` has the warnings. `serving` is the cluster that a roll-back replaces. The drivers check the installed etcd.
 pub(super) fn check(
-    topology: &Topology,
+    roster: &Roster<'_>,
     remains: &Remains,
     serving: Option<&Observation>,
 ) -> Result<Vec<Finding>, Vec<Finding>> {
     let Some(backup) = remains.backup else { return Ok(Vec::new()) };
+    let topology = roster.topology;
     backup.check_etcd(topology.cluster.version)?;
     let live = remains.survey.live.as_ref();
     let too_large = exceeds_quota(topology, live, backup.size).map(|finding| {
         // After a loss, a cluster that serves only reads is better than none.
         if serving.is_some() { finding } else { Finding { severity: Severity::Warning, ..finding } }
     });
-    let unknown_revision = remains.revision.is_none().then(|| {
+    let unknown_revision = (remains.revision.is_none() && !roster.makes_a_copy()).then(|| {
         Finding::warning("W0494", "no member and no disk shows the revision of the lost cluster")
             .detail("if this backup is older than an earlier restore, the revisions go back: restart all watchers")
     });

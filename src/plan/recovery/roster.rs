@@ -55,6 +55,13 @@ enum Membership {
 }
 
 impl<'a> Roster<'a> {
+    /// Whether the backup of another cluster is restored where no cluster was. Nothing is lost then.
+    pub(super) fn makes_a_copy(&self) -> bool {
+        self.accepts_foreign_backup
+            && self.topology.cluster.id.is_none()
+            && self.members.iter().all(|entry| entry.listed.is_none() && entry.disk.is_none())
+    }
+
     pub(super) fn new(
         topology: &'a Topology,
         survey: &'a Survey,

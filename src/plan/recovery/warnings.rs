@@ -8,6 +8,16 @@ use crate::plan::recovery::roster::{Roster, RosterEntry};
 
 /// Every acknowledged write is in the logs of a quorum. With fewer logs, some writes may be missing.
 pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
+    if roster.makes_a_copy() {
+        return Finding::warning(
+            "W0495",
+            "this is a copy of another cluster, which its clients must not reach",
+        )
+        .detail(
+            "they could log in as they do there, and etcd's clients do not check the cluster id",
+        )
+        .into();
+    }
     if let Some(backup) = &roster.survey.backup {
         return what_a_backup_lacks(roster, backup);
     }
@@ -33,7 +43,8 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
     let message = "whatever was written after the backup will be lost";
     let lacks = Finding::warning("W0482", message).details(newer);
     let mut listed = roster.members.iter().filter_map(|entry| Some(entry.listed.as_ref()?.id));
-    let is_foreign = !listed.any(|id| backup.members.iter().any(|member| member.id == id));
+    let is_foreign = !roster.accepts_foreign_backup
+        && !listed.any(|id| backup.members.iter().any(|member| member.id == id));
     let names: Vec<_> = backup.members.iter().filter_map(|member| member.name.as_deref()).collect();
     let foreign = is_foreign.then(|| {
         Finding::warning("W0488", "the backup may be another cluster's: no member matches")

@@ -9,6 +9,7 @@ pub(super) enum Kind {
     Replacement,
     Restart,
     Upgrade,
+    Downgrade,
     Move,
     Upkeep,
     RecoveryByRestart,
@@ -17,15 +18,21 @@ pub(super) enum Kind {
     RecoveryFromBackup,
     RollBack,
     Bootstrap,
+    Destroy,
 }
 
 impl Kind {
     /// This match has no wildcard, so a new purpose does not compile until it has a row.
     pub(super) const fn all_for(purpose: Purpose) -> &'static [Self] {
         match purpose {
-            Purpose::Change => {
-                &[Self::Growth, Self::Replacement, Self::Restart, Self::Upgrade, Self::Move]
-            }
+            Purpose::Change => &[
+                Self::Growth,
+                Self::Replacement,
+                Self::Restart,
+                Self::Upgrade,
+                Self::Downgrade,
+                Self::Move,
+            ],
             Purpose::Upkeep => &[Self::Upkeep],
             Purpose::Recovery => &[
                 Self::RecoveryByRestart,
@@ -35,6 +42,7 @@ impl Kind {
             ],
             Purpose::RollBack => &[Self::RollBack],
             Purpose::Bootstrap => &[Self::Bootstrap],
+            Purpose::Destroy => &[Self::Destroy],
         }
     }
 
@@ -51,6 +59,8 @@ impl Kind {
             Self::RecoveryFromBackup => "recover --lost m3 --lost m4 --backup backup.db",
             Self::RollBack => "recover --backup backup.db --allow-outage",
             Self::Bootstrap => "plan --bootstrap",
+            Self::Downgrade => "plan --downgrade",
+            Self::Destroy => "plan --destroy --allow-outage",
         };
         format!("{command} -f test.yaml -o plan.json")
     }

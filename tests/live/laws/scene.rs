@@ -10,7 +10,6 @@ use std::sync::{LazyLock, OnceLock};
 use etcdplan::internal::Document;
 use etcdplan::machines::Job;
 use etcdplan::topology::load;
-use serde_yaml::Value;
 use support::{Program, Relay, Servers};
 use tempfile::TempDir;
 
@@ -18,7 +17,7 @@ use super::kinds::Kind;
 use crate::changes::Stage;
 use crate::runs::pids;
 
-pub(super) const APPLY: &str = "apply plan.json --yes";
+pub(super) const APPLY: &str = "apply plan.json --yes --confirm-destroy test";
 
 /// etcd, unless the file `dies` is beside this script.
 const ETCD: &str = r#"#!/bin/sh
@@ -74,18 +73,22 @@ impl Scene {
 
     /// Edits the file, or brings about the outage.
     fn arrange(&self) {
+        // A new cluster takes a moment to decide on its version, which a backup and a downgrade need.
+        let needs_version = self.kind.restores_a_backup() || self.kind == Kind::Downgrade;
+        while needs_version
+            && !self.etcdctl(2, "endpoint status -w json").contains("\"storageVersion\":\"3.7")
+        {
+        }
         if self.kind.restores_a_backup() {
-            // A new cluster takes a moment to decide on its version, which the backup is to have.
-            while !self.etcdctl(2, "endpoint status -w json").contains("\"storageVersion\":\"3.7") {
-            }
             self.etcdctl(2, &format!("snapshot save {}", self.path("backup.db").display()));
         }
         match self.kind {
             Kind::Growth => self.write("m2 m3 m4 m5"),
             Kind::Move => self.write("m2@5/copy m3 m4"),
-            Kind::Upgrade => {
+            Kind::Destroy => self.stage.write_cluster_id(),
+            Kind::Upgrade | Kind::Downgrade => {
                 self.install(release("3.6."));
-                self.edit(|file| {
+                self.stage.edit(|file| {
                     file["cluster"]["version"] = release("3.6.").version.clone().into();
                 });
             }
@@ -116,6 +119,12 @@ impl Scene {
     pub(super) fn finish(&self) {
         self.relays();
         self.stage.run(APPLY, 0);
+        if self.kind == Kind::Destroy {
+            assert!(
+                self.processes().is_empty() && (2..=4).all(|member| self.databases(member) == 1)
+            );
+            return;
+        }
         assert_eq!(self.value(3), if self.kind == Kind::Bootstrap { "" } else { "kept" });
     }
 
@@ -218,7 +227,7 @@ impl Scene {
 
     fn write(&self, members: &str) {
         self.stage.write(members);
-        self.edit(|file| {
+        self.stage.edit(|file| {
             file["driver"]["process"]["etcd"] = "bin/etcd".into();
             file["policy"]["stepTimeout"] = "1m".into();
             file.as_mapping_mut().unwrap().remove("connect");
@@ -227,12 +236,6 @@ impl Scene {
                 member["host"]["listenClientURLs"] = vec![listener].into();
             }
         });
-    }
-
-    pub(super) fn edit(&self, change: impl FnOnce(&mut Value)) {
-        let mut file = serde_yaml::from_slice(&fs::read(self.path("test.yaml")).unwrap()).unwrap();
-        change(&mut file);
-        fs::write(self.path("test.yaml"), serde_yaml::to_string(&file).unwrap()).unwrap();
     }
 
     pub(super) fn relay(&self, host: usize) -> &Relay {

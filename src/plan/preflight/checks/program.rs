@@ -11,7 +11,9 @@ use crate::plan::preflight::checks::Start;
 /// The image must already be on the host: the kubelet stops the old etcd before it finds out that it cannot
 /// pull the new image.
 pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
-    let Some(image) = start.values.get(&Key::IMAGE) else { return Vec::new() };
+    let Some(image) = start.values.get(&Key::IMAGE).filter(|_| !start.awaits_install) else {
+        return Vec::new();
+    };
     let is_replaced =
         start.changes.iter().any(|change| change.key == Key::IMAGE && change.from.is_some());
     let is_upgrade = !start.job.is_new() && is_replaced;
@@ -32,7 +34,11 @@ pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
 
 /// etcd exits on an unknown flag, but ignores an unknown variable or an unknown key in its configuration file.
 pub(super) fn accepts_flags(start: &Start<'_>) -> Vec<Finding> {
-    let Some(rejection) = &start.facts.readiness.rejection else { return Vec::new() };
+    let Some(rejection) =
+        start.facts.readiness.rejection.as_ref().filter(|_| !start.awaits_install)
+    else {
+        return Vec::new();
+    };
     let refusal = start
         .refusal(format!("etcd rejects a setting of {}", start.job.member))
         .detail(rejection)
@@ -75,6 +81,7 @@ pub(super) fn runs(start: &Start<'_>) -> Vec<Finding> {
     };
     let Readiness { version, rejection, .. } = &start.facts.readiness;
     if version.is_some()
+        || start.awaits_install
         || rejection.is_some()
         || start.facts.stored.is_none()
         || !start.job.op().restarts()
@@ -87,7 +94,9 @@ pub(super) fn runs(start: &Start<'_>) -> Vec<Finding> {
 /// An upgrade only restarts etcd, so the version must be installed. A new member must not be older than its
 /// peers: etcd refuses a minor version below the cluster's, and an older patch brings back fixed bugs.
 pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
-    let Some(installed) = installed_version(start) else { return Vec::new() };
+    let Some(installed) = installed_version(start).filter(|_| !start.awaits_install) else {
+        return Vec::new();
+    };
     let (planned, member) = (planned_version(start), &start.job.member);
     let newest = || start.peers.iter().filter_map(|peer| peer.version).max();
     let needed = planned.or_else(|| newest().filter(|_| start.job.is_new()));

@@ -7,6 +7,7 @@ use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::progress::Progress;
 use crate::plan::progress::done::restarts::Restarts;
+use crate::plan::purpose::Purpose;
 
 impl Progress<'_> {
     /// Refuses a plan that has finished, or is older than the last apply, unless all its steps are done.
@@ -27,6 +28,10 @@ impl Progress<'_> {
         };
         let was_applied = own.is_some() || (last.is_none() && self.finished_at.is_some());
         let is_assumed = |step: &&Step| {
+            // A destroyed cluster keeps no record. A member that answers again does not count as stopped anyway.
+            if plan.purpose() == Purpose::Destroy {
+                return self.finished_at.is_some();
+            }
             let leaves_no_trace = matches!(
                 step.op(),
                 Op::Restart { .. } | Op::Compact { .. } | Op::Defragment { .. }

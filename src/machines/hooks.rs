@@ -1,0 +1,67 @@
+//! Runs a hook, and checks what the hooks need. `plan/hooks.rs` says when each runs.
+
+use std::time::Duration;
+
+use crate::base::finding::{Finding, code};
+use crate::base::text::Text;
+use crate::machines::programs::{Call, variables};
+use crate::machines::{HostDriver, Machines, local};
+use crate::plan::document::Document;
+use crate::plan::job::Job;
+use crate::topology::Hook;
+
+impl Machines {
+    /// Runs a hook of the plan for a job's member, and passes each line of its output to `say`.
+    pub(crate) async fn run_hook(
+        &self,
+        plan: &Document,
+        hook: Hook,
+        job: &Job,
+        limit: Duration,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        let (job, topology) = (&self.revealed(job), &self.secrets.reveal_all(&plan.topology));
+        let mut variables = variables(topology, hook.into(), job);
+        if let Some(version) = topology.cluster.version.filter(|_| hook == Hook::Install) {
+            variables.insert("ETCDPLAN_VERSION".to_owned(), version.to_string());
+        }
+        let (program, member) = (plan.hooks().program(hook).unwrap_or_default(), job.name());
+        let on_line = &mut |_, line| say(self.secrets.hide(&format!("{member}: {line}").into()));
+        Call { program, folder: &self.folder, variables }.run(limit, on_line).await.map_err(
+            |problem| {
+                Finding::error(code::HOOK_FAILED, format!("the hook `{hook}` failed for {member}"))
+                    .detail(problem)
+            },
+        )
+    }
+
+    /// Refuses a hook that cannot be run. Otherwise that could show only after a member has been taken out of service.
+    pub(super) fn check_hooks(&self, plan: &Document) -> Vec<Finding> {
+        let is_runnable = |name: &str| {
+            let places = local::on_path(&local::program_path(&self.folder, name));
+            places.iter().any(|place| local::is_program(place))
+        };
+        let names =
+            plan.hooks().programs().filter_map(|(hook, program)| Some((hook, program.first()?)));
+        let refusals = names.filter(|(_, name)| !is_runnable(name)).map(|(hook, name)| {
+            Finding::refusal(
+                code::HOOK_FAILED,
+                format!("the hook `{hook}` cannot run: `{name}` is no executable file"),
+            )
+            .detail(
+                "a path is relative to the topology file, and a bare name is looked up on `PATH`",
+            )
+        });
+        refusals.collect()
+    }
+
+    /// Checks the etcd that the hook `install` has provided, while the member still serves.
+    pub(crate) async fn check_installed(&self, restart: &Job) -> Result<(), Finding> {
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.check_installed(&self.revealed(restart)).await,
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
+                self.check_not_forced(restart).await
+            }
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! The end of a cluster, as an ordinary plan: every member is stopped and disabled, and all data stays.
+
+use std::collections::BTreeMap;
+
+use crate::base::finding::{Finding, code, permit};
+use crate::cluster::member::{ClusterId, Health, Name};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
+use crate::cluster::survey::{Disk, DiskState};
+use crate::plan::Step;
+use crate::plan::diff::{Change, ChangeKind};
+use crate::plan::document::Document;
+use crate::plan::draft::{Draft, Proposal};
+use crate::plan::joins::one_by_one;
+use crate::plan::purpose::Purpose;
+use crate::plan::target::is_this_cluster;
+use crate::safety::Limits;
+use crate::topology::{MemberSpec, MinCanLose, Topology};
+
+/// Stops the members that the cluster lists. If none has answered, `disks` show who they are.
+pub(super) fn propose(
+    draft: &mut Draft,
+    disks: &BTreeMap<Name, Option<Disk>>,
+) -> Result<Proposal, Vec<Finding>> {
+    let topology = &draft.topology.clone();
+    let id = check_request(draft)?;
+    if draft.base.members.is_empty() {
+        (draft.plan.base.cluster_id, draft.plan.base.members) =
+            (id, on_disks(topology, id, disks)?);
+    }
+    is_this_cluster(topology, &draft.base)?;
+    check_members_match(topology, &draft.base)?;
+    draft.plan.topology.policy.min_can_lose = MinCanLose::Auto;
+    draft.plan.limits = Limits { allow_outage: true, min_can_lose: None };
+
+    let base = draft.base.clone();
+    let listed =
+        |entry: &MemberSpec| base.members.iter().find(|member| member.peer_urls == entry.peer_urls);
+    let mut running: Vec<_> =
+        topology.members.iter().filter_map(|entry| Some((entry, listed(entry)?))).collect();
+    let changes = running.iter().map(|(entry, member)| Change {
+        kind: ChangeKind::Remove,
+        member: entry.name.clone(),
+        member_id: Some(member.id),
+        entry: None,
+        reason: "asked for by --destroy".into(),
+    });
+    draft.plan.changes = changes.collect();
+    // The leader goes last, so that the others hold no election.
+    running.sort_by_key(|(_, member)| base.leads(member));
+    let stop = |(entry, _): (&MemberSpec, _)| {
+        Step::new(Op::Stop { at: &entry.place() }.on(&entry.name), "the cluster is destroyed")
+    };
+    Ok(Proposal { steps: one_by_one(running.into_iter().map(stop)), warnings: Vec::new() })
+}
+
+/// Returns the id of the cluster that the file means.
+fn check_request(draft: &Draft) -> Result<ClusterId, Vec<Finding>> {
+    let name = &draft.topology.cluster.name;
+    let id = draft.topology.cluster.id.ok_or_else(|| {
+        Finding::refusal("E0546", "`--destroy` needs `cluster.id` in the file")
+            .details(
+                draft
+                    .base
+                    .cluster_id
+                    .known()
+                    .map(|id| format!("the cluster that answers has the id {id}")),
+            )
+            .help("make sure that it is the right cluster, and write its id into the file")
+    });
+    let protected = draft.topology.members.iter().filter(|entry| entry.protect).map(
+        |MemberSpec { name, .. }| {
+            Finding::refusal("E0207", format!("{name} is protected, and would be stopped for good"))
+                .help(format!("keep {name} as it is, or delete `protect: true` from it"))
+        },
+    );
+    let outage = (!draft.limits.allow_outage).then(|| {
+        Finding::refusal("E0311", format!("destroying `{name}` stops all reads and writes"))
+            .help("accept the outage: `--allow-outage`")
+    });
+    permit(id.clone().err().into_iter().chain(protected).chain(outage).collect())?;
+    Ok(id?)
+}
+
+/// A file that differs from the cluster would leave a member running, or name a host that is not the cluster's.
+fn check_members_match(topology: &Topology, live: &Observation) -> Result<(), Finding> {
+    let unwritten = live
+        .members
+        .iter()
+        .filter(|member| topology.members.iter().all(|entry| entry.peer_urls != member.peer_urls));
+    let unlisted = topology
+        .members
+        .iter()
+        .filter(|entry| live.members.iter().all(|member| entry.peer_urls != member.peer_urls));
+    let finding = Finding::refusal("E0546", "the members of the cluster are not those of the file")
+        .details(
+            unwritten
+                .map(|member| format!("{member} at `{}` is not in the file", member.peer_urls)),
+        )
+        .details(
+            unlisted
+                .map(|entry| format!("{} at `{}` is not a member", entry.name, entry.peer_urls)),
+        )
+        .help("write exactly the members that the cluster has into the file");
+    if finding.details.is_empty() { Ok(()) } else { Err(finding) }
+}
+
+/// The members that the most recent disk lists.
+fn on_disks(
+    topology: &Topology,
+    id: ClusterId,
+    disks: &BTreeMap<Name, Option<Disk>>,
+) -> Result<Vec<LiveMember>, Finding> {
+    let found = || disks.iter().filter_map(|(name, disk)| Some((name, disk.as_ref()?)));
+    if let Some((name, disk)) = found().find(|(_, disk)| disk.cluster != id) {
+        return Err(Finding::refusal(
+            "E0546",
+            format!("the data of {name} is not that of cluster {id}"),
+        )
+        .details(disk.cluster.known().map(|other| format!("it is that of cluster {other}"))));
+    }
+    let (_, newest) = found().max_by_key(|(_, disk)| disk.log.end()).ok_or_else(|| {
+        Finding::refusal(
+            "E0546",
+            format!("no member answers, and no data of cluster {id} was seen"),
+        )
+    })?;
+    let members = newest.list_after_log().iter().map(|listed| {
+        let entry = topology.members.iter().find(|entry| entry.peer_urls == listed.peer_urls);
+        let runs =
+            found().any(|(_, disk)| disk.member == listed.id && disk.state == DiskState::Runs);
+        LiveMember {
+            id: listed.id,
+            name: listed.name.clone().or_else(|| Some(entry?.name.clone())),
+            peer_urls: listed.peer_urls.clone(),
+            client_urls: listed.client_urls.clone(),
+            role: listed.role,
+            // A member that is down may still be enabled, so it does not count as stopped.
+            health: if runs { Health::Unknown } else { Health::Dead },
+            ..LiveMember::default()
+        }
+    });
+    let mut members: Vec<_> = members.collect();
+    members.sort_by_key(|member| member.id);
+    Ok(members)
+}
+
+impl Document {
+    /// If this plan destroys its cluster, names the members that may still run because their stop has `failed`.
+    pub(crate) fn not_destroyed<'p>(
+        &self,
+        failed: impl Iterator<Item = &'p Name>,
+    ) -> Option<Finding> {
+        let entries = failed.filter_map(|name| self.topology.member(name));
+        let finding = Finding::error(
+            code::NOT_DESTROYED,
+            format!("`{}` is not destroyed yet", self.topology.cluster.name),
+        )
+        .details(entries.map(|entry| {
+            format!("{} on `{}` may run, or start again", entry.name, entry.address())
+        }));
+        (self.purpose() == Purpose::Destroy && !finding.details.is_empty()).then_some(finding)
+    }
+}

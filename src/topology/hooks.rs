@@ -1,0 +1,98 @@
+//! The section `hooks`: the operator's programs that run around the steps of a member.
+//!
+//! The released [`Topology`](super::Topology) cannot get a field, so this section is read apart from it.
+
+use schemars::{JsonSchema, Schema, schema_for};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use strum::{Display, IntoStaticStr};
+
+use crate::base::spelling::nearest;
+use crate::topology::findings::Findings;
+use crate::topology::yaml_positions::escaped;
+use crate::topology::{deserialize, older_keys};
+
+/// Programs that run where etcdplan runs. Each is an argument list, run without a shell. A plan has them in `requires`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Hooks {
+    /// Runs before a member is restarted with another version, which is in `ETCDPLAN_VERSION`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    install: Option<Vec<String>>,
+    /// Runs before a serving member is stopped, restarted, defragmented or removed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    before_stop: Option<Vec<String>>,
+    /// Runs once a member serves again, or a new member votes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    after_start: Option<Vec<String>>,
+}
+
+/// Which hook.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, IntoStaticStr)]
+#[strum(serialize_all = "camelCase")]
+pub(crate) enum Hook {
+    Install,
+    BeforeStop,
+    AfterStart,
+}
+
+impl Hooks {
+    /// The program of a hook and its arguments, if the file sets it.
+    pub(crate) fn program(&self, hook: Hook) -> Option<&[String]> {
+        match hook {
+            Hook::Install => self.install.as_deref(),
+            Hook::BeforeStop => self.before_stop.as_deref(),
+            Hook::AfterStart => self.after_start.as_deref(),
+        }
+    }
+
+    /// The hooks that are set, in the order in which they run for one member.
+    pub(crate) fn programs(&self) -> impl Iterator<Item = (Hook, &[String])> {
+        let all = [Hook::Install, Hook::BeforeStop, Hook::AfterStart];
+        all.into_iter().filter_map(|hook| Some((hook, self.program(hook)?)))
+    }
+}
+
+/// A file with only this section, so that errors are reported at their places.
+#[derive(Serialize, Deserialize)]
+struct Section {
+    #[serde(default)]
+    hooks: Hooks,
+}
+
+/// Takes the section out of a file's values, and validates it.
+pub(super) fn take(file: &mut Value, out: &mut Findings) -> Hooks {
+    let Some(fields) = file.as_object_mut() else { return Hooks::default() };
+    fields.retain(|key, _| {
+        let is_misspelt =
+            key != "hooks" && key != "host" && nearest(key, ["hooks", "host"]) == Some("hooks");
+        if is_misspelt {
+            let at = format!("/{}#", escaped(key));
+            out.report("E0102", [&at], format!("unknown field `{key}`"), "did you mean `hooks`?");
+        }
+        !is_misspelt
+    });
+    let section =
+        fields.remove("hooks").and_then(|hooks| deserialize::read(json!({ "hooks": hooks }), out));
+    let hooks = section.map(|(Section { hooks }, _)| hooks).unwrap_or_default();
+    for (hook, _) in
+        hooks.programs().filter(|(_, program)| program.first().is_none_or(String::is_empty))
+    {
+        let help = format!("write a program and its arguments: `{hook}: [./{hook}.sh]`");
+        out.report(
+            "E0124",
+            [&format!("/hooks/{hook}/0")],
+            format!("the hook `{hook}` has no program"),
+            help,
+        );
+    }
+    hooks
+}
+
+/// Adds the section to the schema of the file.
+pub(super) fn add_to_schema(schema: &mut Schema) {
+    let mut hooks = schema_for!(Hooks);
+    hooks.remove("$schema");
+    hooks.remove("title");
+    older_keys::add_property(schema, "hooks", hooks.into());
+}
