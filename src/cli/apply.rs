@@ -75,6 +75,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             cluster = Cluster::new(settings)?;
             cluster.watch_lost_members();
         }
+        preflight::check_is_alone(&plan, &cluster).await?;
         preflight::check_rights(&plan, &cluster).await?;
         let checked = preflight::check_hosts(&plan, &cluster, &mut machines).await;
         machines.drain_notices().into_iter().for_each(|line| console.note(line));

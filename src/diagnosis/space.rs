@@ -199,9 +199,9 @@ fn leases(seen: &Examination) -> Option<Finding> {
     let (count, mut finding) =
         (leases.count, Finding::error("W0722", format!("there are {leases}")));
     if let Some(keys) = &seen.keyspace {
-        let leased = keys.total.keys_with_lease;
+        let with_lease = keys.total.keys_with_lease;
         let owner =
-            dominant(keys, |prefix| prefix.usage.keys_with_lease > leased / 2).map(|prefix| {
+            dominant(keys, |prefix| prefix.usage.keys_with_lease > with_lease / 2).map(|prefix| {
                 format!(
                     "{} keys with a lease are under `{}`",
                     prefix.usage.keys_with_lease,

@@ -44,6 +44,10 @@ impl Trigger {
 /// change right after another (14040, 15528). Also omits one that no observation can detect: if a member changes its
 /// peer URL and is removed, and a new member gets the original URL, then 3.6 cannot restart until its next snapshot
 /// (`failed to nodeToMember`).
+#[expect(
+    clippy::redundant_closure_for_method_calls,
+    reason = "a method fits only one lifetime of `Case`"
+)]
 const KNOWN_BUGS: &[KnownBug] = &[
     KnownBug {
         trigger: Trigger::Step(|case| case.promotes()),

@@ -30,6 +30,21 @@ pub(crate) async fn check_hosts(
     machines.check_hosts(&left, plan.settings()).await
 }
 
+/// Refuses to destroy a cluster while another one answers at its endpoints: the operator may mean that one.
+pub(crate) async fn check_is_alone(plan: &Document, cluster: &Cluster) -> Result<(), Finding> {
+    if plan.purpose() == Purpose::Destroy
+        && let Ok(live) = cluster.look().await
+        && let Some(other) = live.another_cluster()
+    {
+        return Err(Finding {
+            details: other.details,
+            ..Finding::refusal("E0546", "another cluster answers too")
+        }
+        .help("if it is another cluster: correct the endpoints"));
+    }
+    Ok(())
+}
+
 /// Refuses a user whom etcd would refuse at some step, perhaps after a member has stopped.
 pub(crate) async fn check_rights(plan: &Document, cluster: &Cluster) -> Result<(), Finding> {
     // Earlier releases let any user move leadership.

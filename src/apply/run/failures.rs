@@ -65,9 +65,10 @@ impl Run<'_> {
         let (Op::Stop { at } | Op::Wipe { at } | Op::PutAside { at, .. }) = step.op() else {
             return false;
         };
-        // A member that still answers after its stop is waited for: its host has not failed.
+        // Only a stop that has failed is passed over. A member that still answers after its stop is waited for.
         if self.plan.purpose() == Purpose::Destroy {
-            return self.turn.condition != Some(Condition::AwaitsEffect);
+            return self.turn.sent.is_some()
+                && self.turn.condition != Some(Condition::AwaitsEffect);
         }
         let needs_machine = |later: &Step| matches!(later.op(), Op::Start { at: location } if location.host == at.host);
         let now = self.plan.stages.get(step.id);
