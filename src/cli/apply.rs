@@ -1,5 +1,7 @@
 //! `etcdplan apply`: show the plan, ask, perform it, and say how it ended.
 
+mod confirmation;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +34,8 @@ use crate::plan::progress::stale::disks::check_disks;
 use crate::plan::purpose::Purpose;
 use crate::plan::{Plan, Step, Summary};
 use crate::report::status;
+
+use confirmation::{check_can_ask, confirm};
 
 pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> {
     let console = Console { can_ask: console.can_ask && !args.no_input, ..console };
@@ -141,19 +145,6 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
     })
 }
 
-/// Checked even if nothing would change, so that a pipeline fails now and not on its first real change.
-fn check_can_ask(args: &Apply, console: Console) -> Result<(), Finding> {
-    if args.pause && !console.can_ask {
-        let message = "`--pause` needs a terminal: to stop after a step, pass `--until`";
-        return Err(Finding::error("E0005", message));
-    }
-    if !args.yes && !console.can_ask {
-        return Err(Finding::error("E0005", "cannot ask for confirmation: pass `--yes`")
-            .detail("there is no terminal, or CI or `--no-input` is set"));
-    }
-    Ok(())
-}
-
 /// An empty plan counts as success only if the cluster is healthy.
 async fn without_steps(plan: &Document, cluster: Cluster, args: &Apply, console: Console) -> Exit {
     let is_healthy =
@@ -248,86 +239,6 @@ fn options(args: &Apply, plan: &Plan) -> Result<RunOptions, Finding> {
     let options = RunOptions::from(plan);
     let step_timeout = args.step_timeout.map_or(options.step_timeout, |time| time.0);
     Ok(RunOptions { step_timeout, timeout: args.timeout.map(|time| time.0), until: args.until })
-}
-
-/// Asks for the cluster's name if the plan removes a voter or lowers fault tolerance, otherwise for `yes`.
-fn confirm(plan: &Document, args: &Apply, console: Console) -> Result<(), Finding> {
-    if plan.purpose() == Purpose::Destroy {
-        return confirm_destruction(&plan.topology.cluster.name, args, console);
-    }
-    let is_confirmed = |name: &str| args.confirm_lost.iter().any(|confirmed| confirmed == name);
-    let unconfirmed = || plan.confirm_lost.iter().filter(|lost| !is_confirmed(lost));
-    let unseen = |lost: &Name| format!("Could not inspect the machine of `{lost}`.");
-    if args.yes && unconfirmed().next().is_some() {
-        let flags = shell_words::join(unconfirmed().flat_map(|lost| ["--confirm-lost", lost]));
-        return Err(Finding::error("E0005", "`--yes` does not confirm that a member is lost")
-            .details(unconfirmed().map(unseen))
-            .help(format!("for what is gone for good: `{flags}`")));
-    }
-    for lost in unconfirmed() {
-        ask(&format!("{} If it is gone for good,", unseen(lost)), lost, console)?;
-    }
-    if args.yes {
-        return Ok(());
-    }
-    let cluster = &plan.topology.cluster.name;
-    // A recovery drops voters too, without a `remove` step.
-    let leaving = plan.turnover().leaving;
-    let voters = plan.base.voters().filter(|voter| leaving.contains(&plan.name(voter)));
-    let mut removed: Vec<_> = voters.map(ToString::to_string).collect();
-    removed.sort();
-    let (now, least) = (plan.base.standing().can_lose(), plan.summary.min_can_lose);
-    if plan.purpose() == Purpose::RollBack {
-        let question = format!(
-            "This stops `{cluster}`, and gives up all writes after the backup. To continue,"
-        );
-        ask(&question, cluster, console)
-    } else if plan.purpose() == Purpose::Bootstrap {
-        ask(&format!("This creates `{cluster}`. To continue,"), "yes", console)
-    } else if !removed.is_empty() {
-        let question =
-            format!("This removes {} from `{cluster}`. To continue,", removed.join(" and "));
-        ask(&question, cluster, console)
-    } else if least < now {
-        let standing = match least {
-            ..0 => "takes no writes for a while".to_owned(),
-            _ => format!("can lose {least} instead of {now} for a while"),
-        };
-        ask(&format!("`{cluster}` {standing}. To continue,"), cluster, console)
-    } else {
-        ask(&format!("This changes `{cluster}`. To continue,"), "yes", console)
-    }
-}
-
-/// `--yes` may stand in a script that is run with another file, so it does not replace the name.
-fn confirm_destruction(cluster: &str, args: &Apply, console: Console) -> Result<(), Finding> {
-    match &args.confirm_destroy {
-        Some(name) if name == cluster => Ok(()),
-        Some(name) => Err(Finding::error(
-            "E0007",
-            format!("cancelled: this plan destroys `{cluster}`, not `{name}`; nothing was changed"),
-        )),
-        None if console.can_ask => ask(
-            &format!("This stops every member of `{cluster}` for good. To continue,"),
-            cluster,
-            console,
-        ),
-        None => {
-            Err(Finding::error("E0005", "`--yes` does not confirm that a cluster is destroyed")
-                .help(format!(
-                    "name the cluster: `{}`",
-                    shell_words::join(["--confirm-destroy", cluster])
-                )))
-        }
-    }
-}
-
-fn ask(question: &str, answer: &str, console: Console) -> Result<(), Finding> {
-    console.note("");
-    if console.ask(format!("{question} type `{answer}`")).as_deref() == Some(answer) {
-        return Ok(());
-    }
-    Err(Finding::error("E0007", "cancelled: the answer did not match; nothing was changed"))
 }
 
 /// Counts Ctrl-C presses. SIGTERM and SIGHUP raise the count to 1 at most, so they never abort a step.

@@ -153,7 +153,7 @@ impl<O: Operator + Send> Live<'_, O> {
             return Ok(false);
         }
         let what = format!("{hook} {member}");
-        let line = Text::from(format!("hook {what}"));
+        let line = Text::from(format!("running the hook `{hook}` for {member}"));
         self.access.journal.remark(line.as_str())?;
         self.operator.show_hook(&line);
         let (interrupts, deadline) = (self.access.interrupts.clone(), self.deadline.for_action());

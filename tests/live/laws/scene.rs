@@ -85,6 +85,12 @@ impl Scene {
         match self.kind {
             Kind::Growth => self.write("m2 m3 m4 m5"),
             Kind::Move => self.write("m2@5/copy m3 m4"),
+            Kind::RestartWithHooks => self.stage.edit(|file| {
+                let hook = ["sh", "-c", r#"echo "$ETCDPLAN_ACTION" >>calls"#];
+                for name in ["beforeStop", "afterStart"] {
+                    file["hooks"][name] = hook.as_slice().into();
+                }
+            }),
             Kind::Destroy => self.stage.write_cluster_id(),
             Kind::Upgrade | Kind::Downgrade => {
                 self.install(release("3.6."));
@@ -119,6 +125,14 @@ impl Scene {
     pub(super) fn finish(&self) {
         self.relays();
         self.stage.run(APPLY, 0);
+        if self.kind == Kind::RestartWithHooks {
+            let calls = fs::read_to_string(self.path("calls")).unwrap();
+            assert!(
+                calls.ends_with("beforeStop\nafterStart\n")
+                    && calls.matches("afterStart").count() == 3,
+                "{calls}"
+            );
+        }
         if self.kind == Kind::Destroy {
             assert!(
                 self.processes().is_empty() && (2..=4).all(|member| self.databases(member) == 1)
