@@ -1,4 +1,4 @@
-//! The hooks: their order, what follows when one fails or its run is killed, and the example for HAProxy.
+//! The hooks: their order, what follows when one fails or its run is killed, and the example for a load balancer.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;

@@ -27,7 +27,7 @@ pub(crate) fn run(_: &Layout) {
     let config = folder().join("ssh/config").display().to_string();
     let hook = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/hooks/install-etcd");
     operator::edit(|topology| {
-        topology["hooks"]["install"] = vec![hook, ".", target.trim(), "-F", &config].into()
+        topology["hooks"]["install"] = vec![hook, ".", target.trim(), "-F", &config].into();
     });
     let [v5, v6, v7] = &all;
     for etcd in [v6, v7] {
