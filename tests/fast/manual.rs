@@ -12,11 +12,19 @@ use tempfile::TempDir;
 
 /// The path and text of every page.
 fn pages() -> Vec<(PathBuf, String)> {
-    let examples = fs::read_dir("examples").unwrap().map(|entry| entry.unwrap().path());
-    let folders =
-        ["", "benches", "schemas", "tests"].map(PathBuf::from).into_iter().chain(examples);
-    let pages = folders.map(|folder| folder.join("README.md")).filter(|page| page.exists());
+    let manual = fs::read_dir("docs").unwrap().map(|entry| entry.unwrap().path());
+    let manual = manual.filter(|page| page.extension().is_some_and(|kind| kind == "md"));
+    let others = ["README.md", "CONTRIBUTING.md", "SECURITY.md", "tests/README.md"];
+    let pages = others.map(PathBuf::from).into_iter().chain(manual);
     pages.map(|page| (page.clone(), fs::read_to_string(page).unwrap())).collect()
+}
+
+#[test]
+fn the_readme_lists_every_page() {
+    let readme = fs::read_to_string("README.md").unwrap();
+    for (page, _) in pages().iter().filter(|(page, _)| page.starts_with("docs")) {
+        assert!(readme.contains(&format!("]({})", page.display())), "{}", page.display());
+    }
 }
 
 /// Runs a script in `folder` with a clean environment, and returns all its output. `PATH` is etcdplan's
@@ -88,7 +96,9 @@ fn links_lead_somewhere() {
         comrak::markdown_to_html(text, &options)
     };
     for (page, text) in pages() {
-        for link in html(&text).split("href=\"").skip(1).map(|it| it.split('"').next().unwrap()) {
+        let whole = html(&text);
+        let targets = whole.split("href=\"").skip(1).chain(text.split("src=\"").skip(1));
+        for link in targets.map(|rest| rest.split('"').next().unwrap()) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             if file.starts_with("https://") {
                 continue;

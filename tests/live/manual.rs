@@ -37,14 +37,15 @@ rm -r members/infra[12]
 
 #[test]
 fn a_cluster_is_adopted_changed_and_watched() {
-    let editor = r#"
-        replace() { sed -i 's/infra2/infra3/; s/\.13:/.14:/' "$1"; grep ^driver: topology.yaml >>"$1"; }
-        EDITOR=replace ANSWER=prod-eu
-    "#;
-    let pages =
-        ["", "schemas", "examples/hosts", "examples/ci", "examples/monitoring", "examples/upkeep"];
-    let commands = pages.map(|page| blocks(page, "prod-eu.yaml").concat()).concat();
-    let output = run(1, &Program::all()[0], &[PROD_EU, editor, &commands]);
+    let edit = r"
+        sed -i 's/infra2/infra3/; s/\.13:/.14:/' prod-eu.yaml
+        grep ^driver: topology.yaml >>prod-eu.yaml
+        ANSWER=prod-eu
+    ";
+    let commands = |page| blocks(page, "prod-eu.yaml").concat();
+    let later = ["members", "reuse-host", "documents", "ci", "monitoring", "space", "data-check"];
+    let later = later.map(commands).concat();
+    let output = run(1, &Program::all()[0], &[PROD_EU, &commands("adopt"), edit, &later]);
     assert!(output.contains("Apply complete! 1 added, 0 changed, 1 destroyed."), "{output}");
     assert!(!output.contains("look at prod-eu"), "{output}");
 }
@@ -53,7 +54,7 @@ fn a_cluster_is_adopted_changed_and_watched() {
 #[test]
 fn a_cluster_is_examined() {
     let backup = "mkdir backups; mv $(etcdplan backup -f prod-eu.yaml .) backups/prod-eu-2026-11-24T115547Z.db";
-    let commands = blocks("examples/doctor", "etcdplan").concat().replace('\n', " || [ $? = 3 ]\n");
+    let commands = blocks("doctor", "etcdplan").concat().replace('\n', " || [ $? = 3 ]\n");
     let output =
         run(6, &Program::all()[0], &[PROD_EU, backup, &commands, "grep -c Latency doctor.html"]);
     assert_eq!(output.matches("Space by prefix").count(), 2, "{output}");
@@ -83,33 +84,38 @@ fn pipelines_plan_and_apply() {
 }
 
 #[test]
-fn the_drill_brings_a_cluster_back() {
+fn the_tutorial_replaces_a_member_and_recovers() {
     for program in Program::all() {
-        let output = run(3, &program, &[&blocks("examples/recovery", "sandbox up").concat()]);
-        assert!(output.contains("Apply complete!"), "{}: {output}", program.version);
+        let output = run(3, &program, &["ANSWER=sandbox", &blocks("tutorial", "").concat()]);
+        assert_eq!(output.matches("Apply complete!").count(), 2, "{}: {output}", program.version);
     }
 }
 
 #[test]
 fn every_way_back_from_a_lost_quorum_is_planned() {
-    let recovery = |word| blocks("examples/recovery", word).concat();
+    let recovery = |word| blocks("recovery", word).concat();
+    let restore = |word| blocks("restore", word).concat();
     let script = [
         PROD_EU,
         "mkdir -p lib backups && ln -s $PWD/members/infra0/*/data lib/etcd",
-        &blocks("examples/backup", "etcdplan").concat(),
+        &blocks("backups", "etcdplan").concat(),
+        &blocks("drill", "etcdplan").concat(),
         "mv backups/*-rev*.db backups/prod-eu-2026-11-24T115547Z.db",
-        &recovery("--allow-outage"),
+        &restore("--allow-outage"),
         LOSE_TWO,
         &format!("{} || [ $? = 3 ]", recovery("etcdplan status").trim()),
         "pid=$(cat members/infra0/*/etcd.pid) && kill -KILL $pid",
         "while [ -e /proc/$pid/exe ]; do sleep 0.1; done",
-        &recovery("infra2 --backup"),
+        &restore("infra2 --backup"),
         &recovery("--in-place"),
         &recovery("/var/lib/etcd"),
         "ANSWER=sandbox",
         &recovery("apply recovery.json\n"),
     ];
     let output = run(4, &Program::all()[0], &script);
+    // The name of a backup would make the table of steps too wide.
+    let restores = output.lines().filter(|line| line.contains(" from the backup  "));
+    assert_eq!(restores.filter(|line| line.ends_with("no quorum")).count(), 2, "{output}");
     assert!(output.contains("Apply complete!"), "{output}");
 }
 
@@ -133,12 +139,12 @@ fn a_named_sandbox_grows_step_by_step_and_is_kept() {
     }
 }
 
-/// The shell blocks in a folder's README that contain `word`.
-fn blocks(folder: &str, word: &str) -> Vec<String> {
-    let page = fs::read_to_string(Path::new(folder).join("README.md")).unwrap();
+/// The shell blocks of a page of the manual that contain `word`.
+fn blocks(name: &str, word: &str) -> Vec<String> {
+    let page = fs::read_to_string(format!("docs/{name}.md")).unwrap();
     let blocks = page.split("```sh\n").skip(1).filter_map(|part| part.split("```").next());
     let blocks: Vec<_> = blocks.filter(|block| block.contains(word)).map(str::to_owned).collect();
-    assert!(!blocks.is_empty(), "{folder} has no block with {word}");
+    assert!(!blocks.is_empty(), "{name} has no block with {word}");
     blocks
 }
 

@@ -12,7 +12,7 @@ use crate::layouts::Layout;
 use crate::operator::{self, TOPOLOGY, assert_no_changes, desk, etcdplan, plan};
 use crate::writers::Writers;
 
-const PAGE: &str = include_str!("../../examples/certificates/README.md");
+const PAGE: &str = include_str!("../../docs/certificates.md");
 
 pub(crate) fn run(layout: &Layout) {
     begin_with_http(layout);
