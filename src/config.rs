@@ -153,7 +153,7 @@ impl Write {
     }
 
     fn without_effect(&self) -> NotUnderstood {
-        let why = format!("`{}` cannot be changed there so that etcd gets the new value", self.key);
+        let why = format!("changing `{}` in this file would not give etcd the new value", self.key);
         NotUnderstood::new(&self.place.file, why)
     }
 }

@@ -1,6 +1,6 @@
 //! etcdplan plans changes of an etcd cluster's members, and performs them one safe step at a time.
 //!
-//! This page describes how the program is built. The README is the manual.
+//! This page describes how the program is built. The README leads to the manual.
 //!
 //! ```text
 //! topology file ─── load ───> Topology ──┐                        ┌─ report ──> text, Markdown, HTML

@@ -188,8 +188,8 @@ impl Directories {
 
     fn has_no_log(&self) -> Finding {
         let place = self.wal.display();
-        Finding::refusal("E0486", format!("`{place}` has no log to identify the data's member"))
-            .help("if etcd runs with `--wal-dir`: write it into the file as `host.walDir`")
+        Finding::refusal("E0486", format!("`{place}` has no write-ahead log (WAL), so the member that owns the data is unknown"))
+            .help("if etcd runs with `--wal-dir`, set `host.walDir` to that directory in the topology file")
             .help(format!("if the log is lost: make an empty folder `{place}`, and run this again"))
     }
 }

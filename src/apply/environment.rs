@@ -75,7 +75,7 @@ pub async fn run_plan(
             }
         }
         if outdated >= MOST_OUTDATED && matches!(next, Next::Act(_)) {
-            let message = "observing the cluster takes too long to act on what was seen";
+            let message = "observing the cluster takes so long that the result is out of date";
             next = Next::End(Err(Finding::error("E0432", message).into()));
         }
         match next {

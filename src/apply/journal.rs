@@ -92,7 +92,7 @@ impl Journal {
             // This also rejects a symlink, whose mode is world-writable.
             let about = path.symlink_metadata()?;
             if about.uid() != geteuid().as_raw() || about.mode() & 0o022 != 0 {
-                return Err(io::Error::other("somebody else can write it"));
+                return Err(io::Error::other("other users can write to it"));
             }
             // A crash may have cut off the last line.
             let earlier = fs::read(&path)?;

@@ -170,7 +170,7 @@ impl Sandbox {
         let first = self.first_address.unwrap_or_else(free_address);
         if !first.is_loopback() {
             let message = format!("{first} is not a loopback address");
-            let help = "a sandbox is for this machine alone: `--first-address 127.0.0.11`";
+            let help = "a sandbox listens only on this machine: `--first-address 127.0.0.11`";
             return Err(Finding::error("E0506", message).help(help));
         }
         // Make the path absolute: in the topology file it would be relative to the sandbox folder.

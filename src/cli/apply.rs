@@ -189,8 +189,9 @@ fn warn_of_the_lost(plan: &Document, console: Console) {
     let names: Vec<&str> = plan.confirm_lost.iter().map(|name| &**name).collect();
     if !names.is_empty() && plan.goal().id != plan.base.cluster_id {
         let names = names.join(", ");
-        console
-            .note(format!("Keep etcd from starting on {names}: it would be of the old cluster."));
+        console.note(format!(
+            "Never start etcd on {names}: the data there could bring the old cluster back."
+        ));
     }
 }
 
@@ -213,7 +214,8 @@ fn name_data_left(plan: &Document, machines: &Machines, console: Console) {
 fn name_new_cluster(plan: &Document, args: &Apply, console: Console) {
     let is_unnamed = args.requests.bootstrap && plan.topology.cluster.id.is_none();
     if let Some(id) = plan.new_cluster().or(is_unnamed.then_some(plan.base.cluster_id)) {
-        console.note(format!("Write its id into the file: `cluster.id: \"{id}\"`"));
+        console
+            .note(format!("Write the id of the new cluster into the file: `cluster.id: \"{id}\"`"));
     }
 }
 
@@ -330,7 +332,9 @@ fn conclude(
         let (file, member) = (&plan.source.file, &action.member);
         let recover = ["etcdplan", "recover", "-f", file, "--lost", member, "-o", "recovery.json"];
         let recover = shell_words::join(recover);
-        console.note(format!("If etcd does not start on its data, do without it: `{recover}`"));
+        console.note(format!(
+            "If etcd does not start on its data, recover without that member: `{recover}`"
+        ));
     }
     // Stopping at `--until` is a success.
     Ok(if ended_by(code::STOPPED_AS_ASKED) { Exit::Done } else { Exit::Partial })

@@ -36,28 +36,28 @@ pub(super) use status::{Status, StatusFormat};
 /// What `etcdplan --help` prints. It fits a terminal of 80 by 24.
 const OVERVIEW: &str = cstr!(
     "\
-Terraform's plan and apply for the members of an etcd cluster. A file lists the
-members you want; etcdplan gets there one safe step at a time.
+Terraform's plan and apply for the members of an etcd cluster. A topology file
+lists the members you want; etcdplan makes the changes one safe step at a time.
 
 <bold,green>Start here</>
   <cyan>etcdplan adopt --endpoints URL > prod.yaml</>   save your cluster as a file
   <cyan>etcdplan plan -f prod.yaml</>                   edit the file, then see the steps
-  <cyan>etcdplan apply -f prod.yaml</>                  perform them; it asks first
+  <cyan>etcdplan apply -f prod.yaml</>                  confirm and perform the steps
 
-<bold,green>Change</>  <cyan>plan</>      Show the steps from the live cluster to the file
+<bold,green>Change</>  <cyan>plan</>      Show the steps that make the cluster match the topology file
         <cyan>apply</>     Perform a plan, one step at a time
-        <cyan>show</>      Show a saved plan, or what an earlier run did
-        <cyan>validate</>  Check topology files, offline
-<bold,green>Look</>    <cyan>status</>    Show members, health, and how many more may fail
-        <cyan>doctor</>    Find why a cluster is slow, and what fills it
-        <cyan>observe</>   Record the live cluster, for `plan --live`
+        <cyan>show</>      Show a saved plan, or the journal of an earlier apply
+        <cyan>validate</>  Check topology files without contacting a cluster
+<bold,green>Check</>   <cyan>status</>    Show the members, their health, and how many voters can fail
+        <cyan>doctor</>    Find out why a cluster is slow, and what uses its space
+        <cyan>observe</>   Record the state of a cluster, for `plan --live`
         <cyan>adopt</>     Write a topology file from a live cluster
 <bold,green>Rescue</>  <cyan>backup</>    Save a verified copy of the database
         <cyan>recover</>   Plan the recovery of a cluster that lost quorum
         <cyan>inspect</>   Show a data directory's member, cluster and last log index
         <cyan>salvage</>   Rebuild the database from a data directory, replaying its WAL
 <bold,green>Learn</>   <cyan>sandbox</>   Run a local etcd cluster to practise on
-        <cyan>explain</>   Explain a code such as E0310
+        <cyan>explain</>   Explain an error or warning code, such as E0310
 <cyan>etcdplan COMMAND --help</> has options and examples. Also: completions, schema
 "
 );
@@ -75,17 +75,17 @@ const STYLES: Styles = Styles::styled()
 #[command(max_term_width = 100, disable_help_subcommand = true)]
 #[command(propagate_version = true, disable_version_flag = true)]
 pub(super) struct Cli {
-    /// Print only the result, and errors
+    /// Print only results and errors
     #[arg(short, long, global = true)]
     pub(super) quiet: bool,
     /// When to use colours
     #[arg(long, global = true, value_name = "WHEN", default_value = "auto")]
     pub(super) color: ColorChoice,
     // Every command accepts the next two. Those that explain or ask define them again, and show them.
-    /// Explain every step
+    /// Explain each step in detail
     #[arg(short, long, global = true, hide = true)]
     verbose: bool,
-    /// Never ask
+    /// Never prompt for input
     #[arg(long, global = true, hide = true)]
     pub no_input: bool,
     /// Print the version
@@ -97,19 +97,19 @@ pub(super) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Show the steps from the live cluster to the file
+    /// Show the steps that make the cluster match the topology file
     Plan(Plan),
     /// Perform a plan, one step at a time
     Apply(Apply),
-    /// Show a saved plan, or what an earlier run did
+    /// Show a saved plan, or the journal of an earlier apply
     Show(Show),
-    /// Check topology files, offline
+    /// Check topology files without contacting a cluster
     Validate(Validate),
-    /// Show members, health, and how many more may fail
+    /// Show the members, their health, and how many voters can fail
     Status(Status),
-    /// Find why a cluster is slow, and what fills it
+    /// Find out why a cluster is slow, and what uses its space
     Doctor(Doctor),
-    /// Record the live cluster, for `plan --live`
+    /// Record the state of a cluster, for `plan --live`
     Observe(Observe),
     /// Write a topology file from a live cluster
     Adopt(Adopt),
@@ -124,9 +124,9 @@ pub(super) enum Command {
     /// Run a local etcd cluster to practise on
     #[command(subcommand)]
     Sandbox(Sandbox),
-    /// Explain a code such as E0310
+    /// Explain an error or warning code, such as E0310
     Explain {
-        /// The codes; without any, all codes are listed
+        /// Codes to explain. If omitted, all codes are listed
         #[arg(value_name = "CODE")]
         codes: Vec<String>,
         /// Output format
@@ -145,7 +145,7 @@ pub(super) enum Command {
     /// Write the manual pages, for packages
     #[command(hide = true)]
     Man {
-        /// Folder for all pages; without one, the main page is printed
+        /// Directory to write all pages to. If omitted, the main page is printed
         dir: Option<PathBuf>,
     },
     /// Forward connections from a member's old address to its new one, until Ctrl-C
@@ -183,7 +183,7 @@ impl Command {
 
 #[derive(Debug, Args)]
 pub(super) struct Show {
-    /// Saved plan, or the journal of a run
+    /// Saved plan, or the journal of an earlier apply
     pub(super) plan: PathBuf,
     #[command(flatten)]
     pub(super) output: Output,
@@ -191,7 +191,7 @@ pub(super) struct Show {
 
 #[derive(Debug, Args)]
 pub(super) struct Validate {
-    /// Topology files, folders of them, or `-` (stdin)
+    /// Topology files, directories that contain them, or `-` for standard input
     #[arg(required = true, value_name = "FILE")]
     pub(super) files: Vec<PathBuf>,
     /// Output format

@@ -30,11 +30,11 @@ pub(super) struct Connection {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     #[arg(env = "ETCDPLAN_CERT", hide_env_values = true)]
     cert: Option<String>,
-    /// Its private key
+    /// Private key of the client certificate
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     #[arg(env = "ETCDPLAN_KEY", hide_env_values = true)]
     key: Option<String>,
-    /// User name; password: `ETCDPLAN_PASSWORD`
+    /// User to log in as. The password comes from `ETCDPLAN_PASSWORD`
     #[arg(long, value_name = "NAME", env = "ETCDPLAN_USER", hide_env_values = true)]
     user: Option<String>,
 }

@@ -18,7 +18,7 @@ use crate::base::finding::Finding;
 use crate::base::text::{Style, Text, acts, escaped};
 use crate::cli::{Exit, diagnostic};
 use crate::machines::Terminal;
-use crate::report::diagnostics;
+use crate::report::{diagnostics, without_repeats};
 
 /// Wider lines are hard to read.
 const WIDTH: usize = 100;
@@ -129,6 +129,7 @@ impl Console {
 
     /// Findings as text, for the width of the terminal.
     pub(super) fn drawn(findings: &[Finding]) -> String {
+        let findings = without_repeats(findings);
         findings.iter().map(|finding| diagnostic::draw(finding, columns().min(WIDTH))).collect()
     }
 

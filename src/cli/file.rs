@@ -79,9 +79,10 @@ impl Wanted {
             let message = format!("`{}` has changed since this plan was made", source.file);
             let changed = Finding::warning("W0422", message);
             if plan.is_recovery() {
-                return changed.help("look again: `etcdplan recover`");
+                return changed.help("plan the recovery again: `etcdplan recover`");
             }
-            changed.help(format!("apply what it says now: `etcdplan apply -f {}`", source.file))
+            changed
+                .help(format!("apply the file as it is now: `etcdplan apply -f {}`", source.file))
         });
         let secrets = now.and_then(Result::ok).map(|now| now.secrets).unwrap_or_default();
         if let Some(name) = secret::first_withheld(&secrets.reveal_all(&topology)) {
@@ -314,8 +315,9 @@ fn open(path: &Path) -> Result<File, Finding> {
     let stays =
         folder.is_ok_and(|folder| file.starts_with(folder)) && file.extension() == path.extension();
     if !is_regular || !stays || file.starts_with("/proc") {
-        return Err(unreadable(path, &"it is not a regular file in its own folder")
-            .help("name the file that a link leads to; to read what a program writes, pass `-`"));
+        return Err(unreadable(path, &"it is not a regular file in its own folder").help(
+            "if it is a link, name the link's target; to read a program's output, pass `-`",
+        ));
     }
     File::open(&file).map_err(|error| unreadable(path, &error))
 }

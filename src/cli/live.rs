@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
-use std::io::Write as _;
+use std::io::{ErrorKind, Write as _};
 use std::path::Path;
 
 use crate::base::finding::Finding;
@@ -12,6 +12,7 @@ use crate::cli::{Exit, args, block_on, file, gather, hosts};
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::Hosts;
 use crate::report::adopt::{self, Reached};
+use crate::report::counted;
 use crate::topology::{Connect, Ssh};
 
 /// `etcdplan observe`: the live cluster as a file for `plan --live`.
@@ -70,16 +71,34 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
     let Some(path) = &args.out else { return console.print(&text) };
     if args.force {
         file::replace(path, &text, 0o666)?;
-        return Ok(Exit::Done);
+    } else {
+        create(path, &text)?;
     }
+    let unseen =
+        seen.iter().flat_map(|hosts| &hosts.0).filter(|site| site.facts().is_err()).count();
+    if unseen > 0 {
+        let unseen = counted(unseen, "host");
+        console.note(format!("The file lacks the details of {unseen}. To add them, fix the warnings above, delete the file, and run this again."));
+    }
+    let (path, members) = (path.to_string_lossy(), counted(live.members.len(), "member"));
+    console.note(format!("Wrote `{path}`, with {members}."));
+    console.note(format!("Next: `etcdplan plan -f {}`", shell_words::quote(&path)));
+    Ok(Exit::Done)
+}
+
+/// Writes a file that must not exist yet.
+fn create(path: &Path, text: &str) -> Result<(), Finding> {
     let mut options = OpenOptions::new();
     let written = options.write(true).create_new(true).open(path);
     // A partial file would block the next attempt.
     let written = written.and_then(|mut new| {
         new.write_all(text.as_bytes()).inspect_err(|_| drop(fs::remove_file(path)))
     });
-    written.map_err(|error| file::unwritable(path, &error))?;
-    Ok(Exit::Done)
+    written.map_err(|error| {
+        let hint = "`adopt` overwrites no file: delete it, or choose another name";
+        file::unwritable(path, &error)
+            .details((error.kind() == ErrorKind::AlreadyExists).then_some(hint))
+    })
 }
 
 /// Inspects the hosts at the addresses in the new file. If none can be inspected, the file's driver would not work.

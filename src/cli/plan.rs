@@ -105,7 +105,7 @@ impl OneFile<'_> {
         let recording = self.own(recording, "json");
         let live = file::observation(&recording)?;
         if args.hosts.need_hosts() && live.evidence.hosts.is_none() {
-            let message = format!("`{}` has nothing about the hosts", recording.display());
+            let message = format!("`{}` contains no recording of the hosts", recording.display());
             return Err(Finding::error("E0001", message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
                 .into());
@@ -349,7 +349,9 @@ fn several_files(args: &args::Plan) -> Result<Vec<PathBuf>, Finding> {
         {
             let (file, other) = (file.display(), other.display());
             let message = format!("`{other}` and `{file}` have the same name");
-            return Err(Finding::error("E0001", message).help("plan one after the other"));
+            return Err(
+                Finding::error("E0001", message).help("plan each file with its own command")
+            );
         }
     }
     Ok(files)

@@ -5,7 +5,7 @@
 //! ```text
 //!   ✓ 1  add infra3 as a learner               3 voters, can lose 1   200ms
 //!   ✓ 2  start infra3 (by hand)                3 voters, can lose 1   9s
-//!   ⠹ 3  promote infra3 when it is in sync     2310 entries behind    4s
+//!   ⠹ 3  promote infra3 when it is in sync     waiting: infra3: 2310 entries behind the leader   4s
 //! ```
 //!
 //! Without a terminal, one log line per event.
@@ -44,6 +44,9 @@ pub(super) const BAR: u8 = 20;
 /// Shorter waits are not reported.
 const SOON: Duration = Duration::from_secs(1);
 
+/// A member that starts or stops looks unhealthy at first. The reason is shown only if that lasts longer than this.
+const USUAL_WAIT: Duration = Duration::from_secs(15);
+
 /// The progress display of a run.
 #[derive(Debug)]
 pub(super) struct ProgressView {
@@ -70,6 +73,8 @@ pub(super) struct ProgressView {
     allowed: Option<Action>,
     /// When the current step began.
     began: Option<Instant>,
+    /// What the last action should bring about, as in `infra3 to start`, and since when the run waits for that.
+    expected: Option<(String, Option<Instant>)>,
     /// When the reason for waiting was last logged.
     logged: Option<Instant>,
 }
@@ -93,12 +98,25 @@ impl ProgressView {
             allowed: None,
             began: None,
             logged: None,
+            expected: None,
         }
     }
 }
 
 fn moves_leader(action: &Action) -> bool {
     matches!(action.op(), Op::MoveLeader { .. })
+}
+
+/// What a run waits for after an action, if the member looks unhealthy meanwhile.
+fn expected_effect(action: &Action) -> Option<String> {
+    let member = &action.member;
+    match action.op() {
+        Op::Start { .. } | Op::Restart { .. } => Some(format!("{member} to start")),
+        Op::Stop { .. } => Some(format!("{member} to stop")),
+        Op::Remove => Some(format!("the other members to drop {member}")),
+        Op::Promote => Some(format!("{member} to vote")),
+        _ => None,
+    }
 }
 
 impl Operator for ProgressView {
@@ -118,15 +136,14 @@ impl Operator for ProgressView {
             Event::Look(done, standing) => {
                 (self.seen, self.standing) = (done, standing);
             }
-            Event::Act(_) => {
+            Event::Act(action) => {
                 self.has_acted = true;
+                self.expected = expected_effect(action).map(|effect| (effect, None));
                 self.wait("");
             }
             Event::Wait([finding, ..]) => {
-                // The last line of evidence says what is wrong with a member, with numbers.
-                let evidence = finding.details.last();
-                let evidence = evidence.filter(|_| finding.severity == Severity::NotYet);
-                self.wait(&bare(evidence.unwrap_or(&finding.message)));
+                let reason = self.reason_to_wait(finding);
+                self.wait(&reason);
             }
             Event::Script(script) => self.hand_over(script),
             Event::Output(line) => self.console.note(format!("    {}", line.as_str())),
@@ -210,13 +227,32 @@ impl ProgressView {
             Ok::<_, io::Error>(file.keep()?.1)
         };
         let console = self.console;
+        console.note(format!("    To {purpose}, this has to happen on `{host}`:"));
+        for line in &script.outline {
+            console.note(format!("      {}", line.as_str()));
+        }
         if let Some(Ok(path)) = console.can_redraw.then(save) {
             let path = path.display();
-            console.note(format!("    To {purpose}, run `{path}` on `{host}` as root:"));
+            console.note(format!("    The script `{path}` does that. Run it there as root:"));
             console.note(format!("        `ssh {host} sudo sh < {path}`"));
         } else {
-            console.note(format!("    To {purpose}, run this on `{host}` as root:"));
+            console.note("    The following script does that. Run it there as root:");
             console.quote(&text);
+        }
+    }
+
+    fn reason_to_wait(&mut self, finding: &Finding) -> String {
+        // The last line of evidence says what is wrong with a member, with numbers.
+        let evidence = finding.details.last().filter(|_| finding.severity == Severity::NotYet);
+        let reason = bare(evidence.unwrap_or(&finding.message));
+        let awaits_effect = [code::NO_EFFECT_YET, code::NO_ANSWER].contains(&&*finding.code);
+        let Some((effect, since)) = self.expected.as_mut().filter(|_| awaits_effect) else {
+            return format!("waiting: {reason}");
+        };
+        if since.get_or_insert_with(Instant::now).elapsed() < USUAL_WAIT {
+            format!("waiting for {effect}")
+        } else {
+            format!("waiting for {effect}: {reason}")
         }
     }
 
@@ -233,7 +269,7 @@ impl ProgressView {
         let is_due = self.logged.is_none_or(|logged| logged.elapsed() > LOG_INTERVAL);
         if is_due && time > SOON && !reason.is_empty() {
             self.logged = Some(Instant::now());
-            self.log(&format!("waiting: {reason}"));
+            self.log(reason);
         }
     }
 
@@ -262,7 +298,7 @@ impl ProgressView {
         } else {
             self.log(&format!("{standing}   {time}"));
         }
-        self.logged = None;
+        (self.logged, self.expected) = (None, None);
         self.done += 1;
     }
 
@@ -273,7 +309,7 @@ impl ProgressView {
         format!("{:>2}  {step:width$}", self.done + 1)
     }
 
-    /// `[3/6] promote infra3 when it is in sync: 2310 entries behind`
+    /// `[3/6] promote infra3 when it is in sync: 4 voters, can lose 1   2s`
     fn log(&self, fact: &str) {
         let step = self.steps.get(self.done).map_or("", String::as_str);
         self.console.note(format!("[{}/{}] {step}: {fact}", self.done + 1, self.steps.len()));

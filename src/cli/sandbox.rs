@@ -25,7 +25,7 @@ pub(super) fn run(args: &Sandbox, console: Console) -> Result<Exit, Vec<Finding>
             let data = if *keep_data {
                 "kept"
             } else if dir.exists() {
-                "has only your own files left"
+                "contains only your own files now"
             } else {
                 "deleted"
             };

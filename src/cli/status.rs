@@ -1,5 +1,6 @@
 //! `etcdplan status`: members, health, and how many more may fail.
 
+use std::env;
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
@@ -49,7 +50,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             let hosts =
                 hosts::of_members(&args.login, wanted.as_ref(), &status.live, console).await?;
             status = status.with_hosts(&hosts);
-            console.report(&HostStatus::warnings(&status.hosts));
+            warn_of_hosts(&status.hosts, console);
         }
         console.report(status.data.warning().as_slice());
         match args.format {
@@ -74,13 +75,21 @@ fn is_silence(why: &Finding) -> bool {
     [code::NO_ANSWER, code::MAY_HAVE_QUORUM].contains(&&*why.code)
 }
 
+fn warn_of_hosts(hosts: &[HostStatus], console: Console) {
+    let mut warnings = HostStatus::warnings(hosts);
+    if env::var_os("ETCDPLAN_HOST_PROGRAM").is_some_and(|program| !program.is_empty()) {
+        warnings.retain(|warning| warning.code != code::NO_HOST_PROGRAM);
+    }
+    console.report(&warnings);
+}
+
 /// Shows the hosts of a cluster that does not answer.
 fn print_only_hosts(
     hosts: &[HostStatus],
     format: StatusFormat,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    console.report(&HostStatus::warnings(hosts));
+    warn_of_hosts(hosts, console);
     match format {
         StatusFormat::Text => console.print(&text(&HostStatus::report(hosts), Depth::Normal)),
         StatusFormat::Json => console.print_json(&json::write(&json!({

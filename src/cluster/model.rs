@@ -135,7 +135,10 @@ impl ClusterModel {
             Op::Restore { cluster, peer_urls, .. } if self.id != cluster => {
                 let member = self.members.get(name).filter(|member| member.health != Health::Wiped);
                 if let Some(member) = member {
-                    let message = format!("{name} must be without data: it is {}", member.health);
+                    let message = format!(
+                        "{name} must have an empty data directory, but it is {}",
+                        member.health
+                    );
                     return Err(Finding::refusal("E0341", message));
                 }
                 self.begin_alone(cluster, name, peer_urls);
@@ -319,9 +322,9 @@ impl ClusterModel {
         } else if self.leader.is_some()
             && most(|health| matches!(health, Health::Healthy | Health::Corrupt))
         {
-            Finding::not_yet("E0301", "too few voters are healthy without the corrupt one")
-                .help("start a member that is down, which `--restart NAME` does")
-                .help("if those are lost: `etcdctl alarm disarm`, then `--trust NAME --replace OTHERS`")
+            Finding::not_yet("E0301", "too few voters are healthy, because a corrupt member does not count")
+                .help("start a member that is down: `--restart NAME`")
+                .help("if the members that are down are lost: `etcdctl alarm disarm`, then `--trust NAME --replace OTHERS`")
         } else if self.leader.is_some() {
             look_elsewhere(Finding::not_yet("E0303", "too few voters can be reached from here"))
         } else {
@@ -369,15 +372,15 @@ pub fn is_same_process(before: &LiveMember, now: &LiveMember) -> bool {
 /// The finding for voters that are enough for a quorum, but cannot all reach each other.
 pub fn kept_apart() -> Finding {
     Finding::not_yet("E0481", "enough voters run, but they cannot all reach each other")
-        .help("make each peer URL reach its member: see `listenPeerURLs`, firewalls, certificates")
-        .help("if that needs a restart, and one of them answers: `--restart all --allow-outage`")
-        .help("if none of them answers: restart etcd on their machines")
+        .help("make every member reachable at its peer URL: check `listenPeerURLs`, firewalls and certificates")
+        .help("if the fix needs a restart, and at least one member answers: `--restart all --allow-outage`")
+        .help("if no member answers: restart etcd manually on each host")
 }
 
 /// Adds the help for a member that may be alive but cannot be reached from here.
 pub fn look_elsewhere(finding: Finding) -> Finding {
     finding
-        .help("run this where every member can be reached, or name URLs that work: `--endpoints`")
+        .help("if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`")
 }
 
 /// Details for the operator about a member that is not healthy yet.

@@ -232,7 +232,7 @@ impl Observation {
         (!others.is_empty()).then(|| {
             Finding::warning("W0345", "another cluster answers too: clients that reach it get other data")
                 .details(others)
-                .help("if a recovery has replaced it, stop its etcd for good; else take that URL out of the file")
+                .help("if a recovery has replaced the other cluster, stop its etcd permanently; otherwise remove that URL from the file")
         })
     }
 
@@ -346,11 +346,11 @@ impl Disturbance {
             Self::NoSpace => Finding::refusal("E0330", "the cluster is out of space")
                 .detail("the NOSPACE alarm is active: etcd takes no writes")
                 .help("free space: `etcdplan apply -f FILE --free-space`")
-                .help("to change members before that: `--allow-outage`"),
+                .help("to change members before you free space: `--allow-outage`"),
             Self::Corrupt => Finding::refusal("E0331", "members hold different data")
                 .detail("the CORRUPT alarm is active")
                 .help("replace the member that the alarm names: `--replace NAME`")
-                .help("if that member has left the cluster, this disarms it: `etcdplan apply -f FILE`"),
+                .help("if that member has already left the cluster, disarm the alarm: `etcdplan apply -f FILE`"),
             Self::Inconsistent => Finding::refusal("E0331", "most voters may hold corrupt data")
                 .help("find the member that differs: `etcdplan status --check-data`")
                 .help("then `etcdctl alarm disarm`, and replace that member: `--replace NAME`")
@@ -359,17 +359,17 @@ impl Disturbance {
                 ),
             Self::Downgrade => Finding::refusal("E0332", "a downgrade of etcd is enabled")
                 .detail("a new member would have to be exactly one minor version lower")
-                .help("first finish it or call it off: write the older or the newer version as `cluster.version`, and apply only that"),
+                .help("first set `cluster.version` to the older version to finish the downgrade, or to the newer version to cancel it, and apply only that change"),
             Self::Election => Finding::not_yet("E0333", "an election is going on")
-                .help("try again: it takes 2 s, and longer where `--election-timeout` is larger")
-                .help("if it lasts, check the members' network, clocks, certificates"),
+                .help("try again: an election takes 2 s, or longer with a larger `--election-timeout`")
+                .help("if the election does not end, check the members' network, clocks and certificates"),
             Self::ListsDiffer => Finding::not_yet("E0335", "members disagree on the member list")
                 .help("wait until they agree")
-                .help("if it lasts during an upgrade to 3.6: set `cluster.version` back, and apply that"),
+                .help("if they keep disagreeing during an upgrade to 3.6: set `cluster.version` back, and apply the file"),
             Self::SecondCluster => Finding::refusal("E0337", "two clusters have the same id")
-                .detail("one was split off by `--force-new-cluster`, or restarted on old data")
+                .detail("one of the clusters was split off by `--force-new-cluster`, or was restarted on old data")
                 .help(
-                    "decide which one is right, and stop every process of the other one for good",
+                    "decide which cluster to keep, and permanently stop every process of the other cluster",
                 ),
         }
     }

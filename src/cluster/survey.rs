@@ -203,7 +203,7 @@ impl Disk {
     /// The disk's member, or why etcd cannot recover it in place.
     pub(crate) fn survivor(&self) -> Result<&ListedMember, &'static str> {
         if self.state == DiskState::PutAside {
-            return Err("its data was put aside");
+            return Err("its data was renamed by a recovery");
         }
         if self.flaw.is_some() {
             return Err("its data is damaged");
@@ -211,7 +211,7 @@ impl Disk {
         self.list_after_log()
             .iter()
             .find(|member| member.id == self.member)
-            .ok_or("its member was removed")
+            .ok_or("it was removed from the cluster")
     }
 
     /// Reads what `etcdplan inspect` printed on a member's host. None: there is no data.
@@ -259,7 +259,7 @@ pub(crate) fn same_beginning(
     if ids.len() == clusters.len() {
         return Ok(());
     }
-    let message = "two clusters have the same id: one of them began on empty disks";
+    let message = "two clusters have the same id: one of them was started on empty disks";
     Err(Finding::refusal("E0487", message)
         .details(clusters.values().map(|disks| disks.join(", ")))
         .help("stop the members of the unwanted cluster, and move their data away"))

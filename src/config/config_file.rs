@@ -125,7 +125,7 @@ fn described(kind: Option<FlagType>) -> &'static str {
     match kind {
         Some(FlagType::Boolean) => "`true` or `false`, without quotes",
         Some(FlagType::Number) => "an integer, without quotes",
-        Some(FlagType::Duration) => "a duration, which the file has as a number of nanoseconds",
+        Some(FlagType::Duration) => "a duration, written in this file as a number of nanoseconds",
         Some(FlagType::List) => "a list of strings",
         _ => "a string, in quotes if it looks like a number",
     }

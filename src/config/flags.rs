@@ -84,7 +84,8 @@ impl Flags {
     pub(super) fn conflicts(&self, is_set: impl Fn(&Key) -> bool) -> BTreeMap<Key, String> {
         let conflict = |flag: &Flag| {
             let (key, name) = (flag.key.clone(), flag.key.flag()?);
-            let why = format!("`{key}` is set beside the flag `--{name}`, which etcd refuses");
+            let why =
+                format!("`{key}` and the flag `--{name}` are both set, which etcd does not allow");
             is_set(&key).then_some((key, why))
         };
         self.all.iter().filter_map(conflict).collect()

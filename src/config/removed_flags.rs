@@ -106,7 +106,7 @@ impl Removed {
         let finding = finding.help(format!("remove it in `host.env`: `{key}: \"\"`"));
         Some(match &self.successor {
             Some(successor) => {
-                finding.help(format!("to keep its effect, add there: `{successor}`"))
+                finding.help(format!("to keep its effect, add this to `host.env`: `{successor}`"))
             }
             None => finding,
         })

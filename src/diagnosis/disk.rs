@@ -114,8 +114,12 @@ fn of_member(member: &ExaminedMember, speed: &Speed) -> Option<Finding> {
     let verdict = verdict(speed);
     let message = match verdict {
         Verdict::Fine => return None,
-        Verdict::MissesLimit => format!("the disk of {member} sometimes misses etcd's limit"),
-        Verdict::WasSlow => format!("the disk of {member} was slow earlier, and not in the window"),
+        Verdict::MissesLimit => {
+            format!("the disk of {member} is sometimes slower than etcd's limit")
+        }
+        Verdict::WasSlow => {
+            format!("the disk of {member} was slow earlier, but not during the measurement window")
+        }
         Verdict::IsSlow => format!("the disk of {member} is slow"),
     };
     let mut finding = finding(verdict == Verdict::IsSlow, "W0710", message);

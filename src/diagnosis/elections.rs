@@ -66,7 +66,7 @@ pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
     let finding = finding(is_urgent, "W0712", message)
         .details(counts.chain(leaders).chain(late))
         .detail(format!("limit: {CHANGES} in 15 minutes (etcd's mixin), or 2 in the window; `--window 5m` shows the recent rate"))
-        .help("find in etcd's log who starts the elections or transfers: `journalctl -u etcd -g 'election|transfer'`");
+        .help("find in etcd's log which member starts the elections or leader transfers: `journalctl -u etcd -g 'election|transfer'`");
     Some(finding)
 }
 

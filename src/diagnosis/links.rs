@@ -142,7 +142,10 @@ impl Link<'_> {
     fn evidence(&self) -> Vec<String> {
         let [one, other] = self.ends;
         let by_reads = self.by_reads.map(|time| {
-            format!("round trip between {one} and {other} now, by reads: {}", latency(time))
+            format!(
+                "round trip between {one} and {other} now, measured with reads: {}",
+                latency(time)
+            )
         });
         let probes = self.probes().flat_map(|(from, to, times)| {
             let both =

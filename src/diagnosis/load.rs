@@ -30,7 +30,7 @@ pub(super) fn findings(seen: &Examination, has_cause: bool) -> Vec<Finding> {
     let symptoms = [backlog(seen), failed_proposals(seen), slow_applies(seen), slow_reads(seen)];
     let as_symptom = |finding: Finding| {
         if has_cause {
-            finding.detail("the slowness or the elections above may be the cause")
+            finding.detail("one of the problems above may be the cause")
         } else {
             finding
         }
@@ -142,7 +142,7 @@ fn slow_watchers(seen: &Examination) -> Option<Finding> {
     })?;
     let finding = Finding::error("W0716", format!("watchers fall behind on {names}"))
         .details(evidence)
-        .detail("limit: no watcher may stay behind for the whole window (etcdplan's own); a compaction ends a watch that is behind it")
+        .detail("limit: no watcher may stay behind for the whole window (etcdplan's own); etcd cancels a watch that is behind the compacted revision")
         .help("on that host, find the client with the longest send queue: `ss -tn 'sport = :2379'`");
     Some(finding)
 }

@@ -90,7 +90,10 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
     let idle =
         seen.databases().filter_map(|(_, database)| database.seconds_without_compaction).max();
     let last = match (history.compacted, idle.filter(|idle| *idle > COMPACTION_PERIOD)) {
-        (None, _) => format!("it was never compacted, in {} revisions", history.revision),
+        (None, _) => format!(
+            "the history was never compacted, and the cluster is at revision {}",
+            history.revision
+        ),
         (Some(at), Some(idle)) => {
             format!("the last compaction, to revision {at}, was at least {} ago", age(idle))
         }
@@ -164,7 +167,7 @@ fn large_prefix(seen: &Examination) -> Option<Finding> {
     let finding = finding(limit.is_reached(bytes), "W0721", message)
         .detail(format!("its {} keys take {} of {}", usage.keys, Size(bytes), Size(all)))
         .detail(limit.described)
-        .help(format!("see which keys these are, and have their owner delete some: `etcdctl get --prefix --keys-only --limit 20 -- {typed}`"));
+        .help(format!("list these keys, and ask their owner to delete some: `etcdctl get --prefix --keys-only --limit 20 -- {typed}`"));
     Some(finding)
 }
 
@@ -213,7 +216,7 @@ fn leases(seen: &Examination) -> Option<Finding> {
             .details(owner);
     }
     let finding = finding
-        .detail(format!("etcd revokes {REVOKE_RATE} in a second, so keys may expire {} late", age(count / REVOKE_RATE)))
+        .detail(format!("etcd revokes at most {REVOKE_RATE} leases per second, so keys may expire {} late", age(count / REVOKE_RATE)))
         .detail(format!("limit: {MANY_LEASES} (etcdplan's own)"))
         .help("find the client by a lease's keys, and make it reuse leases: `etcdctl lease list`, `etcdctl lease timetolive --keys ID`");
     Some(finding)
@@ -239,7 +242,7 @@ fn free_pages(seen: &Examination) -> Option<Finding> {
     let finding = finding(is_urgent, "W0723", message)
         .details(sizes)
         .detail(format!(
-            "limit: half of the file is free, and either {} are in use (etcd's mixin) or the file has half of its quota",
+            "limit: half of the file is free, and either {} are in use (etcd's mixin) or the file has reached half of the quota",
             Size(LARGE_DATABASE)
         ))
         .help("shrink the files: `etcdplan apply -f FILE --defragment all --if-free 40%`");

@@ -96,7 +96,7 @@ impl Cluster {
         let (member, endpoint) = backup_source(live)?;
         self.stream(endpoint, out).await.map_err(|error| {
             failed(&format!("cannot back up {member} to standard output"), &error.to_string())
-                .detail("what was written is no valid backup")
+                .detail("the output written so far is not a valid backup")
         })
     }
 
@@ -169,7 +169,7 @@ pub(crate) fn backup_source(live: &Observation) -> Result<(&LiveMember, &Url), F
         (voter.health != Health::Healthy, live.leads(voter), voter.lag.unwrap_or(u64::MAX))
     });
     best.ok_or_else(|| {
-        Finding::not_yet("E0470", "no healthy voter answers, so there is nothing to back up")
+        Finding::not_yet("E0470", "no voter answers, so there is nothing to back up")
     })
 }
 

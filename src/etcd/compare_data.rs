@@ -79,7 +79,8 @@ impl Cluster {
             }
         }
         let once = |group: DataGroup| {
-            format!("seen once, and not confirmed: {}", group.evidence.as_str()).into()
+            format!("a difference was seen once, but not confirmed: {}", group.evidence.as_str())
+                .into()
         };
         let Comparison { groups, unchecked, .. } = &mut last.comparison;
         unchecked.extend(groups.drain(..).map(once));
@@ -110,8 +111,9 @@ impl Cluster {
         if groups.is_empty()
             && let Some([one, other]) = suspects(&replicas).next()
         {
-            let doubt =
-                format!("the revisions of {one} and {other} do not fit, and no hash decides it");
+            let doubt = format!(
+                "the revisions of {one} and {other} are inconsistent, and no hash shows whether their data differs"
+            );
             unchecked.push(doubt.into());
         }
         Verification {

@@ -53,7 +53,8 @@ impl Connector {
         tcp.set_nodelay(true);
         tcp.set_connect_timeout(Some(timeouts::CONNECT));
         // Without this timeout the kernel retransmits a request for minutes, until the network recovers. A
-        // membership change could then take effect long after another apply has started.
+        // membership change could then take effect long after another apply has started. macOS lacks the option.
+        #[cfg(target_os = "linux")]
         tcp.set_tcp_user_timeout(Some(timeouts::CHANGE));
         let (tls, is_https_only) = (Tls::new(settings)?, settings.is_https_only());
         let pages = https(&tcp, tls.config(b"http/1.1", None), is_https_only);

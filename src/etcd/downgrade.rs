@@ -26,7 +26,7 @@ impl Cluster {
             Err(error) if error_message(&error).contains("invalid downgrade target") => {
                 Err(Finding::not_yet(
                     "E0427",
-                    format!("etcd cannot go back to {to} yet: {}", error_message(&error)),
+                    format!("etcd cannot be downgraded to {to} yet: {}", error_message(&error)),
                 ))
             }
             Err(error) if !is_in_progress(&error) => Err(failure(action, &error)),

@@ -89,7 +89,7 @@ impl Cluster {
         }
         let mut explained = self.explain(endpoint, error).await;
         if explained.finding.code == code::NOT_PERMITTED && self.settings.user.is_some() {
-            let why = "other users need the page `/metrics`, which this URL does not serve \
+            let why = "users without the role `root` need the page `/metrics`, which this URL does not serve \
                        (as with `--listen-client-http-urls`)";
             explained.finding = explained.finding.detail(why);
         }
@@ -178,7 +178,9 @@ fn stalled(endpoint: &Url, page: &Metrics) -> EndpointError {
         Some(stall) => format!("its disk may be slow; {stall}"),
         None => "its disk or its CPU may be slow".to_owned(),
     };
-    let problem = format!("`{endpoint}` serves its metrics, but no status in time: {cause}");
+    let problem = format!(
+        "`{endpoint}` serves its metrics, but did not answer a status request in time: {cause}"
+    );
     EndpointError { presence: Presence::Stalled, finding: Finding::not_yet("E0410", problem) }
 }
 
@@ -188,12 +190,15 @@ fn unreachable(endpoint: &Url, message: &str) -> EndpointError {
     } else if message.contains("unsupported scheme") {
         (
             Presence::Unasked,
-            "https is set (see ETCDCTL_ENDPOINTS too): to use http, name the URL and use no password",
+            "https is set (see ETCDCTL_ENDPOINTS too): to use http, give an http:// URL and no password",
         )
     } else {
         let presence =
             if message.contains("refused") { Presence::Refused } else { Presence::Unknown };
-        (presence, "check that etcd runs there, its --listen-client-urls, and firewalls on the way")
+        (
+            presence,
+            "check that etcd is running there, that its --listen-client-urls has this address, and that no firewall blocks it",
+        )
     };
     let problem = format!("cannot reach `{endpoint}`: {message}");
     EndpointError { presence, finding: Finding::not_yet("E0410", problem).help(help) }

@@ -224,8 +224,8 @@ fn name_what_is_missing(examination: &mut Examination, member: &LiveMember) {
     }
     if !has_reads {
         let reason = match member.role {
-            Role::Learner => "a learner serves none",
-            Role::Voter => "it has served none",
+            Role::Learner => "a learner does not serve them",
+            Role::Voter => "the member did not serve any",
         };
         examination.skip(format!("linearizable reads of {member}"), reason);
     }

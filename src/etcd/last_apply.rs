@@ -78,7 +78,7 @@ impl Cluster {
         let local = (!seen.standing().has_quorum()).then(|| GetOptions::new().with_serializable());
         let get = async |mut client: Client| client.get(KEY, local.clone()).await;
         let found = self.ask_any(timeouts::KEY, get).await.map_err(|error| {
-            Finding::not_yet("E0443", "cannot read what the unfinished apply set out to do")
+            Finding::not_yet("E0443", "cannot read the record of the unfinished apply")
                 .detail(error_message(&error))
                 .help("run the same command again")
         })?;

@@ -4,8 +4,7 @@
 //! A backup may contain the lock, so one that names another cluster has no holder here.
 
 use std::env;
-use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr, UnixListener};
+use std::os::unix::net::UnixListener;
 use std::process;
 use std::sync::Arc;
 use std::time::Duration;
@@ -108,8 +107,8 @@ impl Lock {
         }
         // An election can delay the renewal, so the error is temporary until the lease expires.
         let refuse = if age > TTL { Finding::refusal } else { Finding::not_yet };
-        Err(refuse("E0432", format!("the lock was not confirmed for {}", TimeSpan(most)))
-            .help("check that this machine reaches the members and that no other apply is running; then run it again"))
+        Err(refuse("E0432", format!("the lock was not renewed for {}", TimeSpan(most)))
+            .help("check that this machine reaches the members and that no other apply is running; then run the same command again"))
     }
 
     /// Releases the lock. If no member answers, the lease expires by itself.
@@ -139,7 +138,7 @@ impl Lock {
         let not_taken = match lock.write(holder, granted.header().map(cluster_id)).await {
             Ok(Some(found)) if found.lease == lease => return Ok(LockAttempt::Taken(lock)),
             Ok(Some(other)) => Ok(LockAttempt::Held(held(&other.name))),
-            Ok(None) => Ok(LockAttempt::Held(held("one that has just ended"))),
+            Ok(None) => Ok(LockAttempt::Held(held("its lock was released just now"))),
             Err(error) => Err(error),
         };
         lock.release().await;
@@ -234,25 +233,39 @@ pub fn lock_holder() -> String {
 }
 
 /// Locks out other runs on this machine until the returned listener is dropped.
+#[cfg(target_os = "linux")]
 pub fn lock_machine(id: ClusterId) -> Result<UnixListener, Finding> {
+    use std::os::linux::net::SocketAddrExt as _;
+    use std::os::unix::net::SocketAddr;
+
     let name = SocketAddr::from_abstract_name(format!("{KEY}/{id}"));
     let taken = name.and_then(|name| UnixListener::bind_addr(&name));
     taken.map_err(|_| held("another process on this machine"))
 }
 
+/// Always fails: the lock on this machine is an abstract socket, which only Linux has.
+#[cfg(not(target_os = "linux"))]
+pub fn lock_machine(_id: ClusterId) -> Result<UnixListener, Finding> {
+    Err(Finding::not_yet("E0441", "the lock cannot be taken")
+        .detail("an alarm blocks writes to etcd, and the fallback lock needs Linux")
+        .detail(
+            "`--lock none` runs without a lock, if you are sure that no other apply is running",
+        ))
+}
+
 fn held(holder: &str) -> Finding {
     Finding::not_yet("E0440", format!("another apply is running: {holder}"))
-        .help("wait for it: `--lock-timeout`")
-        .help("if its terminal is gone: `kill -KILL` its process, and run this again to continue")
-        .help(format!("if it has died, its lock expires within {}", TimeSpan(TTL)))
+        .help("wait for the other apply to finish: `--lock-timeout`")
+        .help("if the other apply has lost its terminal, stop its process with `kill -KILL`, and run this command again to continue")
+        .help(format!("if the other apply has crashed, its lock expires within {}", TimeSpan(TTL)))
 }
 
 pub(super) fn unavailable(error: &Error) -> Finding {
     let message = error_message(error);
     let finding = if is_auth_error(&message) {
-        Finding::error("E0442", "the user may not take the lock")
+        Finding::error("E0442", "the etcd user does not have permission to take the lock")
             .help("log in as a user with the role `root`, who may also change members")
-            .help("grant its role the keys: `etcdctl role grant-permission ROLE readwrite etcdplan/ --prefix`")
+            .help("grant the user's role access to etcdplan's keys: `etcdctl role grant-permission ROLE readwrite etcdplan/ --prefix`")
     } else if is_alarm(&message) {
         Finding::warning(
             code::ALARM_BLOCKS_WRITE,

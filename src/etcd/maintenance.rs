@@ -80,7 +80,10 @@ impl Cluster {
         // The backup may have begun after the last observation.
         let page = self.metrics(endpoint, Encoding::Gzip).await;
         let cause = page.filter(Metrics::streams_backup).map(|_| {
-            format!("a client is reading a backup from {}, which blocks it", action.member)
+            format!(
+                "a client is reading a backup from {}, which blocks the defragmentation",
+                action.member
+            )
         });
         Err(failure(action, &error).details(cause))
     }
@@ -132,7 +135,7 @@ pub(super) fn failure(action: &Action, error: &Error) -> Finding {
             || matches!(action.op(), Op::Defragment { .. }))
     {
         return Finding::error("E0427", format!("{action} is not done yet: {message}"))
-            .detail("etcd goes on with it; `--step-timeout` sets how long a run waits");
+            .detail("etcd continues the operation in the background; `--step-timeout` sets how long etcdplan waits");
     }
     let is_cut_off = matches!(code, Code::DeadlineExceeded | Code::Unavailable | Code::Cancelled);
     if is_cut_off || message.contains("transport error") {

@@ -48,8 +48,8 @@ impl Cluster {
             arguments(call, target, find).map_err(|problem| refused(call, member, &problem))?;
         let via = choose_server(live, call, target, &self.state().refusals);
         let endpoint = via.and_then(|via| via.endpoint.as_ref());
-        let endpoint =
-            endpoint.ok_or_else(|| not_done_yet("no member that could serve it answers"))?;
+        let endpoint = endpoint
+            .ok_or_else(|| not_done_yet("no member that could handle the request answers"))?;
         if let MemberCall::UpdatePeerUrls { .. } = call {
             self.forget_pages();
         }
@@ -98,7 +98,7 @@ impl Cluster {
             } else if let (MemberCall::MoveLeader { to }, true) = (call, is_unanswered) {
                 not_elected(member, to).detail(message)
             } else if message.ends_with("unhealthy cluster") {
-                Finding::not_yet("E0427", "etcd wants its members to be connected for 5 s first")
+                Finding::not_yet("E0427", "etcd accepts this change only after its members have been connected for 5 s")
                     .help("if this lasts (`etcdserver: unhealthy cluster`), restart the voter that has lost a peer: `--restart NAME`")
             } else {
                 not_done_yet(&message)
@@ -117,7 +117,9 @@ fn refused(call: &MemberCall, member: &Name, message: &str) -> Finding {
 fn not_elected(leader: &Name, to: &Name) -> Finding {
     Finding::refusal("E0322", format!("{to} did not take over leadership from {leader}"))
         .help(format!("check that {to} and all other members reach each other"))
-        .help("or let another member lead, and run it again: `etcdctl move-leader ID`")
+        .help(
+            "or let another member lead, and run the same command again: `etcdctl move-leader ID`",
+        )
 }
 
 fn not_done_yet(message: &str) -> Finding {

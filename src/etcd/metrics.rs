@@ -169,7 +169,7 @@ impl Metrics {
     pub(super) fn disk_stall(&self) -> Option<String> {
         let longest = self.histogram(WAL_FSYNC, None)?.longest().filter(|time| *time >= STALL)?;
         Some(format!(
-            "since its start, its disk has needed more than {} for a WAL fsync",
+            "at least one WAL fsync has taken more than {} since the member started",
             latency(longest)
         ))
     }
@@ -317,7 +317,7 @@ process_start_time_seconds 1.79548982279e+09
         };
         assert_eq!(
             fsyncs(5).unwrap(),
-            "since its start, its disk has needed more than 4.1 s for a WAL fsync"
+            "at least one WAL fsync has taken more than 4.1 s since the member started"
         );
         assert_eq!(fsyncs(4), None);
     }

@@ -77,10 +77,10 @@ impl Cluster {
             if appended > 3 * DEFAULT_SNAPSHOT_COUNT {
                 let names: Vec<_> = waiting.iter().map(|(member, _)| member.to_string()).collect();
                 return Err(no_snapshot(&format!(
-                    "{} wrote none in {appended} entries",
+                    "{} wrote no snapshot during {appended} new raft entries",
                     names.join(", ")
                 ))
-                .help("restart it with its present etcd and a lower `ETCD_SNAPSHOT_COUNT`"));
+                .help("restart each of these members with its current etcd version and a lower `ETCD_SNAPSHOT_COUNT`"));
             }
             appended += self.append_entries(BETWEEN_READS).await?;
             for (member, before) in std::mem::take(&mut waiting) {
@@ -126,5 +126,5 @@ impl Cluster {
 fn no_snapshot(evidence: &str) -> Finding {
     Finding::error("E0371", "cannot make the members write a raft snapshot")
         .detail(evidence)
-        .detail("without one, the new etcd may panic on old entries of their logs")
+        .detail("without a snapshot, the new etcd version may panic on old entries in the raft log")
 }

@@ -227,7 +227,8 @@ fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
     members.dedup();
     let (what, help) = match first.kind {
         Kind::Server | Kind::Peer => {
-            let help = "renew it at the same path: etcd reads it at each handshake";
+            let help =
+                "renew the certificate at the same path: etcd reloads it at each TLS handshake";
             (format!("the {} certificate of {}", first.kind, members.join(", ")), help)
         }
         Kind::Client => {

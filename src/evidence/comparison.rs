@@ -138,7 +138,7 @@ impl Comparison {
             format!("`--trust {trusted}` needs the members' hashes, which were not compared");
         Err(Finding::refusal("E0339", message)
             .details(self.unchecked.iter().map(Text::as_str))
-            .help("run it against the live cluster, without `--no-verify`, as a user with the role `root`"))
+            .help("run the command against the live cluster, without `--no-verify`, as a user with the role `root`"))
     }
 
     /// The difference that was found, if the majority is to be trusted.
@@ -149,8 +149,9 @@ impl Comparison {
     /// Notes that a difference at the same revision would not have been detected. This is common, so it is not a
     /// warning.
     pub(crate) fn limit(&self) -> Option<Text> {
-        (self.by_revision_only && self.groups.is_empty())
-            .then(|| "The members' data was compared by revision, not by content.".into())
+        (self.by_revision_only && self.groups.is_empty()).then(|| {
+            "Only the members' revisions were compared. `--check-data` compares their data.".into()
+        })
     }
 
     /// Says what was not compared.
@@ -203,11 +204,11 @@ impl Divergence {
         let (others, flag) = (names(differing.clone(), ", "), names(differing, ","));
         let message = format!("the data of {others} differs from that of {}", names(trusted, ", "));
         let finding = Finding::refusal("E0338", message).details(self.evidence(live)).help(
-            format!("replace what differs while it runs, which keeps its data: `--replace {flag}`"),
+            format!("replace the differing members while they are running, so that their data is kept: `--replace {flag}`"),
         );
         if has_alarm {
             return finding
-                .help("the alarm names the trusted data, so end it first: `etcdctl alarm disarm`");
+                .help("the alarm is on the members with the trusted data, so disarm it first: `etcdctl alarm disarm`");
         }
         if self.trust.is_some() {
             return finding;

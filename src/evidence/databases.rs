@@ -81,7 +81,7 @@ impl FromStr for LeastFree {
             None if text.ends_with(char::is_alphabetic) => text.parse().ok().map(Self::Bytes),
             None => None,
         };
-        least.ok_or("write a share from 0% to 100%, such as 40%, or a size such as 500MiB")
+        least.ok_or("use a percentage from 0% to 100%, such as 40%, or a size such as 500MiB")
     }
 }
 

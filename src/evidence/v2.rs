@@ -79,17 +79,17 @@ pub(crate) fn warning(
     };
     let is_said = |keys| saying(keys).next().is_some();
     let evidence = if is_said(V2Keys::Present) {
-        format!("they are on {}", saying(V2Keys::Present).collect::<Vec<_>>().join(", "))
+        format!("v2 keys were found on {}", saying(V2Keys::Present).collect::<Vec<_>>().join(", "))
     } else if is_said(V2Keys::Absent) {
         return None;
     } else if topology.is_some_and(enables_v2) {
-        "there may be some: the file sets `ETCD_ENABLE_V2`".to_owned()
+        "there may be v2 keys: the file sets `ETCD_ENABLE_V2`".to_owned()
     } else if is_said(V2Keys::NotServed) && !is_said(V2Keys::Unknown)
         || topology.is_some_and(|topology| topology.cluster.version >= Some(WITHOUT_V2))
     {
         return None;
     } else {
-        "could not check whether there are any".to_owned()
+        "could not check whether there are any v2 keys".to_owned()
     };
     let message = format!("{product} will not have the keys of the v2 API");
     Some(Finding::warning("W0489", message).detail(evidence))

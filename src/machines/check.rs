@@ -102,7 +102,7 @@ impl Machines {
         match Box::pin(self.inspect(job, &mut HostStates::default())).await {
             Err(unread) => {
                 let message = format!(
-                    "not checked on {}: whose data its program `stop` works on",
+                    "not checked on {}: whether the `stop` program acts on this member's data",
                     job.member
                 );
                 Err(Finding::warning("W0514", message).detail(unread.message.as_str()))

@@ -58,9 +58,9 @@ pub(super) async fn check_owner(
         Ok(Inspected::Found(found)) => found.disk,
         Err(unread) if takes_data => {
             return Err(unread
-                .detail("the data stays, because `check` does not show whose it is")
+                .detail("the data was left in place, because the `check` program does not show which member owns it")
                 .help(
-                    "if it is this member's: move it away by hand, and run the same command again",
+                    "if the data belongs to this member, move it away manually, and run the same command again",
                 ));
         }
         // A stop can be undone, so it does not wait for a host that cannot be inspected.
@@ -71,10 +71,10 @@ pub(super) async fn check_owner(
     if !(is_harmed && is_foreign) {
         return Ok(());
     }
-    let message = format!("`{}` has the data of another member than {live}", job.place().host);
+    let message = format!("`{}` has the data of another member, not of {live}", job.place().host);
     Err(Finding::refusal("E0344", message)
         .detail(format!(
-            "it is that of member {member} of cluster {cluster}, and {live} has the id {}",
+            "the data belongs to member {member} of cluster {cluster}, but {live} has the id {}",
             live.id
         ))
         .help("correct `host.address` and `host.dataDir` in the file"))
@@ -91,7 +91,7 @@ pub(super) async fn check_before_start(
     };
     let help = match job.recovery {
         None => format!("if its data is lost, replace it: `--replace {}`", job.member),
-        Some(_) => "restore it with `ETCD_INITIAL_CLUSTER_TOKEN` as the program gets it".into(),
+        Some(_) => "restore the data with the `ETCD_INITIAL_CLUSTER_TOKEN` that etcdplan passes to your program".into(),
     };
     let disk = match inspection.await.map_err(|error| error.help(&help))? {
         Inspected::NotPossible => return Ok(()),

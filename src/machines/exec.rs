@@ -50,7 +50,10 @@ impl ExecDriver {
         let (job, _backup) = &local::unpack_backup(job).await?;
         let is_stopped = self.stopped().contains(&job.member);
         if let Some(stop) = job.stop_before().filter(|_| !is_stopped) {
-            let stays = format!("the data of {} stays until `stop` succeeds", job.member);
+            let stays = format!(
+                "the data of {} is left in place until the `stop` program succeeds",
+                job.member
+            );
             self.run_action(&stop, say).await.map_err(|failed| failed.detail(stays))?;
         }
         if job.starts() {

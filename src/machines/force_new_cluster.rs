@@ -13,7 +13,7 @@ pub(super) async fn check(job: &Job, host: &Host) -> Result<(), Finding> {
     let script = Script::check_not_forced(job, host);
     let output = local::output(&script).await?;
     let lines = output.strip_suffix("end\n").ok_or_else(|| {
-        let message = format!("the check of `{}` was cut off", script.host);
+        let message = format!("the check of `{}` ended before it was complete", script.host);
         let last = output.lines().next_back().unwrap_or("it printed nothing");
         Finding::error("E0511", message).detail(last).help("run the same command again")
     })?;

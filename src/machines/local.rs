@@ -95,5 +95,5 @@ fn check_digest(file: &UnpackedBackup, planned: &str) -> Result<(), Finding> {
     }
     Err(Finding::refusal("E0475", format!("`{}` is not the backup of this plan", found.path))
         .detail(format!("the plan has the SHA-256 digest {planned}"))
-        .help("put the backup that `recover` has read at that path"))
+        .help("copy the backup that this plan was made from to that path"))
 }

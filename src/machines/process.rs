@@ -62,6 +62,7 @@ impl ProcessDriver {
         job: &Job,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
+        check_system(env::consts::OS)?;
         let (job, _backup) = &local::unpack_backup(job).await?;
         if job.starts() {
             self.move_to_current_folder(job).await?;
@@ -104,6 +105,7 @@ impl ProcessDriver {
 
     /// Refuses a plan that starts a member if there is no etcd to start.
     pub(super) fn check_etcd(&self) -> Result<(), Finding> {
+        check_system(env::consts::OS)?;
         let is_named = self.etcd.parent() == Some(Path::new(""));
         let places = if is_named { on_path(&self.etcd) } else { vec![self.etcd.clone()] };
         if places.iter().any(|place| is_program(place)) {
@@ -160,8 +162,10 @@ impl ProcessDriver {
         if has("etcdutl") || (etcd < Some(Version::new(3, 6, 0)) && has("etcdctl")) {
             return Ok(());
         }
-        Err(Finding::refusal("E0489", "there is no `etcdutl` for the restore")
-            .help(format!("put it beside `{}`, or on `PATH`", self.etcd.display())))
+        Err(Finding::refusal("E0489", "there is no `etcdutl` for the restore").help(format!(
+            "install `etcdutl` in the same directory as `{}`, or on `PATH`",
+            self.etcd.display()
+        )))
     }
 
     /// After a change of name or address, stops the member and moves its data to the new folder.
@@ -219,6 +223,15 @@ impl ProcessDriver {
         let previous = hosts.map(|host| folder(name, host)).into_iter().find(has_data);
         MemberFolders { current, previous }
     }
+}
+
+/// The scripts find etcd's processes in `/proc`, and lock with `flock`.
+fn check_system(system: &str) -> Result<(), Finding> {
+    if system == "linux" {
+        return Ok(());
+    }
+    let message = format!("`sandbox` and the driver `process` need Linux, and this is {system}");
+    Err(Finding::refusal("E0512", message))
 }
 
 /// Turns any name into a single safe path component.

@@ -5,12 +5,14 @@
 //! probe has already found them, and the script only guards and acts.
 
 mod host;
+mod outline;
 mod parts;
 mod run;
 mod variables;
 
 use std::fmt;
 
+use crate::base::text::Text;
 use crate::cluster::op::Op;
 use crate::plan::job::Job;
 
@@ -29,12 +31,15 @@ pub struct Script {
     text: String,
     /// The text with placeholders instead of secrets, for the journal.
     withheld: Option<String>,
+    /// What it does, in a few lines. Empty over ssh.
+    pub(crate) outline: Vec<Text>,
 }
 
 impl Script {
     /// The script that performs a job, for a person or on this machine.
     pub(super) fn new(job: &Job, host: &Host) -> Self {
-        Self::assemble(&Recipe::by_hand(job, host), job, host)
+        let outline = outline::outline(job, host);
+        Self { outline, ..Self::assemble(&Recipe::by_hand(job, host), job, host) }
     }
 
     /// The script that performs a job on a host that was just probed.
@@ -52,9 +57,9 @@ impl Script {
         Self::assemble(&Recipe::check_not_forced(), job, host)
     }
 
-    /// Sets the script that the journal records instead of this one, because it has no secrets.
+    /// Sets the script without secrets. The journal records it instead of this one, and the outline comes from it.
     pub(super) fn recorded_as(self, withheld: Self) -> Self {
-        Self { withheld: Some(withheld.text), ..self }
+        Self { withheld: Some(withheld.text), outline: withheld.outline, ..self }
     }
 
     /// The text for a journal.
@@ -104,6 +109,7 @@ impl Script {
                 "(\n{values}\n\nmain() {{\n  {main}\n}}\n\n{functions}\nmain\n) </dev/null\n"
             ),
             withheld: None,
+            outline: Vec::new(),
         }
     }
 }

@@ -30,7 +30,7 @@ pub(super) fn propose(draft: &mut Draft) -> Result<Proposal, Vec<Finding>> {
     };
     draft.plan.changes = topology.members.iter().map(change).collect();
     let start = Op::Start { at: &first.place() }.on(&first.name);
-    let start = Step::new(start, "the cluster begins with it");
+    let start = Step::new(start, "it is the first member of the cluster");
     let steps = one_by_one([start].into_iter().chain(joins(topology, first, id, 1)?));
     Ok(Proposal { steps, warnings: Vec::new() })
 }
@@ -43,7 +43,7 @@ fn may_write_settings(topology: &Topology) -> Result<(), Finding> {
     }
     Err(Finding::refusal("E0543", "a new cluster cannot be made with `host.settings: check`")
         .detail(
-            "its first member needs a new token, and other settings for its first start than later",
+            "the first member needs a new cluster token, and its settings must change after its first start",
         )
         .help(
             "start the first member with the tool that owns its settings: the others then join it",

@@ -92,16 +92,17 @@ fn check_members_match(topology: &Topology, live: &Observation) -> Result<(), Fi
         .members
         .iter()
         .filter(|entry| live.members.iter().all(|member| entry.peer_urls != member.peer_urls));
-    let finding = Finding::refusal("E0546", "the members of the cluster are not those of the file")
-        .details(
-            unwritten
-                .map(|member| format!("{member} at `{}` is not in the file", member.peer_urls)),
-        )
-        .details(
-            unlisted
-                .map(|entry| format!("{} at `{}` is not a member", entry.name, entry.peer_urls)),
-        )
-        .help("write exactly the members that the cluster has into the file");
+    let finding = Finding::refusal(
+        "E0546",
+        "the members of the cluster do not match the members in the file",
+    )
+    .details(
+        unwritten.map(|member| format!("{member} at `{}` is not in the file", member.peer_urls)),
+    )
+    .details(
+        unlisted.map(|entry| format!("{} at `{}` is not a member", entry.name, entry.peer_urls)),
+    )
+    .help("write exactly the members that the cluster has into the file");
     if finding.details.is_empty() { Ok(()) } else { Err(finding) }
 }
 
@@ -115,9 +116,11 @@ fn on_disks(
     if let Some((name, disk)) = found().find(|(_, disk)| disk.cluster != id) {
         return Err(Finding::refusal(
             "E0546",
-            format!("the data of {name} is not that of cluster {id}"),
+            format!("the data of {name} does not belong to cluster {id}"),
         )
-        .details(disk.cluster.known().map(|other| format!("it is that of cluster {other}"))));
+        .details(
+            disk.cluster.known().map(|other| format!("the data belongs to cluster {other}")),
+        ));
     }
     let (_, newest) = found().max_by_key(|(_, disk)| disk.log.end()).ok_or_else(|| {
         Finding::refusal(
@@ -157,7 +160,11 @@ impl Document {
             format!("`{}` is not destroyed yet", self.topology.cluster.name),
         )
         .details(entries.map(|entry| {
-            format!("{} on `{}` may run, or start again", entry.name, entry.address())
+            format!(
+                "{} on `{}` may still be running, or may start again",
+                entry.name,
+                entry.address()
+            )
         }));
         (self.purpose() == Purpose::Destroy && !finding.details.is_empty()).then_some(finding)
     }

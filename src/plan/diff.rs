@@ -153,11 +153,13 @@ fn place_is_taken(change: &Change, topology: &Topology, live: &Observation) -> O
         };
         Some((wanted.peer_urls.iter().find(is_alias)?, taken))
     })?;
-    let message =
-        format!("{} cannot join at `{new}`: that is the same place as `{taken}`", wanted.name);
+    let message = format!(
+        "{} cannot join at `{new}`: that is the same host and port as `{taken}`",
+        wanted.name
+    );
     Finding::refusal("E0205", message)
-        .help(format!("if it is the member that runs there: write `{taken}`"))
-        .help("if it is another machine: correct its address, in DNS or in the file")
+        .help(format!("if you mean the member that already runs there: use `{taken}` in the file"))
+        .help("if you mean another machine: correct its address, in DNS or in the file")
         .into()
 }
 

@@ -39,7 +39,7 @@ pub(super) fn check_consent(plan: &Document, asked: &Requests) -> Result<(), Fin
     if divergence.trust.is_some() || !plan.changes.iter().any(is_unasked) {
         return Ok(());
     }
-    let help = "to remove what differs as the file says, name a member with the right data: `--trust NAME`";
+    let help = "to remove the differing members as the file says, name a member that has the correct data: `--trust NAME`";
     Err(divergence.finding(&plan.base).help(help))
 }
 

@@ -47,7 +47,7 @@ pub(super) fn keeping_addresses(
 
 pub(super) fn listens_everywhere(member: &Name) -> Finding {
     Finding::warning("W0551", format!("{member} will listen on all addresses of its host"))
-        .help("write where it listens: `host.listenPeerURLs`, `host.listenClientURLs`")
+        .help("set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`")
 }
 
 /// Warns if a step gives `0.0.0.0` to a driver that does not read the host's listeners.
@@ -64,7 +64,9 @@ pub(super) fn listens_wider(plan: &Plan, change: &Change) -> Option<Finding> {
     let warning = listens_everywhere(&entry.name).detail("etcd cannot listen on a host name");
     let kept = kept.map(|live| keeping_addresses(entry.clone(), live, &plan.base));
     if kept.is_some_and(|kept| kept.guessed_listeners().next().is_none()) {
-        return Some(warning.detail("this plan keeps its address, and a later start would not"));
+        return Some(warning.detail(
+            "this plan keeps the current listen address, but a later start would not keep it",
+        ));
     }
     Some(warning)
 }

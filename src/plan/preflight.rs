@@ -74,7 +74,8 @@ pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberCh
                 reviewer.of_start(job, &facts, approved, &mut review.findings)
             }
             Err(finding) if job.is_new() && moves::moved(plan, &job.member).is_none() => {
-                let help = format!("to begin without it: take {} out of the file", job.member);
+                let help =
+                    format!("to continue without this member: remove {} from the file", job.member);
                 review.findings.push(finding.help(help));
                 continue;
             }
@@ -199,11 +200,12 @@ impl Reviewer<'_> {
         let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
         let Some(entry) = entry else { return Vec::new() };
         let (Drift { from_file, pending }, name) = (Drift::between(entry, facts), &entry.name);
-        let help = "write them, and restart one member after the other: `--sync-settings`";
+        let help =
+            "write the file's settings, and restart the members one at a time: `--sync-settings`";
         let help = if facts.process.is_some() {
             help.to_owned()
         } else {
-            format!("start it with them: `--restart {name}`")
+            format!("start the member with the file's settings: `--restart {name}`")
         };
         let differs =
             (!from_file.is_empty() && !is_started && !self.plan.is_refused()).then(|| {
@@ -220,8 +222,9 @@ impl Reviewer<'_> {
         });
         let is_unknown = facts.settings().is_none() && !entry.host.env.is_empty() && !is_started;
         let unknown = is_unknown.then(|| {
-            Finding::warning("W0514", format!("the settings of {name} were not compared"))
-                .detail("neither stored settings nor a process of it were found")
+            Finding::warning("W0514", format!("the settings of {name} were not compared")).detail(
+                "etcdplan found neither stored settings nor a running process for this member",
+            )
         });
         [differs, pending, unknown].into_iter().flatten().collect()
     }
@@ -330,7 +333,8 @@ impl Reviewer<'_> {
 
     fn facts(&self, job: &Job) -> Result<&HostFacts, Finding> {
         let Some(site) = self.hosts.of_job(job) else {
-            let message = format!("nothing is known of {} on `{}`", job.member, job.place().host);
+            let message =
+                format!("there is no information about {} on `{}`", job.member, job.place().host);
             return Err(Finding::refusal("E0517", message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`"));
         };

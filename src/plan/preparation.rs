@@ -82,7 +82,7 @@ impl Prepared {
             "new members copy the leader's data, which could not be compared",
         )
         .detail(hashes.obstacle(live))
-        .help("to go on without that check: `--no-verify`"))
+        .help("to continue without that check: `--no-verify`"))
     }
 
     /// Whether a member's data is renamed although the plan wipes it: it was to be compared first, and gave no hash.

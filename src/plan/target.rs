@@ -52,7 +52,7 @@ pub(super) fn warning(draft: &Draft, task: &Task) -> Option<Finding> {
 pub(super) fn ports_in_use(draft: &Draft, task: &Task, listening: &[Url]) -> Option<Finding> {
     let (finding, urls): (_, Vec<_>) = if matches!(task, Task::Bootstrap) {
         let finding =
-            Finding::refusal("E0542", "something listens where the new cluster is to run")
+            Finding::refusal("E0542", "a process already listens at an address of the new cluster")
                 .help("if it is an etcd that has lost its quorum: `etcdplan recover`");
         (finding, listening.iter().collect())
     } else {
@@ -72,9 +72,11 @@ pub(super) fn ports_in_use(draft: &Draft, task: &Task, listening: &[Url]) -> Opt
                 })
             })
         };
-        let finding =
-            Finding::warning("W0542", "something already listens where a member is to start")
-                .help("if it is the process of a removed member: stop it, and move its data away");
+        let finding = Finding::warning(
+            "W0542",
+            "a process already listens at the address where a member will start",
+        )
+        .help("if it is the process of a removed member: stop it, and move its data away");
         (finding, listening.iter().filter(|url| starts_there(url) && !stops_there(url)).collect())
     };
     let details = urls.iter().map(|url| format!("`{url}` accepts connections"));
@@ -112,7 +114,7 @@ fn unrelated_cluster(draft: &Draft) -> Finding {
     Finding::refusal("E0544", "the cluster that answers has none of the file's peer URLs")
         .details(draft.base.members.iter().map(located))
         .help(format!("if it is the right one, set `cluster.id` to `{}`", draft.base.cluster_id))
-        .help("if it is another cluster: correct the endpoints")
+        .help("if the endpoints lead to another cluster, correct them")
 }
 
 /// A bootstrap creates only members that the file has.
@@ -125,10 +127,13 @@ fn has_only_entries(draft: &Draft) -> Result<(), Finding> {
 }
 
 fn refuse_bootstrap(reasons: impl Iterator<Item = String>) -> Result<(), Finding> {
-    let finding = Finding::refusal("E0545", "a cluster answers that this file has not created")
-        .details(reasons)
-        .help("if it is another cluster: correct the endpoints")
-        .help("to change this cluster: leave out `--bootstrap`");
+    let finding = Finding::refusal(
+        "E0545",
+        "a cluster already answers, and it was not created from this file",
+    )
+    .details(reasons)
+    .help("if the endpoints lead to another cluster, correct them")
+    .help("to change this cluster: leave out `--bootstrap`");
     if finding.details.is_empty() { Ok(()) } else { Err(finding) }
 }
 
@@ -145,8 +150,11 @@ fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
     if ids.is_empty() {
         return Ok(());
     }
-    Err(Finding::refusal("E0540", "the file names a cluster that exists, and it does not answer")
-        .details(ids)
-        .help("to bring that cluster back: `etcdplan recover`")
-        .help("if it is gone and nobody needs its data: delete these ids from the file"))
+    Err(Finding::refusal(
+        "E0540",
+        "the file names an existing cluster, but that cluster does not answer",
+    )
+    .details(ids)
+    .help("to bring that cluster back: `etcdplan recover`")
+    .help("if the cluster is gone and nobody needs its data: delete these ids from the file"))
 }

@@ -60,11 +60,11 @@ fn mixed_authentication(is_enabled: Option<bool>) -> Finding {
                 .detail(crash)
         }
         None => Finding::warning("W0371", unsupported)
-            .detail("could not check whether it is enabled")
+            .detail("could not check whether authentication is enabled")
             .detail(crash),
     };
     finding.help(
-        "until all run 3.5: add no user, change no password, and run no `etcdctl auth` command",
+        "until all members run 3.5, do not add users, change passwords, or run any `etcdctl auth` command",
     )
 }
 
@@ -74,7 +74,7 @@ fn raft_snapshots(Version { major, minor, .. }: Version) -> Finding {
         "before the first start, each member is made to write a raft snapshot",
     )
     .detail(format!(
-        "etcd {major}.{minor} does not start on v2 requests that its log may still hold"
+        "the log may still contain v2 requests, which prevent etcd {major}.{minor} from starting"
     ))
     .detail("`apply` appends up to `--snapshot-count` + 6000 entries that change no key")
 }

@@ -68,7 +68,7 @@ fn keep_all_members(plan: &Plan) -> Vec<Change> {
             member: name.clone().unwrap_or_else(|| live.id.to_string().into()),
             member_id: Some(live.id),
             entry: name.filter(|name| plan.topology.member(name).is_some()),
-            reason: "upkeep changes no member".into(),
+            reason: "maintenance does not change members".into(),
         }
     };
     let mut changes: Vec<_> = plan.base.members.iter().map(keep).collect();
@@ -109,7 +109,7 @@ impl Planner<'_> {
             }
             steps.push(Step::new(
                 action.clone(),
-                "only this shrinks the file, which the quota limits",
+                "the quota limits the file size, and only defragmentation shrinks the file",
             ));
         }
         if *self.request == UpkeepRequest::FreeSpace
@@ -117,7 +117,10 @@ impl Planner<'_> {
         {
             let disarm = Op::Disarm { alarm: AlarmKind::NoSpace };
             let leader = cluster.leader.as_ref().unwrap_or(&leader);
-            steps.push(Step::new(disarm.on(leader), "the alarm outlasts its cause"));
+            steps.push(Step::new(
+                disarm.on(leader),
+                "etcd does not clear the alarm when space is freed",
+            ));
         }
         if !defragmentations.is_empty() {
             steps.splice(0..0, graph::backup(self.plan));
@@ -245,8 +248,7 @@ impl Planner<'_> {
         });
         let lines: Vec<_> = lines.collect();
         let finding = Finding::warning("W0381", "not every member is defragmented");
-        let alarm =
-            "a member whose database is full raises the alarm again, also when it comes back";
+        let alarm = "any member with a full database raises the alarm again, including a member that returns later";
         let alarm = (*self.request == UpkeepRequest::FreeSpace).then_some(alarm);
         (!lines.is_empty()).then(|| finding.details(lines).details(alarm))
     }
@@ -257,7 +259,7 @@ impl Planner<'_> {
         };
         let silent = names(self.plan.base.members.iter().filter(is_silent), ", ");
         let finding = Finding::warning("W0384", format!("`/metrics` of {silent} could not be read"))
-            .detail("so the run may see neither a snapshot that is under way, nor a quota that is too small");
+            .detail("without the metrics, `apply` may not detect a snapshot transfer in progress, or a quota that is too small");
         (!silent.is_empty()).then_some(finding)
     }
 }

@@ -66,11 +66,16 @@ fn no_voter_to_spare(plan: &Plan) -> Option<Finding> {
         [step] => format!("step {step}"),
         _ => format!("steps {}", runs.collect::<Vec<_>>().join(", ")),
     };
-    let finding = Finding::warning("W0301", format!("no other voter may fail during {steps}"));
+    let finding = Finding::warning(
+        "W0301",
+        format!("during {steps}, one more voter failure stops the cluster"),
+    );
     if plan.steps.first()?.before.can_lose() > 0 {
         return Some(finding);
     }
-    Some(finding.detail("the cluster is in this state already: waiting does not make it safer"))
+    Some(finding.detail(
+        "the cluster has no voter to spare even now, so waiting does not make the plan safer",
+    ))
 }
 
 /// A script recognizes its member's data. An operator's program works on whichever host the file names.
@@ -80,9 +85,11 @@ fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
         matches!(step.op(), Op::Stop { .. } | Op::Wipe { .. } | Op::PutAside { .. })
             && step.action.host_task().is_some_and(|task| driver.program(task).is_some())
     };
-    let finding =
-        Finding::warning("W0346", "nothing checks which member your programs stop or wipe")
-            .help("add the program `check` to `driver.exec`");
+    let finding = Finding::warning(
+        "W0346",
+        "etcdplan cannot verify that your programs stop or wipe the correct member",
+    )
+    .help("add the program `check` to `driver.exec`");
     (!driver.has_check() && plan.steps.iter().any(is_unchecked)).then_some(finding)
 }
 
@@ -117,7 +124,10 @@ fn data_is_sent_anew(plan: &Plan, change: &Change) -> Option<Finding> {
         return None;
     }
     Finding::warning("W0311", format!("the leader sends {size} to the new {}", entry.name))
-        .help(format!("`data: copy` in {} copies its data instead, while it is down", entry.name))
+        .help(format!(
+            "to stop the member and copy its data instead: set `data: copy` for {}",
+            entry.name
+        ))
         .into()
 }
 
@@ -143,7 +153,7 @@ fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
         lacking.join(" and no ")
     );
     let finding = Finding::warning("W0312", message)
-        .detail("etcd does not start without a certificate; only its host or your program can still set one")
+        .detail("etcd does not start without a certificate, so the host's own settings or your start program must provide one")
         .help("write the paths of its certificate, its key and the CA into `host.env`");
     (!lacking.is_empty()).then_some(finding)
 }
@@ -154,7 +164,7 @@ fn other_quota(plan: &Plan) -> Option<Finding> {
     let lines = kept.filter_map(|change| {
         let (wanted, has) = (plan.wanted(change)?.host.env.get(QUOTA)?, plan.live(change)?.quota?);
         let wanted = Size(wanted.parse().ok().filter(|bytes| *bytes != 0)?);
-        (wanted != has).then(|| format!("{} has {has}, and the file says {wanted}", change.member))
+        (wanted != has).then(|| format!("{} has {has}, but the file says {wanted}", change.member))
     });
     let lines: Vec<_> = lines.collect();
     let flag = if plan.topology.driver.capabilities().probes_hosts {

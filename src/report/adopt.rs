@@ -48,7 +48,7 @@ pub(crate) fn topology_file(
     if live.standing().voters.is_multiple_of(2) {
         file.line("policy:");
         file.line(
-            "  allowEvenVoters: true           # an odd number can lose as many, and costs less",
+            "  allowEvenVoters: true           # one voter fewer would tolerate as many failures",
         );
     }
     (file.text, file.warnings)

@@ -56,7 +56,7 @@ fn body(report: &Report) -> Markup {
             @for note in &report.notes { p { (inline(note)) } }
         }
         main {
-            @for finding in &report.findings { (self::finding(label(finding.severity), finding)) }
+            @for finding in &super::without_repeats(&report.findings) { (self::finding(label(finding.severity), finding)) }
             @for section in &report.sections { (self::section(section)) }
         }
         footer {
@@ -134,7 +134,7 @@ fn table(section: &Section) -> Markup {
         }
         @if !chart.is_empty() { p.legend {
             "Each dot is a voter, dashed if it is down. "
-            "The cluster works while every place left of the line is filled."
+            "The cluster works as long as every dot left of the line is a healthy voter."
         } }
     }
 }

@@ -25,7 +25,8 @@ pub fn markdown(report: &Report) -> String {
     let mut comment = format!("{}\n### {subject} · {headline}\n\n", marker(report));
     comment.extend(report.notes.iter().map(|note| inline(note) + "\n\n"));
 
-    let findings = report.findings.iter().map(|finding| (&*finding.code, alert(finding)));
+    let findings = super::without_repeats(&report.findings);
+    let findings = findings.iter().map(|finding| (&*finding.code, alert(finding)));
     let sections = report.sections.iter().map(|part| (part.title, section(part)));
     let mut left_out = Vec::new();
     for (name, part) in findings.chain(sections) {

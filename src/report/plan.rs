@@ -2,9 +2,11 @@
 
 use std::cmp::Reverse;
 
-use crate::base::finding::Finding;
 use crate::base::finding::code::{OTHER_QUOTA, OTHER_SETTINGS};
+use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
+use crate::cluster::action::Origin;
+use crate::cluster::op::Op;
 use crate::evidence::features::WITHOUT_V2_REQUESTS;
 use crate::plan::document::Document;
 use crate::plan::preparation::Preparation;
@@ -25,22 +27,29 @@ pub(crate) fn of_plan(plan: &Document) -> Report {
         ("file", (&plan.source.file).into()),
         ("seen", (&plan.created_at).into()),
     ];
-    let mut findings = plan.findings.clone();
+    let is_settled = plan.applyable && plan.steps.is_empty();
+    let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
+    let mut findings = unreported(&problems, plan).chain(plan.findings.clone()).collect::<Vec<_>>();
     findings.sort_by_key(|finding| Reverse(finding.severity));
     let members = Some(members(plan)).filter(|members| !members.rows.is_empty());
     let of_file =
         [endpoints(plan), difference(plan)].into_iter().filter(|_| !plan.leaves_file_out());
     let sections = [members, steps(plan)].into_iter().chain(of_file);
-    let is_settled = plan.applyable && plan.steps.is_empty();
-    let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
     Report {
         subject: subject(&plan.topology.cluster.name, &problems),
         facts: facts.into(),
         headline: headline(plan.summary, plan.applyable),
-        notes: notes(plan, problems.is_empty()),
+        notes: notes(plan, problems.first()),
         findings,
         sections: sections.flatten().collect(),
     }
+}
+
+/// The problems of a cluster for which nothing is planned. Without them, `No changes.` would read as "all is well".
+fn unreported(problems: &[Finding], plan: &Document) -> impl Iterator<Item = Finding> {
+    let is_new = |problem: &&Finding| plan.findings.iter().all(|known| known.code != problem.code);
+    let as_warning = |problem: &Finding| Finding { severity: Severity::Warning, ..problem.clone() };
+    problems.iter().filter(is_new).map(as_warning)
 }
 
 /// The report when no plan could be made, as for an invalid file or an unreachable cluster. `file` is the
@@ -70,20 +79,19 @@ pub(crate) fn headline(summary: Summary, applyable: bool) -> Text {
     format!("Plan: {add} to add, {change} to change, {destroy} to destroy.").into()
 }
 
-fn notes(plan: &Document, is_well: bool) -> Vec<Text> {
+fn notes(plan: &Document, worst_problem: Option<&Finding>) -> Vec<Text> {
     if !plan.applyable || (plan.steps.is_empty() && plan.leaves_file_out()) {
         return Vec::new();
     }
     if plan.steps.is_empty() {
-        let state = if is_well {
-            format!(", and {}", state(plan.summary))
-        } else {
-            ", but it is not healthy".to_owned()
+        let state = match worst_problem {
+            Some(problem) => format!(", but it is not healthy: {}", problem.message.as_str()),
+            None => format!(", and can lose {}", counted(plan.summary.min_can_lose, "voter")),
         };
         let file = code(&plan.source.file);
         let differs = |finding: &Finding| [OTHER_QUOTA, OTHER_SETTINGS].contains(&&*finding.code);
         let but = if plan.findings.iter().any(differs) { " except for its settings" } else { "" };
-        return vec![format!("The cluster is as {file} says{but}{state}.").into()];
+        return vec![format!("The cluster matches {file}{but}{state}.").into()];
     }
     let outlook = match plan.purpose() {
         Purpose::Bootstrap => {
@@ -99,11 +107,12 @@ fn notes(plan: &Document, is_well: bool) -> Vec<Text> {
     };
     let notes = [outlook]
         .into_iter()
+        .chain(restored_backup(plan))
         .chain(preparations(plan))
         .chain(hooks(plan))
         .chain(removed_data(plan))
         .chain(departure(plan))
-        .chain(given_up(plan));
+        .chain(unconfirmed_losses(plan));
     notes.map(Text::from).collect()
 }
 
@@ -112,15 +121,32 @@ pub(crate) fn outlook(summary: Summary) -> String {
     let Summary { steps, manual_steps, .. } = summary;
     let by_hand =
         if manual_steps > 0 { format!(", {manual_steps} by hand") } else { String::new() };
-    format!("{}{by_hand}. At worst the cluster {}.", counted(steps, "step"), state(summary))
+    let tolerance = match summary.min_can_lose {
+        ..0 => "For part of the plan, the cluster has no quorum.".to_owned(),
+        0 => "For part of the plan, one more failure stops the cluster.".to_owned(),
+        voters => format!("At every step, the cluster can lose {}.", counted(voters, "voter")),
+    };
+    format!("{}{by_hand}. {tolerance}", counted(steps, "step"))
 }
 
-/// The cluster's fault tolerance at the worst moment.
-fn state(summary: Summary) -> String {
-    match summary.min_can_lose {
-        ..0 => "has no quorum".to_owned(),
-        voters => format!("can lose {}", counted(voters, "voter")),
+/// `steps 2, 4 and 7`
+fn listed<'p>(steps: impl Iterator<Item = &'p Step>) -> Option<String> {
+    let numbers: Vec<_> = steps.map(|step| step.id.to_string()).collect();
+    match numbers.as_slice() {
+        [] => None,
+        [only] => Some(format!("step {only}")),
+        [first @ .., last] => Some(format!("steps {} and {last}", first.join(", "))),
     }
+}
+
+/// The path of a backup is too long for the table of steps.
+fn restored_backup(plan: &Plan) -> Option<String> {
+    plan.steps.iter().find_map(|step| match step.op() {
+        Op::Restore { from: Origin::Backup { path, .. }, .. } => {
+            Some(format!("Step {} restores {}.", step.id, code(path)))
+        }
+        _ => None,
+    })
 }
 
 /// A line for each preparation. One that is done twice in a row names both steps.
@@ -139,7 +165,7 @@ fn work(preparation: &Preparation) -> String {
             format!("copies the data of {} while it still serves", code(member))
         }
         Preparation::ForceSnapshots { version, .. } if *version < WITHOUT_V2_REQUESTS => {
-            "makes the members write a raft snapshot, if they may serve the v2 API".to_owned()
+            "makes the members write a raft snapshot, unless their v2 API is off".to_owned()
         }
         Preparation::ForceSnapshots { .. } => "makes the members write a raft snapshot".to_owned(),
         Preparation::VerifyHashes => "compares the hashes of the members' data".to_owned(),
@@ -149,12 +175,7 @@ fn work(preparation: &Preparation) -> String {
 /// A line for each hook that runs, with its program.
 fn hooks(plan: &Document) -> impl Iterator<Item = String> {
     plan.hooks().programs().filter_map(|(hook, program)| {
-        let steps: Vec<_> = plan.steps_with(hook).map(|step| step.id.to_string()).collect();
-        let steps = match steps.as_slice() {
-            [] => return None,
-            [only] => format!("step {only}"),
-            [first @ .., last] => format!("steps {} and {last}", first.join(", ")),
-        };
+        let steps = listed(plan.steps_with(hook))?;
         let when = if hook == Hook::AfterStart { "After" } else { "Before" };
         Some(format!(
             "{when} {steps}, `apply` runs the hook `{hook}`: {}.",
@@ -172,20 +193,20 @@ fn removed_data(plan: &Document) -> Option<String> {
     let steps: Vec<_> = joins.map(|step| format!("step {}", step.id)).collect();
     (!steps.is_empty()).then(|| {
         format!(
-            "In {}, any data of a removed member is renamed to `member.removed-ID`.",
-            steps.join(" and ")
+            "If the host in {} has data of a removed member, that data is renamed to `member.removed-ID`.",
+            steps.join(" or ")
         )
     })
 }
 
 /// Clients keep lists of endpoints: they need the new ones before the old ones are gone.
 fn departure(plan: &Plan) -> Option<String> {
-    let until = code(format!("apply --until {}", plan.last_step_before_departure()?));
-    Some(format!("{until} stops before the first client endpoint leaves."))
+    let step = plan.last_step_before_departure()?;
+    Some(format!("To update your clients first, stop after step {step}: `--until {step}`."))
 }
 
 /// A note on the members that a recovery treats as lost without having inspected them.
-fn given_up(plan: &Plan) -> Option<String> {
+fn unconfirmed_losses(plan: &Plan) -> Option<String> {
     let names: Vec<_> = plan.confirm_lost.iter().map(code).collect();
     let names = names.join(", ");
     (!names.is_empty())

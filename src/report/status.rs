@@ -177,5 +177,5 @@ fn down(member: &LiveMember) -> Finding {
     finding
         .help(format!("start it: {}", plan("restart")))
         .help(format!("if its data is lost, replace it: {}", plan("replace")))
-        .help("if its machine is gone, write another one into the file in its place")
+        .help("if its host is gone, replace its entry in the file with one for a new host")
 }

@@ -64,8 +64,8 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         }
         Op::Wipe { .. } => format!("delete the data of {member}"),
         Op::PutAside { .. } => format!("rename the data directory of {member}"),
-        Op::Restore { from: Origin::Backup { path, .. }, .. } => {
-            format!("restore {member} from {}", code(path.rsplit('/').next().unwrap_or(path)))
+        Op::Restore { from: Origin::Backup { .. }, .. } => {
+            format!("restore {member} from the backup")
         }
         Op::ForceNewCluster { .. } => format!("make {member} the only member"),
         Op::Restore { from: Origin::Log, .. } => format!("restore {member}"),
@@ -78,7 +78,7 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         Op::EnableDowngrade { to } => {
             format!("convert the data of all members for etcd {}.{}", to.major, to.minor)
         }
-        Op::CancelDowngrade => "call off the downgrade".to_owned(),
+        Op::CancelDowngrade => "cancel the downgrade".to_owned(),
     };
     if let Some((_, host)) = copied_ahead.filter(|(before, _)| *before == step.id) {
         return format!("copy the data of {member} to {}, then {what}", code(&host)).into();

@@ -9,7 +9,7 @@ use textwrap::{Options, WordSeparator, WordSplitter};
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::{Style, Text};
 use crate::report::aligned::{ALARM, aligned, bare, colour};
-use crate::report::{Depth, Report, Section, Sign, explanation, label};
+use crate::report::{Depth, Report, Section, Sign, explanation, label, without_repeats};
 
 const WIDTH: usize = 80;
 
@@ -27,7 +27,11 @@ pub fn text(report: &Report, depth: Depth) -> String {
         page.push(String::new());
         page.extend(table(section, depth));
     }
-    for finding in &report.findings {
+    let findings = match depth {
+        Depth::Normal => without_repeats(&report.findings),
+        Depth::Verbose => report.findings.clone(),
+    };
+    for finding in &findings {
         page.push(String::new());
         page.extend(self::finding(label(finding.severity), finding));
     }

@@ -62,7 +62,7 @@ pub(super) fn learners_keep_their_urls(case: &Case<'_>) -> Option<Finding> {
     let message = format!("etcd would list the learner {} as a voter", case.member);
     Finding::refusal("E0324", message)
         .detail("etcd issue 21694, fixed in 3.5.31 and 3.6.12")
-        .help(format!("replace it by a new one: `--replace {}`", case.member))
+        .help(format!("replace the learner with a new member: `--replace {}`", case.member))
         .into()
 }
 
@@ -81,8 +81,10 @@ pub(super) fn certificates_come_first(case: &Case<'_>) -> Option<Finding> {
         return Some(Finding::warning("W0302", message).detail("allowed by `--allow-outage`"));
     }
     Finding::refusal("E0327", format!("{member} would be the first member with https for peers"))
-        .detail(format!("{other} has http, and nothing shows that it trusts the certificate"))
-        .help(format!("write http for {member}, as {other} has it"))
+        .detail(format!(
+            "{other} uses http, and etcdplan cannot verify that it trusts the certificate"
+        ))
+        .help(format!("use an http peer URL for {member}, like {other}"))
         .help(
             "give every member its certificate first: `ETCD_PEER_CERT_FILE`, `ETCD_PEER_KEY_FILE` \
              and `ETCD_PEER_TRUSTED_CA_FILE` in `host.env`, then `--restart all`; after that, \

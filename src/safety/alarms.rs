@@ -49,7 +49,9 @@ fn still_full(evidence: &NamedEvidence) -> Option<Finding> {
         member.role == Role::Voter
             && least.is_some_and(|Size(size)| member.has_room_at(Size(size + size / 4)))
     }) {
-        return Some(finding.detail("much of that can be freed, so plan `--free-space` again"));
+        return Some(
+            finding.detail("much of that space can be freed, so run `--free-space` again"),
+        );
     }
     match full().find(|member| member.role == Role::Learner) {
         Some(learner) if full().all(|member| member.role == Role::Learner) => {

@@ -58,10 +58,10 @@ pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
 /// What is wrong with the certificate that a member shows to its peers.
 fn fault_in_handshake(seen: &Certificates, member: &LiveMember, now: i64) -> Option<String> {
     if let Some(url) = seen.unusable.get(&member.id) {
-        return Some(format!("`{url}` shows none"));
+        return Some(format!("`{url}` presents no certificate"));
     }
     seen.of_peer(member.id).find_map(|shown| {
-        Some(format!("the one at `{}` {}", shown.source.as_str(), shown.fault(now)?))
+        Some(format!("the certificate at `{}` {}", shown.source.as_str(), shown.fault(now)?))
     })
 }
 
@@ -73,19 +73,19 @@ fn unchecked(seen: &Certificates) -> Option<Finding> {
 
 fn refusal(member: &LiveMember, faults: Vec<(&LiveMember, String)>) -> Finding {
     let faults = faults.into_iter().map(|(owner, fault)| format!("{owner}: {fault}"));
-    let message = format!("{member} could not come back: a peer certificate is not valid");
+    let message = format!("{member} would not be able to rejoin: a peer certificate is not valid");
     Finding::refusal("E0360", message)
         .details(faults.collect::<BTreeSet<_>>())
-        .help("renew it at the same path: etcd reads it at each handshake")
+        .help("renew the certificate at the same path: etcd reloads it at each TLS handshake")
 }
 
 fn ca_has_expired(member: &LiveMember, ca: &Validity) -> Finding {
     let Validity { source, subject, expires, .. } = ca;
     Finding::refusal(
         "E0360",
-        format!("{member} could not come back: the CA of its peers has expired"),
+        format!("{member} would not be able to rejoin: the CA of its peers has expired"),
     )
     .detail(format!("`{}`: {}, until {}", source.as_str(), subject.as_str(), date(*expires)))
     .help(AFTER_THE_CA)
-    .help("if the members have a renewed CA already, name that one: `--cacert`")
+    .help("if the members already have a renewed CA, name its file: `--cacert`")
 }

@@ -18,9 +18,12 @@ pub(super) fn nobody_starts_without_data(case: &Case<'_>) -> Option<Finding> {
 /// The alarm and the data stay as they are, so the restart would never be done.
 pub(super) fn no_restart_cures_corruption(case: &Case<'_>) -> Option<Finding> {
     when(case.op.restarts() && case.target()?.health == Health::Corrupt)?;
-    Finding::refusal("E0331", format!("{} holds different data, also after a restart", case.member))
-        .help(format!("replace it first: `--replace {}`", case.member))
-        .into()
+    Finding::refusal(
+        "E0331",
+        format!("{} holds different data, and a restart does not repair it", case.member),
+    )
+    .help(format!("replace it first: `--replace {}`", case.member))
+    .into()
 }
 
 /// Two processes with one id both vote, and etcd 3.4 keeps them alive without an error. Data that is
@@ -31,7 +34,7 @@ pub(super) fn data_is_used_once(case: &Case<'_>) -> Option<Finding> {
         matches!(case.op, Op::PutAside { .. } | Op::MoveData { .. } | Op::ForceNewCluster { .. });
     // If its data has moved to another host, its old process was stopped permanently.
     if matches!(case.op, Op::Start { .. }) && health == Health::Unknown && !data_moved {
-        let message = format!("a process of {} may run already: it is {health}", case.member);
+        let message = format!("{} may already be running: it is {health}", case.member);
         return Some(Finding::not_yet("E0341", message));
     }
     when(takes_data && health != Health::Stopped && !case.cluster.satisfies(case.action))?;

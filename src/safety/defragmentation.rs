@@ -16,7 +16,7 @@ pub(super) fn only_healthy_voters_are_defragmented(case: &Case<'_>) -> Option<Fi
     let (name, member) = (case.member, case.target()?);
     if member.role == Role::Learner {
         return Finding::refusal("E0381", format!("cannot defragment {name}: it is a learner"))
-            .help(format!("defragment the voters, then let it copy their data: `--replace {name}`"))
+            .help(format!("defragment the voters, then replace the learner so that it copies their data: `--replace {name}`"))
             .into();
     }
     when(member.health != Health::Healthy)?;
@@ -36,7 +36,9 @@ pub(super) fn voters_catch_up_first(case: &Case<'_>) -> Option<Finding> {
         .other_voters()
         .find(|(_, voter)| matches!(voter.health, Health::Behind | Health::Leaderless))?;
     let message = format!("{} must wait: {name} may be catching up", case.action.doing());
-    Finding::not_yet("E0382", message).help("if it stays cut off: `--allow-outage`").into()
+    Finding::not_yet("E0382", message)
+        .help("if that voter stays disconnected: `--allow-outage`")
+        .into()
 }
 
 /// Before 3.4.38, 3.5.23 and 3.6.5, a member that applies a snapshot while it defragments corrupts its data.

@@ -25,7 +25,7 @@ pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
     let LastApply { plan_id, by, .. } = live.last_apply.as_ref().filter(|last| !last.finished)?;
     let (plan, by) = (plan_id.as_str(), by.as_str());
     Finding::warning("W0420", format!("an apply has not finished: {by}, plan {plan}"))
-        .help("if it no longer runs: run its command again, with the same file and flags")
+        .help("if that apply is no longer running: run its command again, with the same file and flags")
         .into()
 }
 

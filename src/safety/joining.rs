@@ -29,7 +29,7 @@ pub(super) fn nothing_joins_beside_a_dead_voter(case: &Case<'_>) -> Option<Findi
     }
     finding
         .help(format!("bring back {name}"))
-        .help(format!("take {name} out of the file: it then leaves first"))
+        .help(format!("remove {name} from the file, so that the plan removes it first"))
         .into()
 }
 
@@ -40,7 +40,9 @@ pub(super) fn one_learner_at_a_time(case: &Case<'_>) -> Option<Finding> {
     let (name, _) = case.cluster.learners().find(|(name, _)| *name != case.member)?;
     Finding::refusal("E0316", format!("cannot add {} while {name} is a learner", case.member))
         .detail("etcd lets one learner join at a time, and a permanent learner counts")
-        .help(format!("let {name} vote, or take it out of the file until the others have joined"))
+        .help(format!(
+            "make {name} a voter, or remove it from the file until the other members have joined"
+        ))
         .into()
 }
 
@@ -68,7 +70,7 @@ pub(super) fn learners_catch_up_undisturbed(case: &Case<'_>) -> Option<Finding> 
         format!("{} must wait: learner {name} is catching up", case.action.doing()),
     )
     .help(format!(
-        "if it never does: take {name} out of the file, and apply that with `--allow-outage`"
+        "if the learner never catches up: remove {name} from the file, and apply with `--allow-outage`"
     ))
     .into()
 }

@@ -70,13 +70,13 @@ const KNOWN_BUGS: &[KnownBug] = &[
     KnownBug {
         trigger: Trigger::UpgradeTo(6),
         versions: &[v(5, 0)..v(5, 32)],
-        what: "its `etcdutl check v2store` overlooks data with which 3.6 does not start",
+        what: "its `etcdutl check v2store` misses data that prevents 3.6 from starting",
         source: "etcd's guide to the upgrade from 3.5 to 3.6",
     },
     KnownBug {
         trigger: Trigger::UpgradeTo(7),
         versions: &[v(6, 0)..v(6, 11)],
-        what: "it may not work beside members with 3.7",
+        what: "it may not work together with members that run 3.7",
         source: "etcd's guide to the upgrade from 3.6 to 3.7",
     },
     KnownBug {
@@ -88,7 +88,7 @@ const KNOWN_BUGS: &[KnownBug] = &[
     KnownBug {
         trigger: Trigger::Step(|case| case.adds() || case.promotes()),
         versions: &[LOSES_WRITES],
-        what: "members can come to hold different data after a crash",
+        what: "members can end up with different data after a crash",
         source: "etcd issues 13766 and 13908",
     },
     KnownBug {
@@ -133,7 +133,7 @@ pub(super) fn met_by(case: &Case<'_>) -> impl Iterator<Item = Finding> {
             Some((version, range.end))
         })?;
         Finding::warning("W0304", format!("etcd {version} has a known bug: {}", bug.what))
-            .detail(bug.source)
+            .detail(format!("source: {}", bug.source))
             .help(format!("upgrade to {fixed} or later first"))
             .into()
     })

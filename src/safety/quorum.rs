@@ -44,7 +44,7 @@ pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
 pub(super) fn last_voter_stays(case: &Case<'_>) -> Option<Finding> {
     when(case.before.voters > 0 && case.after.voters == 0)?;
     Finding::refusal("E0313", format!("{} is the last voter", case.member))
-        .help("let another member join and vote first, at an address of its own")
+        .help("first add another voter, at a different address")
         .into()
 }
 

@@ -9,9 +9,9 @@ use crate::safety::{Case, NamedEvidence, when};
 pub(super) fn none_block_the_upgrade(case: &Case<'_>) -> Option<Finding> {
     let NamedEvidence { live, features, disk_with_v2_keys, wanted_version, .. } = case.evidence;
     let evidence = match disk_with_v2_keys {
-        Some(name) => format!("they are in the data of {name}"),
+        Some(name) => format!("the v2 keys are in the data of {name}"),
         None if features.v2_keys == V2Keys::Present => {
-            "a member lists them at `/v2/keys/`".to_owned()
+            "a member lists the v2 keys at `/v2/keys/`".to_owned()
         }
         None => return None,
     };
@@ -19,10 +19,10 @@ pub(super) fn none_block_the_upgrade(case: &Case<'_>) -> Option<Finding> {
     when(crosses(from, case.op.started_version(*wanted_version)?, WITHOUT_V2))?;
     Finding::refusal(
         "E0370",
-        "the cluster has keys of the v2 API, with which etcd 3.6 does not start",
+        "the cluster has keys of the v2 API, which prevent etcd 3.6 from starting",
     )
     .detail(evidence)
-    .help("move their clients to v3, and delete them: `ETCDCTL_API=2 etcdctl rm --recursive KEY`")
-    .help("that needs `ETCD_ENABLE_V2`: leave it on until the upgrade restarts the members")
+    .help("move the v2 clients to v3, then delete the v2 keys: `ETCDCTL_API=2 etcdctl rm --recursive KEY`")
+    .help("deleting the keys needs `ETCD_ENABLE_V2`: leave it on until the upgrade restarts the members")
     .into()
 }

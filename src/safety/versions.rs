@@ -31,13 +31,13 @@ pub(super) fn restart_fits_the_cluster(case: &Case<'_>) -> Option<Finding> {
     let cluster = case.cluster.version.filter(|cluster| *cluster > Version::new(3, 0, 0))?;
     when(to.is_minor_before(cluster) || !cluster.is_beside(to))?;
     let Version { major, minor, .. } = cluster;
-    let message =
-        format!("{} cannot start with etcd {to}: the cluster runs as {major}.{minor}", case.member);
+    let message = format!(
+        "{} cannot start with etcd {to}: the cluster version is {major}.{minor}",
+        case.member
+    );
     let next = if to.is_minor_before(cluster) { minor } else { minor + 1 };
     Finding::refusal("E0213", message)
-        .help(format!(
-            "write a release of {major}.{next} as `cluster.version`, and apply that first"
-        ))
+        .help(format!("set `cluster.version` to a release of {major}.{next}, and apply that first"))
         .into()
 }
 
@@ -53,7 +53,7 @@ pub(super) fn all_take_part_in_a_downgrade(case: &Case<'_>) -> Option<Finding> {
     let finding =
         Finding::not_yet("E0215", "a downgrade needs every member to be healthy").details(down);
     (!finding.details.is_empty())
-        .then(|| finding.help("bring it back or remove it first, with the version that runs"))
+        .then(|| finding.help("first bring back or remove each unhealthy member, with `cluster.version` set to the running version"))
 }
 
 /// etcd 3.5 has no `--max-learners`, and allows one.
@@ -62,7 +62,7 @@ pub(super) fn learners_fit_the_older_etcd(case: &Case<'_>) -> Option<Finding> {
     let learners = case.cluster.learners().count();
     when(to < Version::new(3, 6, 0) && learners > 1)?;
     Finding::refusal("E0215", format!("etcd {to} allows one learner, and there are {learners}"))
-        .help("promote or remove the others first, with the version that runs")
+        .help("first promote or remove the extra learners, with `cluster.version` set to the running version")
         .into()
 }
 
@@ -83,11 +83,11 @@ pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Optio
         let message = format!("{name} runs etcd {live}: a restart cannot downgrade it to {wanted}");
         let finding = Finding::refusal("E0209", message);
         let finding = if can_downgrade(live, wanted) {
-            finding.help("to convert the members' data for that version first: `--downgrade`")
+            finding.help("to downgrade, which converts the members' data first: add `--downgrade`")
         } else {
             finding.detail("`--downgrade` goes back one minor version at a time, and not below 3.5")
         };
-        return Some(finding.help(format!("write {live}")));
+        return Some(finding.help(format!("set `cluster.version` back to {live}")));
     }
     when(!live.is_beside(wanted))?;
     let (major, next) = (live.major, live.minor + 1);

@@ -109,11 +109,12 @@ impl UnpackError {
                     .help(format!("unpack it first: `{}`", format.command(path)))
                     .help("take another backup, or copy this one again")
             }
-            Self::Write(error) => {
-                Finding::error("E0003", format!("cannot write what `{place}` holds: {error}"))
-                    .detail("neither beside it nor in the folder of the journals")
-                    .help(format!("unpack it first: `{}`", format.command(path)))
-            }
+            Self::Write(error) => Finding::error(
+                "E0003",
+                format!("cannot write the unpacked contents of `{place}`: {error}"),
+            )
+            .detail("tried the archive's directory and the journal directory")
+            .help(format!("unpack it first: `{}`", format.command(path))),
             Self::Unsupported(format) => {
                 Finding::refusal("E0493", format!("`{place}` is packed with {format}"))
                     .help(format!("unpack it first: `{}`", format.command(path)))
@@ -121,7 +122,9 @@ impl UnpackError {
             Self::NotOneBackup(format, names) => not_one_backup(path, format, &names),
             Self::NoDatabase => {
                 Finding::refusal("E0479", format!("`{place}` is not a backup of etcd"))
-                    .detail(format!("it is packed with {format}, and what it holds is no database"))
+                    .detail(format!(
+                        "it is packed with {format}, and does not contain an etcd database"
+                    ))
                     .help(format!("unpack it first: `{}`", format.command(path)))
             }
         }
@@ -130,7 +133,10 @@ impl UnpackError {
 
 fn not_one_backup(path: &Path, format: ArchiveFormat, names: &[String]) -> Finding {
     const SHOWN: usize = 8;
-    let message = format!("`{}` is a {format} archive, and not of one backup", path.display());
+    let message = format!(
+        "`{}` is a {format} archive that does not contain exactly one backup",
+        path.display()
+    );
     let more = names.len().saturating_sub(SHOWN);
     let finding = Finding::refusal("E0493", message)
         .details(names.iter().take(SHOWN).map(|name| format!("it has `{name}`")))

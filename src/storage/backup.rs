@@ -56,7 +56,7 @@ impl UnpackedBackup {
         if metadata.len() % 512 != 32 {
             return Err(bad(
                 "E0475",
-                "has no digest at its end: it is cut off, or a bare database",
+                "has no digest at its end: the file is truncated, or is a plain copy of a database file",
             ));
         }
         self.read().map_err(|finding| match finding.severity {

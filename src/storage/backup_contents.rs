@@ -72,16 +72,16 @@ impl Contents {
 
     fn users(&self, user: Option<&str>, password: Option<&str>) -> Finding {
         let message = "authentication is enabled in the backup: \
-                       users, passwords and roles will be those of its time";
+                       users, passwords and roles will be as they were when the backup was taken";
         let finding = Finding::warning("W0493", message)
-            .detail(format!("it is at revision {}", self.facts.revision));
+            .detail(format!("the backup is at revision {}", self.facts.revision));
         let problem = match user {
             Some(user) => self.why_refused(user, password),
             None => Some("no user is named, so only a client certificate can log in".to_owned()),
         };
         let Some(problem) = problem else { return finding };
         finding.detail(problem).help(
-            "once it is restored, apply the plan with a login of that time: \
+            "after the restore, apply the plan with a login that is valid in the backup: \
              `--user` and ETCDPLAN_PASSWORD",
         )
     }
@@ -89,12 +89,12 @@ impl Contents {
     /// Why the restored cluster would refuse this login.
     fn why_refused(&self, user: &str, password: Option<&str>) -> Option<String> {
         let Some(entry) = self.database.get(b"authUsers", user.as_bytes()) else {
-            return Some(format!("it has no user `{user}`"));
+            return Some(format!("the backup has no user `{user}`"));
         };
         // The second field of `authpb.User`. It is empty for a user without a password.
         let hash = String::from_utf8_lossy(part(&entry, 2));
         let is_same = hash.is_empty().then_some(false).or(bcrypt::verify(password?, &hash).ok())?;
-        (!is_same).then(|| format!("user `{user}` has another password in it"))
+        (!is_same).then(|| format!("user `{user}` has a different password in the backup"))
     }
 }
 
@@ -112,7 +112,7 @@ fn alarm(kind: u64) -> Option<Finding> {
         ),
         CORRUPT => Some(
             warning("CORRUPT")
-                .detail("members held different data, and the backup may have the wrong one")
+                .detail("members held different data, and the backup may come from a member with the wrong data")
                 .help("restore an earlier backup, or accept this data: `etcdctl alarm disarm`"),
         ),
         _ => None,

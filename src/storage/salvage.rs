@@ -131,7 +131,7 @@ impl Replay<'_> {
             }
         }
         let message =
-            format!("`{}` applied the log, but did not shut down in order", self.etcd.display());
+            format!("`{}` applied the log, but did not shut down cleanly", self.etcd.display());
         Err(Finding::error("E0491", message)
             .help("name the etcd that wrote the data: `--etcd PROGRAM`"))
     }

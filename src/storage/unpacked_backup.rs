@@ -62,7 +62,7 @@ impl UnpackedBackup {
         let Some(format) = detect_format(path)? else { return Ok(()) };
         let command = format.innermost(File::open(path).map_err(unreadable(path))?).command(path);
         Err(Finding::refusal("E0493", format!("`{}` is packed with {format}", path.display()))
-            .detail("with this driver it is restored by hand, by a script that takes a database")
+            .detail("with this driver you run the restore script manually, and the script needs an unpacked backup")
             .help(format!("unpack it first: `{command}`")))
     }
 }

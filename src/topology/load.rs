@@ -59,7 +59,8 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
 pub(crate) fn load_file(file: &str, bytes: &[u8]) -> Result<TopologyFile, Vec<Finding>> {
     // An untrusted symlink may point to a secret, so never quote a file that is not a topology file.
     if !bytes.windows(10).any(|part| part == b"etcdplan/v") {
-        let help = "write `apiVersion: etcdplan/v1`, and what follows it";
+        let help =
+            "begin the file with `apiVersion: etcdplan/v1`, followed by `cluster` and `members`";
         return Err(SourceText::new(file, "")
             .finding("E0109", None, format!("`{file}` is not a topology file"), help)
             .help("`etcdplan adopt` writes one from a running cluster")
@@ -151,7 +152,8 @@ fn text<'t>(file: &str, bytes: &'t [u8]) -> Result<&'t str, Finding> {
     // These characters are line breaks in YAML 1.1 but not in YAML 1.2, so the two parsers would disagree.
     match text.find(['\u{85}', '\u{2028}', '\u{2029}']) {
         Some(at) => {
-            let (message, help) = ("invalid YAML: unusual line break", "write a plain one");
+            let (message, help) =
+                ("invalid YAML: unusual line break", "replace it with an ordinary newline");
             Err(source.finding("E0101", Some(at..at), message, help))
         }
         None => Ok(text),
@@ -162,7 +164,7 @@ fn values(text: &str, source: &SourceText, findings: &mut Findings) -> Option<Va
     match serde_yaml::from_str(text.trim_start_matches('\u{feff}')) {
         Ok(values @ Value::Object(_)) => Some(values),
         Ok(_) => {
-            let help = "write `apiVersion: etcdplan/v1`, and what follows it";
+            let help = "begin the file with `apiVersion: etcdplan/v1`, followed by `cluster` and `members`";
             findings.report("E0104", [""], "expected fields", help);
             None
         }
@@ -170,7 +172,10 @@ fn values(text: &str, source: &SourceText, findings: &mut Findings) -> Option<Va
         Err(_) if !findings.list.is_empty() => None,
         Err(error) => {
             let at = error.location().map_or(0, |location| location.index());
-            let (message, help) = (format!("invalid YAML: {error}"), "write it more simply");
+            let (message, help) = (
+                format!("invalid YAML: {error}"),
+                "use simpler YAML: plain keys, lists and values",
+            );
             let finding = source.finding("E0101", Some(at..at), message, help);
             findings.list.push(finding);
             None

@@ -39,7 +39,7 @@ fn is_odd_space(character: char) -> bool {
 fn name(space: char) -> &'static str {
     match space {
         '\u{a0}' | '\u{2007}' | '\u{202f}' => "a no-break space",
-        _ if ZERO_WIDTH.contains(&space) => "a space without width",
+        _ if ZERO_WIDTH.contains(&space) => "a zero-width space",
         _ => "an unusual space",
     }
 }

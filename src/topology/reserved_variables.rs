@@ -6,15 +6,18 @@ const IDENTITY: [(&str, &str); 13] = [
     ("ETCD_NAME", "`name:` sets it"),
     ("ETCD_DATA_DIR", "`host.dataDir` sets it"),
     ("ETCD_WAL_DIR", "`host.walDir` sets it"),
-    ("ETCD_INITIAL_CLUSTER_TOKEN", "only a new cluster has one, and `recover` makes it"),
-    ("ETCD_INITIAL_CLUSTER", "a member joins the cluster as it is at that moment"),
+    ("ETCD_INITIAL_CLUSTER_TOKEN", "only a new cluster needs a token, and etcdplan generates it"),
+    ("ETCD_INITIAL_CLUSTER", "etcdplan sets it from the member list when a member joins"),
     ("ETCD_INITIAL_ADVERTISE_PEER_URLS", "`peerURLs:` sets it"),
     ("ETCD_ADVERTISE_CLIENT_URLS", "`clientURLs:` sets it"),
     ("ETCD_LISTEN_PEER_URLS", "`host.listenPeerURLs` sets it"),
     ("ETCD_LISTEN_CLIENT_URLS", "`host.listenClientURLs` sets it"),
     ("ETCD_DISCOVERY", "members are found by their `peerURLs:`"),
     ("ETCD_FORCE_NEW_CLUSTER", "it would start a second cluster"),
-    ("ETCD_CONFIG_FILE", "etcd would read nothing else: write its settings here"),
+    (
+        "ETCD_CONFIG_FILE",
+        "etcd would ignore all other settings: put the settings of that file into `host.env`",
+    ),
     ("ETCD_PROXY", "a proxy is not a member"),
 ];
 

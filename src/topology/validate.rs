@@ -158,7 +158,7 @@ fn advertised(at: &str, list: &Urls, sockets: Sockets, out: &mut Findings) {
     }
     urls(at, list, sockets, out);
     for (index, url) in list.iter().enumerate().filter(|(_, url)| url.is_wildcard()) {
-        let help = "write the address that others use; every interface belongs in \
+        let help = "write the address that others connect to; a wildcard address belongs in \
                     `host.listenPeerURLs` and `host.listenClientURLs`";
         let message = format!("invalid URL `{url}`: others cannot reach it");
         out.report("E0112", [&format!("{at}/{index}")], message, help);
@@ -168,8 +168,8 @@ fn advertised(at: &str, list: &Urls, sockets: Sockets, out: &mut Findings) {
 fn environment(at: &str, env: &BTreeMap<String, String>, file: &Topology, out: &mut Findings) {
     let has_v2 = env.get("ETCD_ENABLE_V2").is_some_and(|value| value != "false");
     if has_v2 && file.cluster.version >= Some(Version::new(3, 6, 0)) {
-        let message = "etcd 3.6 has no API v2, and does not start where clients have used it";
-        let help = "look into each data directory first: `etcdutl check v2store --data-dir DIR`";
+        let message = "etcd 3.6 has no v2 API, and does not start on data that contains v2 keys";
+        let help = "check each data directory first: `etcdutl check v2store --data-dir DIR`";
         out.report("W0203", [&format!("{at}/env/ETCD_ENABLE_V2#")], message, help);
     }
     for name in env.keys() {
@@ -213,7 +213,7 @@ fn unique(file: &Topology, out: &mut Findings) {
             })
         })
     });
-    let help = "only one process can listen there, and for one purpose";
+    let help = "give each peer URL and each client URL its own address or port";
     once("E0111", addresses, help, out);
 
     let directories = members(file).filter_map(|(at, member)| {
@@ -252,11 +252,12 @@ pub(super) fn voters(file: &Topology, out: &mut Findings) {
         members(file).partition(|(_, member)| member.role == Role::Voter);
     let count = voters.len();
     if count == 0 {
-        let help = "let at least one member be a voter: that is the default role";
-        out.report("E0118", ["/members#"], "no member votes", help);
+        let help = "make at least one member a voter, which is the default role";
+        out.report("E0118", ["/members#"], "the file has no voter", help);
     } else if count.is_multiple_of(2) && !file.policy.allow_even_voters {
         let (less, more) = (count - 1, count + 1);
-        let message = format!("{count} voters survive no more failures than {less} would");
+        let message =
+            format!("an even number of voters: {count} tolerate no more failures than {less}");
         let help = format!("use {less} or {more}, or set `policy.allowEvenVoters: true`");
         out.report("E0119", ["/members#"], message, help);
     }

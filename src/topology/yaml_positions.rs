@@ -92,7 +92,7 @@ impl<'t> Reader<'t> {
             Some(Ok((event, span))) => Ok((event, span.byte_range().unwrap_or(end..end))),
             Some(Err(error)) => {
                 let at = error.marker().byte_offset().unwrap_or(end);
-                let help = "look at the indentation, at quotes, and at the line before";
+                let help = "check the indentation, the quotes, and the previous line";
                 let message = format!("invalid YAML: {}", error.info());
                 Err(self.source.finding("E0101", Some(at..at), message, help))
             }
@@ -108,12 +108,12 @@ impl<'t> Reader<'t> {
     ) -> Result<PositionTree, Finding> {
         let mut node = PositionTree { value: at.clone(), ..PositionTree::default() };
         if depth > MAX_DEPTH {
-            let message = format!("more than {MAX_DEPTH} levels");
+            let message = format!("the YAML is nested more than {MAX_DEPTH} levels deep");
             return Err(self.source.finding(
                 "E0101",
                 Some(at),
                 message,
-                "a topology file needs six",
+                "a topology file needs only six levels",
             ));
         }
         if let Some(tag) = event.tag().filter(|tag| !tag.is_yaml_core_schema()) {

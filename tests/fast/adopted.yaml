@@ -28,4 +28,4 @@ members:
     clientURLs: [http://10.0.0.4:2379]
     id: "0000000000000004"
 policy:
-  allowEvenVoters: true           # an odd number can lose as many, and costs less
+  allowEvenVoters: true           # one voter fewer would tolerate as many failures

@@ -98,7 +98,10 @@ fn a_recording_has_the_dates() {
     assert!(plan(30 * 86400 - 1).contains("of m3 expires on 2026-12-24, in 29 days"));
     assert!(plan(0).contains("within a day") && !plan(0).contains("E0360"));
     let refused = plan(-1);
-    assert!(refused.contains("m2 could not come back") && refused.contains("W0361"), "{refused}");
+    assert!(
+        refused.contains("m2 would not be able to rejoin") && refused.contains("W0361"),
+        "{refused}"
+    );
 
     for signs_peers in [false, true] {
         live["certificates"] = json!({ "inUse": [{

@@ -215,11 +215,11 @@ fn an_id_that_is_nobodys_or_somebody_elses() {
     let nobody = "E0202: no live member has the id 0000000000000009 of m1
   help: delete `id:` from m1";
     assert_eq!(refused(THREE, "m1 m2 m3", pin(9)), nobody);
-    let another = "E0203: the id of m1 is one member's, and its peer URLs are another's
+    let another = "E0203: the id and the peer URLs of m1 belong to two different members
   by id: 0000000000000002
   by peer URLs: 0000000000000001 (m1)
   help: correct `id:` or `peerURLs:` of m1
-  help: write `id: 0000000000000001` into the entry that m1 becomes";
+  help: add `id: 0000000000000001` to the file's entry for the live member m1";
     assert_eq!(refused(THREE, "m1 m2@12 m3", pin(2)), another);
 }
 
@@ -273,9 +273,9 @@ fn nobody_joins_at_a_machine_that_has_another_name() {
         })
     };
     let named = |name, machine| at("http://Node.example:2380", name, machine);
-    let expected = "E0205: m4 cannot join at `http://Node.example:2380`: that is the same place as `http://10.0.0.3:2380`
-  help: if it is the member that runs there: write `http://10.0.0.3:2380`
-  help: if it is another machine: correct its address, in DNS or in the file";
+    let expected = "E0205: m4 cannot join at `http://Node.example:2380`: that is the same host and port as `http://10.0.0.3:2380`
+  help: if you mean the member that already runs there: use `http://10.0.0.3:2380` in the file
+  help: if you mean another machine: correct its address, in DNS or in the file";
     assert_eq!(named("m4", 3), (expected.to_owned(), String::new()));
     assert_eq!(at("http://10.0.0.3:2380", "m4", 3).1, "restart m4");
     assert!(named("m4", 4).1.starts_with("addLearner m4, start m4, promote m4"));
@@ -451,7 +451,7 @@ fn a_healthy_member_is_not_replaced_at_its_own_place() {
         let (told, steps) = known("infra#", addresses, |_, _| ());
         let expected = "E0205: cannot tell whether `http://10.0.0.1:2380` and `http://infra1:2380` are the same machine
   help: if m1 stays on its machine: add `data: inPlace`, or write `http://infra1:2380`
-  help: if it goes to another one: `--replace m1`";
+  help: if it moves to another machine: `--replace m1`";
         assert_eq!((&*told, &*steps), (expected, ""));
     }
     let at_odds = [("infra1.internal", "10.0.0.9")];

@@ -40,7 +40,7 @@ fn no_changes_says_what_was_not_compared() {
     let told = run(&desk, plan);
     for words in [
         "W0344",
-        "infra0 has 2.0 GiB, and the file says 8.0 GiB",
+        "infra0 has 2.0 GiB, but the file says 8.0 GiB",
         "`--restart all`",
         "Other settings were not compared",
     ] {

@@ -107,7 +107,9 @@ fn a_finished_restore_does_not_act_in_a_later_outage() {
         check_disks(&plan, disks).map_err(|finding| finding.to_string())
     };
     assert_eq!(check(DiskState::Runs, None), Ok(()));
-    assert!(check(DiskState::Stopped, None).unwrap_err().contains("none of its members runs"));
+    assert!(
+        check(DiskState::Stopped, None).unwrap_err().contains("none of its members is running")
+    );
     for state in [DiskState::Runs, DiskState::Stopped] {
         assert!(check(state, Some("m1")).unwrap_err().contains("`m1` no longer has"));
     }
@@ -129,7 +131,9 @@ fn the_cluster_of_another_recovery_is_left_alone() {
     let plan = roll_back(left, &[], true);
     assert_eq!(check_disks(&plan, disks.clone()), Ok(()));
     disks.get_mut("m2").unwrap().as_mut().unwrap().cluster = ClusterId(7);
-    assert!(check_disks(&plan, disks).unwrap_err().to_string().contains("leave it alone"));
+    assert!(
+        check_disks(&plan, disks).unwrap_err().to_string().contains("do not change that cluster")
+    );
 }
 
 #[test]

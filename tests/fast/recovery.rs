@@ -116,7 +116,10 @@ fn of_two_recoveries_at_once_one_stops() {
         assert_eq!(world.servers.cluster.voters().count(), 3);
         assert_eq!(end.is_ok(), world.servers.cluster.id == mine.goal().id, "{end:?}");
         let told = end.err().map(|why| why[0].to_string());
-        assert!(told.as_ref().is_none_or(|it| it.contains("leave it alone")), "{told:?}");
+        assert!(
+            told.as_ref().is_none_or(|it| it.contains("do not change that cluster")),
+            "{told:?}"
+        );
     }
 }
 
@@ -258,7 +261,11 @@ fn a_plan_made_without_a_disk_is_stale() {
     for (plan, now, told) in [
         (&survivor, "voters=(m1-@15 m2-- m3--)", ""),
         (&survivor, "voters=(m1-@15 m2% m3%)", ""),
-        (&survivor, "voters=(m1-@15 m2-@10 m3--)", "`m2` has data that this plan does not know"),
+        (
+            &survivor,
+            "voters=(m1-@15 m2-@10 m3--)",
+            "`m2` has data that this plan does not take into account",
+        ),
         // An earlier run has already put the data aside.
         (&survivor, "voters=(m1--@15 m2-- m3--)", ""),
         (&damaged, "voters=(m1-@15/10 m2-@20/10d m3--)", ""),
@@ -266,12 +273,20 @@ fn a_plan_made_without_a_disk_is_stale() {
         // m2 is no longer a member.
         (&sole, "voters=(m1-@15[m1] m2-@10 m3--)", ""),
         // If the other two started first, they would overwrite entries that only m3 has.
-        (&quorum, "voters=(m1-@10 m2-@10 m3-@15)", "`m3` has data that this plan does not know"),
-        (&all, "voters=(m1-@10 m2-@10 m3-@15)", "`m3` has data that this plan does not know"),
+        (
+            &quorum,
+            "voters=(m1-@10 m2-@10 m3-@15)",
+            "`m3` has data that this plan does not take into account",
+        ),
+        (
+            &all,
+            "voters=(m1-@10 m2-@10 m3-@15)",
+            "`m3` has data that this plan does not take into account",
+        ),
         (
             &damaged,
             "voters=(m1-@15/10 m2-@20/10 m3--)",
-            "`m2` has data that this plan does not know",
+            "`m2` has data that this plan does not take into account",
         ),
     ] {
         assert!(plan.applyable, "{:?}", plan.findings);

@@ -135,14 +135,16 @@ async fn a_packed_backup_is_restored_with_what_it_holds() {
                 "recover -f test.yaml --backup saved.gz --lost m1 -o plan.json --format json";
             run(&format!("{line} --user {user}"), password, 0)
         };
-        assert!(recover("newer", PASSWORD).contains("it has no user `newer`"));
-        assert!(recover("root", "newer").contains("user `root` has another password in it"));
+        assert!(recover("newer", PASSWORD).contains("the backup has no user `newer`"));
+        assert!(
+            recover("root", "newer").contains("user `root` has a different password in the backup")
+        );
         let told = recover("root", PASSWORD);
         for words in ["a NOSPACE alarm", "a CORRUPT alarm", "W0493", "at revision 4\"", "saved.gz"]
         {
             assert!(told.contains(words), "{words}: {told}");
         }
-        assert!(!told.contains("another password"), "{told}");
+        assert!(!told.contains("a different password"), "{told}");
 
         run("apply plan.json --yes --confirm-lost m1 --user root", PASSWORD, 0);
         assert!(stage.servers.try_etcdctl(&["put", "new", "write"]).is_err());

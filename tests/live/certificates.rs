@@ -270,7 +270,7 @@ fn certificates_are_warned_of_and_forbid_restarts() {
     issue(&stage, &pki, 3, "peer3", -2);
     assert_has(&stage.run(status, 0), &["the peer certificate of m3 expired on"]);
     for command in [&format!("{restart} m2"), &format!("{restart} m3"), "apply saved.json --yes"] {
-        assert_has(&stage.run(command, 3), &["could not come back", "m3:", "expired at"]);
+        assert_has(&stage.run(command, 3), &["would not be able to rejoin", "m3:", "expired at"]);
     }
 
     // A restart onto a renewed file goes through.
@@ -281,7 +281,7 @@ fn certificates_are_warned_of_and_forbid_restarts() {
     // A renewed certificate without its key.
     pki.run("cp m2.key peer4.key");
     assert_has(&stage.run(status, 0), &["m4 shows no certificate to its peers"]);
-    assert_has(&stage.run(&format!("{restart} m4"), 3), &["m4 could not come back"]);
+    assert_has(&stage.run(&format!("{restart} m4"), 3), &["m4 would not be able to rejoin"]);
     pki.run("cp m4.key peer4.key");
     stage.run("plan -f test.yaml --restart all", 0);
 }

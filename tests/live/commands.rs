@@ -136,7 +136,7 @@ fn what_is_left_to_a_person_is_no_error() {
         assert!(!file.exists());
 
         // The script that stops the removed member is never run.
-        desk.run(adopt, 0);
+        assert!(desk.run(adopt, 0).contains("Wrote adopted.yaml, with 3 members."));
         let text = fs::read_to_string(&file).unwrap();
         let (two, _) = text.split_once("  - name: infra2").unwrap();
         fs::write(&file, format!("{two}policy: {{ allowEvenVoters: true }}\n")).unwrap();
@@ -147,6 +147,9 @@ fn what_is_left_to_a_person_is_no_error() {
         let told = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(output.status.success(), "{told}");
         assert!(fs::read_dir(&scripts).unwrap().next().is_none(), "a log has the script itself");
+        let outline =
+            "To stop infra2, this has to happen on 127.0.10.13:\n      Check that the data";
+        assert!(told.find(outline).unwrap() < told.find("main() {").unwrap(), "{told}");
         assert!(told.contains("\nWarning: stop infra2 has to be done by hand"), "{told}");
         assert!(told.contains("Apply complete!") && !told.contains("Error: "), "{told}");
     }

@@ -64,7 +64,7 @@ fn a_copy_is_made_and_destroyed() {
             assert_eq!(running(), 0);
         }
         stage.edit(|file| file["cluster"]["id"] = id.as_str().unwrap().into());
-        assert!(stage.run(&destroy, 3).contains("is not that of cluster"));
+        assert!(stage.run(&destroy, 3).contains("does not belong to cluster"));
         assert!(original.etcdctl(&["get", "etcdplan/lock"]).contains(&holder));
     }
 }

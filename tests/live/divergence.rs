@@ -118,8 +118,10 @@ async fn a_minority_can_be_trusted() {
 
 #[tokio::test]
 async fn revisions_show_it_in_a_large_database_and_to_a_user_without_a_role() {
+    // Under write load, a difference of one revision can hide among the writes that are not applied yet.
+    const MANY: &str = "abcdefghijklmnopqrstuvwxyz";
     for program in Program::all() {
-        let stage = restored(&program, ["a", "ab", "ab"]).await;
+        let stage = restored(&program, ["a", MANY, MANY]).await;
         let mut client = connect(&stage.servers.client_url(3)).await.unwrap();
         for _ in 0..20 {
             client.put("large", vec![0; 1 << 20], None).await.unwrap();

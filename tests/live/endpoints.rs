@@ -71,7 +71,7 @@ async fn what_stands_in_the_way() {
             (
                 at(mutual.client_url(1), &stranger),
                 "E0417",
-                "does not accept our client certificate",
+                "does not accept your client certificate",
             ),
         ];
         for (settings, code, words) in cases {

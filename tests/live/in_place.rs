@@ -101,7 +101,7 @@ fn a_survivor_goes_on_in_place_with_all_keys() {
 
     // With no member to ask, only the disks show that this loss was recovered from.
     crash(&stage, &[2, 3, 4]);
-    assert!(stage.run("apply twin.json --yes", 4).contains("has restored the cluster before"));
+    assert!(stage.run("apply twin.json --yes", 4).contains("has already restored the cluster"));
     assert_eq!(disk(&stage, 4).state, DiskState::Stopped);
     stage.run("recover -f test.yaml -o start.json", 0);
     stage.run("apply start.json --yes", 0);
@@ -168,7 +168,7 @@ fn the_loss_of_v2_keys_is_announced() {
             fs::write(stage.folder.path().join("m1.json"), disk).unwrap();
             stage.run("recover -f test.yaml --disk m1=m1.json", 0)
         };
-        assert!(recover(inspect(&stage)).contains("they are on the disk of `m1`"));
+        assert!(recover(inspect(&stage)).contains("v2 keys were found on the disk of `m1`"));
         assert!(recover(inspect(&stage).replace("v2Keys", "other")).contains("could not check"));
         assert!(!recover(inspect(&stage).replace("present", "absent")).contains("W0489"));
         let etcd = program.path("etcd").display().to_string();

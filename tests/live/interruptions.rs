@@ -122,7 +122,11 @@ fn a_restart_by_hand_counts_in_the_next_run_unless_old_settings_show() {
     edit(&stage, "driver:", "# driver:");
     let apply = "apply -f test.yaml --yes --restart m2 --step-timeout 2s";
     for code in [0, 5] {
-        assert!(stage.run(apply, 5).contains("nobody confirmed this"));
+        let told = stage.run(apply, 5);
+        assert!(told.contains("no terminal to confirm this"), "{told}");
+        // The outline lists only the settings that the script writes.
+        assert!(told.contains("        ETCD_NAME=m2\n"), "{told}");
+        assert!(!told.contains("        ETCD_INITIAL_CLUSTER"), "{told}");
         crash(&stage);
         healthy(&stage, "m2");
         stage.run(apply, code);

@@ -43,7 +43,7 @@ fn a_cluster_is_created_once_and_rolled_back() {
     let backup =
         fs::read_dir(stage.folder.path().join("backups")).unwrap().next().unwrap().unwrap();
     let recover = format!("recover -f test.yaml --backup {} -o back.json", backup.path().display());
-    assert!(stage.run(&format!("{recover} --allow-outage"), 0).contains("1 revision is given up"));
+    assert!(stage.run(&format!("{recover} --allow-outage"), 0).contains("you lose 1 revision"));
     // A nightly job overwrites the backup: the cluster goes on serving.
     let planned = fs::read(backup.path()).unwrap();
     etcdctl(&stage, 2, &format!("snapshot save {}", backup.path().display()));
@@ -87,7 +87,7 @@ fn hosts_that_nobody_sees_are_not_empty() {
     let text = fs::read_to_string(&file).unwrap();
     let by_hand: Vec<_> = text.lines().filter(|line| !line.starts_with("driver:")).collect();
     fs::write(&file, by_hand.join("\n")).unwrap();
-    assert!(stage.run("plan -f test.yaml --bootstrap", 3).contains("was not seen"));
+    assert!(stage.run("plan -f test.yaml --bootstrap", 3).contains("was not inspected"));
     fs::write(&file, text).unwrap();
     stage.run("plan -f test.yaml --bootstrap", 0);
 }

@@ -101,7 +101,7 @@ fn a_member_whose_etcd_does_not_start_is_left_out() {
     fs::write(&file, text).unwrap();
     stage.run("recover -f test.yaml -o start.json", 0);
     let told = stage.run("apply start.json --yes --step-timeout 3s", 5);
-    let (_, advice) = told.split_once("do without it: etcdplan ").unwrap();
+    let (_, advice) = told.split_once("without that member: etcdplan ").unwrap();
     stage.run(advice.lines().next().unwrap(), 0);
     stage.run("apply recovery.json --yes", 0);
 }

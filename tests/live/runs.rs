@@ -102,7 +102,7 @@ impl Stage {
         let mut person = Person::new(|_: &str| {});
         let end = apply(planned, self.folder.path(), &mut person).await.unwrap_err();
         assert_eq!(person.acts.last().unwrap(), "updatePeerURLs m2", "{:?}", person.acts);
-        assert!(end[0].to_string().contains("its old process is started again"), "{}", end[0]);
+        assert!(end[0].to_string().contains("started again on its old host"), "{}", end[0]);
         fs::remove_file(new_place).unwrap();
         let (now, _) = self.plan("m1 m2", PlanOptions::default()).await;
         assert_eq!(now.steps, [], "{:#?}", now.changes);

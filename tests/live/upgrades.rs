@@ -180,7 +180,7 @@ fn each_downgrade_is_called_off_and_then_finished() {
         assert!(sandbox.apply("", 3).contains("--downgrade"));
         sandbox.apply("--downgrade --until 2", 0);
         sandbox.choose(new);
-        assert!(sandbox.finish(new).contains("call off the downgrade"));
+        assert!(sandbox.finish(new).contains("cancel the downgrade"));
         sandbox.choose(old);
         sandbox.apply("--downgrade --until 1", 0);
         sandbox.finish(old);
@@ -206,9 +206,9 @@ fn v2_keys_are_refused_until_they_are_deleted() {
     sandbox.set("ETCD_SNAPSHOT_COUNT", "2000");
     serve_v2("true");
     sandbox.etcdctl("2", 0, "set /folder/key value");
-    assert!(sandbox.apply("", 3).contains("a member lists them"));
+    assert!(sandbox.apply("", 3).contains("a member lists the v2 keys"));
     serve_v2("false");
-    assert!(sandbox.apply("", 3).contains("they are in the data of"));
+    assert!(sandbox.apply("", 3).contains("the v2 keys are in the data of"));
     serve_v2("true");
     sandbox.etcdctl("2", 0, "rm --recursive /folder");
     let told = sandbox.finish(&new);

@@ -101,6 +101,6 @@ pub(crate) fn with_a_former_member(_: &Layout) {
     let confirmed = "--confirm-lost h3 --confirm-lost h4";
     etcdplan("apply former.json --yes", 64).mentions(&[confirmed]);
     let applied = etcdplan(&format!("apply former.json --yes {confirmed}"), 0);
-    applied.mentions(&["Keep etcd from starting on h3, h4"]);
+    applied.mentions(&["Never start etcd on h3, h4"]);
     assert_has(&["first"]);
 }

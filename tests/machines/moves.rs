@@ -59,7 +59,7 @@ pub(crate) fn of_the_only_voter(layout: &Layout) {
     send(1, 5);
     write(5, "/usr/local/sbin/chown", BROKEN);
     bed::run(5, "chmod +x /usr/local/sbin/chown");
-    apply("--allow-outage", 5).mentions(&["E0530", "started again in its old place"]);
+    apply("--allow-outage", 5).mentions(&["E0530", "started again on its old host"]);
     await_health(4);
     bed::run(5, "rm /usr/local/sbin/chown");
     plan("--allow-outage --check-hosts -o move.json", 0);
@@ -203,7 +203,7 @@ fn a_host_that_is_not_ready_stops_nothing(layout: &Layout, old: usize, new: usiz
 /// First while the member runs, and then when it is down.
 fn a_failed_copy_leaves_the_member_where_it_was(old: usize, new: usize) {
     for (program, aftermath) in
-        [("truncate", "runs where it was"), ("chown", "started again in its old place")]
+        [("truncate", "still runs on its old host"), ("chown", "started again on its old host")]
     {
         // The move of leadership counts as a change.
         let code = if program == "truncate" && !status(old).is_leader { 1 } else { 5 };

@@ -44,6 +44,7 @@ fn story(layout: &Layout, pace: Pace) {
 /// The survivor starts again without a quorum, so it answers nobody.
 fn two_of_three_are_lost(layout: &Layout, pace: Pace) {
     println!("== two of three are lost");
+    another_cpu_is_named_beforehand();
     cut(2);
     cut(3);
     bed::reboot(1);
@@ -59,9 +60,21 @@ fn two_of_three_are_lost(layout: &Layout, pace: Pace) {
     let confirmed = "--confirm-lost h2 --confirm-lost h3";
     name_the_cluster(&pace.apply("lost.json", confirmed, &HOSTS).all);
     if pace == Pace::AtOnce {
-        etcdplan(&format!("apply second.json --yes {confirmed}"), 4).mentions(&["leave it alone"]);
+        etcdplan(&format!("apply second.json --yes {confirmed}"), 4)
+            .mentions(&["do not change that cluster"]);
     }
     assert_has(&["first"]);
+}
+
+fn another_cpu_is_named_beforehand() {
+    let uname = "#!/bin/sh\n[ \"$1\" = -m ] && echo riscv64 || exec /bin/uname \"$@\"\n";
+    bed::write(2, "/usr/local/bin/uname", uname);
+    run(2, "chmod 755 /usr/local/bin/uname");
+    let status = etcdplan(&format!("status -f {TOPOLOGY} --hosts"), 0);
+    status.mentions(&["riscv64", "--host-program"]);
+    assert_eq!(status.all.matches("W0556").count(), 1);
+    assert!(!status.all.contains("the same applies"));
+    run(2, "rm /usr/local/bin/uname");
 }
 
 fn what_is_lacking_stops_nothing(layout: &Layout) {
@@ -83,7 +96,7 @@ fn the_cluster_is_rolled_back(backup: &str, pace: Pace) {
     put("mistake");
     let recover = format!("recover -f {TOPOLOGY} --backup {backup} -o back.json");
     etcdplan(&recover, 3).mentions(&["--allow-outage"]);
-    etcdplan(&format!("{recover} --allow-outage"), 0).mentions(&["1 revision is given up"]);
+    etcdplan(&format!("{recover} --allow-outage"), 0).mentions(&["you lose 1 revision"]);
     fs::rename(desk().join(backup), desk().join("elsewhere")).unwrap();
     etcdplan("apply back.json --yes", 1).mentions(&["cannot read"]);
     assert_has(&["first", "mistake", "second"]);
@@ -126,7 +139,7 @@ fn a_cluster_is_made(layout: &Layout, pace: Pace) {
     edit(|topology| drop(topology["cluster"].as_mapping_mut().unwrap().remove("id")));
     let aside = format!("{}/member.0123456789abcdef", layout.data_dir);
     run(4, &format!("mkdir -p {aside}/snap"));
-    plan("--bootstrap", 3).mentions(&["was put aside"]);
+    plan("--bootstrap", 3).mentions(&["old data that was renamed"]);
     run(4, &format!("rm -r {aside}"));
     plan("--bootstrap -o new.json", 0).mentions(&["3 to add"]);
     let made = match pace {

@@ -112,7 +112,7 @@ pub(crate) fn a_static_pod_keeps_its_data() {
     );
     run(5, "cp /root/etcd.yaml /etc/pods/store.old");
     until("ss -ltn | grep -q :2379");
-    let kubelet = "the kubelet starts h5 again, from /etc/pods/store.old";
+    let kubelet = "the kubelet would start h5 again, from /etc/pods/store.old";
     assert!(by_hand().contains(kubelet));
     // An etcd that exits at once leaves the kubelet in back-off, without a process.
     run(5, "sed 's/--name=/--unknown=/' /root/etcd.yaml >/etc/pods/store.old");

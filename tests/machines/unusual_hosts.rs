@@ -86,7 +86,7 @@ fn a_short_copy_stops_nothing() {
     let before = process(3);
     with_stand_in(3, "dd", "[ $1 != if=/dev/fd/5 ] || exit 0", || {
         let output = operator::Run::start("apply -f bed.yaml --yes").finish();
-        output.mentions(&["E0530", "has sent less than it was asked for"]);
+        output.mentions(&["E0530", "sent less data than was requested"]);
     });
     assert_eq!(process(3), before);
 }

@@ -109,9 +109,6 @@ impl<O: Operator + Send> Live<'_, O> {
         if now.groups.is_empty() && self.plan.unplanned_divergence(&before).is_some() {
             return self.evidence.set_comparison(before, seen);
         }
-        if let (None, Some(limit)) = (before.limit(), now.limit()) {
-            self.operator.show(Event::Output(&limit));
-        }
         for why in now.unchecked.iter().filter(|why| !before.unchecked.contains(why)) {
             let line = format!("the members' data was not compared in full: {}", why.as_str());
             self.operator.show(Event::Output(&line.into()));

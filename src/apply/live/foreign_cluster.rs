@@ -23,7 +23,7 @@ impl<O: Operator + Send> Live<'_, O> {
         let message = format!("the etcd that runs as {} belongs to another cluster", start.member);
         let finding = Finding::error("E0436", message)
             .detail(format!("`{url}` has the cluster id {other}, and this cluster {}", seen.cluster_id))
-            .detail("that comes from `initial-cluster-state: new`, or from old data; with `--config-file`, etcd reads no ETCD_ variable")
+            .detail("the cause is `initial-cluster-state: new`, or old data; note that with `--config-file`, etcd reads no ETCD_ variable")
             .help("stop it, move its data away, and let it start with `initial-cluster-state: existing`");
         Some(finding)
     }

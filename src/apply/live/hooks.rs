@@ -167,7 +167,7 @@ impl<O: Operator + Send> Live<'_, O> {
         let Some(job) = Job::for_step(self.plan, step, &self.progress.seen) else { return Ok(()) };
         Box::pin(self.access.machines.check_installed(&job)).await.map_err(|obstacle| {
             let member = &job.member;
-            obstacle.detail(format!("{member} was not stopped, but its next start uses what the hook `install` has put there"))
+            obstacle.detail(format!("{member} was not stopped, but its next start uses the etcd that the hook `install` has installed"))
         })
     }
 }

@@ -42,14 +42,14 @@ impl<O: Operator + Send> Live<'_, O> {
         }
         if is_shown {
             let line = format!(
-                "nobody confirmed this: the next process of {} counts as its restart",
+                "there is no terminal to confirm this, so the next new process of {} counts as the restart",
                 action.member
             );
             self.operator.show(Event::Output(&line.into()));
             return Ok(());
         }
         Err(Finding::error("E0426", format!("{action} has to be done by hand"))
-            .detail("nothing in the cluster shows whether it is done")
+            .detail("the cluster cannot show whether this step is done")
             .help(format!("run the script above on `{}`", script.host))
             .help("to confirm it and continue: run the same command again, on a terminal"))
     }

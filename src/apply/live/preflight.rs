@@ -40,7 +40,7 @@ pub(crate) async fn check_is_alone(plan: &Document, cluster: &Cluster) -> Result
             details: other.details,
             ..Finding::refusal("E0546", "another cluster answers too")
         }
-        .help("if it is another cluster: correct the endpoints"));
+        .help("if the endpoints lead to another cluster, correct them"));
     }
     Ok(())
 }

@@ -45,7 +45,8 @@ impl<O: Operator + Send> Live<'_, O> {
         self.operator.show(Event::Wait(&[]));
         let mut on_progress = |progress: &CopyProgress| self.operator.show_copy(progress);
         let copied = self.access.machines.copy_ahead(&job, &mut on_progress).await;
-        let aftermath = format!("{member} runs where it was; the next run continues the copy");
+        let aftermath =
+            format!("{member} still runs on its old host, and the next run continues the copy");
         self.tell(&copied.map_err(|failed| failed.detail(aftermath))?)
     }
 

@@ -127,7 +127,7 @@ impl FailedJoin {
     fn was_removed(&self, plan: &Plan) -> Finding {
         Finding::error("E0434", format!("{} did not join, and was removed again", self.learner))
             .details(self.process(plan))
-            .help("fix the cause, clear what it wrote to its data directory, and apply again")
+            .help("fix the cause, empty the member's data directory, and apply again")
     }
 
     fn stays(&self, plan: &Plan, obstacles: Vec<Finding>) -> Finding {

@@ -28,7 +28,7 @@ impl Run<'_> {
         if !goes_on || self.failed.contains_key(&step.id) {
             return false;
         }
-        let aftermath = is_put_back.then_some("its old process is started again in its old place");
+        let aftermath = is_put_back.then_some("the member is started again on its old host");
         let why = why.clone().details(aftermath);
         let id = step.id;
         self.failed.insert(id, Failure { why, tried_again: false });

@@ -34,3 +34,5 @@ pub(crate) const OUT_OF_SERVICE: &str = "W0424";
 pub(crate) const OTHER_SETTINGS: &str = "W0515";
 /// An alarm keeps etcd from writing one of etcdplan's keys.
 pub(crate) const ALARM_BLOCKS_WRITE: &str = "W0441";
+/// This etcdplan cannot run on a host.
+pub(crate) const NO_HOST_PROGRAM: &str = "W0556";

@@ -32,7 +32,7 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
         let flags = shell_words::join(unconfirmed().flat_map(|lost| ["--confirm-lost", lost]));
         return Err(Finding::error("E0005", "`--yes` does not confirm that a member is lost")
             .details(unconfirmed().map(unseen))
-            .help(format!("for what is gone for good: `{flags}`")));
+            .help(format!("if these members are gone for good, pass `{flags}`")));
     }
     for lost in unconfirmed() {
         ask(&format!("{} If it is gone for good,", unseen(lost)), lost, console)?;
@@ -49,7 +49,7 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
     let (now, least) = (plan.base.standing().can_lose(), plan.summary.min_can_lose);
     if plan.purpose() == Purpose::RollBack {
         let question = format!(
-            "This stops `{cluster}`, and gives up all writes after the backup. To continue,"
+            "This stops `{cluster}`, and discards all writes after the backup. To continue,"
         );
         ask(&question, cluster, console)
     } else if plan.purpose() == Purpose::Bootstrap {

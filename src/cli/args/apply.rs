@@ -13,55 +13,55 @@ use crate::cli::connection::Connection;
 #[command(group(ArgGroup::new("what").required(true)))]
 #[command(after_help = cstr!("\
 <bold,green>Examples:</>
-  etcdplan apply prod.plan.json              exactly what was reviewed
-  etcdplan apply -f prod.yaml                plan now, ask, then perform
+  etcdplan apply prod.plan.json              apply a saved plan
+  etcdplan apply -f prod.yaml                create a plan, confirm it, and apply it
   etcdplan apply -f prod.yaml --until s3     stop after the third step
 
 Ctrl-C stops after the current step. Run the same command again to continue.
-Exit codes: 0 done, 1 error, 3 refused, 4 the plan is stale, 5 stopped part-way"))]
+Exit codes: 0 done, 1 error, 3 refused, 4 stale plan, 5 stopped before the end"))]
 pub(in crate::cli) struct Apply {
-    /// Saved plan (see `plan -o`)
+    /// Saved plan to apply, as written by `plan -o`
     #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
     #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
     #[arg(conflicts_with_all = ["if_free", "downgrade", "destroy"])]
     pub plan: Option<PathBuf>,
-    /// Topology file: plan now, and apply that
+    /// Create a plan from this topology file, and apply it
     #[arg(short, long, group = "what")]
     pub file: Option<PathBuf>,
-    /// Explain every step
+    /// Explain each step in detail
     #[arg(short, long)]
     pub verbose: bool,
-    /// Do not ask. Does not imply `--allow-outage`
+    /// Skip the confirmation prompt. Does not imply `--allow-outage`
     #[arg(long, alias = "auto-approve")]
     pub yes: bool,
-    /// Confirm without a prompt that the cluster of this name is to be destroyed
+    /// Confirm `--destroy` without a prompt, by giving the name of the cluster
     #[arg(long, value_name = "NAME")]
     pub confirm_destroy: Option<String>,
-    /// Never ask: fail without `--yes`
+    /// Never prompt for input. Fails unless `--yes` is also given
     #[arg(long, env = "ETCDPLAN_NO_INPUT", hide_env_values = true)]
     #[arg(value_parser = clap::builder::FalseyValueParser::new())]
     pub no_input: bool,
-    /// Confirm without a prompt that this member is gone for good
+    /// Confirm without a prompt that this member is permanently lost
     #[arg(long, value_name = "NAME", help_heading = "Recovery")]
     pub confirm_lost: Vec<String>,
     #[command(flatten)]
     pub host_program: recovery::HostProgram,
-    /// Do not compare hashes of the members' data
+    /// Skip the check that all members have the same data
     #[arg(long)]
     pub no_verify: bool,
     /// Stop after this step, for example s3
     #[arg(long, value_name = "STEP", value_parser = step_number)]
     pub until: Option<usize>,
-    /// Ask before each step; needs a terminal
+    /// Ask for confirmation before each step. Requires a terminal
     #[arg(long, hide = true)]
     pub pause: bool,
-    /// Time limit for each step, instead of the file's
+    /// Time limit for each step. Overrides the limit in the topology file
     #[arg(long, value_name = "10m")]
     pub step_timeout: Option<TimeSpan>,
     /// Time limit for the whole run
     #[arg(long, value_name = "1h")]
     pub timeout: Option<TimeSpan>,
-    /// Lock against a second apply
+    /// Lock that prevents two applies from running at the same time
     #[arg(long, default_value = "etcd")]
     pub lock: Lock,
     /// How long to wait for another apply to finish

@@ -17,19 +17,19 @@ use crate::cli::args::{Cluster, TextOrJson};
 pub(in crate::cli) struct Backup {
     #[command(subcommand)]
     pub command: Option<BackupCommand>,
-    /// Folder for the backup; only the new file's name is printed. `-`: standard output
+    /// Like `--out`, but print only the name of the new file. Use `-` to write the backup to standard output
     #[arg(conflicts_with = "out")]
     pub dir: Option<PathBuf>,
-    /// Folder for the backup [default: `policy.backupDir`, or .]
+    /// Directory for the backup [default: `policy.backupDir`, or the current directory]
     #[arg(short, long, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// Keep only the newest N backups of this cluster there
+    /// Keep the newest N backups of this cluster in the directory, and delete older ones
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
     pub keep: Option<u16>,
-    /// If members hold different data: save this member's
+    /// If members hold different data, back up the data of this member
     #[arg(long, value_name = "NAME")]
     pub trust: Option<String>,
-    /// The program that reads the backup back
+    /// The etcdutl binary that checks whether the backup is readable
     #[arg(long, global = true, hide = true, value_name = "PROGRAM")]
     pub etcdutl: Option<PathBuf>,
     /// Output format
@@ -50,10 +50,10 @@ pub(in crate::cli) struct Verify {
     /// Backup files
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// Also restore each into a private etcd on this machine, start that, and read it
+    /// Also restore each backup into a temporary etcd on this machine, and read its keys
     #[arg(long)]
     pub restore: bool,
-    /// The etcd to start [default: the one on PATH]
+    /// The etcd binary for `--restore` [default: etcd on PATH]
     #[arg(long, value_name = "PROGRAM", requires = "restore")]
     pub etcd: Option<PathBuf>,
 }

@@ -16,8 +16,8 @@ use crate::cli::args::Cluster;
   etcdplan doctor -f prod.yaml --format html > doctor.html
   etcdplan doctor --backup /var/backups/prod.db
 
-It changes nothing, and shows no value of any key.
-Exit codes: 0 nothing needs action, 3 something does, 1 no answer"))]
+This command changes nothing, and never shows the values of keys.
+Exit codes: 0 no action needed, 3 action needed, 1 no member responds"))]
 pub(in crate::cli) struct Doctor {
     /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
@@ -25,13 +25,13 @@ pub(in crate::cli) struct Doctor {
     /// List more prefixes and keys
     #[arg(short, long)]
     pub verbose: bool,
-    /// How long to watch the members; etcd probes its links every 30s
+    /// How long to measure. etcd probes peer links every 30s, so use 35s to cover them all
     #[arg(long, value_name = "TIME", default_value = "3s", value_parser = whole_seconds)]
     pub window: u64,
-    /// Read no snapshot, and so show no space by prefix
+    /// Do not download a snapshot. The report then omits the space used by each key prefix
     #[arg(long)]
     pub no_keys: bool,
-    /// Show what fills this backup, offline
+    /// Show what uses the space in this backup, without contacting a cluster
     #[arg(long, value_name = "FILE", conflicts_with_all = ["no_keys", "window", "file"])]
     pub backup: Option<PathBuf>,
     #[command(flatten)]

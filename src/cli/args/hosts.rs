@@ -5,10 +5,10 @@ use clap::Args;
 #[derive(Clone, Copy, Debug, Default, Args)]
 #[command(next_help_heading = "Machines")]
 pub(in crate::cli) struct HostFlags {
-    /// Also check the machines, and compare their settings with the file
+    /// Also check the members' machines, and compare their etcd settings with the topology file
     #[arg(long)]
     pub check_hosts: bool,
-    /// Restart members whose settings differ, with those of the file
+    /// Write the settings of the topology file to members that differ, and restart those members
     #[arg(long)]
     pub sync_settings: bool,
 }
@@ -22,13 +22,13 @@ impl HostFlags {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Machines")]
 pub(in crate::cli) struct Login {
-    /// Also look at the members' machines, over ssh
+    /// Also inspect the members' machines over ssh
     #[arg(long)]
     pub hosts: bool,
-    /// User to log in as
+    /// User name for ssh
     #[arg(long, value_name = "USER", requires = "hosts")]
     pub ssh_user: Option<String>,
-    /// Configuration to use instead of ~/.ssh/config
+    /// Configuration file for ssh, instead of ~/.ssh/config
     #[arg(long, value_name = "FILE", requires = "hosts")]
     pub ssh_config: Option<String>,
 }

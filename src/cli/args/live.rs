@@ -20,10 +20,10 @@ pub(in crate::cli) struct Cluster {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Observe {
-    /// Also record the machines and their settings, without secrets
+    /// Also record the members' machines and their etcd settings. Secrets are omitted
     #[arg(long, requires = "file")]
     pub check_hosts: bool,
-    /// Compare a hash of all data, as `plan --replace` does
+    /// Also compare hashes of the members' data, as `plan --replace` does
     #[arg(long)]
     pub check_data: bool,
     #[command(flatten)]
@@ -39,13 +39,13 @@ pub(in crate::cli) struct Adopt {
     /// Name of the cluster
     #[arg(long)]
     pub name: Option<String>,
-    /// Write a new file, instead of standard output
+    /// Write the topology to this new file, instead of standard output
     #[arg(short, long, value_name = "FILE")]
     pub out: Option<PathBuf>,
-    /// Overwrite that file if it exists
+    /// Overwrite the output file if it exists
     #[arg(long, hide = true, requires = "out")]
     pub force: bool,
-    /// Adopt a recorded cluster (see `observe`), offline
+    /// Read the cluster from a recording made by `observe`, instead of contacting it
     #[arg(long, hide = true, value_name = "FILE")]
     pub live: Option<PathBuf>,
     #[command(flatten)]

@@ -6,13 +6,13 @@ use clap::{Args, ValueEnum};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Output {
-    /// Explain every step
+    /// Explain each step in detail
     #[arg(short, long)]
     pub verbose: bool,
     /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: Format,
-    /// Also write this format to a file
+    /// Also write the plan to a file, in the given format
     #[arg(long, hide = true, value_name = "FORMAT=PATH", value_parser = output_file)]
     pub write: Vec<OutputFile>,
 }

@@ -14,7 +14,7 @@ use crate::cli::connection::Connection;
   See what would change:
     etcdplan plan -f prod.yaml
 
-  Review a plan in a pull request, then perform exactly that:
+  Review a plan in a pull request, then apply exactly that plan:
     etcdplan plan -f prod.yaml -o prod.plan.json
     etcdplan show prod.plan.json --format markdown
     etcdplan apply prod.plan.json
@@ -22,27 +22,27 @@ use crate::cli::connection::Connection;
   Restart every member, the leader last:
     etcdplan plan -f prod.yaml --restart all -o restart.plan.json
 
-  Give every member the settings of `host.env`, and see the diff first:
+  See which settings must change for every member to match `host.env`:
     etcdplan plan -f prod.yaml --sync-settings
 
-  Get space back when the database is full:
+  Free space when the database is full:
     etcdplan plan -f prod.yaml --free-space
 
   Alert when a cluster no longer matches its file (exit code 2):
     etcdplan plan -f prod.yaml --detailed-exitcode"))]
 pub(in crate::cli) struct Plan {
-    /// Topology files, a folder of them, or `-` (stdin)
+    /// Topology files, a directory that contains them, or `-` for standard input
     #[arg(short, long, value_name = "FILE", required = true, num_args = 1..)]
     pub file: Vec<PathBuf>,
-    /// Save the plan, to apply exactly this later
+    /// Save the plan to this file, so that `apply` can perform exactly these steps later
     #[arg(short, long, value_name = "PLAN")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
     pub output: Output,
-    /// Exit with 2 if there are changes
+    /// Exit with code 2 if the plan contains changes
     #[arg(long)]
     pub detailed_exitcode: bool,
-    /// Plan for a recorded cluster (see `observe`), offline
+    /// Plan from a recording made by `observe`, instead of contacting the cluster
     #[arg(long, value_name = "FILE", conflicts_with = "bootstrap")]
     pub live: Option<PathBuf>,
 

@@ -19,30 +19,30 @@ pub(in crate::cli) struct Recover {
     /// Topology file
     #[arg(short, long)]
     pub file: PathBuf,
-    /// Member that is gone for good and will never start again
+    /// Member that is permanently lost and will never start again. Can be repeated
     #[arg(long, value_name = "NAME")]
     pub lost: Vec<String>,
-    /// What `inspect` printed on a member's machine
+    /// File with the output of `etcdplan inspect` from this member's machine. Can be repeated
     #[arg(long, value_name = "NAME=FILE", value_parser = named_file)]
     pub disk: Vec<(String, PathBuf)>,
     /// Restore this backup instead of the newest surviving data
     #[arg(long, value_name = "FILE")]
     pub backup: Option<PathBuf>,
-    /// With `--backup`: stop a cluster that has a quorum, and roll it back
+    /// Allow stopping a cluster that still has a quorum, to roll it back to `--backup`
     #[arg(long, requires = "backup")]
     pub allow_outage: bool,
     #[command(flatten)]
     pub host_program: HostProgram,
-    /// The backup is another cluster's: accept it, and ignore the members that it lists
+    /// Accept a backup of another cluster, and ignore the members listed in the backup
     #[arg(long, requires = "backup")]
     pub foreign_backup: bool,
-    /// A program that must be able to read the backup
+    /// The etcdutl binary that checks whether the backup is readable
     #[arg(long, hide = true, value_name = "PROGRAM")]
     pub etcdutl: Option<PathBuf>,
-    /// Let the survivor go on alone with its own data, instead of restoring a new cluster
+    /// Restart the surviving member as a one-member cluster, instead of restoring a new cluster
     #[arg(long, hide = true, conflicts_with = "backup")]
     pub in_place: bool,
-    /// Where to save the plan, for `apply`
+    /// Save the recovery plan to this file, for `apply`
     #[arg(short, long, value_name = "PLAN")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
@@ -53,7 +53,7 @@ pub(in crate::cli) struct Recover {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct HostProgram {
-    /// The etcdplan to bring to hosts on which this one cannot run
+    /// The etcdplan binary to upload to the hosts, if this binary cannot run there
     #[arg(long, value_name = "FILE", env = "ETCDPLAN_HOST_PROGRAM", hide_env_values = true)]
     #[arg(help_heading = "Recovery")]
     host_program: Option<PathBuf>,
@@ -75,7 +75,7 @@ fn named_file(text: &str) -> Result<(String, PathBuf), &'static str> {
 pub(in crate::cli) struct DataDir {
     /// etcd's data directory
     pub dir: PathBuf,
-    /// Its WAL directory, if etcd runs with `--wal-dir`
+    /// The WAL directory, if etcd runs with `--wal-dir`
     #[arg(long, value_name = "DIR")]
     pub wal_dir: Option<PathBuf>,
 }
@@ -87,16 +87,16 @@ pub(in crate::cli) struct Salvage {
     /// Database file to write
     #[arg(short, long, value_name = "FILE", required_unless_present = "in_place")]
     pub out: Option<PathBuf>,
-    /// Write no file, but make the directory's member the only one of its cluster
+    /// Instead of writing a file, change the data directory so that its member is the only member
     #[arg(long, hide = true, conflicts_with = "out")]
     in_place: bool,
-    /// Link to the database if it lacks nothing. Scripts set the variable, which an older release ignores
+    /// Link to the database if it is already complete. Scripts use the variable, because older releases ignore it
     #[arg(long, hide = true, env = "ETCDPLAN_SALVAGE_MAY_LINK")]
     pub may_link: bool,
     /// The database's size limit during the replay [default: none]
     #[arg(long, hide = true, value_name = "BYTES")]
     pub quota_backend_bytes: Option<u64>,
-    /// The etcd binary that replays the WAL; use the version that wrote it
+    /// The etcd binary that replays the WAL. Use the version that wrote the data
     #[arg(long, value_name = "PROGRAM", default_value = "etcd")]
     pub etcd: PathBuf,
 }

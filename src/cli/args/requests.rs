@@ -13,32 +13,32 @@ const NOT_WITH_UPKEEP: [&str; 7] =
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "More changes")]
 pub(in crate::cli) struct Requests {
-    /// Restart this member, or `all`
+    /// Restart this member. Use `all` for a rolling restart of every member
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub restart: Vec<String>,
-    /// Replace this member by a new, empty one
+    /// Replace this member with a new member, which gets its data from the leader
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub replace: Vec<String>,
-    /// Shrink the database file of this member, or of `all`
+    /// Defragment this member to shrink its database file. Use `all` for every member
     #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with_all = NOT_WITH_UPKEEP)]
     pub defragment: Vec<String>,
-    /// Skip members with less to free: `40%` of the file, or `500MiB`
+    /// Defragment only members whose database file has at least this much free: `40%` or `500MiB`
     #[arg(long, value_name = "AMOUNT", requires = "defragment", conflicts_with = "free_space")]
     #[arg(conflicts_with_all = NOT_WITH_UPKEEP)]
     pub if_free: Option<LeastFree>,
-    /// Compact, defragment all members, and end the NOSPACE alarm
+    /// Compact the history, defragment all members, and disarm the NOSPACE alarm
     #[arg(long, conflicts_with_all = NOT_WITH_UPKEEP, conflicts_with = "defragment")]
     pub free_space: bool,
-    /// If members hold different data: keep this member's
+    /// If members hold different data, keep the data of this member
     #[arg(long, value_name = "NAME")]
     pub trust: Option<String>,
-    /// Allow steps that stop writes (no voter to spare)
+    /// Allow steps during which the cluster cannot accept writes
     #[arg(long)]
     pub allow_outage: bool,
-    /// Create the cluster, if all hosts are empty and nothing answers
+    /// Create a new cluster. Requires that no host has etcd data and no endpoint responds
     #[arg(long, conflicts_with_all = ["restart", "replace", "trust"])]
     pub bootstrap: bool,
-    /// Let `cluster.version` take the cluster back by one minor version
+    /// Allow a downgrade by one minor version, to the version in `cluster.version`
     #[arg(long, conflicts_with = "bootstrap")]
     pub downgrade: bool,
     /// Stop and disable every member. No data is deleted

@@ -9,16 +9,16 @@ use clap::{Subcommand, value_parser};
 pub(in crate::cli) enum Sandbox {
     /// Start a new cluster on this machine
     Up {
-        /// The etcd program: a path, or a name on PATH
+        /// The etcd binary: a path, or a name on PATH
         #[arg(long, value_name = "PROGRAM", default_value = "etcd")]
         etcd: String,
         /// Number of members
         #[arg(long, value_name = "N", default_value = "3", value_parser = value_parser!(u8).range(1..=9))]
         members: u8,
-        /// The loopback address of the first member; the others follow
+        /// Loopback address of the first member. The other members use the next addresses
         #[arg(long, value_name = "ADDRESS")]
         first_address: Option<Ipv4Addr>,
-        /// New folder for the members' data and the topology file
+        /// Directory to create for the members' data and the topology file
         #[arg(long, default_value = "sandbox")]
         dir: PathBuf,
         /// Name of the cluster
@@ -27,17 +27,17 @@ pub(in crate::cli) enum Sandbox {
     },
     /// Stop all members, including any added later, and delete their data
     Down {
-        /// The sandbox's folder
+        /// Directory of the sandbox
         #[arg(long, default_value = "sandbox")]
         dir: PathBuf,
-        /// Stop the members, but keep the folder
+        /// Stop the members, but keep the directory
         #[arg(long, hide = true)]
         keep_data: bool,
     },
     /// Show the members' processes
     #[command(hide = true)]
     Status {
-        /// The sandbox's folder
+        /// Directory of the sandbox
         #[arg(long, default_value = "sandbox")]
         dir: PathBuf,
     },

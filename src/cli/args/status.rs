@@ -9,8 +9,8 @@ use crate::cli::args::{Cluster, Login};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Exit codes: 0 healthy, 3 not healthy, 1 no answer, or `--check-data` could not compare
-With `--format prometheus`: 0 whenever there are metrics")]
+Exit codes: 0 healthy, 3 not healthy, 1 no member responds or `--check-data` cannot compare
+With `--format prometheus`, the exit code is 0 whenever metrics are printed.")]
 pub(in crate::cli) struct Status {
     /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
@@ -19,7 +19,7 @@ pub(in crate::cli) struct Status {
     #[arg(long, hide = true, value_name = "INTERVAL", value_parser = interval)]
     #[arg(num_args = 0..=1, default_missing_value = "2s", conflicts_with = "hosts")]
     pub watch: Option<TimeSpan>,
-    /// Compare a hash of all data; each member pauses for it in turn
+    /// Compare hashes of the members' data. Each member pauses in turn to compute its hash
     #[arg(long, conflicts_with = "watch")]
     pub check_data: bool,
     #[command(flatten)]

@@ -73,7 +73,18 @@ pub(super) async fn run(
         console.print_json(&format!("{document:#}\n"))?;
     } else {
         console.print(&good.iter().map(Verified::text).collect::<String>())?;
-        console.note(format!("{} checked, {} bad", counted(files.len(), "file"), bad.len()));
+        // Such a file may well be good.
+        let untested = findings.iter().filter(|finding| finding.code == "E0702").count();
+        let rest = if untested > 0 {
+            format!(", {untested} not restored with this etcd")
+        } else {
+            String::new()
+        };
+        console.note(format!(
+            "{} checked, {} bad{rest}",
+            counted(files.len(), "file"),
+            bad.len() - untested
+        ));
     }
     Ok(if bad.is_empty() { Exit::Done } else { Exit::Error })
 }

@@ -29,8 +29,8 @@ impl SavedPlan {
         }
         if self.recovery.is_some() {
             return Err(stale()
-                .detail("a recovery is planned from the members' disks, which it does not describe")
-                .help("look again: `etcdplan recover`")
+                .detail("a recovery is planned from the members' disks, and this plan has no record of them")
+                .help("plan the recovery again: `etcdplan recover`")
                 .into());
         }
         let TopologyFile { topology, mut warnings, extra_policy, .. } =

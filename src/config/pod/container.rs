@@ -61,7 +61,7 @@ impl<'d> Container<'d> {
             return Ok(Self { node, flags, config: None, stored, faults });
         };
         let config = absolute(node.text_of("workingDir").unwrap_or("/"), &config);
-        let why = "etcd's configuration file is in no `hostPath` volume";
+        let why = "etcd's configuration file is not in a `hostPath` volume";
         let config = Mount::on_host(mounts, &config).ok_or_else(|| refusal(why.to_owned()))?;
         let config = ConfigFile::read(&config, disk)?;
         config.take_over(&mut stored);
@@ -114,7 +114,8 @@ fn arguments(container: &Node, variables: &Variables) -> Result<Vec<String>, Str
     let mut words = command_line(container).map(|word| word.text().unwrap_or_default());
     let Some(program) = words.next().filter(|word| !word.starts_with('-')) else {
         return Err(
-            "etcd's container has no `command`, so only its image tells what runs".to_owned()
+            "etcd's container has no `command`, so the image's entrypoint decides what runs"
+                .to_owned(),
         );
     };
     if Program::named(program) != Program::Etcd {

@@ -116,7 +116,7 @@ fn what_is_not_understood_is_named() {
         ("command: [sh, -c, exec etcd]", "the container starts etcd through `sh`"),
         (
             "image: bitnami/etcd:3.5",
-            "etcd's container has no `command`, so only its image tells what runs",
+            "etcd's container has no `command`, so the image's entrypoint decides what runs",
         ),
         ("command: [etcd]\nenvFrom: [a]", "etcd's container has `envFrom`"),
         (
@@ -129,7 +129,7 @@ fn what_is_not_understood_is_named() {
         ),
         (
             "command: [etcd, --config-file=/c]",
-            "etcd's configuration file is in no `hostPath` volume",
+            "etcd's configuration file is not in a `hostPath` volume",
         ),
         ("command:\n- etcd\n a: b", "line 8 is invalid YAML"),
     ] {

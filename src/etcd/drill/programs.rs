@@ -23,8 +23,8 @@ impl EtcdPrograms {
     pub(crate) async fn find(etcd: Option<&Path>, etcdutl: Option<&Path>) -> Result<Self, Finding> {
         let missing = |what: String| {
             Finding::error("E0702", format!("a restore needs etcd's programs: {what}"))
-                .detail("it runs `etcd`, and `etcdutl` or, up to 3.5, `etcdctl`")
-                .help("put them on `PATH`, or name the etcd that has the others beside it: `--etcd PROGRAM`")
+                .detail("the restore runs `etcd` and `etcdutl`; up to etcd 3.5, `etcdctl` can replace `etcdutl`")
+                .help("put them on `PATH`, or give the path of an etcd binary that has the other programs in its directory: `--etcd PROGRAM`")
         };
         let named = etcd.unwrap_or(Path::new("etcd"));
         let etcd =
@@ -56,7 +56,7 @@ impl EtcdPrograms {
             format!("`{}` needs etcd {major}.{minor} or later", backup.display()),
         )
         .detail(format!("`{}` is {}", self.etcd.display(), self.version))
-        .help(format!("name an etcd {major}.{minor}: `--etcd PROGRAM`")))
+        .help(format!("give the path of an etcd {major}.{minor} binary: `--etcd PROGRAM`")))
     }
 }
 

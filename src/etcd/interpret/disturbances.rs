@@ -29,7 +29,10 @@ impl ClusterView<'_> {
     }
 
     fn alarm(&self, alarm: &str, seen: &Observation) -> Option<String> {
-        let unknown = || "an unnamed member (etcd may name it only to the role `root`)".to_owned();
+        let unknown = || {
+            "an unnamed member (etcd may show which one only to users with the role `root`)"
+                .to_owned()
+        };
         let members = self.raised_for(alarm);
         let members = members.iter().map(|id| id.map_or_else(unknown, |id| name(seen, id)));
         (members.len() > 0).then(|| format!("the alarm is active for {}", join(members)))

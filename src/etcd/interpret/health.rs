@@ -127,13 +127,15 @@ impl ClusterView<'_> {
                 Some(format!("{}; no other member is connected to it", endpoint_errors()).into())
             }
             Health::Unknown if self.is_heard_of(listed) && !self.is_stalled(listed) => Some(
-                (endpoint_errors() + "; it may be running: peers are or can be connected").into(),
+                (endpoint_errors()
+                    + "; it may still run: a peer is connected to it, or one of its ports is open")
+                    .into(),
             ),
             Health::Unknown => Some(endpoint_errors().into()),
             // The entry that publishes its name may be inside the snapshot, which wakes no waiting request. etcd tries
             // again after its request timeout: 5 s and two election timeouts.
             Health::Unstarted if self.has_got_snapshot(listed) => {
-                Some("it has got a snapshot, after which etcd itself waits about 7 s".into())
+                Some("it has received a snapshot, after which etcd pauses for about 7 s".into())
             }
             Health::Unstarted => {
                 Some("it has not started, or cannot join: see etcd's log on its machine".into())

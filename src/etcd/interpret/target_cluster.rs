@@ -26,7 +26,7 @@ pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
         return Ok(*id);
     }
     let finding = Finding::error("E0403", "the endpoints belong to different clusters")
-        .help("write the id of the right one into the file: `cluster.id`")
+        .help("set `cluster.id` in the topology file to the id of the correct cluster")
         .help("name endpoints of one cluster");
     let detail = |finding: Finding, (id, urls): (&ClusterId, &Vec<&str>)| {
         let members = ClusterView::new(answers, *id)
@@ -76,7 +76,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
         finding.code = code::MAY_HAVE_QUORUM.into();
     } else if is_silent {
         finding = finding.detail(
-            "quorum may be lost: an etcd that starts without one is as silent as a firewall",
+            "quorum may be lost: an etcd that starts without quorum does not answer, which looks the same as a firewall",
         );
     }
     finding.help.sort();

@@ -93,6 +93,6 @@ fn unusable(file: &Path, error: impl Display) -> Finding {
         return finding;
     }
     finding
-        .help("if a topology file names it: the path is relative to that file")
-        .help("if it belongs to a saved plan: apply that in the folder where it was made")
+        .help("if the path comes from a topology file, it is relative to that file")
+        .help("if the path comes from a saved plan, apply the plan in the folder where it was made")
 }

@@ -14,14 +14,14 @@ impl Tls {
             rustls::Error::InvalidCertificate(reason) => untrusted(endpoint, reason),
             rustls::Error::AlertReceived(Alert::InternalError) => {
                 Finding::error("E0446", format!("`{endpoint}` shows no certificate"))
-                    .detail("TLS alert: InternalError; etcd sends it if it cannot load its files")
+                    .detail("TLS alert: InternalError; etcd sends this alert when it cannot load its certificate or key")
                     .help("check that its certificate and key are readable, and belong together")
             }
             rustls::Error::AlertReceived(
                 alert @ (Alert::HandshakeFailure | Alert::ProtocolVersion),
             ) => Finding::error(
                 "E0414",
-                format!("`{endpoint}` has no TLS settings in common with us"),
+                format!("`{endpoint}` has no TLS settings in common with etcdplan"),
             )
             .detail(format!("TLS alert: {alert:?}"))
             .help("allow a suite with ECDHE and GCM or ChaCha20 in its --cipher-suites"),
@@ -36,13 +36,13 @@ impl Tls {
     /// fault, so the cause is derived from the certificate itself.
     fn not_accepted(&self, endpoint: &Url) -> Finding {
         let refusal = |problem: &str| Finding::error("E0417", format!("`{endpoint}` {problem}"));
-        let help = "name one that its --trusted-ca-file has signed: `--cert` and `--key`";
+        let help = "use a client certificate signed by a CA in the server's --trusted-ca-file: `--cert` and `--key`";
         let Some(own) = self.own.first() else {
             return refusal("requires a client certificate").help(help);
         };
         let (now, finding) = (
             seconds(&now()).unwrap_or_default(),
-            refusal("does not accept our client certificate"),
+            refusal("does not accept your client certificate"),
         );
         if own.expires < now {
             finding.detail(format!("it expired at {}", date(own.expires))).help("renew it")
@@ -52,7 +52,7 @@ impl Tls {
         } else if !own.is_for_clients {
             finding
                 .detail("it has an extended key usage without clientAuth")
-                .help("name one that is made for clients: `--cert` and `--key`")
+                .help("use a certificate that allows client authentication: `--cert` and `--key`")
         } else {
             finding.detail(format!("it is signed by `{}`", own.issuer.name)).help(help)
         }
@@ -78,7 +78,7 @@ fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
         ) => ("is not valid now", RENEW),
         (Reason::NotValidForName | Reason::NotValidForNameContext { .. }, _) => (
             "is for another name",
-            "use a name or address that the certificate has, or add this one to it",
+            "use a name or address that the certificate has, or add this endpoint's host to the certificate",
         ),
         (Reason::InvalidPurpose | Reason::InvalidPurposeContext { .. }, _) => {
             ("is not for servers", "issue one with serverAuth in its extended key usage")
@@ -90,7 +90,7 @@ fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
         ) => ("is signed with an unsupported algorithm", "have it signed with SHA-256 or SHA-384"),
         (_, Some(webpki::Error::CaUsedAsEndEntity)) => (
             "is marked as a CA, and is not in the CA file",
-            "name this very certificate with `--cacert`, or issue one with `CA:FALSE`",
+            "pass this same certificate to `--cacert`, or issue one with `CA:FALSE`",
         ),
         (_, Some(webpki::Error::UnsupportedCertVersion)) => (
             "is of X.509 version 1, and so has no names",

@@ -29,8 +29,10 @@ impl Drift {
             };
             let how = match (other(facts.running()), other(stored.as_ref())) {
                 (Some(running), _) => format!("it runs with {running}"),
-                (None, Some(stored)) => format!("its next start has {stored}"),
-                (None, None) if is_stale => "it is older than its configuration file".to_owned(),
+                (None, Some(stored)) => format!("its next start will use {stored}"),
+                (None, None) if is_stale => {
+                    "etcd was started before its configuration file last changed".to_owned()
+                }
                 (None, None) => continue,
             };
             drift.from_file.push(format!("{key}: {how}, and the file says {}", shown(Some(value))));
@@ -85,7 +87,13 @@ fn pending(stored: &Values, running: &Values, wanted: &Values) -> Vec<String> {
     let lines = keys.filter(|key| key.flag().is_some() && !wanted.contains_key(*key));
     let lines = lines.filter_map(|key| {
         let [next, now] = [stored, running].map(|values| values.get(key).map(String::as_str));
-        let line = || format!("{key}: it runs with {}, and will have {}", shown(now), shown(next));
+        let line = || {
+            format!(
+                "{key}: it runs with {}, and its next start will use {}",
+                shown(now),
+                shown(next)
+            )
+        };
         (!key.is_same(now, next)).then(line)
     });
     lines.collect()

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::json::is_default;
 use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId};
@@ -233,7 +233,18 @@ impl HostFacts {
         let is_needed = self.readiness.version >= Some(Version::new(3, 6, 0));
         (is_needed && self.readiness.lacks_etcdutl).then(|| {
             Finding::warning("W0555", format!("`{host}` has no `etcdutl`, which a recovery needs"))
-                .help("put the one of etcd's own version into `/usr/local/bin` there")
+                .help("install it in `/usr/local/bin` on that host, in the same version as etcd")
+        })
+    }
+
+    /// Warns that a recovery could not run an etcdplan for this system and CPU on the host.
+    pub(crate) fn lacks_host_program(&self, host: &str, os: &str, cpu: &str) -> Option<Finding> {
+        let needed = self.readiness.helper_architecture.as_deref()?;
+        ((os, cpu) != ("linux", needed)).then(|| {
+            let message = format!("this etcdplan cannot run on `{host}`, which a recovery needs");
+            Finding::warning(code::NO_HOST_PROGRAM, message)
+                .detail(format!("it was built for {os} on {cpu}, and the host runs linux on {needed}"))
+                .help("get a build for that host before an outage, and name it in `ETCDPLAN_HOST_PROGRAM` or with `recover --host-program FILE`")
         })
     }
 

@@ -27,6 +27,10 @@ pub(crate) struct Readiness {
     /// Whether no etcdutl was found for the etcd that runs.
     #[serde(skip_serializing_if = "is_default")]
     pub lacks_etcdutl: bool,
+    /// The CPU that an uploaded etcdplan must be built for, as `uname -m` names it. Absent if the host has its own
+    /// etcdplan.
+    #[serde(skip_serializing_if = "is_default")]
+    pub helper_architecture: Option<String>,
     /// The running units that systemd stops or restarts with etcd's.
     #[serde(skip_serializing_if = "is_default")]
     pub dependents: Vec<String>,

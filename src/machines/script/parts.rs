@@ -164,7 +164,7 @@ impl Recipe {
             ReportProblems,
         ];
         Self {
-            verb: "look at",
+            verb: "inspect",
             main: "report_problems is_not_forced program_fits\necho end",
             parts,
         }
@@ -176,18 +176,18 @@ impl Recipe {
             Op::Restart { .. } => ("restart", start, SupervisorUse::Starts),
             Op::Stop { .. } => ("stop", file!("stop/main"), SupervisorUse::Stops),
             Op::Wipe { .. } => {
-                ("clear the data of", file!("remove_data/wipe"), SupervisorUse::KeepsDown)
+                ("delete the data of", file!("remove_data/wipe"), SupervisorUse::KeepsDown)
             }
             Op::MoveData { .. } => {
                 ("move the data of", file!("move_data/main_by_hand"), SupervisorUse::OnlyData)
             }
             Op::PutAside { .. } if job.quarantine_suffix().is_some() => (
-                "put aside the data of",
+                "rename the data directory of",
                 file!("remove_data/put_aside_differing"),
                 SupervisorUse::KeepsDown,
             ),
             Op::PutAside { .. } => (
-                "put aside the data of",
+                "rename the data directory of",
                 file!("remove_data/put_aside_for_recovery"),
                 SupervisorUse::KeepsDown,
             ),

@@ -55,13 +55,11 @@ impl Uploads {
         let does_not_run = |output: &str| {
             Finding::error("E0488", format!("`{}` does not run on `{host}`", path.display()))
                 .details(output.lines().take(3))
-                .help("name an etcdplan that was built for that host: `--host-program FILE`")
+                .help("use an etcdplan binary that was built for that host: `--host-program FILE`")
         };
         let output = match probed.run(&[&program, "--version"]).await? {
             Ok(version) if version.starts_with("etcdplan ") => {
-                self.notify(format!(
-                    "etcdplan is on `{host}` in `{folder}` until this command ends"
-                ));
+                self.notify(format!("copied a temporary helper to `{host}`, in `{folder}`, which is deleted when this command ends"));
                 return Ok(program);
             }
             Ok(output) | Err(output) => output,

@@ -49,7 +49,7 @@ impl SshDriver {
             if data.is_guess && !probed.has_only_a_kubelet() {
                 return Err(cannot
                     .detail("cannot find the member's data directory")
-                    .help("write the name of its unit into the file, or its directory: `host.unit`, `host.dataDir`"));
+                    .help("set the member's `host.unit` or `host.dataDir` in the topology file"));
             }
             return Ok(None);
         }

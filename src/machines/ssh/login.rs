@@ -72,7 +72,7 @@ impl Login {
         if !to.config.checks_host_key() {
             return Err(cannot_work(to.host, "sudo asks for a password")
                 .detail("no password is sent, because `StrictHostKeyChecking no` lets any machine pose as this host")
-                .help("set `StrictHostKeyChecking` to `accept-new` or `yes` for it"));
+                .help("set `StrictHostKeyChecking` to `accept-new` or `yes` for this host"));
         }
         let mut state = PASSWORD.lock().await;
         let password = state.get(to.host, self.terminal.as_ref()).await;
@@ -122,7 +122,7 @@ impl Login {
             let message = format!("the host key of `{}` is not checked", to.host);
             terminal.warn(
                 Finding::warning("W0550", message)
-                    .help("set `StrictHostKeyChecking` to `accept-new` or `yes` for it"),
+                    .help("set `StrictHostKeyChecking` to `accept-new` or `yes` for this host"),
             );
         }
     }

@@ -42,7 +42,10 @@ impl SshDriver {
             }
             self.wait_for_change().await;
         }
-        Err(Finding::not_yet("E0427", format!("{} has not written its log yet", job.member)))
+        Err(Finding::not_yet(
+            "E0427",
+            format!("{} has not written its write-ahead log (WAL) yet", job.member),
+        ))
     }
 
     pub(in crate::machines) async fn put_aside_removed(
@@ -202,9 +205,9 @@ impl SshDriver {
             return Ok(());
         }
         let message =
-            format!("{} was started, and does not have the settings of the file", job.member);
+            format!("{} was started, but its settings differ from the topology file", job.member);
         Err(Finding::error("E0518", message)
             .details(differences)
-            .help("correct what starts it there, and run the same command again"))
+            .help("correct the unit or manifest that starts etcd on that host, and run the same command again"))
     }
 }

@@ -177,7 +177,7 @@ fn restorer<'t>(tools: &'t [Tool], etcd: Option<&Tool>) -> Option<&'t Tool> {
 
 fn missing_tool(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
     let found = tools.iter().map(|Tool { path, version, .. }| match version {
-        Some(version) => format!("found: `{path}` of {version}"),
+        Some(version) => format!("found: `{path}`, version {version}"),
         None => format!("found: `{path}`, which does not run"),
     });
     let mut found: Vec<_> = found.collect();
@@ -189,7 +189,7 @@ fn missing_tool(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
     Finding::refusal("E0489", format!("`{}` has no `{program}` for the restore", probed.host()))
         .detail(format!("searched {places}, on `PATH` and in `/usr/local/bin`"))
         .details(found)
-        .help("put the one of etcd's own version into `/usr/local/bin` there")
+        .help("install it in `/usr/local/bin` on that host, in the same version as etcd")
 }
 
 struct BackupUpload<'a> {
@@ -212,7 +212,7 @@ async fn upload_backup(
     if room.has_backup {
         return Ok(());
     }
-    let help = "put the backup that `recover` has read at that path";
+    let help = "copy the backup that this plan was made from to that path";
     let unpacked = UnpackedBackup::open(Path::new(path)).map_err(|finding| finding.help(help))?;
     let upload = Upload::open(unpacked.path()).map_err(|error| {
         Finding::error("E0130", format!("cannot read `{path}`: {error}")).help(help)

@@ -164,7 +164,7 @@ impl Shell {
             Ok(Ok(length @ 1..)) => {
                 let bytes = buffer.get(..length).unwrap_or_default();
                 if bytes.ends_with(self.mark.as_bytes()) {
-                    let stderr = vec!["it has sent less than it was asked for".to_owned()];
+                    let stderr = vec!["the host sent less data than was requested".to_owned()];
                     return Err(Broken::Ended { status: 0, stderr });
                 }
                 Ok(bytes)

@@ -134,8 +134,8 @@ impl SshDriver {
         let (source, target) = try_join(end(stop, data), end(start, copy)).await?;
         if target.facts.data.is_guess {
             return Err(cannot_copy(&target.job)
-                .detail("nothing there names a data directory")
-                .help("write one into the file: `host.dataDir`"));
+                .detail("no setting on that host specifies a data directory")
+                .help("set `host.dataDir` in the topology file"));
         }
         Ok(Transfer { source, target })
     }
@@ -201,7 +201,7 @@ fn half_done(job: &Job, why: Finding) -> Finding {
     let (member, host) = (&job.member, &job.place().host);
     Finding::error(
         code::MOVE_HALF_DONE,
-        format!("{member} stays down: its data may be in place on `{host}`"),
+        format!("{member} stays down, because its data may already be installed on `{host}`"),
     )
     .details([why.message].into_iter().chain(why.details))
     .help("fix that, and run the same command again")

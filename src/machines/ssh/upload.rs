@@ -34,7 +34,7 @@ pub(super) async fn private_folder(
     host: &str,
     size: u64,
 ) -> Result<String, Finding> {
-    let cannot = || Finding::error("E0488", format!("cannot bring a program to `{host}`"));
+    let cannot = || Finding::error("E0488", format!("cannot upload a program to `{host}`"));
     let script = include_str!("../scripts/upload/private_folder.sh");
     let script = format!("NEEDED_KIB={}\n{script}", (size + TOOLS_SIZE) / 1024);
     let call = ssh.start_in_shell(host, &script, FOLDER_TIMEOUT, cannot()).await?;

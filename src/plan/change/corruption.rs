@@ -23,7 +23,10 @@ pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan, former: &BTreeSet<Membe
         dependency.step += 1;
     }
     if let Some(first) = steps.first_mut().filter(|_| at == 0) {
-        first.depends_on.push(Dependency { step: 1, reason: "writes come back first".into() });
+        first.depends_on.push(Dependency {
+            step: 1,
+            reason: "the alarm must be disarmed first, to allow writes".into(),
+        });
     }
     steps.insert(at, step);
 }

@@ -43,7 +43,7 @@ pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>) {
     };
     let reason = match first {
         Op::CancelDowngrade => "the file has the newer version",
-        _ => "the older etcd does not start on newer data",
+        _ => "the older etcd cannot start on data in the newer format",
     };
     let mut step = Step::new(first.on(&member), reason);
     let at = steps.iter().take_while(|step| matches!(step.op(), Op::Backup { .. })).count();

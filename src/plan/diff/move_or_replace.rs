@@ -37,7 +37,11 @@ pub(super) fn difference(
         (demoted, Demote, "a voter becomes a learner only as a new member"),
         (stays && is_copied && has_data_to_move, Move, "its data goes to another host"),
         (stays && readdressed && machine != Machine::Other, Readdress, "its peer URLs differ"),
-        (readdressed && is_copied, Replace, "it has no data worth copying: the leader sends it"),
+        (
+            readdressed && is_copied,
+            Replace,
+            "it has no data worth copying, so the leader sends the data",
+        ),
         (readdressed, Replace, "its address differs, and the leader resends the data"),
         (!started, Finish, "added and never started"),
         (live.name.as_ref() != Some(&wanted.name), Rename, "its name differs"),
@@ -64,17 +68,17 @@ pub(super) fn refuse(
         let message = format!("cannot tell whether `{new}` and `{old}` are the same machine");
         return Finding::refusal("E0205", message)
             .help(format!("if {name} stays on its machine: add `data: inPlace`, or write `{old}`"))
-            .help(format!("if it goes to another one: `--replace {name}`"))
+            .help(format!("if it moves to another machine: `--replace {name}`"))
             .into();
     }
     // An interrupted move looks the same, and must not become a removal.
     if kind == ChangeKind::Move && matches!(live.health, Health::Dead | Health::Unknown) {
         let message = format!("cannot move the data of {name}: it is {}", live.health);
         return Finding::refusal("E0212", message)
-        .detail("its data was not seen on its host, and this command continues no recorded move")
+        .detail("etcdplan did not see the data on the member's host, and has no record of an interrupted move for this command")
         .help("if a move was interrupted: run that command again, with its file or its saved plan")
         .help(format!("start {name} where its data is"))
-        .help(format!("to give up its data, and let the leader send it: `--replace {name}`"))
+        .help(format!("to discard the member's data, and get a new copy from the leader: `--replace {name}`"))
         .into();
     }
     (wanted.protect && kind.removes()).then(|| {

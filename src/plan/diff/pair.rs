@@ -103,11 +103,11 @@ fn wrong_id(
             && other.peer_urls.shares_any(&wanted.peer_urls)
             && topology.members.iter().all(|wanted| wanted.id != Some(other.id))
     })?;
-    let message = format!("the id of {name} is one member's, and its peer URLs are another's");
+    let message = format!("the id and the peer URLs of {name} belong to two different members");
     Finding::refusal("E0203", message)
         .detail(format!("by id: {id}"))
         .detail(format!("by peer URLs: {} ({other})", other.id))
         .help(format!("correct `id:` or `peerURLs:` of {name}"))
-        .help(format!("write `id: {}` into the entry that {other} becomes", other.id))
+        .help(format!("add `id: {}` to the file's entry for the live member {other}", other.id))
         .into()
 }

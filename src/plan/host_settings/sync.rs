@@ -52,7 +52,7 @@ impl SettingsSync {
                                     .iter()
                                     .map(|unread| format!("`{}`: {}", unread.file, unread.why)),
                             )
-                            .help("make them yourself, and restart the members: `--restart all`"),
+                            .help("change the settings manually, then restart the members: `--restart all`"),
                     );
                 }
                 Ok(facts) if Drift::between(entry, facts).from_file.is_empty() => {}

@@ -32,7 +32,7 @@ pub type Order = Vec<(NodeIndex, Vec<Step>)>;
 enum Phase {
     /// Members that stay, but are down or have not finished joining.
     Finish,
-    #[strum(serialize = "what is half done is finished first")]
+    #[strum(serialize = "unfinished changes are completed first")]
     DeadLeave,
     #[strum(serialize = "dead members leave before healthy ones are replaced")]
     Replace,
@@ -66,7 +66,7 @@ pub fn required(plan: &Plan) -> Result<Graph<'_>, Finding> {
     vote_before_the_old_one_leaves(&mut graph);
     correct_addresses_first(&mut graph, plan);
     if is_cyclic_directed(&graph) {
-        return Err(Finding::refusal("E0350", "members take over each other's places")
+        return Err(Finding::refusal("E0350", "members would take over each other's addresses or directories, so no order of steps works")
             .help("give one of them another host or other ports first, then plan again"));
     }
     Ok(graph)
@@ -104,7 +104,11 @@ fn free_places_first(graph: &mut Graph<'_>, topology: &Topology) {
             if let (Some(old), Some(new)) = (graph[leaving].live, graph[coming].wanted)
                 && new.needs_place_of(old, topology)
             {
-                graph.add_edge(leaving, coming, "a place is free before another member takes it");
+                graph.add_edge(
+                    leaving,
+                    coming,
+                    "an address or directory must be free before another member uses it",
+                );
             }
         }
     }
@@ -118,7 +122,11 @@ fn vote_before_the_old_one_leaves(graph: &mut Graph<'_>) {
         let votes = |old: &LiveMember| old.role == Role::Voter && old.health == Health::Healthy;
         let is_needed = is_pair && old.live.is_some_and(votes);
         if is_needed && !has_path_connecting(&*graph, leaving, joining, None) {
-            graph.add_edge(joining, leaving, "the new member votes before the old one leaves");
+            graph.add_edge(
+                joining,
+                leaving,
+                "the new member becomes a voter before the old member leaves",
+            );
         }
     }
 }
@@ -136,7 +144,11 @@ fn correct_addresses_first(graph: &mut Graph<'_>, plan: &Plan) {
             let joins =
                 graph[joining].wanted.is_some() && graph[joining].live.is_none_or(is_unstarted);
             if joins && !has_path_connecting(&*graph, joining, corrected, None) {
-                graph.add_edge(corrected, joining, "a peer URL is corrected before anybody joins");
+                graph.add_edge(
+                    corrected,
+                    joining,
+                    "a peer URL is corrected before any member joins",
+                );
             }
         }
     }
@@ -207,14 +219,14 @@ pub(crate) fn backup(plan: &Plan) -> Option<Step> {
     let base = plan.base_model();
     let member = base.healthy_voters().min_by_key(|voter| base.leads(voter))?.clone();
     let action = Op::Backup { dir }.on(&member);
-    Some(Step::new(action, "`policy.backupDir` wants one before anything else"))
+    Some(Step::new(action, "`policy.backupDir` requires a backup before any change"))
 }
 
 /// Why a node comes after another although no dependency requires that order.
 fn preference(graph: &Graph<'_>, before: NodeIndex, after: NodeIndex, plan: &Plan) -> &'static str {
     let (earlier, later) = (phase(graph[before].change, plan), phase(graph[after].change, plan));
     if after < before {
-        "the other way round is less safe, or impossible"
+        "the opposite order is less safe, or impossible"
     } else if earlier == later {
         "one member changes at a time, the leader last"
     } else {

@@ -58,7 +58,7 @@ fn join(new: &MemberSpec) -> Vec<Step> {
     steps(
         &new.name,
         [
-            (true, add, "a learner changes no quorum while it starts and catches up".into()),
+            (true, add, "a learner does not affect quorum while it starts and catches up".into()),
             (true, start, "it joins the cluster".into()),
             (new.role == Role::Voter, promote, "it votes once it is in sync".into()),
         ],
@@ -111,7 +111,7 @@ fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, topology: &Topology
     let move_data = Op::MoveData { from, to };
     let start = Op::Start { at: to };
     let restart = Op::Restart { at: to, version };
-    let known = "the others know the new address before it listens there";
+    let known = "the other members must know the new address before this member uses it";
     let reason = || change.reason.clone();
     steps(
         &change.member,
@@ -119,7 +119,11 @@ fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, topology: &Topology
             (readdressed && update_first, update, known.into()),
             (moves, stop, "its data is copied while nothing writes to it".into()),
             (moves, move_data, reason()),
-            (readdressed && !update_first, update, "a copy that fails has changed nothing".into()),
+            (
+                readdressed && !update_first,
+                update,
+                "the address changes after the copy, so a failed copy changes nothing".into(),
+            ),
             (starts, start, reason()),
             (restarts, restart, reason()),
             (promotes, Op::Promote, "it votes once it is in sync".into()),

@@ -118,7 +118,7 @@ fn warn_about_skipped_checks(start: &Start<'_>) -> Vec<Finding> {
     gaps.extend(certificates::gaps(start));
     gaps.extend(network::gaps(start));
     if start.job.is_new() && start.peers.is_empty() {
-        gaps.push("version, free space and settings: no member's machine could be compared".into());
+        gaps.push("version, free space and settings: no existing member's host was available for comparison".into());
     } else if start.job.is_new() && start.facts.readiness.free_kib.is_none() {
         gaps.push("free space: `df` failed".into());
     }

@@ -25,17 +25,20 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
         if facts.has_other_data {
             return Some(has_data(
                 entry,
-                "its settings lead to another directory, which has data".to_owned(),
+                "the settings on the host name another directory, which contains data".to_owned(),
             ));
         }
         if let Some(aside) =
             data.aside.iter().find(|name| !(is_retry && name.starts_with("member.old-")))
         {
-            return Some(has_data(entry, format!("`{path}/{aside}` was put aside there")));
+            return Some(has_data(
+                entry,
+                format!("`{path}/{aside}` contains old data that was renamed"),
+            ));
         }
         match (data.state, data.owner) {
             (DataState::Empty, _) if data.is_guess => {
-                Some(unseen(entry).help("write where its data is: `host.dataDir`"))
+                Some(unseen(entry).help("set the path of the member's data: `host.dataDir`"))
             }
             (DataState::Empty, _) => None,
             (DataState::WithoutLog, _) if is_unborn(facts) => None,
@@ -51,12 +54,12 @@ pub(crate) fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
     let problem = |entry: &MemberSpec| match remains.inspections.get(&entry.name) {
         None => Some(
             unseen(entry)
-                .help("use a driver that looks at the hosts: `ssh`, or `exec` with `check`"),
+                .help("use a driver that inspects the hosts: `ssh`, or `exec` with `check`"),
         ),
         Some(None) => None,
         Some(Some(found)) if found.disk.state == DiskState::PutAside => Some(has_data(
             entry,
-            format!("data of cluster {} was put aside there", found.disk.cluster),
+            format!("the host has renamed data of cluster {}", found.disk.cluster),
         )),
         Some(Some(found)) => of_cluster(plan, entry, found.disk.cluster),
     };
@@ -68,7 +71,8 @@ pub(crate) fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
         .collect()
 }
 
-const NOT_SEEN: &str = "a new cluster is made only if every host was seen to be empty";
+const NOT_SEEN: &str =
+    "etcdplan creates a cluster only after it has verified that every host is empty";
 
 /// Whether a bootstrap has configured this host for its first start, and that start has not succeeded.
 fn is_unborn(facts: &HostFacts) -> bool {
@@ -88,7 +92,7 @@ fn of_cluster(plan: &Plan, entry: &MemberSpec, cluster: ClusterId) -> Option<Fin
 }
 
 fn unseen(entry: &MemberSpec) -> Finding {
-    Finding::refusal("E0541", format!("the data directory of {} was not seen", entry.name))
+    Finding::refusal("E0541", format!("the data directory of {} was not inspected", entry.name))
         .detail(NOT_SEEN)
 }
 
@@ -99,5 +103,5 @@ fn has_data(entry: &MemberSpec, evidence: String) -> Finding {
     )
     .detail(evidence)
     .help("to bring that cluster back: `etcdplan recover`")
-    .help("if nobody needs that data: stop its etcd, and move it out of the data directory")
+    .help("if nobody needs that data: stop its etcd, and move the data out of the data directory")
 }

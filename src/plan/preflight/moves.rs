@@ -62,7 +62,7 @@ impl Reviewer<'_> {
         if !has_data(source) && !has_data(target) {
             return Err(refusal
                 .detail(format!("`{}` on `{from}` does not have its data", source.data.path))
-                .help("mount its disk, or write where its data is: `host.dataDir`, `host.walDir`")
+                .help("mount the member's disk, or set the path of its data: `host.dataDir`, `host.walDir`")
                 .help(format!("if its data is lost, replace it: `--replace {member}`")));
         }
         // An upgrade has its own rules, which a move to a host with another version would bypass.

@@ -32,7 +32,7 @@ impl Reviewer<'_> {
                 .help("if nobody needs that etcd, stop and disable it")
         } else if facts.data.state != DataState::Empty && facts.data.aside.contains(&name) {
             refusal(format!("the data of {removed} cannot be renamed: `{path}/{name}` exists"))
-                .help("move one of the two out of the data directory")
+                .help("move either that directory or `member` out of the data directory")
         } else {
             checks::stays_down(&job, &facts).unwrap_or_else(|| {
                 let message = format!("`{host}` still has the data of {removed}");

@@ -45,7 +45,9 @@ fn io_log(job: &Job, host: &str, facts: &HostFacts) -> Option<Finding> {
     };
     facts.has_io_log.then(|| {
         Finding::warning("W0553", format!("`{host}`: {what} may end up in the I/O log of sudo"))
-            .detail("that log needs room for it, and then has every key and value")
+            .detail(
+                "that log needs disk space for the data, and will then contain every key and value",
+            )
             .help("turn `log_input` and `log_output` off for this user, or log in as root")
     })
 }
@@ -54,6 +56,8 @@ fn dependents(host: &str, facts: &HostFacts) -> Option<Finding> {
     let (unit, others) = (facts.unit_to_stop()?, &facts.readiness.dependents);
     let message = format!("`{host}`: `{}` will stop or restart with `{unit}`", others.join("`, `"));
     (!others.is_empty()).then(|| {
-        Finding::warning("W0554", message).detail("after a stop, etcdplan starts only etcd again")
+        Finding::warning("W0554", message).detail(
+            "a restart restarts them too; after a separate stop step, you must start them yourself",
+        )
     })
 }

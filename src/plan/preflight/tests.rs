@@ -237,7 +237,7 @@ fn a_pod_gets_no_certificate_from_outside_its_volumes() {
     let mut bed = Bed::restart().with_pods();
     bed.ask_for("ETCD_CERT_FILE", "/etc/ssl/node3.pem");
     assert!(
-        bed.findings().starts_with("E0512: `10.0.0.3`: `/etc/ssl/node3.pem` is in no"),
+        bed.findings().starts_with("E0512: `10.0.0.3`: `/etc/ssl/node3.pem` is not in any"),
         "{}",
         bed.findings()
     );

@@ -75,7 +75,7 @@ fn no_start_skips_a_minor_version() {
 
     let mut bed = Bed::replacement();
     bed.host(4).readiness.version = "3.7.3".parse().ok();
-    assert!(bed.findings().contains("m4 is to run etcd 3.5.30"), "{}", bed.findings());
+    assert!(bed.findings().contains("m4 must run etcd 3.5.30"), "{}", bed.findings());
     bed.host(4).readiness.version = "3.6.16".parse().ok();
     assert_eq!(codes(&bed), ["W0527"], "{}", bed.findings());
 }

@@ -233,8 +233,12 @@ impl Interrupted {
                 "this continues an apply that has not finished: {done} of {all} steps are done"
             ),
         )
-        .details(now.last_apply.iter().map(|last| format!("{} began it", last.by.as_str())))
-        .detail(format!("the tables begin with the cluster of {}", self.plan.base.observed_at))
+        .details(
+            now.last_apply
+                .iter()
+                .map(|last| format!("that apply was started by {}", last.by.as_str())),
+        )
+        .detail(format!("the plan shows the cluster as it was at {}", self.plan.base.observed_at))
         .detail(format!("now: {}", now.standing()))
     }
 }

@@ -24,7 +24,7 @@ pub(super) fn check(
     });
     let unknown_revision = (remains.revision.is_none() && !roster.makes_a_copy()).then(|| {
         Finding::warning("W0494", "no member and no disk shows the revision of the lost cluster")
-            .detail("if this backup is older than an earlier restore, the revisions go back: restart all watchers")
+            .detail("if the cluster was restored after this backup was taken, revision numbers will go backwards: restart all watchers")
     });
     permit(too_large.into_iter().chain(unknown_revision).collect())
 }
@@ -39,14 +39,12 @@ fn exceeds_quota(topology: &Topology, live: Option<&Observation>, size: Size) ->
     let quota = quotas.min().filter(|quota| *quota < size)?;
     Finding::refusal(
         "E0343",
-        format!("the backup has {size}, and a member would have a quota of {quota}"),
+        format!("the size of the backup is {size}, but a member would have a quota of {quota}"),
     )
     .detail("the restored cluster would refuse writes")
-    .details(
-        in_use
-            .is_none()
-            .then_some("no member shows its quota, so one that only its host sets was not seen"),
-    )
+    .details(in_use.is_none().then_some(
+        "no member reports its quota, so etcdplan cannot see a quota that is set only on a host",
+    ))
     .help(format!("write `{QUOTA}: \"{}\"` into `host.env`", 2 * size.0))
     .into()
 }

@@ -50,7 +50,8 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
         |member: &&LiveMember| member.role == Role::Voter && member.health == Health::Healthy;
     if let Some(member) = live.members.iter().find(serves) {
         let message = format!("the cluster has a quorum: `{member}` serves linearizable reads");
-        let help = "replace members that are down by an ordinary plan: `etcdplan plan -f FILE`";
+        let help =
+            "use an ordinary plan to replace the members that are down: `etcdplan plan -f FILE`";
         let finding = Finding::refusal(code::MAY_HAVE_QUORUM, message).help(help);
         let mut entries = roster.topology.members.iter();
         let is_in_file = entries.any(|entry| entry.peer_urls.shares_any(&member.peer_urls));
@@ -58,8 +59,7 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
             return vec![finding];
         }
         if is_in_file {
-            let help =
-                "to stop it, and give up all that was written after the backup: `--allow-outage`";
+            let help = "to stop the cluster, and discard everything written after the backup: `--allow-outage`";
             return Finding { help: Vec::new(), ..finding }.help(help).into();
         }
         let finding =
@@ -91,7 +91,7 @@ fn how_to_restore_beside(roster: &Roster<'_>, member: &LiveMember, finding: Find
         return finding.help(format!("to restore a separate cluster: move the old data of {names} away, and pass `--foreign-backup`"));
     }
     if roster.accepts_foreign_backup {
-        return finding.help("if it is another cluster: correct the endpoints");
+        return finding.help("if the endpoints lead to another cluster, correct them");
     }
     finding.help("to restore its backup as a separate cluster: `--foreign-backup`")
 }
@@ -119,11 +119,11 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
                 .help(format!("leave out `--lost {name}`"))
         };
         match entry.health() {
-            Health::Unknown => finding("members that run are connected to it").help(
+            Health::Unknown => finding("running members are connected to it").help(
                 "if its host is gone for good: stop the members that still run, and run this again",
             ),
             health if health.may_run() => finding("it runs"),
-            _ => finding("its data is there")
+            _ => finding("its data still exists")
                 .help("if etcd does not start on that data: move it to another place"),
         }
     })
@@ -135,7 +135,7 @@ fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
         |entry: &&RosterEntry<'_>| entry.listed.is_some() && entry.spec.is_none() && !entry.is_lost;
     each(roster, is_missing, |entry| {
         let name = &entry.name;
-        let message = format!("`{name}` is a member that the file does not have: it may be alive");
+        let message = format!("`{name}` is a member, but is not in the file: it may be alive");
         Finding::refusal("E0486", message)
             .help(format!("write `{name}` into the file until the cluster is back"))
             .help(format!("if it is gone for good: `--lost {name}`"))
@@ -149,7 +149,9 @@ fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
         |entry: &&RosterEntry<'_>| is_new(entry) && !entry.is_seen() && !entry.is_lost;
     each(roster, is_unheard_of, |entry| {
         let name = &entry.name;
-        let message = format!("`{name}` is in the file, and no disk lists it: it may be alive");
+        let message = format!(
+            "`{name}` is in the file, but not in the member list of any disk: it may be alive"
+        );
         look_there(Finding::refusal("E0486", message), name)
             .help(format!("if it never ran, or is gone for good: `--lost {name}`"))
     })
@@ -199,8 +201,8 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
             Finding::refusal("E0486", message).help("correct its address in the file")
         } else if entry.is_seen() && entry.answers() {
             return Finding::refusal("E0482", format!("`{name}` runs, and its data is elsewhere"))
-                .help("write where it is: `host.dataDir`")
-                .help("if it was deleted: `etcdctl snapshot save FILE`, stop it, and use `--backup FILE`");
+                .help("set the path of the member's data: `host.dataDir`")
+                .help("if the data was deleted: run `etcdctl snapshot save FILE`, stop the member, and use `--backup FILE`");
         } else if entry.is_seen() {
             let finding = Finding::refusal("E0482", format!("`{name}` has no data"))
                 .help("check that its disk is mounted where the file says");
@@ -230,13 +232,13 @@ fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
         let message = format!("`{}` runs, but did not answer the quorum check", entry.name);
         Finding::refusal("E0482", message)
             .detail("enough voters may be running for a quorum")
-            .help("run this from where it can be reached, or name an address: `--endpoints`")
+            .help("run this command on a machine that can reach the member, or name an address: `--endpoints`")
             .help("if it hangs: stop it, and run this again")
     })
 }
 
 fn look_there(finding: Finding, name: &Name) -> Finding {
     finding.help(format!(
-        "look at it: run `etcdplan inspect DIR > {name}.json` on its host, and add `--disk {name}={name}.json`"
+        "inspect its disk: run `etcdplan inspect DIR > {name}.json` on its host, and add `--disk {name}={name}.json`"
     ))
 }

@@ -9,7 +9,7 @@ use crate::topology::MemberSpec;
 /// Makes `seed` the only member, unless etcd could not continue with its data.
 pub(super) fn beginning(seed: &RosterEntry<'_>, spec: &MemberSpec) -> Result<Beginning, Finding> {
     let refusal = |reason: &str| {
-        Finding::refusal("E0490", format!("`{}` cannot go on in place: {reason}", seed.name))
+        Finding::refusal("E0490", format!("`{}` cannot be recovered in place: {reason}", seed.name))
             .detail("it has the most complete log")
             .help("restore a new cluster from it: leave out `--in-place`")
     };
@@ -32,7 +32,7 @@ pub(super) fn beginning(seed: &RosterEntry<'_>, spec: &MemberSpec) -> Result<Beg
 
 fn warning(seed: &RosterEntry<'_>) -> Finding {
     Finding::warning("W0490", "the cluster keeps its id: the lost members must never start again")
-        .detail("a majority of them would be a second cluster with the same id")
-        .detail(format!("the data of `{}` is changed without a copy", seed.name))
+        .detail("a majority of the lost members would form a second cluster with the same id")
+        .detail(format!("the data of `{}` is changed in place, and no copy is kept", seed.name))
         .detail("revisions are not raised: restart clients that watch or cache keys")
 }

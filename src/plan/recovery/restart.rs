@@ -31,7 +31,11 @@ pub(super) fn propose(
         |entry: &&&RosterEntry<'_>| entry.disk.is_some_and(|disk| disk.state == DiskState::Stopped);
     let starts = members.iter().filter(stopped).filter_map(|entry| {
         let start = Op::Start { at: &entry.spec?.place() };
-        Some(step(entry, start, "the newest log first, so that it leads"))
+        Some(step(
+            entry,
+            start,
+            "the member with the newest log starts first, so that it becomes the leader",
+        ))
     });
     // Running members that are not part of the restart could still vote or be elected.
     let others = roster.members.iter().filter(|entry| entry.runs() && !has_part(entry));
@@ -40,8 +44,8 @@ pub(super) fn propose(
         return Err(kept_apart().into());
     }
     draft.plan.changes = changes(roster, |entry| match entry.health() {
-        Health::Stopped if has_part(entry) => (ChangeKind::Restart, "its data is there"),
-        _ => (ChangeKind::Keep, "as it is"),
+        Health::Stopped if has_part(entry) => (ChangeKind::Restart, "its data still exists"),
+        _ => (ChangeKind::Keep, "unchanged"),
     });
     Ok(Proposal { steps: one_by_one(steps), warnings: who_is_left_out(roster, members) })
 }

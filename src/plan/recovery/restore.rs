@@ -52,7 +52,9 @@ pub(super) fn propose(
     let mut wanted = plan.topology.clone();
     let left_out = leave_out(&mut wanted, roster, &seed.name);
     plan.changes = changes(roster, |entry| match (wanted.member(&entry.name), &entry.listed) {
-        _ if entry.name == seed.name => (ChangeKind::Restart, "the new cluster begins with it"),
+        _ if entry.name == seed.name => {
+            (ChangeKind::Restart, "it is the first member of the new cluster")
+        }
         (None, _) if entry.spec.is_some() => (ChangeKind::Remove, "it cannot join now"),
         (None, _) => (ChangeKind::Remove, "not in the file"),
         (Some(_), None) => (ChangeKind::Add, "not in the cluster"),
@@ -69,7 +71,7 @@ pub(super) fn propose(
         Some(step(
             entry,
             Op::PutAside { at: &entry.spec?.place(), cluster },
-            "nothing old is deleted",
+            "the old data is kept, not deleted",
         ))
     });
     let Beginning { restore, new_member, warning } = if in_place {
@@ -79,7 +81,7 @@ pub(super) fn propose(
     };
     let start = Op::Start { at: &spec.place() };
     let begin = [restore, start.on(&seed.name)]
-        .map(|action| Step::new(action, "the new cluster begins with it"));
+        .map(|action| Step::new(action, "it is the first member of the new cluster"));
     let begin: Vec<_> = stops.chain(asides).chain(begin).collect();
     let joins = joins(&wanted, spec, new_member, begin.len())?;
     let all = one_by_one(begin.into_iter().chain(joins));
@@ -117,7 +119,7 @@ fn new_cluster(
     let restore = Op::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions }
         .on(&spec.name);
     let message = format!("the new cluster will have another id: {cluster}");
-    let help = format!("when it is back, set `cluster.id` in the file to `{cluster}`");
+    let help = format!("after the recovery, set `cluster.id` in the file to `{cluster}`");
     Beginning { restore, new_member, warning: Finding::warning("W0484", message).help(help) }
 }
 
@@ -131,12 +133,12 @@ fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<
             return true;
         } else if roster.hosts.unreachable.contains(name) {
             let help =
-                "when it is back, or the file has another in its place: `etcdplan plan -f FILE`";
+                "after the recovery, repair that host or replace its entry in the file, then: `etcdplan plan -f FILE`";
             warnings.push(because("its host cannot be reached").help(help));
         } else if *role == Role::Learner && has_learner {
             let help =
-                "if `--max-learners` allows it, add it by hand: `etcdctl member add --learner`";
-            warnings.push(because("etcdplan adds no learner beside another one").help(help));
+                "if `--max-learners` allows it, add the learner manually: `etcdctl member add --learner`";
+            warnings.push(because("etcdplan does not add a second learner").help(help));
         } else {
             has_learner |= *role == Role::Learner;
             return true;

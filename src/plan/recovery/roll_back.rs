@@ -36,7 +36,7 @@ pub(super) fn check_backup_is_own(roster: &Roster<'_>, live: &Observation) -> Re
     }
     Err(Finding::refusal("E0495", "the backup has no member in common with this cluster")
         .details(listed().map(|member| format!("it lists a member at `{}`", member.peer_urls)))
-        .help("to replace this cluster's data with it all the same: `--foreign-backup`"))
+        .help("to replace this cluster's data with the backup anyway: `--foreign-backup`"))
 }
 
 /// A majority that is not stopped would keep serving alongside the restored cluster.
@@ -57,9 +57,9 @@ pub(super) fn a_majority_is_out_of_reach(roster: &Roster<'_>) -> Vec<Finding> {
     let names: Vec<_> = others.iter().map(ToString::to_string).collect();
     Finding::refusal(
         code::MAY_HAVE_QUORUM,
-        "a roll-back must stop a majority, and cannot reach one",
+        "a roll-back must stop a majority of the voters, but cannot reach a majority",
     )
-    .detail(format!("not seen running, both by etcd and on its host: {}", names.join(", ")))
+    .detail(format!("not confirmed as running by both etcd and the host: {}", names.join(", ")))
     .help("run this where their hosts and their client URLs can be reached")
     .into()
 }
@@ -76,15 +76,15 @@ pub(super) fn as_it_serves(mut base: Observation, live: &Observation) -> Observa
 
 pub(super) fn warning(revisions: Option<Revisions>) -> Finding {
     let message = match revisions.map(Revisions::given_up) {
-        Some(1) => "this rolls the cluster back: 1 revision is given up".to_owned(),
-        Some(count) => format!("this rolls the cluster back: {count} revisions are given up"),
-        None => "this rolls the cluster back: all writes after the backup are given up".to_owned(),
+        Some(1) => "this rolls the cluster back: you lose 1 revision".to_owned(),
+        Some(count) => format!("this rolls the cluster back: you lose {count} revisions"),
+        None => "this rolls the cluster back: you lose all writes made after the backup".to_owned(),
     };
     let numbers = revisions.map(|Revisions { live, backup }| {
         format!("the cluster is at revision {live}, and the backup at {backup}")
     });
     Finding::warning("W0480", message)
         .details(numbers)
-        .detail("so is whatever is written until the members stop; their data is kept aside")
-        .detail("the cluster serves nobody from the first stop until the restored member starts")
+        .detail("you also lose everything written from now until the members stop; their old data is renamed and kept")
+        .detail("the cluster is unavailable from the first stop until the restored member starts")
 }

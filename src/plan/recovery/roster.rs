@@ -155,8 +155,9 @@ pub(super) fn forget_other_clusters(topology: &Topology, survey: &mut Survey) ->
         Some(format!("`{name}` has data of cluster {}", disk.take_if(is_other)?.cluster))
     });
     let others: Vec<_> = others.collect();
-    let message =
-        format!("data that was put aside is overlooked, since it is not of cluster {current}");
+    let message = format!(
+        "old data that was renamed is ignored, because it does not belong to cluster {current}"
+    );
     (!others.is_empty()).then(|| Finding::warning("W0479", message).details(others))
 }
 

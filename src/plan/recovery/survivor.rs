@@ -62,6 +62,6 @@ fn nobody_has_everything(roster: &Roster<'_>) -> Finding {
     });
     Finding::refusal("E0487", message)
         .details(details)
-        .help("repair the disk that has the most")
-        .help("to give up what only one disk has: move its data away, and call that member lost")
+        .help("repair the disk that has the most complete log")
+        .help("to discard the writes that only one disk has: move its data away, and name that member with `--lost`")
 }

@@ -11,10 +11,10 @@ pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     if roster.makes_a_copy() {
         return Finding::warning(
             "W0495",
-            "this is a copy of another cluster, which its clients must not reach",
+            "this is a copy of another cluster: clients of the original must not reach the copy",
         )
         .detail(
-            "they could log in as they do there, and etcd's clients do not check the cluster id",
+            "their credentials also work on the copy, and etcd's clients do not check the cluster id",
         )
         .into();
     }
@@ -26,11 +26,15 @@ pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
         roster.members.iter().filter(|entry| entry.votes()).partition(is_read);
     let standing = Standing { voters: read.len() + unread.len(), healthy: read.len() };
     let damaged = unread.iter().filter_map(|entry| {
-        Some(format!("what is left of `{}` ends at index {}", entry.name, entry.data()?.log.last))
+        Some(format!(
+            "the remaining log of `{}` ends at index {}",
+            entry.name,
+            entry.data()?.log.last
+        ))
     });
     let mut names: Vec<&str> = unread.iter().map(|entry| &*entry.name).collect();
     names.sort_unstable();
-    let message = format!("the last writes may be lost, if only {} had them", names.join(", "));
+    let message = format!("recent writes that had reached only {} may be lost", names.join(", "));
     let finding = Finding::warning("W0481", message).details(damaged);
     if standing.has_quorum() { Vec::new() } else { vec![finding] }
 }
@@ -47,7 +51,7 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
         && !listed.any(|id| backup.members.iter().any(|member| member.id == id));
     let names: Vec<_> = backup.members.iter().filter_map(|member| member.name.as_deref()).collect();
     let foreign = is_foreign.then(|| {
-        Finding::warning("W0488", "the backup may be another cluster's: no member matches")
+        Finding::warning("W0488", "the backup may belong to another cluster: no member matches")
             .details((!names.is_empty()).then(|| format!("its members: {}", names.join(", "))))
     });
     [lacks].into_iter().chain(foreign).collect()
@@ -59,10 +63,10 @@ pub(super) fn data_was_put_aside(roster: &Roster<'_>, seed: &RosterEntry<'_>) ->
         .disk
         .filter(|disk| disk.state == DiskState::PutAside && roster.survey.backup.is_none())?;
     let message =
-        format!("the data of `{}` was put aside by an earlier recovery or roll-back", seed.name);
+        format!("the data of `{}` was renamed by an earlier recovery or roll-back", seed.name);
     Finding::warning("W0491", message)
-        .detail(format!("it is that of cluster {}", disk.cluster))
-        .detail("if a restored cluster has served since, its writes will be lost")
+        .detail(format!("the data belongs to cluster {}", disk.cluster))
+        .detail("if a restored cluster has accepted writes since then, those writes will be lost")
         .into()
 }
 
@@ -74,7 +78,7 @@ pub(super) fn v2_keys_are_lost(
 ) -> Option<Finding> {
     let finding = v2::warning("the new cluster", witnesses, Some(roster.topology))?;
     let can_keep = roster.survey.backup.is_none() && seed.startable().is_some();
-    Some(if can_keep { finding.help("to keep them: `--in-place`") } else { finding })
+    Some(if can_keep { finding.help("to keep the v2 keys: `--in-place`") } else { finding })
 }
 
 /// Warns about members that have data but are not started, and says what to do about each.
@@ -93,15 +97,17 @@ pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&RosterEntry<'_>])
             None if entry.startable().is_none() => {
                 because("the other members look for it at its old address").help(then(""))
             }
-            None if is_later && roster.survey.is_complete(&disk.log) => {
-                because("its last entries would be dropped, and they may have been committed")
-                    .help(format!(
-                        "to keep them: `etcdplan salvage DIR -o FILE` on the host of `{name}`"
-                    ))
-                    .help("to bring the cluster back with them: `etcdplan recover --backup FILE`")
+            None if is_later && roster.survey.is_complete(&disk.log) => because(
+                "its last entries would be dropped, and they may have been committed",
+            )
+            .help(format!(
+                "to save those entries: run `etcdplan salvage DIR -o FILE` on the host of `{name}`"
+            ))
+            .help("to recover the cluster with those entries: `etcdplan recover --backup FILE`"),
+            None if is_later => {
+                because("it could become the leader with entries that were never committed")
+                    .help(then(&format!(" --restart {name}")))
             }
-            None if is_later => because("it could lead with entries that were never committed")
-                .help(then(&format!(" --restart {name}"))),
             None => because("its outdated member list could make it leader").help(replace),
         })
     };
@@ -119,7 +125,7 @@ pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
         let message = format!("an old disk lists `{former}`, which is no longer a member");
         Finding::warning("W0486", message)
             .detail(format!("its id: {id}, its address: {}", former.peer_urls))
-            .help("make sure that it does not run, and will not")
+            .help("make sure that this former member is not running, and cannot start again")
             .into()
     };
     roster.members.iter().filter_map(finding).collect()

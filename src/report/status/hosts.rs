@@ -1,5 +1,7 @@
 //! What `status --hosts` adds: how each member is installed.
 
+use std::env::consts::{ARCH, OS};
+
 use serde::Serialize;
 
 use crate::base::amount::Size;
@@ -35,7 +37,7 @@ pub(crate) struct HostStatus {
     failure: Option<Finding>,
     /// What a recovery would lack.
     #[serde(skip)]
-    warning: Option<Finding>,
+    warnings: Vec<Finding>,
 }
 
 impl HostStatus {
@@ -55,7 +57,7 @@ impl HostStatus {
     }
 
     pub(crate) fn warnings(hosts: &[Self]) -> Vec<Finding> {
-        hosts.iter().flat_map(|host| host.failure.iter().chain(&host.warning)).cloned().collect()
+        hosts.iter().flat_map(|host| host.failure.iter().chain(&host.warnings)).cloned().collect()
     }
 
     /// The report of a cluster that does not answer.
@@ -79,7 +81,9 @@ impl HostStatus {
             Ok(facts) => Self {
                 supervisor: facts.supervisor.name().map(str::to_owned),
                 is_running: Some(facts.process.is_some()),
-                warning: facts.lacks_etcdutl(&site.host),
+                warnings: (facts.lacks_etcdutl(&site.host).into_iter())
+                    .chain(facts.lacks_host_program(&site.host, OS, ARCH))
+                    .collect(),
                 installed_version: facts.readiness.version,
                 data_dir: (!facts.data.is_guess).then(|| facts.data.path.clone()),
                 free_bytes: facts.readiness.free_kib.map(|free| free * 1024),

@@ -256,7 +256,9 @@ fn another_member_is_neither_stopped_nor_wiped() {
 
     let wipe = job(&folder.topology, HostTask::Wipe { at: at("10.0.0.3") });
     folder.program("check", "exit 1");
-    assert!(folder.perform(&wipe).0.unwrap_err().to_string().contains("the data stays"));
+    assert!(
+        folder.perform(&wipe).0.unwrap_err().to_string().contains("the data was left in place")
+    );
     folder.program("check", "echo null");
     assert_eq!(folder.perform(&wipe).0, Ok(()));
 

@@ -117,21 +117,21 @@ fn what_would_go_wrong_is_told_before_anything_is_changed() {
     insta::assert_snapshot!(problems.join("\n"), @r#"
     E0512: `10.0.0.2`: no systemd unit runs etcd
       help: install it
-    E0512: `10.0.0.2`: its etcd is 3.5.16, and 3.5.30 is needed
+    E0512: `10.0.0.2`: etcd 3.5.16 is installed, but 3.5.30 is needed
       help: install etcd 3.5.30 there
     E0512: `10.0.0.2`: 97 MiB are free, 195 are needed
       help: make room for etcd's data, or mount a larger disk
     E0512: `10.0.0.2`: members cannot reach each other at `10.0.0.1:2380`: timed out
       this host cannot connect to a peer
-      help: check the firewalls between: `nc -vz 10.0.0.1 2380`
+      help: check the firewalls between the hosts: `nc -vz 10.0.0.1 2380`
     E0512: `10.0.0.2`: the certificate `/pki/peer.crt` has expired
-      help: renew it; if it is new, check the clock of the host
+      help: renew the certificate; if it is new, check the clock of the host
     E0512: `10.0.0.2`: the certificate `/pki/peer.crt` is not for `10.0.0.2`
       it is for 10.0.0.3
-      help: make one with `10.0.0.2` among its subject alternative names
+      help: issue a certificate with `10.0.0.2` among its subject alternative names
     E0512: `10.0.0.2`: its peers would reject the certificate `/pki/peer.crt`
       it has an extended key usage without clientAuth: "incompatible key usage"
-      help: make one for serverAuth and clientAuth
+      help: issue a certificate for both serverAuth and clientAuth
     "#);
 }
 
@@ -226,7 +226,10 @@ fn a_host_that_cannot_be_reached_is_refused_with_evidence_and_help() {
     let mut machines = Machines::new(&plan.topology, dir.path()).unwrap();
     let refused = crate::machines::block_on(machines.check(&plan)).unwrap_err();
     let told: String = refused.iter().map(ToString::to_string).collect();
-    assert!(told.contains("unknown host name") && told.contains("take m2 out"), "{told}");
+    assert!(
+        told.contains("unknown host name") && told.contains("remove m2 from the file"),
+        "{told}"
+    );
     plan.topology.members.pop();
     let without_m2 = plan::build(&plan.topology, &plan.base, &PlanOptions::default());
     assert_eq!((without_m2.applyable, without_m2.steps.len()), (true, 0));

@@ -163,7 +163,7 @@ fn the_data_of_another_member_is_left_alone() {
     for job in
         [first_start(&folder), on(&folder, "start"), on(&folder, "restart"), on(&folder, "wipe")]
     {
-        refused(&folder, &job, "has the data of another member, and not that of m3");
+        refused(&folder, &job, "has the data of another member; expected the data of m3");
     }
     fill(&place, &log(MEMBER, true));
     let another_cluster = Job { cluster: Some(ClusterId(u64::MAX)), ..on(&folder, "wipe") };
@@ -178,7 +178,7 @@ fn a_restored_member_starts_only_on_restored_data() {
     fill(&data(&folder, "10.0.0.3"), &log(MemberId(7), true));
     let recovery = Some((ClusterId(7), CLUSTER));
     let start = Job { recovery, ..on(&folder, "start") };
-    refused(&folder, &start, "run etcdplan apply again, and each script that it shows");
+    refused(&folder, &start, "run etcdplan apply again, and run each script that it shows");
 }
 
 /// For example, another etcd uses `/var/lib/etcd/events`, and the member's directory is `/var/lib/etcd`.
@@ -212,7 +212,7 @@ fn data_is_cleared_when_nobody_works_on_it() {
     let folder = folder();
     let wipe = on(&folder, "wipe");
     done(&folder, &first_start(&folder));
-    refused(&folder, &wipe, "stop it first");
+    refused(&folder, &wipe, "stop that process first");
     done(&folder, &on(&folder, "stop"));
     for _ in 0..2 {
         done(&folder, &wipe);
@@ -259,7 +259,7 @@ fn data_that_cannot_be_copied_stays_where_it_was() {
     let mut start = on(&folder, "start");
     start.task = HostTask::Start { at: at("10.0.0.2") };
     done(&folder, &start);
-    refused(&folder, &moves, "still works on the data");
+    refused(&folder, &moves, "is still using the data");
     start.task = HostTask::Stop { at: at("10.0.0.2") };
     done(&folder, &start);
     // A file blocks the destination directory.
@@ -308,10 +308,14 @@ fn a_copy_elsewhere_is_not_the_member() {
     let copy = folder.path("members/m2/10.0.0.2/data");
     fill(&copy, &log(MEMBER, true));
     refused(&folder, &on(&folder, "start"), "m3 has lost its data");
-    refused(&folder, &on(&folder, "start"), "see whether its disk is mounted");
+    refused(&folder, &on(&folder, "start"), "check that the disk is mounted");
     let place = data(&folder, "10.0.0.3");
     fill(&place, &log(MemberId(7), true));
-    refused(&folder, &on(&folder, "start"), "has the data of another member, and not that of m3");
+    refused(
+        &folder,
+        &on(&folder, "start"),
+        "has the data of another member; expected the data of m3",
+    );
     // The lost cluster's data is put aside only at the member's own location.
     fill(&data(&folder, "10.0.0.2"), &log(MemberId(8), true));
     for _ in 0..2 {

@@ -266,7 +266,7 @@ fn refuse_what_is_unknown(
         if let Some(directive) =
             unit.list(name).iter().find(|directive| moves_paths(directive.value.text()))
         {
-            let why = format!("`{name}=` gives etcd other paths than the host has");
+            let why = format!("`{name}=` makes etcd see different paths than the host does");
             return Err(NotUnderstood::new(&directive.file, why));
         }
     }

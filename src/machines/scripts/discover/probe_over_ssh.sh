@@ -211,6 +211,11 @@ restorer() {
   echo missing
 }
 
+# The CPU, unless the host has its own etcdplan.
+architecture() {
+  command -v etcdplan >/dev/null || uname -m
+}
+
 # The addresses of each host name, as this host resolves it.
 resolve() {
   for name; do timeout 2 getent ahosts "$name" | while read -r address _; do printf '%s %s\n' "$name" "$address"; done; done

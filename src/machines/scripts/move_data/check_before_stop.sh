@@ -4,4 +4,5 @@ is_named() {
   is_data_dir /var/lib/etcd
 }
 [ -z "$(processes)" ] || is_named ||
-  fail "only the process of $MEMBER shows that its data is in $DATA_DIR" "write where its data is: host.dataDir"
+  fail "only the process of $MEMBER shows that its data is in $DATA_DIR" \
+    "set host.dataDir in the topology file to the member's data directory"

@@ -10,9 +10,10 @@ copy() {
   mkdir -p "$2"
   there "tar -C $1 -cf - ." | tar -C "$2" -xpf -
   copied=$(cd "$2" && eval "$sums")
-  [ -n "$copied" ] || fail "cannot verify the copy of $1" "see whether it has files, and whether sha256sum is installed"
+  [ -n "$copied" ] || fail "cannot verify the copy of $1" \
+    "check that the directory has files, and that sha256sum is installed"
   [ "$(there "cd $1 && $sums")" = "$copied" ] ||
-    fail "the copy differs from $1" "see whether there is room in $DATA_DIR; nothing was changed"
+    fail "the copy differs from $1" "check the free space in $DATA_DIR; nothing was changed"
 }
 
 there true || fail "cannot log in to $FROM_HOST from here" "give root ssh access to it, and run the same command again"
@@ -26,9 +27,9 @@ if ! there "[ -e $FROM_DIR/member ]"; then
   fail "there is no data in $FROM_DIR" "let a new member take its place: etcdplan plan --replace $MEMBER"
 fi
 pids=$(processes)$(there "find /proc/[0-9]*/fd -lname $FROM_DIR'/member/*' 2>/dev/null | cut -d / -f 3 | sort -u")
-[ -z "$pids" ] || fail "process $pids still works on the data" "stop it first"
+[ -z "$pids" ] || fail "process $pids is still using the data" "stop that process first"
 printf %s "$AT_SOURCE" | there sh ||
-  fail "the data stays on ${FROM_HOST:-this host}" "do that there, and run this script again"
+  fail "the data stays on ${FROM_HOST:-this host}" "fix the problem above on that host, and run this script again"
 
 # etcd must never start on a partial copy, so the copy is renamed only when it is complete.
 partial=$DATA_DIR/partial
@@ -36,7 +37,8 @@ rm -rf "$partial"
 copy "$FROM_DIR/member" "$partial/member"
 [ -z "$FROM_WAL_DIR" ] || copy "$FROM_WAL_DIR" "$partial/member/wal"
 found=$(DATA_DIR=$partial && WAL_DIR='' && data)
-[ "$found" = "its data" ] || fail "$FROM_DIR has $found, and not that of $MEMBER" "write where its data is: host.dataDir"
+[ "$found" = "its data" ] || fail "$FROM_DIR has $found; expected the data of $MEMBER" \
+  "set host.dataDir in the topology file to the member's data directory"
 if [ -e "$DATA_DIR/member" ]; then mv "$DATA_DIR/member" "$DATA_DIR/member.old-$(date +%s)"; fi
 [ "$(stat -L -c %u "$DATA_DIR")" != 0 ] || chown --reference="$partial/member" "$DATA_DIR"
 make_log_parent

@@ -23,7 +23,7 @@ files_in() (
 
 files() {
   { in_member=$(files_in "$folder" '') && in_log=$(files_in "$log_folder" wal/); } ||
-    fail "cannot list the files in $folder" "see whether its disk can be read"
+    fail "cannot list the files in $folder" "check that the disk is readable"
   printf '%s\n%s\n' "$in_member" "$in_log" | sed '/^$/d' | sort
 }
 
@@ -34,19 +34,19 @@ list() {
 
 is_as_listed() {
   [ "$(files | sha256sum | cut -d ' ' -f 1)" = "$LISTING" ] ||
-    fail "$folder has changed during the copy" "see what else works on it, and run the same command again"
+    fail "$folder has changed during the copy" "check what else is writing to it, and run the same command again"
 }
 
 is_unused() {
   pids=$(processes)
-  [ -z "$pids" ] || fail "process $pids works on $DATA_DIR" "stop it first"
+  [ -z "$pids" ] || fail "process $pids is using $DATA_DIR" "stop that process first"
 }
 
 # Whatever would fail only once the member is down.
 can_be_moved() {
-  [ -w "$DATA_DIR" ] || fail "cannot write to $DATA_DIR" "mount its disk for writing"
+  [ -w "$DATA_DIR" ] || fail "cannot write to $DATA_DIR" "mount its disk read-write"
   case $WAL_DIR in
-  "$own"/*) fail "$WAL_DIR is inside $own" "give the log a directory outside of it: host.walDir" ;;
+  "$own"/*) fail "$WAL_DIR is inside $own" "set host.walDir to a directory outside of $own" ;;
   esac
   for renamed in "$DATA_DIR/member" ${WAL_DIR:+"$WAL_DIR"}; do
     [ ! -e "$renamed" ] ||
@@ -57,7 +57,8 @@ can_be_moved() {
 
 list_source() {
   use ''
-  [ "$(data)" = "its data" ] || fail "$DATA_DIR has $(data), and not that of $MEMBER" "write where its data is: host.dataDir"
+  [ "$(data)" = "its data" ] || fail "$DATA_DIR has $(data); expected the data of $MEMBER" \
+    "set host.dataDir in the topology file to the member's data directory"
   can_be_moved
   list
 }
@@ -149,7 +150,7 @@ receive() {
   while true; do
     # `read` takes no byte of the data that follows.
     request=$(timeout 120 sh -c 'read -r line && printf %s "$line"' <&4) ||
-      fail "the data has stopped coming" "run the same command again"
+      fail "the data transfer has stalled" "run the same command again"
     read -r what how name <<END
 $request
 END
@@ -169,7 +170,7 @@ END
       done' sh "$file" "$how" <&4 || fail "cannot write $file" "make room there, and run the same command again"
       ;;
     end) break ;;
-    *) fail "the data is out of step with the requests" "run the same command again" ;;
+    *) fail "the data received does not match the transfer's requests" "run the same command again" ;;
     esac
   done
   sync -f "$folder" "$log_folder"
@@ -186,7 +187,7 @@ put_in_place() {
   is_unused
   found=$(data)
   case $found in "the data of another member" | "a log that cannot be read")
-    fail "$DATA_DIR has $found" "if nobody needs it, rename the folder member there"
+    fail "$DATA_DIR has $found" "if nobody needs that data, rename $DATA_DIR/member"
     ;;
   esac
   chown -R --reference="$DATA_DIR" "$folder" "$log_folder"
@@ -212,7 +213,7 @@ leave() {
     case $(data) in "no data" | "data without a log") ;; *) false ;; esac &&
       [ -e "${WAL_DIR:-$folder}.moved-away" ] ||
       fail "$DATA_DIR has $(data), and nothing shows that the data of $MEMBER was moved away" \
-        "see whether its disk is mounted; if it is lost, replace the member: etcdplan plan --replace $MEMBER"
+        "check that the disk is mounted; if the data is lost, replace the member: etcdplan plan --replace $MEMBER"
     is_unused
   fi
   [ ! -e "$folder" ] || mv -T --backup=numbered "$folder" "$folder.moved-away"

@@ -6,18 +6,18 @@ case $(data) in
   ;;
 "no data") ;;
 "a log without a database") # an earlier run was interrupted
-  [ ! -e "$DATA_DIR/member" ] || fail "$DATA_DIR has lost the database" "put it elsewhere"
+  [ ! -e "$DATA_DIR/member" ] || fail "$DATA_DIR has lost the database" "move $DATA_DIR/member elsewhere"
   rm -r "$WAL_DIR"
   ;;
 "data without a log") # a start on an empty directory has failed
-  [ -z "$(processes)" ] || fail "process $(processes) works on $DATA_DIR" "stop it first"
+  [ -z "$(processes)" ] || fail "process $(processes) is using $DATA_DIR" "stop that process first"
   mv -T "$DATA_DIR/member" "$DATA_DIR/member.old-$(date +%s)"
   ;;
 "the data of another member")
   fail "$DATA_DIR has the data of another member" \
-    "if another recovery has restored it, leave it alone; if it is the old data, put it aside with the script before this one"
+    "if another recovery has restored it, leave it alone; if it is the old data, run the previous script, which renames it"
   ;;
-*) fail "$DATA_DIR has $(data)" "put it aside first, with the script before this one; if that was done: etcdplan recover" ;;
+*) fail "$DATA_DIR has $(data)" "first run the previous script, which renames the old data; if you already did, make a new plan: etcdplan recover" ;;
 esac
 
 # etcdctl restores up to 3.5, and etcdutl from 3.5 on.
@@ -45,7 +45,7 @@ set -- "$BACKUP" --skip-hash-check
 if "$tool" snapshot restore --help 2>&1 | grep -q bump-revision; then
   set -- "$@" --bump-revision "$RAISE" --mark-compacted
 else
-  echo "this etcd cannot raise revisions: restart whatever watches or caches keys"
+  echo "this etcd cannot raise revisions: restart all clients that watch or cache keys"
 fi
 "$tool" snapshot restore "$@" --name "$NAME" --data-dir "$new" --initial-cluster-token "$TOKEN" \
   --initial-cluster "$NAME=$(echo "$PEER_URLS" | sed "s/,/,$NAME=/g")" --initial-advertise-peer-urls "$PEER_URLS" >&2

@@ -3,14 +3,15 @@ aside=$DATA_DIR/member.$SUFFIX
 found=$(data)
 if [ -e "$aside" ]; then
   # An earlier run has done it, and a new member may be here by now.
-  [ "$found" != "its data" ] || fail "$aside already exists" "put it elsewhere"
+  [ "$found" != "its data" ] || fail "$aside already exists" "move that directory elsewhere"
 elif [ "$found" = "no data" ]; then
-  echo "$DATA_DIR has no data of $MEMBER: nothing is put aside"
+  echo "$DATA_DIR has no data of $MEMBER: there is nothing to rename"
   exit
 else
-  [ "$found" != "a log that cannot be read" ] || fail "$DATA_DIR has $found" "see whether its disk can be read"
+  [ "$found" != "a log that cannot be read" ] || fail "$DATA_DIR has $found" "check that the disk is readable"
   [ "$found" != "the data of another member" ] ||
-    fail "$DATA_DIR has $found, and not that of $MEMBER" "write where its data is: host.dataDir"
+    fail "$DATA_DIR has $found; expected the data of $MEMBER" \
+      "set host.dataDir in the topology file to the member's data directory"
   keep_down
   # Move the log first: if this is interrupted, what remains does not count as any member's data.
   [ ! -e "$WAL_DIR" ] || mv -T "$WAL_DIR" "${WAL_DIR%/}.$SUFFIX"

@@ -1,18 +1,19 @@
 lock_host
 pids=$(processes)
-[ -z "$pids" ] || fail "process $pids works on $DATA_DIR" "stop it first"
+[ -z "$pids" ] || fail "process $pids is using $DATA_DIR" "stop that process first"
 found=$(data)
 case $found in
 # An earlier run has done it.
 "no data" | "the data of another member") exit ;;
-"a log that cannot be read") fail "$DATA_DIR has $found" "see whether its disk can be read" ;;
+"a log that cannot be read") fail "$DATA_DIR has $found" "check that the disk is readable" ;;
 esac
 keep_down
 # A cluster that was recovered in place has kept its id, so an earlier recovery may have used these names.
 if [ -e "$DATA_DIR/member.$CLUSTER" ]; then
   # Anything else may be left from a failed start, after this very recovery has put the real data aside.
   [ "$found" = "its data" ] ||
-    fail "$DATA_DIR has $found, and member.$CLUSTER already exists" "move the one elsewhere that is not to be restored"
+    fail "$DATA_DIR has $found, and member.$CLUSTER already exists" \
+      "decide which of member and member.$CLUSTER to restore, and move the other directory elsewhere"
   older=$CLUSTER.old-$(date +%s)
   [ ! -e "${WAL_DIR:-/none}.$CLUSTER" ] || mv -T "$WAL_DIR.$CLUSTER" "$WAL_DIR.$older"
   mv -T "$DATA_DIR/member.$CLUSTER" "$DATA_DIR/member.$older"

@@ -1,15 +1,15 @@
 lock_host
 pids=$(processes)
-[ -z "$pids" ] || fail "process $pids works on $DATA_DIR" "stop it first"
+[ -z "$pids" ] || fail "process $pids is using $DATA_DIR" "stop that process first"
 found=$(data)
 case $found in
 "no data")
   [ "$UNIT" = none ] && [ -z "${is_guess:-}" ] ||
-    echo "$DATA_DIR has no data: if that of $MEMBER is elsewhere, delete it by hand"
+    echo "$DATA_DIR has no data: if the data of $MEMBER is elsewhere, delete it manually"
   ;;
 "the data of another member")
-  fail "$DATA_DIR has the data of another member, and not that of $MEMBER" \
-    "if nobody needs it: stop its etcd, and mv $DATA_DIR/member $DATA_DIR/member.old"
+  fail "$DATA_DIR has the data of another member; expected the data of $MEMBER" \
+    "if nobody needs that data, stop the etcd that uses it, and run: mv $DATA_DIR/member $DATA_DIR/member.old"
   ;;
 "data without a log")
   keep_down
@@ -21,6 +21,6 @@ case $found in
   [ ! -e "$DATA_DIR/member" ] || mv "$DATA_DIR/member" "$DATA_DIR/removed"
   [ -z "$WAL_DIR" ] || find "$WAL_DIR" -mindepth 1 -delete
   ;;
-*) fail "$DATA_DIR has $found" "see whether its disk can be read" ;;
+*) fail "$DATA_DIR has $found" "check that the disk is readable" ;;
 esac
 rm -rf "$DATA_DIR/removed"

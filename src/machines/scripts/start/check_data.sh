@@ -5,21 +5,21 @@ may_start() {
   */"its data" | yes/"no data" | yes/"an empty log" | yes/"data without a log") return ;;
   esac
   [ "$IS_RESTORED" = no ] ||
-    fail "$DATA_DIR has $found, and not what is restored for $MEMBER" \
-      "run etcdplan apply again, and each script that it shows"
+    fail "$DATA_DIR has $found; expected the restored data of $MEMBER" \
+      "run etcdplan apply again, and run each script that it shows"
   case $IS_NEW/$found in
   yes/* | */"the data of another member")
-    fail "$DATA_DIR has $found, and not that of $MEMBER" \
-      "see whether this is its host, host.unit its unit, and host.dataDir its directory; if nobody needs that data: stop its etcd, and mv $DATA_DIR/member $DATA_DIR/member.old"
+    fail "$DATA_DIR has $found; expected the data of $MEMBER" \
+      "check that the host, host.unit and host.dataDir are correct for $MEMBER; if nobody needs that data, stop the etcd that uses it, and run: mv $DATA_DIR/member $DATA_DIR/member.old"
     ;;
-  */"a log that cannot be read") fail "$DATA_DIR has $found" "see whether its disk can be read" ;;
+  */"a log that cannot be read") fail "$DATA_DIR has $found" "check that the disk is readable" ;;
   */"data without a log")
     fail "$DATA_DIR has $found" \
-      "write host.walDir if it is elsewhere; if it is lost: etcdplan plan --replace $MEMBER"
+      "if the log (WAL) is in another directory, set host.walDir; if the log is lost: etcdplan plan --replace $MEMBER"
     ;;
   *)
-    fail "$MEMBER has lost its data, and with it its votes: $DATA_DIR has $found" \
-      "see whether its disk is mounted; if it is lost, replace the member: etcdplan plan --replace $MEMBER"
+    fail "$MEMBER has lost its data, including the record of its raft votes: $DATA_DIR has $found" \
+      "check that the disk is mounted; if the data is lost, replace the member: etcdplan plan --replace $MEMBER"
     ;;
   esac
 }

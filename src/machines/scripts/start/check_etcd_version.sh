@@ -8,7 +8,7 @@ program_fits() {
   said=$("$program" --version 2>&1) || [ $? -lt 126 ] || fail "$program does not run: $said" "put etcd $VERSION there"
   installed=$(printf '%s\n' "$said" | sed -n 's/^etcd Version: \([0-9.]*\).*/\1/p')
   [ "${installed:-$VERSION}" = "$VERSION" ] ||
-    fail "$program is etcd $installed, and $MEMBER is to run $VERSION" \
+    fail "$program is etcd $installed, but $MEMBER must run $VERSION" \
       "put etcd $VERSION there, or correct cluster.version; dpkg restarts etcd at once: see etcdplan explain E0512"
   [ "$UNIT" != none ] || return 0
   read_settings

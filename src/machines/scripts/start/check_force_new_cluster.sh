@@ -2,7 +2,7 @@
 is_not_forced() {
   place=$(forced_in | sed -n 1p)
   [ -z "$place" ] || fail "force-new-cluster is set in $place" \
-    "remove it there: with it, $MEMBER would start as a cluster of its own"
+    "remove that setting: it would make $MEMBER start as a separate one-member cluster"
 }
 
 forced_in() {
@@ -10,7 +10,7 @@ forced_in() {
   settings_files | with_named_files | with_named_files | while read -r file; do
     if is_forced <"$file"; then echo "$file"; fi
   done
-  if echo "$SETTINGS" | is_forced; then echo "host.env, or the settings of the peer that $MEMBER inherits"; fi
+  if echo "$SETTINGS" | is_forced; then echo "host.env, or the settings that $MEMBER inherits from another member"; fi
   if [ "$UNIT" = none ]; then
     if env | grep ^ETCD_ | is_forced; then echo "the environment of this command"; fi
   elif systemctl show-environment | is_forced; then

@@ -5,8 +5,8 @@ manifest=$(own_manifests | sed -n 1p)
 if [ -n "$manifest" ]; then
   needed=$(echo "$SETTINGS" | awk -F = '/^ETCD_/ {
     flag = tolower(substr($1, 6)); gsub(/_/, "-", flag); $0 = "--" flag substr($0, length($1) + 1) } 1')
-  fail "the kubelet runs $MEMBER from $manifest, and this script does not edit that. It must have:
-$needed" "see to that, keep its other listeners, and restart the pod; or let etcdplan do it: driver: { kind: ssh }"
+  fail "the kubelet runs $MEMBER from $manifest, and this script does not edit manifests. The manifest must have:
+$needed" "add these settings, keep the other listen URLs, and restart the pod; or let etcdplan do it: driver: { kind: ssh }"
 fi
 program_fits
 if [ "$UNIT" != none ]; then

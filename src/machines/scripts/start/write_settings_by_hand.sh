@@ -23,7 +23,7 @@ narrowed() {
     echo "$1" | sed "s,//0\.0\.0\.0:,//$address:,g"
     return
   done
-  echo "$MEMBER will listen on all addresses: to avoid that, write host.listenPeerURLs and host.listenClientURLs" >&2
+  echo "$MEMBER will listen on all addresses: to avoid that, set host.listenPeerURLs and host.listenClientURLs" >&2
   echo "$1"
 }
 

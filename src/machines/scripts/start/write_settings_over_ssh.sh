@@ -9,7 +9,7 @@ write_files() {
 is_unchanged() {
   case $(digest "$1") in
   "$2" | "$3") ;;
-  *) fail "$1 has changed just now" "run the same command again" ;;
+  *) fail "$1 has changed since etcdplan read it" "run the same command again" ;;
   esac
 }
 

@@ -13,5 +13,5 @@ stop_etcd() {
     kill -s $signal $pids 2>/dev/null || true
     sleep 0.05
   done
-  fail "process $pids does not end" "see what it waits for: its disk may hang"
+  fail "process $pids does not exit" "check what the process is waiting for: its disk may be hanging"
 }

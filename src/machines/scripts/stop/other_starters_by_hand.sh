@@ -1,11 +1,11 @@
 # Fails if something other than the member's unit is certain to start etcd on this data.
 has_no_other_supervisor() {
   manifest=$(own_manifests | sed -n 1p)
-  [ -z "$manifest" ] || fail "the kubelet starts $MEMBER again, from $manifest" \
+  [ -z "$manifest" ] || fail "the kubelet would start $MEMBER again, from $manifest" \
     "move that file out of its folder, wait until etcd has exited$(confirmation)"
   for other in $(etcd_units); do
     if [ "$other" != "$(property Id)" ] && is_in_use "$other" && is_data_dir "$(directory_of "$other")"; then
-      fail "$other starts $MEMBER again" "on that host: systemctl disable --now $other"
+      fail "$other would start $MEMBER again" "on that host: systemctl disable --now $other"
     fi
   done
 }

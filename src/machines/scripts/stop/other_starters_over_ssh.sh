@@ -4,5 +4,5 @@ is_its_unit() {
 }
 
 has_no_other_supervisor() {
-  [ -z "$STARTER" ] || fail "$STARTER starts $MEMBER again" "$REMEDY"
+  [ -z "$STARTER" ] || fail "$STARTER would start $MEMBER again" "$REMEDY"
 }

@@ -33,7 +33,7 @@ doubts() {
 keep_down() {
   pids=$(processes)
   [ "$IS_DISABLED" = yes ] || has_no_other_supervisor
-  [ -z "$pids" ] || fail "process $pids works on $DATA_DIR" "stop it first"
+  [ -z "$pids" ] || fail "process $pids is using $DATA_DIR" "stop that process first"
   [ "$IS_DISABLED" = no ] || return 0
   # Only a separate log may be left, and the confirmation needs its folder.
   mkdir -p "$DATA_DIR/member"

@@ -10,7 +10,7 @@ supervisor_doubts() {
   # Only masking keeps one unit from starting another.
   [ "$(property LoadState)" != masked ] || return 0
   for other in $(property WantedBy,RequiredBy,BoundBy,UpheldBy,TriggeredBy); do
-    case $other in *.target) ;; *) echo "$other starts $UNIT, even if that is disabled" ;; esac
+    case $other in *.target) ;; *) echo "$other starts $UNIT, even if $UNIT is disabled" ;; esac
   done
 }
 

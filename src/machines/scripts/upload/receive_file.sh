@@ -8,7 +8,7 @@ part=$FILE.part-$$
 trap 'rm -f "$part"' EXIT
 digest=$(head -c "$SIZE" | tee "$part" | sha256sum | cut -d ' ' -f 1)
 if [ "$digest" != "$SHA256" ] || [ "$(stat -c %s "$part")" != "$SIZE" ]; then
-  echo "what has arrived differs from what was sent" >&2
+  echo "the received file differs from the file that was sent" >&2
   exit 1
 fi
 chmod "$MODE" "$part"

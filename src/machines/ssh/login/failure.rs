@@ -16,7 +16,7 @@ const OF_SSH: [Cause; 6] = [
     Cause {
         signs: &["Offending "],
         problem: "its host key has changed",
-        help: "if the host was reinstalled, delete that line; otherwise suspect a man-in-the-middle",
+        help: "if the host was reinstalled, delete that line of `known_hosts`; otherwise suspect a man-in-the-middle attack",
     },
     Cause {
         signs: &["Host key verification failed"],
@@ -36,12 +36,12 @@ const OF_SSH: [Cause; 6] = [
     Cause {
         signs: &["timed out", "No route to host"],
         problem: "it does not answer",
-        help: "check whether it is on, and the firewalls between; if it is only slow, raise `ConnectTimeout`",
+        help: "check that the host is up and that no firewall blocks ssh; if the host is only slow, raise `ConnectTimeout`",
     },
     Cause {
         signs: &["Permission denied ("],
-        problem: "it accepts none of our keys",
-        help: "try it by hand: `ssh -v HOST`; if that asks for anything, use ssh-agent or keep a `ControlMaster` open",
+        problem: "the host accepts none of your ssh keys",
+        help: "try to log in manually: `ssh -v HOST`; if ssh prompts for input, use ssh-agent or keep a `ControlMaster` open",
     },
 ];
 
@@ -50,7 +50,7 @@ const OF_SUDO: [Cause; 3] = [
         // sudo-rs is "afraid I can't do that".
         signs: &["is not allowed to", "not in the sudoers", "may not run sudo", "I can't do that"],
         problem: "sudo does not let this user run a shell",
-        help: "allow it `sh` as root, or log in as root: `driver.ssh.user`",
+        help: "allow this user to run `sh` as root in sudoers, or log in as root: `driver.ssh.user`",
     },
     Cause {
         signs: &["must have a tty"],
@@ -59,7 +59,7 @@ const OF_SUDO: [Cause; 3] = [
     },
     Cause {
         signs: &["sudo: not found", "sudo: command not found"],
-        problem: "it has no sudo",
+        problem: "sudo is not installed",
         help: "log in as root: `driver.ssh.user`",
     },
 ];
@@ -91,14 +91,14 @@ impl Destination<'_> {
         let host = self.host;
         let login = shell_words::join(self.arguments.iter().map(String::as_str).chain([host]));
         let no_shell = |problem| {
-            let help = format!("this must work: `ssh {login} sudo sh -c true`");
+            let help = format!("check that this command works: `ssh {login} sudo sh -c true`");
             cannot_work(host, problem).help(help)
         };
         let (status, stderr) = match broken {
             Broken::Ended { status, stderr } => (status, stderr),
             Broken::Stalled(limit) => {
                 let through = if self.config.has_master() {
-                    ", perhaps through a master that hangs"
+                    ", perhaps through an ssh `ControlMaster` connection that hangs"
                 } else {
                     ""
                 };
@@ -110,8 +110,8 @@ impl Destination<'_> {
         if let Some(jump) = self.config.jump_host()
             && line_with(&stderr, &PROXY_FAILS).is_some()
         {
-            let problem = format!("its jump host `{jump}` fails, or cannot reach it");
-            let help = format!("try it by hand: `ssh -v {login}`");
+            let problem = format!("its jump host `{jump}` failed, or cannot reach the host");
+            let help = format!("try to log in manually: `ssh -v {login}`");
             return cannot_work(host, &problem).details(stderr).help(help);
         }
         let known = if status == SSH_FAILED { OF_SSH.as_slice() } else { OF_SUDO.as_slice() };

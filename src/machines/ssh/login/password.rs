@@ -55,11 +55,11 @@ impl SudoPassword {
             }
             Self::Rejected(by) if by == host => Err(rejected(host)),
             Self::Unconfirmed(by) => Err(asks.detail(format!(
-                "no password is sent, because the connection to `{by}` was lost while it was tried"
+                "no password is sent, because the connection to `{by}` was lost while sudo was checking the password"
             ))),
             Self::Rejected(by) => Err(asks
                 .detail(format!("no password is sent, because `{by}` has rejected it"))
-                .help("run the same command again with the right one")),
+                .help("run the same command again with the correct password")),
         }
     }
 
@@ -78,8 +78,10 @@ impl Password {
 
 fn rejected(host: &str) -> Finding {
     cannot_work(host, "sudo rejects the password")
-        .detail("it is tried on no other host, because more attempts may lock the account")
-        .help("run the same command again with the right one")
+        .detail(
+            "the password is not tried on other hosts, because more attempts may lock the account",
+        )
+        .help("run the same command again with the correct password")
 }
 
 async fn read(host: &str, terminal: Option<Arc<dyn Terminal>>) -> Option<Password> {

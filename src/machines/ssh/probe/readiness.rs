@@ -66,11 +66,13 @@ impl Inventory<'_> {
             or_nothing(sandbox.map(|sandbox| {
                 question("links", sandbox.folders().chain(facts.data.wal_dir.as_deref()))
             })),
+            "architecture".to_owned(),
         ];
         questions.extend(paths.values().cloned());
         let mut answers = self.session.ask(&questions).await?.into_iter();
         let [account, space, version, images, reach, doubt, mentions, restorer, dependents, links] =
             [(); 10].map(|()| answers.next().unwrap_or_default());
+        let architecture = answers.next().unwrap_or_default();
         facts.doubt = Some(doubt.0).filter(|doubt| !doubt.is_empty());
         facts.forced_in = facts.forced_in.take().or_else(|| parse::forced_in(&mentions));
         let ports: Vec<_> = LISTENERS
@@ -89,6 +91,7 @@ impl Inventory<'_> {
                 .filter(|line| is_rejection(line))
                 .map(str::to_owned),
             images: is_pod.then(|| listed(&images, &values)).flatten(),
+            helper_architecture: architecture.0.lines().next().map(str::to_owned),
             lacks_etcdutl: restorer.get("missing").is_some(),
             dependents: dependents
                 .0

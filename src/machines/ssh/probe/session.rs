@@ -84,7 +84,7 @@ impl Session<'_> {
     }
 
     pub(super) fn cannot_look(&self) -> Finding {
-        Finding::error("E0511", format!("cannot look at `{}`", self.host))
+        Finding::error("E0511", format!("cannot inspect `{}`", self.host))
     }
 }
 

@@ -70,7 +70,7 @@ impl SshDriver {
             format!("FILE={FOLDER}/move-{name}.json DIGEST={digest} SIZE={size}\n{script}");
         let message = format!("cannot use the record of the move of {} on `{host}`", entry.name);
         let failed = Finding::error("E0532", message)
-            .help(format!("see that root can read and write `{FOLDER}` there"));
+            .help(format!("check that root can read and write `{FOLDER}` on that host"));
         let mut call = self.client.start(host, &script, STALL, failed).await?;
         call.write(input.as_bytes()).await?;
         Ok(call.lines().await?.join("\n"))

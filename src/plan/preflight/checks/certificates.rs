@@ -29,7 +29,7 @@ pub(super) fn are_configured(start: &Start<'_>) -> Vec<Finding> {
     let findings = lacking.map(|(_, certificate, _)| {
         start
             .refusal(format!(
-                "{} is to listen on https, and has no `{certificate}`",
+                "{} would listen on https, but has no `{certificate}`",
                 start.job.member
             ))
             .help("write the paths of its certificate, its key and the CA into `host.env`")
@@ -52,7 +52,7 @@ pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
     let findings = outside.into_iter().map(|path| {
         start
             .refusal(format!(
-                "`{path}` is in no `hostPath` volume of the pod of {}",
+                "`{path}` is not in any `hostPath` volume of the pod of {}",
                 start.job.member
             ))
             .help("put the file beside the other certificates, and write its path in the container")
@@ -77,8 +77,10 @@ pub(super) fn are_readable(start: &Start<'_>) -> Vec<Finding> {
                 .detail(format!("it is the `{key}` of {}", start.job.member));
             findings.push(
                 finding
-                    .help(format!("put it there, readable for {user}"))
-                    .help(format!("if it has another path: `{key}` in the member's `host.env`")),
+                    .help(format!("put the file at that path, and make it readable by {user}"))
+                    .help(format!(
+                        "if the file is at another path: set `{key}` in the member's `host.env`"
+                    )),
             );
         }
     }
@@ -138,7 +140,7 @@ fn check_dates(start: &Start<'_>, setting: &str) -> Option<Finding> {
     (!(certificate.begins..=certificate.expires).contains(&now)).then(|| {
         start
             .refusal(format!("the certificate `{path}` {problem}"))
-            .help("renew it; if it is new, check the clock of the host")
+            .help("renew the certificate; if it is new, check the clock of the host")
     })
 }
 
@@ -146,7 +148,7 @@ fn check_host_name(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Find
     let (path, certificate) = certificate(start, setting)?;
     let host = urls.iter().find(|url| is_https(url))?.host();
     (!certificate.is_for(host)).then(|| {
-        let help = format!("make one with `{host}` among its subject alternative names");
+        let help = format!("issue a certificate with `{host}` among its subject alternative names");
         start
             .refusal(format!("the certificate `{path}` is not for `{host}`"))
             .detail(format!("it is for {}", certificate.names.join(", ")))
@@ -167,7 +169,7 @@ fn check_client_usage(start: &Start<'_>) -> Option<Finding> {
         start
             .refusal(format!("its peers would reject the certificate `{path}`"))
             .detail("it has an extended key usage without clientAuth: \"incompatible key usage\"")
-            .help("make one for serverAuth and clientAuth")
+            .help("issue a certificate for both serverAuth and clientAuth")
     })
 }
 

@@ -22,21 +22,22 @@ pub(super) fn directory_matches_settings(start: &Start<'_>) -> Vec<Finding> {
         |next: &str| !start.values.contains_key(&Key::DATA_DIR) && next.rfind('/') == Some(0);
     match data_dir(start.values, &start.facts.supervisor) {
         Some(next) if is_arriving && is_at_root(&next) => start
-            .refusal(format!(
-                "nothing names a data directory for {member}, so etcd would use `{next}`"
-            ))
-            .help("write one into the file: `host.dataDir`")
+            .refusal(format!("no data directory is set for {member}, so etcd would use `{next}`"))
+            .help("set `host.dataDir` in the topology file")
             .into(),
         Some(next) if is_same_path(&next, &data.path) || is_same_path(&next, &data.real_path) => {
             Vec::new()
         }
         Some(next) => start
-            .refusal(format!("{member} would start on `{next}`, and not on `{}`", data.path))
-            .help(format!("write the right one into the file: `dataDir: {}`", data.path))
+            .refusal(format!(
+                "{member} would start with the data directory `{next}` instead of `{}`",
+                data.path
+            ))
+            .help(format!("set the correct directory in the file: `dataDir: {}`", data.path))
             .into(),
         None => start
             .refusal(format!(
-                "the data directory of {member} is in no `hostPath` volume of its pod"
+                "the data directory of {member} is not in any `hostPath` volume of its pod"
             ))
             .help("write a directory that the manifest mounts: `host.dataDir`")
             .into(),
@@ -74,7 +75,9 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             .refusal(format!("`{path}` has the data of another member, and not that of {member}"))
             .detail(format!("it is member {} of cluster {}", owner.member, owner.cluster))
             .help("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`")
-            .help(format!("if nobody needs that data, stop its etcd and put it aside: `{rename}`"))
+            .help(format!(
+                "if nobody needs that data, stop its etcd and rename the directory: `{rename}`"
+            ))
             .into();
     }
     match data.state {
@@ -87,21 +90,21 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
         {
             start
                 .refusal(format!("{member} runs, and `{path}` does not have its data"))
-                .help("write where its data is: `host.dataDir`")
+                .help("set the path of the member's data: `host.dataDir`")
                 .into()
         }
         state if job.is_new() => start
             .refusal(format!("`{path}` has {state}"))
-            .help("empty it, or write another directory: `host.dataDir`")
+            .help("empty the directory, or choose another directory: `host.dataDir`")
             .into(),
         DataState::Unreadable => start
             .refusal(format!("`{path}` has {}", data.state))
             .help(format!("if its data is lost, replace it: `--replace {member}`"))
             .into(),
         state => start
-            .refusal(format!("{member} has lost its data, and with it its votes"))
+            .refusal(format!("{member} has lost its data, including the record of its raft votes"))
             .detail(format!("`{path}` has {state}"))
-            .help("mount its disk, or write where its data is: `host.dataDir`, `host.walDir`")
+            .help("mount the member's disk, or set the path of its data: `host.dataDir`, `host.walDir`")
             .help(format!("if its data is lost, replace it: `--replace {member}`"))
             .into(),
     }
@@ -118,8 +121,11 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
             .help(format!("on that host: `{chown}`"))
     });
     let closed = readiness.closed_folder.iter().map(|folder| {
-        let problem = format!("{user} cannot use `{folder}`, which leads to the data or the log");
-        start.refusal(problem).help("give it the owner and mode that it has on the other members")
+        let problem =
+            format!("{user} cannot access `{folder}`, which is on the path to the data or the WAL");
+        start
+            .refusal(problem)
+            .help("give the directory the same owner and mode as on the other members")
     });
     let sandbox = start.facts.supervisor.sandbox();
     let is_unexpected = |folder: &&String| {
@@ -128,9 +134,9 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
     let missing = readiness.missing_folder.iter().filter(is_unexpected).map(|folder| {
         Finding::warning(
             "W0521",
-            format!("`{}`: `{folder}` is not there, and will be made", start.host()),
+            format!("`{}`: `{folder}` does not exist, and will be created", start.host()),
         )
-        .detail("if it is to be a disk of its own, that is not mounted")
+        .detail("if this directory should be on a separate disk, that disk is not mounted")
     });
     foreign.chain(closed).chain(missing).collect()
 }
@@ -151,12 +157,12 @@ pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
         let refusal = start.refusal(format!("`{name}` may not write to `{path}`"));
         if readiness.has_made_up_user && is_arriving && !sandbox.owns(path) {
             let help = "choose a folder in its `StateDirectory=`: `host.dataDir`, `host.walDir`";
-            return Some(refusal.detail("it has `DynamicUser=yes`").help(help));
+            return Some(refusal.detail("the unit has `DynamicUser=yes`").help(help));
         }
         let directive =
             sandbox.forbids_writing(path, links).and(sandbox.forbids_writing(real, links))?;
-        let help = format!("add `ReadWritePaths={path}` to it in a drop-in");
-        Some(refusal.detail(format!("it has `{directive}`")).help(help))
+        let help = format!("add `ReadWritePaths={path}` to the unit in a drop-in file");
+        Some(refusal.detail(format!("the unit has `{directive}`")).help(help))
     };
     [[&*data.path, &*data.real_path]].into_iter().chain(log).filter_map(problem).collect()
 }
@@ -193,7 +199,7 @@ pub(super) fn fits_quota(start: &Start<'_>) -> Vec<Finding> {
         return Vec::new();
     };
     start
-        .refusal(format!("its quota is {quota}, and the database has {size}"))
+        .refusal(format!("the member's quota is {quota}, but the size of the database is {size}"))
         .help(format!("write `{QUOTA}: \"{}\"` into `host.env`", 2 * size.0))
         .into()
 }

@@ -21,7 +21,7 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
         for url in &urls(start.values, key) {
             if !facts.machine.has_address(url.host()) {
                 let problem = format!("`{key}` has `{url}`, which is not an address of this host");
-                let help = "write where it listens: `host.listenPeerURLs`, `host.listenClientURLs`";
+                let help = "set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`";
                 findings.push(start.refusal(problem).help(help));
             }
             let others = facts
@@ -103,7 +103,7 @@ pub(super) fn serves_kubelet_probes(start: &Start<'_>) -> Vec<Finding> {
                 "the kubelet would kill {}: nothing would listen on `{probe}`",
                 start.job.member
             ))
-            .detail(format!("the probes in `{}` ask there", kubelet.manifest))
+            .detail(format!("the probes in `{}` use that address", kubelet.manifest))
             .help(format!("keep `{probe}` among the URLs, or change the probes first"))
     });
     findings.collect()
@@ -160,6 +160,6 @@ pub(super) fn members_reach_each_other(start: &Start<'_>) -> Vec<Finding> {
     start
         .refusal(format!("members cannot reach each other at `{to}`: {how}"))
         .detail(way)
-        .help(format!("check the firewalls between: `nc -vz {}`", to.replace(':', " ")))
+        .help(format!("check the firewalls between the hosts: `nc -vz {}`", to.replace(':', " ")))
         .into()
 }

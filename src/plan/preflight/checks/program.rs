@@ -101,12 +101,12 @@ pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
     let newest = || start.peers.iter().filter_map(|peer| peer.version).max();
     let needed = planned.or_else(|| newest().filter(|_| start.job.is_new()));
     if let Some(needed) = needed.filter(|needed| installed < *needed) {
-        let problem = format!("its etcd is {installed}, and {needed} is needed");
+        let problem = format!("etcd {installed} is installed, but {needed} is needed");
         return needs_install(start, &problem, needed).into();
     }
     let runs = start.members.iter().filter_map(|member| member.version).min();
     if let Some(planned) = planned.filter(|planned| installed != *planned) {
-        let problem = format!("{member} is to run etcd {planned}, and {installed} is installed");
+        let problem = format!("{member} must run etcd {planned}, but {installed} is installed");
         let mut refusal = needs_install(start, &problem, planned);
         if runs.is_none_or(|runs| runs.is_beside(installed)) {
             refusal =
@@ -121,7 +121,7 @@ pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
     let Some(needed) = pinned.or(runs.filter(|version| !version.is_beside(installed))) else {
         return unplanned_upgrade(start, installed).into_iter().collect();
     };
-    let problem = format!("{member} is to run etcd {needed}, and {installed} is installed");
+    let problem = format!("{member} must run etcd {needed}, but {installed} is installed");
     needs_install(start, &problem, needed).into()
 }
 
@@ -135,7 +135,7 @@ fn unplanned_upgrade(start: &Start<'_>, installed: Version) -> Option<Finding> {
     );
     (is_unplanned && start.job.is_new()).then(|| {
         Finding::warning("W0527", message)
-            .detail("nothing that an upgrade needs was checked")
+            .detail("the checks for an upgrade were not run")
             .help(format!("install etcd {runs} there"))
             .help(format!("to plan that upgrade: `cluster.version: \"{installed}\"`"))
     })
@@ -161,14 +161,16 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
             "the version of etcd: its unit does not run `etcd` directly, or `--version` failed",
         );
     } else if start.job.is_new() && no_peer_shows {
-        gaps.push("the version of etcd: no member's machine shows which one is installed");
+        gaps.push(
+            "the version of etcd: no existing member's host shows which version is installed",
+        );
     }
     if start.values.contains_key(&Key::IMAGE) && start.facts.readiness.images.is_none() {
         gaps.push("the image: neither `ctr` nor `crictl` lists the images");
     }
     if is_other_image(start) {
         gaps.push(
-            "whether the new image takes all flags: only those known to be removed were looked for",
+            "whether the new image accepts all flags: etcdplan checked only for flags that are known to be removed",
         );
     }
     gaps.into_iter().map(str::to_owned).collect()

@@ -23,7 +23,7 @@ pub(super) fn are_understood(start: &Start<'_>) -> Vec<Finding> {
             format!("`{host}`: cannot read the settings of {member}"),
         )
         .detail(format!("`{}`: {}", why.file, why.why))
-        .help("make its settings yourself, and write `host: { settings: check }`")
+        .help("manage the member's settings yourself, and set `host: { settings: check }`")
         .help("start etcd with your own programs: `driver: { kind: exec }`")
         .into();
     }
@@ -78,7 +78,7 @@ pub(super) fn timers_fit(start: &Start<'_>) -> Vec<Finding> {
 /// Refuses a stored `force-new-cluster`: with it, etcd drops all other members and continues alone.
 pub(crate) fn forced(host: &str, member: &str, facts: &HostFacts) -> Option<Finding> {
     let message = format!("`{host}`: force-new-cluster is set in `{}`", facts.forced_in.as_ref()?);
-    let help = format!("remove it there: with it, {member} would start as a cluster of its own");
+    let help = format!("remove that setting: it would make {member} start as a separate cluster");
     Some(Finding::refusal("E0515", message).help(help))
 }
 
@@ -117,7 +117,7 @@ pub(crate) fn unlike_its_peer(start: &Start<'_>, model: &SettingsSource<'_>) -> 
     });
     let lines = compared.filter_map(|(key, peers)| {
         let own = start.values.get(key).filter(|own| !key.is_same(Some(own), Some(peers)))?;
-        Some(format!("{key}: it has `{own}`, and {} has `{peers}`", model.member))
+        Some(format!("{key}: this member has `{own}`, and {} has `{peers}`", model.member))
     });
     let lines: Vec<_> = lines.collect();
     let message = format!("{} keeps settings that differ from its peer's", start.job.member);

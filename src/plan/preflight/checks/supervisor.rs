@@ -12,7 +12,7 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
         Supervisor::Unit(unit) => Vec::from_iter(unit_problem(start, unit)),
         Supervisor::Kubelet(kubelet) => kubelet_problems(start, kubelet),
         Supervisor::Unknown => {
-            let refusal = start.refusal("no systemd unit and no static pod runs etcd");
+            let refusal = start.refusal("no systemd unit or static pod for etcd was found");
             return refusal
                 .help("install etcd as on the other members, or name its unit: `host.unit`")
                 .into();
@@ -22,7 +22,7 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
     if start.facts.is_taken {
         findings.push(
             start
-                .refusal(format!("`{supervisor}` runs another etcd than {member}"))
+                .refusal(format!("`{supervisor}` runs an etcd that is not {member}"))
                 .help("if nobody needs that etcd, stop and disable it")
                 .help("give this member a unit of its own: `host.unit`"),
         );
@@ -38,7 +38,9 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
     {
         let pid = process.pid;
         let problem = format!("{member} runs outside of `{supervisor}`, as process {pid}");
-        findings.push(start.refusal(problem).help(format!("stop it there: `kill {pid}`")));
+        findings.push(
+            start.refusal(problem).help(format!("stop the process on that host: `kill {pid}`")),
+        );
     }
     findings
 }
@@ -55,19 +57,21 @@ fn unit_problem(start: &Start<'_>, unit: &Unit) -> Option<Finding> {
     }
     start.facts.readiness.lacks_account.then(|| {
         let problem = format!("the user `{}` or a group of `{name}` does not exist", unit.user);
-        start.refusal(problem).help("create it as on the other members")
+        start.refusal(problem).help("create the user or group as on the other members")
     })
 }
 
 fn kubelet_problems(start: &Start<'_>, kubelet: &Kubelet) -> Vec<Finding> {
     let down = (!kubelet.runs).then(|| {
         start
-            .refusal("the kubelet does not run, and only it starts a static pod")
-            .help("start it there: `systemctl start kubelet`")
+            .refusal("the kubelet is not running, so the static pod cannot start")
+            .help("start the kubelet on that host: `systemctl start kubelet`")
     });
     let copies = kubelet.copies.iter().map(|copy| {
         start
-            .refusal(format!("the kubelet reads `{copy}` too, and may prefer it"))
+            .refusal(format!(
+                "the kubelet also reads `{copy}`, and may use it instead of etcd's manifest"
+            ))
             .detail(format!("etcd's manifest is `{}`", kubelet.manifest))
             .help(Starter::Manifest(copy.clone()).how_to_disable())
     });
@@ -87,7 +91,7 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts) -> Option<Finding> {
         return None;
     }
     let finding = if let Some(other) = facts.other_starters.first() {
-        let message = format!("`{host}`: {} starts {member} again", other.name());
+        let message = format!("`{host}`: {} would start {member} again", other.name());
         Finding::refusal("E0514", message).help(other.how_to_disable())
     } else {
         let message = format!("`{host}`: {member} may be started again: {}", facts.doubt.as_ref()?);
@@ -98,7 +102,8 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts) -> Option<Finding> {
         ))
     };
     Some(if data.state != DataState::Empty && job.stop_before().is_some() {
-        finding.detail("without its data, it could begin an empty cluster at the same address")
+        finding
+            .detail("without its data, the member could start an empty cluster at the same address")
     } else {
         Finding { code: "W0512".into(), severity: Severity::Warning, ..finding }
     })

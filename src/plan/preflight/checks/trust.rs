@@ -58,7 +58,7 @@ pub(crate) fn peers_accept(start: &Start<'_>, others: &[Peer<'_>]) -> Option<Fin
         return Some(refusal.help(AFTER_THE_CA));
     }
     (!faults.is_empty()).then(|| {
-        refusal.help("first give every member a valid certificate and a CA file with all CAs, in a plan of its own")
+        refusal.help("first apply a separate plan that gives every member a valid certificate and a CA file with all CAs")
     })
 }
 
@@ -92,7 +92,7 @@ fn rejects(verifier: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<Hands
     let (verifier, owner, issuer) = (&verifier.name, &owner.name, &shown.issuer.name);
     let Some(end) = trusted.all().filter(is_anchor).map(|ca| ca.expires).max() else {
         return Some(
-            format!("`{ca_path}` of {verifier} lacks `{issuer}`, which signed that of {owner}")
+            format!("`{ca_path}` of {verifier} lacks `{issuer}`, which signed the certificate of {owner}")
                 .into(),
         );
     };

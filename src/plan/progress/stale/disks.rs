@@ -55,10 +55,9 @@ pub(crate) fn check_disks(
     let begin = disks().filter(|(name, disk)| first == Some(name) || disk.state == DiskState::Runs);
     let lost_its_data = |name: &&Name| survey.disks.get(*name).is_some_and(Option::is_none);
     if let Some(name) = first.filter(lost_its_data) {
-        let message = format!("`{name}` no longer has the data that this plan begins with");
-        return Err(
-            Finding::refusal(code::STALE_PLAN, message).help("look again: `etcdplan recover`")
-        );
+        let message = format!("`{name}` no longer has the data that this plan recovers from");
+        return Err(Finding::refusal(code::STALE_PLAN, message)
+            .help("plan the recovery again: `etcdplan recover`"));
     }
     let farthest = begin.map(|(_, disk)| disk.log.end()).max().filter(|_| first.is_some());
     let has_part = |name: &Name| plan.steps.iter().any(|step| step.action.member == *name);
@@ -68,8 +67,9 @@ pub(crate) fn check_disks(
         (disk.state != DiskState::PutAside && had_none(name)) || (is_later && is_whole)
     };
     let Some((name, _)) = disks().find(is_stale) else { return Ok(()) };
-    let message = format!("`{name}` has data that this plan does not know");
-    Err(Finding::refusal(code::STALE_PLAN, message).help("look again: `etcdplan recover`"))
+    let message = format!("`{name}` has data that this plan does not take into account");
+    Err(Finding::refusal(code::STALE_PLAN, message)
+        .help("plan the recovery again: `etcdplan recover`"))
 }
 
 /// The plan may continue the cluster that it has restored, but must not begin it again: a second restore would get
@@ -80,15 +80,15 @@ fn check_restored_cluster(
     is_new: impl Fn(&Disk) -> bool,
 ) -> Result<(), Finding> {
     let stale = |detail: String| {
-        Finding::refusal(code::STALE_PLAN, "this plan has restored the cluster before")
+        Finding::refusal(code::STALE_PLAN, "this plan has already restored the cluster once")
             .detail(detail)
-            .help("look again: `etcdplan recover`")
+            .help("plan the recovery again: `etcdplan recover`")
     };
     let restore = plan.steps.iter().find(|step| step.op().replaces_cluster());
     let first = restore.and_then(|step| survey.disks.get_key_value(&step.action.member));
     if let Some((name, _)) = first.filter(|(_, disk)| !disk.as_ref().is_some_and(&is_new)) {
         return Err(stale(format!(
-            "`{name}` no longer has the data of that cluster, and others do"
+            "`{name}` no longer has the data of the restored cluster, but other members do"
         )));
     }
     // With a second voter, the start of the first member no longer brings a quorum.
@@ -97,7 +97,7 @@ fn check_restored_cluster(
             && disk.list_after_log().iter().filter(|member| member.role == Role::Voter).count() > 1
     };
     if survey.disks().any(has_grown) && survey.disks().all(|disk| disk.state != DiskState::Runs) {
-        return Err(stale("it has grown since, and none of its members runs now".to_owned()));
+        return Err(stale("the restored cluster has gained voters since then, and none of its members is running now".to_owned()));
     }
     Ok(())
 }
@@ -105,8 +105,8 @@ fn check_restored_cluster(
 /// The refusal for a cluster that is neither the lost one nor the one that this plan restores. Clients may already be
 /// writing to it.
 pub(crate) fn another_recovery(evidence: impl Display) -> Finding {
-    Finding::refusal(code::STALE_PLAN, "a cluster is there that this plan did not restore")
+    Finding::refusal(code::STALE_PLAN, "found a cluster that this plan did not restore")
         .detail(evidence)
-        .detail("another recovery may have made it, and may still be running")
-        .help("leave it alone, and see how it is: `etcdplan status -f FILE`")
+        .detail("another recovery may have created that cluster, and may still be running")
+        .help("do not change that cluster; check its state: `etcdplan status -f FILE`")
 }

@@ -39,7 +39,7 @@ pub(crate) fn check_survived(
     }
     let went = if is_dated { "went" } else { "may have gone" };
     Err(Finding::error("E0437", format!("{now} {went} down during `{action}`"))
-        .detail("it runs again, and the request is not repeated; its log has the cause, such as a memory limit"))
+        .detail("the member is running again, and etcdplan does not repeat the request; the member's log shows the cause, such as a memory limit"))
 }
 
 /// A new cluster may start only while the lost members are still gone, or two clusters would serve. `done` is the
@@ -60,9 +60,9 @@ pub(crate) fn check_lost_members(
     let message = format!("there may be a quorum: `{name}` is {}", voter.health);
     let lost = plan.base.cluster_id;
     Err(Finding::refusal(code::MAY_HAVE_QUORUM, message)
-        .help("look again: `etcdplan recover`")
+        .help("plan the recovery again: `etcdplan recover`")
         .help(format!(
-            "where data was put aside: move `member` away, and rename `member.{lost}` to `member`"
+            "on each host where the recovery renamed the data: move `member` away, and rename `member.{lost}` to `member`"
         )))
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn check_starts(plan: &Plan, seen: &Observation) -> Result<(), Findin
             && live.client_urls == entry.client_urls
             && versions.is_none_or(|(runs, wanted)| runs == wanted);
         if gets_settings && live.health == Health::Healthy && !has_them {
-            let message = format!("{live} runs again, but not as the file says");
+            let message = format!("{live} is running again, but does not match the file");
             return Err(Finding::refusal(code::STALE_PLAN, message)
                 .detail("its name, its client URLs or its etcd version differ")
                 .help("plan again"));

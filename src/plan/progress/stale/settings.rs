@@ -27,7 +27,7 @@ pub(crate) fn still_to_write(
             surprises.push(format!("{key} is `{now}`, and was `{then}`"));
         } else if *place != change.place {
             surprises.push(format!(
-                "{key} belongs in `{}`, and did in `{}`",
+                "{key} now belongs in `{}`, but the plan writes it to `{}`",
                 place.file, change.place.file
             ));
         }

@@ -169,7 +169,7 @@ fn an_edit_that_would_not_give_exactly_the_new_settings_is_refused() {
         (
             "ExecStart=sh -c 'GOGC=$(nproc) etcd'",
             "GOGC=1",
-            "`GOGC` cannot be changed there so that etcd gets the new value",
+            "changing `GOGC` in this file would not give etcd the new value",
         ),
         (
             "EnvironmentFile=/run/e\nExecStart=etcd",

@@ -147,7 +147,7 @@ fn what_is_not_understood_is_named() {
         (
             "etcd\nRootDirectory=/srv",
             true,
-            "`RootDirectory=` gives etcd other paths than the host has",
+            "`RootDirectory=` makes etcd see different paths than the host does",
         ),
         ("etcd gateway start", false, "`etcd gateway` is not a member"),
         ("etcdctl snapshot save etcd", false, "`ExecStart=` runs `etcdctl`, not etcd"),
@@ -178,7 +178,7 @@ fn a_unit_that_is_not_understood_still_tells_its_user_and_its_paths() {
 
 #[test]
 fn what_makes_a_start_fail_is_a_fault() {
-    let conflict = "`ETCD_NAME` is set beside the flag `--name`, which etcd refuses";
+    let conflict = "`ETCD_NAME` and the flag `--name` are both set, which etcd does not allow";
     for (lines, expected) in [
         ("Environment=ETCD_NAME=\nExecStart=etcd --name a", &[conflict][..]),
         ("Environment=ETCD_NAME=a\nExecStart=env -u ETCD_NAME etcd --name a", &[]),

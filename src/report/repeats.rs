@@ -1,0 +1,102 @@
+//! Prints a finding once if it is the same for several members or hosts. JSON keeps each one, and so does a
+//! plan as text with `-v`.
+
+use std::net::IpAddr;
+
+use crate::base::finding::{Finding, Severity};
+use crate::base::text::Text;
+use crate::report::code;
+
+struct Renaming<'f> {
+    old: &'f str,
+    new: &'f str,
+}
+
+/// The findings without those that differ from an earlier one only in a name. That earlier finding lists their names.
+pub(crate) fn without_repeats(findings: &[Finding]) -> Vec<Finding> {
+    let mut kept: Vec<(&Finding, Vec<Renaming<'_>>)> = Vec::new();
+    for finding in findings {
+        let earlier = kept.iter_mut().find_map(|(first, repeats)| {
+            let renaming = renaming(first, finding)?;
+            repeats.iter().all(|known| known.old == renaming.old).then_some((repeats, renaming))
+        });
+        match earlier {
+            Some((repeats, renaming)) => repeats.push(renaming),
+            None => kept.push((finding, Vec::new())),
+        }
+    }
+    let merged = kept.into_iter().map(|(first, repeats)| {
+        let names: Vec<_> = repeats.iter().map(|renaming| code(renaming.new)).collect();
+        let others =
+            (!names.is_empty()).then(|| format!("the same applies to {}", names.join(", ")));
+        first.clone().details(others)
+    });
+    merged.collect()
+}
+
+/// How `other` follows from `first`, if they differ only in one name.
+fn renaming<'f>(first: &'f Finding, other: &'f Finding) -> Option<Renaming<'f>> {
+    let shape = |finding: &Finding| (finding.severity, finding.details.len(), finding.help.len());
+    if first.code != other.code || first.at != other.at || shape(first) != shape(other) {
+        return None;
+    }
+    let mut pairs = words(&first.message).zip(words(&other.message));
+    let (old, new) = pairs.find(|(old, new)| old != new)?;
+    // The operator must follow the help of each refusal, so none of its commands may be left out.
+    let has_own_help = first.help.iter().flat_map(words).any(|word| word == old);
+    if has_own_help && first.severity != Severity::Warning {
+        return None;
+    }
+    let is_renamed = |(first, other): (&Text, &Text)| {
+        let pairs = words(first).zip(words(other));
+        words(first).count() == words(other).count()
+            && pairs.into_iter().all(|(one, two)| one == two || (one, two) == (old, new))
+    };
+    (is_name(new, &other.message) && lines(first).zip(lines(other)).all(is_renamed))
+        .then_some(Renaming { old, new })
+}
+
+/// A name is the subject of the message, or is marked as code. A number or a version is no name.
+fn is_name(word: &str, message: &Text) -> bool {
+    let is_named = words(message).next() == Some(word) || message.as_str().contains(&code(word));
+    is_named && (word.contains(char::is_alphabetic) || word.parse::<IpAddr>().is_ok())
+}
+
+fn lines(finding: &Finding) -> impl Iterator<Item = &Text> {
+    [&finding.message].into_iter().chain(&finding.details).chain(&finding.help)
+}
+
+fn words(text: &Text) -> impl Iterator<Item = &str> {
+    text.as_str().split([' ', '`', ',', ':', ';']).filter(|word| !word.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn merged(messages: &[&str]) -> Vec<String> {
+        let findings: Vec<_> =
+            messages.iter().map(|message| Finding::refusal("E0209", message)).collect();
+        without_repeats(&findings).iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn only_a_name_may_differ() {
+        assert_eq!(
+            merged(&["m1 runs 3.6.1", "m2 runs 3.6.1", "m3 runs 3.6.2", "m4 runs 3.6.1"]),
+            ["E0209: m1 runs 3.6.1\n  the same applies to `m2`, `m4`", "E0209: m3 runs 3.6.2"]
+        );
+        assert_eq!(merged(&["no etcd on `10.0.0.1`", "no etcd on `10.0.0.2`"]).len(), 1);
+        assert_eq!(merged(&["m1 runs `3.6.1`", "m1 runs `3.6.2`"]).len(), 2);
+        assert_eq!(merged(&["m1 is dead", "m1 is behind"]).len(), 2);
+        assert_eq!(merged(&["`h1` lacks `a`", "`h2` lacks `a`", "`h1` lacks `b`"]).len(), 2);
+    }
+
+    #[test]
+    fn each_refusal_keeps_its_own_command() {
+        let refusal = |name| {
+            Finding::refusal("E0482", format!("`{name}` may run")).help(format!("`--lost {name}`"))
+        };
+        assert_eq!(without_repeats(&["m2", "m3"].map(refusal)).len(), 2);
+    }
+}
