@@ -1,4 +1,5 @@
-# Alerts on etcd's own metrics. Each cluster is a scrape job whose name begins with `etcd`.
+# Alerts on etcd's own metrics. Each cluster is a scrape job whose name contains `etcd`, such as `etcd-eu` or
+# `kube-etcd`. Do not put `etcd` in the name of a job that scrapes anything else: its targets would count as members.
 groups:
   - name: etcd
     rules:
@@ -9,13 +10,13 @@ groups:
           summary: "{{ $labels.instance }} has no leader: it cannot write"
       - alert: EtcdCannotLoseAMember
         expr: |
-          sum by (job) (up{job=~"etcd.*"}) <= floor(count by (job) (up{job=~"etcd.*"}) / 2) + 1
-          and count by (job) (up{job=~"etcd.*"}) > 2
+          sum by (job) (up{job=~".*etcd.*"}) <= floor(count by (job) (up{job=~".*etcd.*"}) / 2) + 1
+          and count by (job) (up{job=~".*etcd.*"}) > 2
         for: 2m
         annotations:
           summary: "{{ $labels.job }}: if one more member fails, writes stop"
       - alert: EtcdMemberIsDown
-        expr: up{job=~"etcd.*"} == 0
+        expr: up{job=~".*etcd.*"} == 0
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} does not answer: start or replace it"
@@ -27,7 +28,8 @@ groups:
         annotations:
           summary: "{{ or $labels.name $labels.instance }} still does not vote: was an apply interrupted?"
       - alert: EtcdDatabaseNearQuota
-        expr: etcd_mvcc_db_total_size_in_bytes > 0.8 * etcd_server_quota_backend_bytes
+        # A negative quota means that there is no limit.
+        expr: etcd_mvcc_db_total_size_in_bytes > 0.8 * (etcd_server_quota_backend_bytes > 0)
         for: 10m
         annotations:
           summary: "{{ $labels.instance }}: compact and defragment, or raise the quota, before writes stop"
