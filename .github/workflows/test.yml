@@ -1,0 +1,49 @@
+name: test
+on:
+  pull_request:
+  push:
+    branches: [main]
+
+permissions:
+  contents: read
+concurrency:
+  group: test-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    # The tests fetch etcd from Debian's mirror, and boot machines in namespaces as root.
+    container:
+      image: rust:1.95-bookworm # zizmor: ignore[unpinned-images] the tag follows Debian's security updates
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0 # earlier releases are built from the history
+          persist-credentials: false
+      - uses: actions/setup-go@44694675825211faa026b3c33043df3e48a5fa00 # v6.0.0
+        with:
+          go-version-file: tests/servers/3.7/go.mod
+          cache: false
+      - name: Prepare the container
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          rustup component add clippy rustfmt
+          apt-get update
+      - run: .ci/run
+      - run: tests/archive
+      - run: tests/released/semver f22ab59 eb94a4a
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Check that etcdplan compiles
+        run: |
+          PROTOC=$(tests/toolchain)
+          PROTOC=$PROTOC cargo check --locked --target aarch64-apple-darwin
