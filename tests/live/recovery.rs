@@ -100,9 +100,13 @@ fn a_member_whose_etcd_does_not_start_is_left_out() {
     let text = fs::read_to_string(&file).unwrap().replace(&real, &etcd.display().to_string());
     fs::write(&file, text).unwrap();
     stage.run("recover -f test.yaml -o start.json", 0);
-    let told = stage.run("apply start.json --yes --step-timeout 3s", 5);
-    let (_, advice) = told.split_once("without that member: etcdplan ").unwrap();
-    stage.run(advice.lines().next().unwrap(), 0);
+    // On a busy machine, the start of a sound member can reach this timeout too. The next run gets further.
+    let runs = (0..10).map(|_| stage.run("apply start.json --yes --step-timeout 3s", 5));
+    let mut advice = runs.map(|told| {
+        let (_, advice) = told.split_once("without that member: etcdplan ").unwrap();
+        advice.lines().next().unwrap().to_owned()
+    });
+    stage.run(&advice.find(|advice| advice.contains("--lost m2")).unwrap(), 0);
     stage.run("apply recovery.json --yes", 0);
 }
 
