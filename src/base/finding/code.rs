@@ -36,3 +36,5 @@ pub(crate) const OTHER_SETTINGS: &str = "W0515";
 pub(crate) const ALARM_BLOCKS_WRITE: &str = "W0441";
 /// This etcdplan cannot run on a host.
 pub(crate) const NO_HOST_PROGRAM: &str = "W0556";
+/// A drill has no etcd that can restore the backup.
+pub(crate) const NO_ETCD_FOR_DRILL: &str = "E0702";

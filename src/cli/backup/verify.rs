@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::task::spawn_blocking;
 
 use crate::base::amount::{Size, latency};
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cli::Exit;
 use crate::cli::args::{Backup, TextOrJson, Verify};
@@ -74,7 +74,8 @@ pub(super) async fn run(
     } else {
         console.print(&good.iter().map(Verified::text).collect::<String>())?;
         // Such a file may well be good.
-        let untested = findings.iter().filter(|finding| finding.code == "E0702").count();
+        let untested =
+            findings.iter().filter(|finding| finding.code == code::NO_ETCD_FOR_DRILL).count();
         let rest = if untested > 0 {
             format!(", {untested} not restored with this etcd")
         } else {

@@ -1,6 +1,7 @@
 //! How a member is installed on its host, and how a step changes that.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::env::consts::{ARCH, OS};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -237,13 +238,13 @@ impl HostFacts {
         })
     }
 
-    /// Warns that a recovery could not run an etcdplan for this system and CPU on the host.
-    pub(crate) fn lacks_host_program(&self, host: &str, os: &str, cpu: &str) -> Option<Finding> {
+    /// Warns that a recovery could not run this etcdplan on the host.
+    pub(crate) fn lacks_host_program(&self, host: &str) -> Option<Finding> {
         let needed = self.readiness.helper_architecture.as_deref()?;
-        ((os, cpu) != ("linux", needed)).then(|| {
+        (OS != "linux" || ARCH != needed).then(|| {
             let message = format!("this etcdplan cannot run on `{host}`, which a recovery needs");
             Finding::warning(code::NO_HOST_PROGRAM, message)
-                .detail(format!("it was built for {os} on {cpu}, and the host runs linux on {needed}"))
+                .detail(format!("it was built for {OS} on {ARCH}, and the host runs linux on {needed}"))
                 .help("get a build for that host before an outage, and name it in `ETCDPLAN_HOST_PROGRAM` or with `recover --host-program FILE`")
         })
     }

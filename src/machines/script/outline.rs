@@ -52,17 +52,7 @@ pub(super) fn outline(job: &Job, host: &Host) -> Vec<Text> {
             "Run etcd once on the loopback address, with `--force-new-cluster`.".to_owned(),
         ],
         // No job holds a step of etcd's API.
-        Op::AddLearner { .. }
-        | Op::Promote
-        | Op::MoveLeader { .. }
-        | Op::UpdatePeerUrls { .. }
-        | Op::Remove
-        | Op::Backup { .. }
-        | Op::Compact { .. }
-        | Op::Defragment { .. }
-        | Op::Disarm { .. }
-        | Op::EnableDowngrade { .. }
-        | Op::CancelDowngrade => Vec::new(),
+        _ => Vec::new(),
     };
     lines.into_iter().map(Text::from).collect()
 }

@@ -1,7 +1,5 @@
 //! What `status --hosts` adds: how each member is installed.
 
-use std::env::consts::{ARCH, OS};
-
 use serde::Serialize;
 
 use crate::base::amount::Size;
@@ -82,7 +80,7 @@ impl HostStatus {
                 supervisor: facts.supervisor.name().map(str::to_owned),
                 is_running: Some(facts.process.is_some()),
                 warnings: (facts.lacks_etcdutl(&site.host).into_iter())
-                    .chain(facts.lacks_host_program(&site.host, OS, ARCH))
+                    .chain(facts.lacks_host_program(&site.host))
                     .collect(),
                 installed_version: facts.readiness.version,
                 data_dir: (!facts.data.is_guess).then(|| facts.data.path.clone()),
