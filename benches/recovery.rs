@@ -6,7 +6,8 @@
 //! ```
 //!
 //! By hand, the survivor's database is restored as it is: that skips the writes which only its log has, and all
-//! checks. There are no pass or fail thresholds.
+//! checks. The row `silent` is an idle survivor whose connections to the lost hosts are still open: `recover` must see 5 s of
+//! silence first. In the other rows those connections are closed, so they show the time without that wait. There are no pass or fail thresholds.
 
 #![expect(
     clippy::unwrap_used,
@@ -57,9 +58,11 @@ enum Survivor {
     /// Its log has writes that its database lacks.
     Busy,
     Idle,
+    /// It is idle, and still counts the others as connected.
+    Unaware,
 }
 
-/// All times count from the start of `apply`, or of the commands by hand.
+/// The times count from the start of one command.
 struct Measured {
     first_write: Duration,
     whole: Duration,
@@ -89,18 +92,23 @@ fn measure() {
             println!("  by hand {:9.2} s", by_hand.as_secs_f64());
             bed::succeed(&mut shell(r#""$ETCDPLAN" apply -f bed.yaml --yes"#));
             make_spare(lost);
-            for (name, survivor) in [("idle", Survivor::Idle), ("busy", Survivor::Busy)] {
+            for (name, survivor) in
+                [("idle", Survivor::Idle), ("busy", Survivor::Busy), ("silent", Survivor::Unaware)]
+            {
                 let lost = lose(&mut others, survivor);
                 let with_lost = |command| format!("set -- {} {}; {command}", lost[0], lost[1]);
                 let began = Instant::now();
                 let of_recover = peak_mib(&with_lost(RECOVER));
-                let planned = began.elapsed().as_secs_f64();
+                let planning = began.elapsed();
                 let Measured { first_write, whole, peak_mib } = time(&with_lost(APPLY));
+                // The operator's clock starts with `recover`.
+                let (first_write, whole) = (planning + first_write, planning + whole);
+                let planned = planning.as_secs_f64();
                 let ratio = first_write.div_duration_f64(by_hand);
                 let ([first, whole], peak) =
                     ([first_write, whole].map(|it| it.as_secs_f64()), peak_mib.max(of_recover));
                 println!(
-                    "  {name} {first:12.2} s {ratio:6.2} {whole:6.1} s {peak:3} MiB {planned:8.2} s"
+                    "  {name:6} {first:10.2} s {ratio:6.2} {whole:6.1} s {peak:3} MiB {planned:8.2} s"
                 );
                 make_spare(lost);
             }
@@ -113,11 +121,15 @@ fn lose(others: &mut [usize; 2], survivor: Survivor) -> [usize; 2] {
     let lost = *others;
     *others = if lost == [2, 3] { [4, 5] } else { [2, 3] };
     bed::run(1, "rm -rf /var/lib/etcd/default/member.*");
-    bed::run(lost[0], "systemctl disable --now etcd");
+    let ends = if survivor == Survivor::Unaware { "" } else { "--now" };
+    bed::run(lost[0], &format!("systemctl disable {ends} etcd"));
     bed::run(lost[1], "systemctl disable etcd; systemctl kill --signal STOP etcd");
     // It leads for another second.
     if survivor == Survivor::Busy {
         runtime().block_on(write());
+    }
+    if survivor != Survivor::Unaware {
+        bed::run(lost[1], "systemctl kill --signal KILL etcd; systemctl stop etcd");
     }
     for (old, new) in lost.into_iter().zip(*others) {
         bed::cut(old);

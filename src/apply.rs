@@ -1,13 +1,22 @@
 //! Performing a plan: observe, decide, write to the journal, act, and observe again.
 //!
-//! One loop, in `environment.rs`, performs every kind of plan. `run/` decides without doing any I/O. `live/` does
-//! the rest on real servers, and the tests do it on simulated ones.
+//! | phase | file | decides |
+//! |---|---|---|
+//! | before the first step | `preflight.rs` | whether the plan may begin |
+//! | the run | `environment.rs`, `run/` | which action comes next, and how long to wait |
+//! | around each action | `session/` | the lock, the intent, the evidence, the preparations and the hooks |
+//! | after the last step | `ending.rs` | what is checked, and the exit code |
+//!
+//! None of them does I/O of its own: they reach the world through `backend.rs`.
 
+pub(crate) mod ending;
 pub(crate) mod environment;
-pub(crate) mod journal;
 pub mod live;
+pub(crate) mod operator;
+pub(crate) mod preflight;
 pub(crate) mod run;
 pub(crate) mod sandbox;
+pub(crate) mod session;
 
 use std::time::Duration;
 

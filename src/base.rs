@@ -1,6 +1,7 @@
 //! Values that all other folders use, and how they are read and written.
 
 pub mod amount;
+pub(crate) mod exit;
 pub mod finding;
 pub mod json;
 pub mod spelling;

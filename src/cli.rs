@@ -10,13 +10,10 @@ mod connection;
 mod console;
 mod diagnostic;
 mod doctor;
-mod exit;
 mod explain;
 mod file;
-mod gather;
 mod hosts;
 mod live;
-mod look;
 mod output;
 mod plan;
 mod progress;
@@ -26,7 +23,6 @@ mod sandbox;
 mod show;
 mod status;
 mod validate;
-mod verify;
 
 use std::fs;
 use std::process::ExitCode;
@@ -42,9 +38,9 @@ use crate::evidence::recording::Recording;
 use crate::plan as plans;
 use crate::topology::Topology;
 
+use crate::base::exit::Exit;
 use args::{Cli, Command, Schema};
 use console::Console;
-use exit::Exit;
 
 /// Runs the program.
 pub fn main() -> ExitCode {

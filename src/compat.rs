@@ -5,6 +5,7 @@
 pub(crate) mod format1;
 mod host_check;
 mod hosts_and_disks;
+pub(crate) mod job;
 pub(crate) mod paths;
 pub(crate) mod planning;
 pub(crate) mod reporting;

@@ -17,17 +17,18 @@ mod drill;
 mod endpoint_error;
 mod examine;
 mod interpret;
-mod last_apply;
-mod lock;
+mod keys;
+pub(crate) mod lock;
 mod login;
 mod maintenance;
 mod membership;
 mod metrics;
 mod observe;
-mod out_of_service;
 mod silence;
+mod snapshot_room;
 mod timeouts;
 mod tls;
+mod traffic;
 mod upgrade;
 mod v2_keys;
 
@@ -45,25 +46,32 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use connect::Connector;
+use connection_settings::is_https;
 use login::Login;
 use metrics::Metrics;
 use silence::SilentPorts;
 use timeouts::Patience;
+use traffic::Traffic;
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
-use crate::base::url::Url;
+use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
+use crate::cluster::observation::Observation;
 use crate::evidence::databases::Databases;
+use crate::evidence::links::BrokenLink;
+use crate::evidence::silence::Silence;
 
 pub(crate) use alarms::Alarm;
 pub(crate) use backup::backup_source;
+pub(crate) use certificates::fault_of_key_pair;
 pub use connection_settings::{Password, Settings};
 pub(crate) use drill::{Drill, EtcdPrograms, snapshot_tool, tool_command};
 pub(crate) use examine::with_needed_role;
-pub(crate) use last_apply::ApplyState;
 pub(crate) use lock::LockAttempt;
 pub use lock::{Lock, lock_holder, lock_machine};
+pub(crate) use lock::{check_lock_age, key_unavailable};
+pub(crate) use snapshot_room::with_warning;
 
 /// A client for all members of a cluster. It does not connect until the first request.
 #[derive(Debug)]
@@ -88,6 +96,8 @@ struct ClientState {
     members: Vec<PbMember>,
     /// What the members reported about their databases in the last observation.
     databases: Databases,
+    /// The followers that could not reach each other in the last observation.
+    broken_links: Vec<BrokenLink>,
     /// Members that we removed, and their endpoints. A removed member panics if it gets a status request
     /// before its process exits (`IsLocalMemberLearner` in etcd's `membership/cluster.go`).
     removed: BTreeMap<MemberId, Url>,
@@ -95,6 +105,11 @@ struct ClientState {
     /// the member restarts.
     refusals: BTreeMap<MemberId, Instant>,
     patience: Patience,
+    traffic: Traffic,
+    /// See [`Cluster::awaits_silence`].
+    awaits_silence: bool,
+    /// See [`Cluster::silence`].
+    silence: Silence,
 }
 
 impl Cluster {
@@ -109,9 +124,59 @@ impl Cluster {
         })
     }
 
-    /// Sends a call to one member. If the login has expired, logs in again and retries. That is safe: etcd
-    /// checks the login first, so the refused call changed nothing.
+    /// A client that also asks at the URLs in `more`, and knows the members of a lost cluster.
+    pub(crate) fn for_lost_cluster(
+        &self,
+        lost: &Observation,
+        more: &Urls,
+    ) -> Result<Self, Finding> {
+        let members = self.settings.members.iter().chain(more).cloned().collect();
+        let cluster = Self::new(Settings { lost: lost.clone(), members, ..self.settings.clone() })?;
+        cluster.state().traffic = self.state().traffic.clone();
+        cluster.watch_lost_members();
+        Ok(cluster)
+    }
+
+    /// Sends a call to one member.
     async fn ask<T, F>(
+        &self,
+        endpoint: &Url,
+        limit: Duration,
+        call: impl Fn(Client) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let answer = self.ask_logged_in(endpoint, limit, call).await;
+        answer.map_err(|error| self.naming_user(endpoint, error))
+    }
+
+    /// Adds the user to a refusal for rights. Every finding that quotes the error then names it.
+    fn naming_user(&self, endpoint: &Url, error: Error) -> Error {
+        match &error {
+            Error::GRpcStatus(status) if login::lacks_rights(status.message()) => {
+                let message = format!("{} (etcd saw {})", status.message(), self.user_at(endpoint));
+                Error::GRpcStatus(Status::new(status.code(), message))
+            }
+            _ => error,
+        }
+    }
+
+    /// Who a call to this endpoint is from. Without a token, etcd takes the name in the client certificate.
+    fn user_at(&self, endpoint: &Url) -> String {
+        let login = self.state().clients.get(endpoint).and_then(|(_, login)| login.clone());
+        let certificate = self.connector.tls.own.first().filter(|_| is_https(endpoint));
+        let name = certificate.and_then(|certificate| certificate.subject.common_name());
+        match (login.as_deref().and_then(Login::user_of_token), name) {
+            (Some(user), _) => format!("the user `{user}`"),
+            (None, Some(name)) => format!("the user `{name}`, the CN of the client certificate"),
+            (None, None) => "no user".to_owned(),
+        }
+    }
+
+    /// If the login has expired, logs in again and retries. That is safe: etcd
+    /// checks the login first, so the refused call changed nothing.
+    async fn ask_logged_in<T, F>(
         &self,
         endpoint: &Url,
         limit: Duration,
@@ -151,15 +216,25 @@ impl Cluster {
         login.is_some_and(|login| login.is_logged_out())
     }
 
+    /// Whether this error shows that the user lacks a right, and not merely that no login has succeeded in time.
+    fn is_denied(&self, endpoint: &Url, message: &str) -> bool {
+        login::is_auth_error(message)
+            && !message.contains("auth token")
+            && !self.is_logged_out(endpoint)
+    }
+
     /// Sends a call to one member after the other until it succeeds. If all fail, an error from etcd itself is
-    /// preferred to a connection error.
+    /// preferred to a connection error, and to the refusal of a learner, which serves few calls.
     async fn ask_any<T, F>(&self, limit: Duration, call: impl Fn(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let mut answer = Err(Error::EndpointError("no member is known".to_owned()));
         for endpoint in self.endpoints() {
-            let is_from_etcd = |error: &Error| error_message(error).starts_with("etcdserver: ");
+            let is_from_etcd = |error: &Error| {
+                let message = error_message(error);
+                message.starts_with("etcdserver: ") && !message.ends_with("for learner")
+            };
             let asked = self.ask(&endpoint, limit, &call).await;
             // A member that hangs is asked last from now on, or it would delay every renewal of the lock.
             if asked.as_ref().is_err_and(|error| !is_from_etcd(error)) {
@@ -217,7 +292,7 @@ fn with_timeout<T>(
     })
 }
 
-/// etcd's error message, unchanged so that operators can search for it.
+/// etcd's error message, in its own words so that operators can search for it.
 fn error_message(error: &Error) -> String {
     if let Error::GRpcStatus(status) = error {
         return status.message().to_owned();

@@ -7,8 +7,10 @@ pub use crate::evidence::comparison::Comparison;
 pub use crate::evidence::databases::{Databases, LeastFree};
 pub use crate::evidence::examination::Examination;
 pub use crate::evidence::intent::{Intent, Restarted};
+pub use crate::evidence::links::BrokenLink;
 pub use crate::evidence::recording::{Evidence, Recording};
 pub use crate::evidence::remains::Remains;
+pub use crate::evidence::silence::Silence;
 pub use crate::plan::document::Document;
 pub use crate::plan::make::make;
 pub use crate::plan::progress::Progress;
@@ -16,3 +18,39 @@ pub use crate::plan::progress::done::restarts::Restarts;
 pub use crate::plan::purpose::Purpose;
 pub use crate::plan::request::{ChangeRequest, Request, Task, UpkeepRequest};
 pub use crate::report::doctor::checkup_page;
+pub use crate::report::plan::of_plan as report_of_plan;
+
+// The boundary, and the phases of the commands above it.
+pub use crate::apply::ending::{Ending, Outcome, Shortfall, end_without_run};
+pub use crate::apply::environment::Readiness;
+pub use crate::apply::preflight::{
+    Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
+};
+pub use crate::apply::session::aftermath::Aftermath;
+pub use crate::apply::session::{RunEnd, SessionFlags, run_session};
+pub use crate::backend::{
+    Backend, Call, Clock, Etcd, Hosts, JournalLine, Keys, Lease, OnCopy, Say,
+};
+pub use crate::base::exit::Exit;
+pub use crate::etcd::lock::LockAttempt;
+pub use crate::evidence::intent::LAST_APPLY_KEY;
+pub use crate::gather::look::look;
+pub use crate::gather::planning::{EvidenceFlags, plan_live, wait_for_defragmentation};
+pub use crate::gather::remains::survey;
+pub use crate::plan::hooks::HookCall;
+pub use crate::plan::job::{Job, JobKind};
+pub use crate::topology::hooks::{Hook, Hooks as HookPrograms};
+
+// What the simulated world needs to answer as a real one does.
+pub use crate::cluster::op::{AlarmKind, StepKind};
+pub use crate::evidence::certificates::Certificates;
+pub use crate::evidence::comparison::{Agreement, Verification};
+pub use crate::evidence::databases::Database;
+pub use crate::evidence::disks::DiskInspections;
+pub use crate::evidence::features::Features;
+pub use crate::evidence::hosts::Hosts as HostFacts;
+pub use crate::evidence::remains::BackupFacts;
+pub use crate::evidence::v2::{Inspection, V2Keys, V2KeysReport};
+pub use crate::gather::status::status_findings;
+pub use crate::machines::disks::{Inspected, check_before_start, check_owner};
+pub use crate::plan::preflight::emptiness::of_disks as check_disks_are_empty;

@@ -39,21 +39,28 @@
 //! each action. None of the five does I/O, so the model check drives the real ones. Every error, refusal and warning
 //! is a [`finding::Finding`].
 //!
+//! A command reaches the world only through the traits in `backend.rs`. All that it decides is above that boundary, so
+//! the simulation in `tests/lives` runs the same code as a real cluster does.
+//!
 //! The public items are those of earlier releases, and no new one is added. Where the engine knows more than a
 //! released type can hold, the released function is a thin front in `compat/`.
 //!
-//! # Six laws
+//! # Nine laws
 //!
-//! They hold for every kind of plan and every driver. One test on real servers runs them as a matrix.
+//! They hold for every kind of plan and every driver. The simulation has them as its invariants, and one test on real
+//! servers runs the first six as a matrix.
 //!
 //! | law | where |
 //! |---|---|
 //! | The cluster and the host are the ones that the file means. | `plan/target.rs`, `machines/disks.rs` |
 //! | A plan acts only on what it has found or left. | `plan/progress/stale/` |
 //! | Missing evidence is not good news. | `plan/divergence.rs`, `plan/preparation.rs` |
-//! | What can be known is checked before a member stops. | `apply/live/preflight.rs`, `Machines::prepare_restore` |
+//! | What can be known is checked before a member stops. | `apply/preflight.rs`, `Machines::prepare_restore` |
 //! | A surprise stops the run. | `plan/progress/stale/health.rs` |
-//! | No guard blocks its own remedy. | `tests/fast/advice.txt` follows each help |
+//! | No guard blocks its own remedy. | the tests follow each help |
+//! | The plan is the whole truth. | `apply/run.rs` sends only its steps, and `plan/hooks.rs` places the hooks |
+//! | Done means seen. | `plan/progress/done.rs`, `apply/ending.rs` |
+//! | Looking does no harm. | `gather/` sends no call and no job |
 //!
 //! # Layers
 //!
@@ -61,9 +68,11 @@
 //!
 //! | folder | holds |
 //! |---|---|
-//! | `cli/` | arguments, prompts and exit codes; it gathers evidence and prints, and does not plan |
+//! | `cli/` | arguments, files, prompts and printing; it calls the phases of a command, and decides nothing |
 //! | `compat/` | only what earlier releases need: format 1, and the released functions and paths |
-//! | `apply/` | the run: `run/` decides without I/O, and `live/` performs |
+//! | `apply/` | the phases of an apply: the checks, the run with all around its actions, and the ending |
+//! | `gather/` | which evidence a plan, a recovery or a status needs |
+//! | `backend/` | the boundary to the world, its real implementation, the journal, and etcdplan's keys |
 //! | `report/` | plans, status and diagnoses as text, Markdown, HTML and JSON |
 //! | `machines/` | the drivers, which work on hosts, and their shell scripts |
 //! | `etcd/` | the live cluster, through etcd's API |
@@ -76,18 +85,19 @@
 //! | `config/` | etcd's configuration on a host: units, pods and files |
 //! | `topology/` | the topology file |
 //! | `cluster/` | members, steps, observations, and the model of a cluster |
-//! | `base/` | findings and their codes, URLs, versions, amounts and text |
+//! | `base/` | findings and their codes, exit codes, URLs, versions, amounts and text |
 //!
 //! # Index
 //!
 //! | topic | question | where |
 //! |---|---|---|
-//! | planning | How does evidence get into a plan? | `cli/gather.rs` collects it, `plan/make.rs` uses it |
+//! | planning | How does evidence get into a plan? | `gather.rs` collects it, `plan/make.rs` uses it |
 //! | | Is this the cluster that the file means? | `plan/target.rs` |
 //! | | Which live member is an entry of the file? | `plan/diff/pair.rs` |
 //! | | Is a member moved, or replaced? | `plan/diff/move_or_replace.rs` |
 //! | | Which steps does a change need, and in which order? | `plan/order/recipe.rs`, `plan/order.rs` |
 //! | | When are hashes compared, and data copied ahead? | `plan/preparation.rs` |
+//! | | When is a member that does not answer dead? | `etcd/interpret/health.rs`, `etcd/traffic.rs` |
 //! | | When is a member given another health than it has? | `plan/assumed_health.rs` |
 //! | safety | How many voters may fail during a step? | `safety/quorum.rs` |
 //! | | What does a defragmentation do to the quorum? | `safety/defragmentation.rs` |
@@ -98,8 +108,10 @@
 //! | | How does the same command continue an apply? | `plan/progress/resume.rs` |
 //! | | How is an interrupted move recognized? | `plan/progress/interrupted_move.rs` |
 //! | running | What does a run do next, and how long does it wait? | `apply/run.rs`, `apply/run/waiting.rs` |
-//! | | When does a run take the lock? | `apply/live/lock.rs` |
-//! | | How long may etcd take, and other work? | `etcd/timeouts.rs`, `etcd/silence.rs`, `apply/live/deadline.rs` |
+//! | | When does a run take the lock? | `apply/session/lock.rs` |
+//! | | Which hook runs when, also after a failure? | `plan/hooks.rs`, `apply/session/hooks.rs` |
+//! | | What does a run record in the cluster? | `apply/session/record.rs`, `backend/keys/` |
+//! | | How long may etcd take, and other work? | `etcd/timeouts.rs`, `etcd/silence.rs`, `apply/session/deadline.rs` |
 //! | recovery | What keeps a recovery from being planned? | `plan/recovery/blockers.rs` |
 //! | | Which survivor does it pick? | `plan/recovery/survivor.rs` |
 //! | hosts | What is checked before the first step? | `plan/preflight/checks/` |
@@ -111,7 +123,7 @@
 //! | | Which limits apply? | `diagnosis/` |
 //! | backups | How does a restore drill stay private? | `etcd/drill.rs`, `storage/scratch.rs` |
 //! | output | What stays out of every output? | `evidence/secret.rs` |
-//! | | Which exit code? | `cli/exit.rs` |
+//! | | Which exit code? | `base/exit.rs`, `apply/ending.rs` |
 //!
 //! Some public and stored names are the program's own:
 //!
@@ -131,8 +143,8 @@
 //! |---|---|
 //! | a field of the topology file | its section in `topology/`, and `topology/validate.rs` |
 //! | a rule | one function in `safety/`, listed in `safety.rs` |
-//! | evidence for a rule | `evidence/recording.rs`, `safety/evidence.rs`; `cli/gather.rs` and `apply/live/evidence.rs` collect it |
-//! | a kind of step | `cluster/op.rs`; the compiler then points to the model, the rule book, the report and the run |
+//! | evidence for a rule | `evidence/recording.rs`, `safety/evidence.rs`; `gather.rs` and `apply/session/evidence.rs` collect it |
+//! | a kind of step | `cluster/op.rs`; the compiler then points to the model, the rule book, the report, the run and the simulation |
 //! | a kind of plan | `Task` in `plan/request.rs`, a planner in `plan/`, and `Purpose` in `plan/purpose.rs`, and its row in the matrix of laws |
 //! | a driver | `DriverKind` and its capabilities in `topology/driver.rs`, and a module in `machines/` |
 //! | a place that settings are stored in | a reader and an editor in `config/` |
@@ -142,6 +154,8 @@
 
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod apply;
+#[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
+mod backend;
 mod base;
 pub mod cli;
 mod cluster;
@@ -150,6 +164,7 @@ mod config;
 mod diagnosis;
 pub mod etcd;
 mod evidence;
+mod gather;
 #[doc(hidden)]
 pub mod internal;
 pub mod machines;

@@ -17,7 +17,8 @@
 //! With every driver, the effect is verified by observing the cluster, whatever the script or program reports.
 
 mod check;
-mod disks;
+pub(crate) mod disks;
+mod etcd_log;
 mod exec;
 mod force_new_cluster;
 mod hooks;
@@ -44,6 +45,8 @@ use crate::evidence::hosts::Hosts;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret::Secrets;
 use crate::plan::document::Document;
+// The released type has the name `Job` in this module.
+use crate::plan::job::Job as HostJob;
 use crate::topology::{DriverKind, Topology};
 
 use disks::Inspected;
@@ -56,8 +59,8 @@ pub use script::Script;
 pub use ssh::CopyProgress;
 
 // The paths of earlier releases.
+pub use crate::compat::job::Job;
 pub use crate::compat::paths::{data, facts, job, preflight};
-pub use crate::plan::job::Job;
 
 /// The machines of a topology, and how they are reached.
 #[derive(Debug)]
@@ -148,14 +151,14 @@ impl Machines {
     pub(crate) async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {
         let inspections = topology.members.iter().map(async |entry| {
             let mut states = HostStates::default();
-            let inspected = self.inspect(&Job::at_home(entry), &mut states).await;
+            let inspected = self.inspect(&HostJob::at_home(entry), &mut states).await;
             (entry.name.clone(), inspected, states)
         });
         disks::collect(join_all(inspections).await)
     }
 
     /// The data directory of a job's member, as far as the driver knows it after the hosts were checked.
-    pub(crate) fn data_directory(&self, job: &Job) -> Option<String> {
+    pub(crate) fn data_directory(&self, job: &HostJob) -> Option<String> {
         let found = match &self.driver {
             HostDriver::Ssh(ssh) => ssh.data_directory(job),
             HostDriver::Process(process) => Some(process.data_directory(job)),
@@ -164,9 +167,9 @@ impl Machines {
         found.or_else(|| job.place().data_dir.clone())
     }
 
-    /// The script that the operator must run for this job. `None`: [`perform`](Self::perform) does the job.
-    pub fn by_hand(&self, job: &Job) -> Option<Script> {
-        let script = |job: &Job| match &self.driver {
+    /// The script that the operator must run for this job. `None`: the driver does the job.
+    pub(crate) fn script_for_operator(&self, job: &HostJob) -> Option<Script> {
+        let script = |job: &HostJob| match &self.driver {
             HostDriver::Manual(manual) => Some(manual.script(job)),
             HostDriver::Exec(exec) => exec.script_if_no_program(job),
             HostDriver::Ssh(_) | HostDriver::Process(_) => None,
@@ -174,13 +177,10 @@ impl Machines {
         Some(script(&self.revealed(job))?.recorded_as(script(job)?))
     }
 
-    /// Performs a job, and passes each line of its output to `say`. It is safe to repeat.
-    ///
-    /// After an error with `Severity::NotYet`, the job may have taken effect or may still do so. Any other
-    /// error is final: a retry will not help.
-    pub async fn perform(
+    /// Performs a job, and passes each line of its output to `say`.
+    pub(crate) async fn do_job(
         &self,
-        job: &Job,
+        job: &HostJob,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
         let job = &self.revealed(job);
@@ -198,11 +198,30 @@ impl Machines {
         })
     }
 
+    /// Compares the process that a job has started with the file's settings. *Not yet*: there is no process.
+    pub(crate) async fn check_started(&self, start: &HostJob) -> Result<(), Finding> {
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.check_started(&self.revealed(start)).await,
+            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(()),
+        }
+    }
+
+    /// What the etcd that a job has started says about its trouble. Empty if the driver cannot read its log.
+    pub(crate) async fn logged_reasons(&self, start: &HostJob) -> Vec<Text> {
+        let log = match &self.driver {
+            HostDriver::Ssh(ssh) => Box::pin(ssh.log(&self.revealed(start))).await.ok(),
+            HostDriver::Process(process) => process.log(start).await,
+            HostDriver::Manual(_) | HostDriver::Exec(_) => None,
+        };
+        let reasons = etcd_log::reasons(&log.unwrap_or_default());
+        reasons.into_iter().map(|reason| self.secrets.hide(&reason.into())).collect()
+    }
+
     /// Renames the data of a removed member, if that is where this job starts a member that joins. `live` is what the
     /// cluster has just shown.
     pub(crate) async fn put_aside_removed(
         &self,
-        job: &Job,
+        job: &HostJob,
         live: &Observation,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
@@ -220,7 +239,7 @@ impl Machines {
     /// Copies the data of a running member, ahead of the job that moves it. Returns a line for the operator.
     pub(crate) async fn copy_ahead(
         &self,
-        job: &Job,
+        job: &HostJob,
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Text, Finding> {
         match &self.driver {
@@ -234,7 +253,7 @@ impl Machines {
     /// Streams the data of a stopped member to its new host. Returns a line for the operator.
     pub(crate) async fn move_data(
         &self,
-        job: &Job,
+        job: &HostJob,
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Text, Finding> {
         match &self.driver {
@@ -305,7 +324,7 @@ impl Machines {
     }
 
     /// Inspects the data directory of a job's member, and adds to `states` what else the host shows.
-    async fn inspect(&self, job: &Job, states: &mut HostStates) -> Result<Inspected, Finding> {
+    async fn inspect(&self, job: &HostJob, states: &mut HostStates) -> Result<Inspected, Finding> {
         let job = &self.revealed(job);
         match &self.driver {
             HostDriver::Ssh(ssh) => ssh.inspect(job, states).await,
@@ -316,7 +335,7 @@ impl Machines {
     }
 
     /// Refuses a start that would get `force-new-cluster` from this machine.
-    async fn check_not_forced(&self, job: &Job) -> Result<(), Finding> {
+    async fn check_not_forced(&self, job: &HostJob) -> Result<(), Finding> {
         match &self.driver {
             HostDriver::Process(process) => process.check_not_forced(job).await,
             HostDriver::Exec(exec) => exec.check_not_forced(job).await,
@@ -325,13 +344,16 @@ impl Machines {
         }
     }
 
-    fn restore_job(&self, plan: &Document) -> Option<Job> {
-        Job::all(plan).iter().find(|job| job.op().replaces_cluster()).map(|job| self.revealed(job))
+    fn restore_job(&self, plan: &Document) -> Option<HostJob> {
+        HostJob::all(plan)
+            .iter()
+            .find(|job| job.op().replaces_cluster())
+            .map(|job| self.revealed(job))
     }
 
     /// The job with the values that its plan withholds.
-    fn revealed(&self, job: &Job) -> Job {
-        Job { entry: job.entry.as_ref().map(|entry| self.secrets.reveal(entry)), ..job.clone() }
+    fn revealed(&self, job: &HostJob) -> HostJob {
+        HostJob { entry: job.entry.as_ref().map(|entry| self.secrets.reveal(entry)), ..job.clone() }
     }
 }
 

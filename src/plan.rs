@@ -17,6 +17,7 @@ mod failed_joins;
 pub(crate) mod hooks;
 mod host_names;
 pub(crate) mod host_settings;
+mod installs;
 pub(crate) mod job;
 mod joins;
 mod judge_steps;

@@ -12,6 +12,7 @@
 
 pub(crate) mod adopt;
 mod aligned;
+mod alternatives;
 mod chart;
 mod clients;
 mod diagnostics;
@@ -20,7 +21,7 @@ mod html;
 mod integrations;
 mod markdown;
 mod members;
-mod plan;
+pub(crate) mod plan;
 mod repeats;
 mod settings;
 mod status;
@@ -43,7 +44,7 @@ pub use integrations::{dot, github, gitlab};
 pub(crate) use integrations::{dot_graph, gitlab_totals, mermaid};
 pub use markdown::markdown;
 pub use plan::failure;
-pub(crate) use plan::{headline, of_plan, outlook};
+pub(crate) use plan::{headline, of_plan, outage, outlook};
 pub(crate) use repeats::without_repeats;
 pub use status::status;
 pub(crate) use status::{HostStatus, Status};
@@ -135,6 +136,13 @@ pub enum Sign {
     Change,
     /// Added.
     Add,
+}
+
+impl Report {
+    /// What a plan without steps says last if the cluster has no quorum.
+    fn outage(&self) -> Option<&Text> {
+        self.facts.iter().find(|(name, _)| *name == plan::STATE).map(|(_, words)| words)
+    }
 }
 
 impl Section {

@@ -12,6 +12,7 @@ mod defragmentation;
 mod disturbances;
 mod divergence;
 mod evidence;
+mod installs;
 mod joining;
 mod known_bugs;
 mod leader;
@@ -27,14 +28,14 @@ use crate::base::finding::{Finding, permit};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::{ClusterModel, Member};
-use crate::cluster::op::{Channel, Op};
+use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::topology::{MinCanLose, Policy};
 
 pub(crate) use alarms::alarm_is_back;
 pub use disturbances::{troubles, unfinished_apply};
 pub(crate) use evidence::NamedEvidence;
-pub(crate) use known_bugs::of_version as known_bugs_of;
+pub(crate) use known_bugs::{of_target as known_bugs_of_target, of_version as known_bugs_of};
 pub use quorum::missed_floor;
 pub(crate) use trust::Trust;
 pub use versions::unreachable_version;
@@ -124,6 +125,8 @@ const RULES: &[Rule] = &[
 /// rules first, and its evidence is then read again.
 const EVIDENCE_RULES: &[Rule] = &[
     certificates::member_can_come_back,
+    leader::next_leader_reaches_everyone,
+    installs::none_has_failed,
     v2_keys::none_block_the_upgrade,
     defragmentation::no_snapshot_is_under_way,
     defragmentation::no_backup_is_read,
@@ -179,7 +182,7 @@ impl<'a> Case<'a> {
 
     /// Whether the action changes the member list or one of its entries.
     fn changes_members(&self) -> bool {
-        self.op.channel() == Channel::Membership && !matches!(self.op, Op::MoveLeader { .. })
+        self.op.changes_members()
     }
 
     /// Whether the action makes a listed member temporarily unavailable.

@@ -36,7 +36,7 @@ use member_list::{MembersById, RaftSnapshot};
 use wal::Wal;
 
 pub use backup::read_backup;
-pub(crate) use backup::{disable_authentication, ends_with_digest};
+pub(crate) use backup::{disable_authentication, ends_with_digest, members_in_database};
 pub(crate) use backup_contents::{Contents, contents};
 pub(crate) use keyspace::{count_keys, read_keyspace};
 pub(crate) use salvage::{Replay, cause_of_failure};

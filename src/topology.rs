@@ -6,7 +6,7 @@
 mod deserialize;
 mod driver;
 mod findings;
-mod hooks;
+pub(crate) mod hooks;
 mod load;
 mod members;
 mod older_keys;
@@ -113,11 +113,15 @@ impl Topology {
     pub fn place_of(&self, live: &LiveMember) -> DataLocation {
         let entry = live.name.as_ref().and_then(|name| self.member(name));
         let entry = entry.filter(|entry| entry.peer_urls.shares_host(&live.peer_urls));
+        entry.map_or_else(|| self.last_place_of(live), MemberSpec::place)
+    }
+
+    /// Where a member last ran, by the client URLs that it has published. Its peer URLs may lead to its next host already.
+    pub(crate) fn last_place_of(&self, live: &LiveMember) -> DataLocation {
         let clients = live.client_urls.without(&self.services());
         let urls = if clients.is_empty() { &live.peer_urls } else { &clients };
-        let host = urls.first_host().to_owned();
         let (data_dir, wal_dir) = (self.host.data_dir.clone(), self.host.wal_dir.clone());
-        entry.map_or(DataLocation { host, data_dir, wal_dir }, MemberSpec::place)
+        DataLocation { host: urls.first_host().to_owned(), data_dir, wal_dir }
     }
 }
 

@@ -13,26 +13,22 @@ use crate::plan::document::Document;
 /// How many observations in a row may be outdated when their action is due, before the run gives up.
 const MOST_OUTDATED: usize = 20;
 
+/// Whether an action may be sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Readiness {
+    /// Nothing else is due before it.
+    Ready,
+    /// Something was done or time has passed, so the action must be judged again.
+    ObserveAgain,
+}
+
 /// The cluster, its hosts, the operator and the clock.
 pub trait Environment {
     /// Observes the cluster, and checks that this run still holds the lock.
     fn observe(&mut self) -> impl Future<Output = Observed>;
 
-    /// Does what is left to do for earlier steps. `Ok(true)`: there was something, so the observation is outdated.
-    fn follow_up(&mut self, _next: &Action) -> impl Future<Output = Result<bool, Finding>> {
-        async { Ok(false) }
-    }
-
-    /// Lets the operator pause the run before an action. `Ok(true)`: the run was paused, so the observation is
-    /// outdated.
-    fn pause(&mut self, before: &Action) -> impl Future<Output = Result<bool, Finding>>;
-
-    /// Gathers the evidence that only this action needs. `true`: there was some, and the next observation carries it.
-    fn gather(&mut self, before: &Action) -> impl Future<Output = bool>;
-
-    /// Performs one preparation that is due before an action. `Ok(true)`: a preparation was performed, so the
-    /// observation is outdated.
-    fn prepare(&mut self, before: &Action) -> impl Future<Output = Result<bool, Finding>>;
+    /// Does the next thing that is due before an action, if there is one.
+    fn get_ready(&mut self, action: &Action) -> impl Future<Output = Result<Readiness, Finding>>;
 
     /// Performs an action, which is safe to repeat. Only the next observation shows the outcome: after *not yet*
     /// the action may still take effect; after any other error it will not, even if retried.
@@ -64,9 +60,9 @@ pub async fn run_plan(
         let standing = observed.look.cluster.as_ref().ok().map(ClusterModel::standing);
         world.note(Event::Look(run.done(), standing))?;
         if let Next::Act(action) = &next {
-            match get_ready(world, action).await {
-                Ok(false) => {}
-                Ok(true) => {
+            match world.get_ready(action).await {
+                Ok(Readiness::Ready) => {}
+                Ok(Readiness::ObserveAgain) => {
                     run.pass_between_steps(world.now().saturating_sub(before));
                     before = world.now();
                     continue;
@@ -104,12 +100,4 @@ pub async fn run_plan(
             }
         }
     }
-}
-
-/// `Ok(true)`: time has passed, so the action must be judged again.
-async fn get_ready(world: &mut impl Environment, action: &Action) -> Result<bool, Finding> {
-    Ok(world.follow_up(action).await?
-        || world.pause(action).await?
-        || world.gather(action).await
-        || world.prepare(action).await?)
 }

@@ -22,10 +22,10 @@ use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::recording::Recording;
-use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::progress::done::is_under_way;
 use crate::plan::progress::stale;
+use crate::plan::{Step, assumed_health};
 use crate::safety::{NamedEvidence, alarm_is_back, judge};
 
 use failed_join::FailedJoin;
@@ -194,12 +194,13 @@ impl<'p> Run<'p> {
         let Some(wanted) = self.action_for(step, cluster) else { return Ok(Decision::RolledBack) };
         let evidence = &self.plan.named_evidence(&observed.seen);
         let later = self.plan.steps.iter().skip(step.id).map(|later| &later.action);
-        let first = evidence.trust.move_leader_first(cluster, &wanted, later);
+        let first = evidence.move_leader_first(cluster, &wanted, later);
         let action = first.as_ref().unwrap_or(&wanted);
         self.check_answer(action, cluster, evidence)?;
         // The step is judged as if leadership had already moved. This avoids a transfer for a step that is then
         // refused.
         let cluster = if first.is_some() { &cluster.after(action)? } else { cluster };
+        let cluster = &assumed_health::for_step(&self.plan, step, cluster, &observed.seen);
         stale::health::check_lost_members(&self.plan, self.done(), cluster)?;
         judge(cluster, &wanted, evidence, &self.plan.limits)?;
         stale::health::check_margin(step, &wanted, cluster)?;
@@ -356,5 +357,38 @@ const fn is_resent(op: Op<'_>) -> bool {
 impl From<Look> for Observed {
     fn from(look: Look) -> Self {
         Self { look, seen: Recording::default(), unfinished_upkeep: None, failed_start: None }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::member::MemberId;
+    use crate::cluster::observation::Observation;
+    use crate::evidence::links::BrokenLink;
+    use crate::plan::make::make;
+    use crate::plan::request::{ChangeRequest, Request, Task};
+
+    #[test]
+    fn one_end_of_a_broken_link_restarts_while_the_other_serves() {
+        let recording = |live: &str| {
+            let mut seen = Recording::from(live.parse::<Observation>().unwrap());
+            seen.evidence.broken_links = vec![BrokenLink([MemberId(2), MemberId(3)])];
+            seen
+        };
+        let mut asked = ChangeRequest::default();
+        asked.members.restart.insert("m2".into());
+        let request = Request { task: Task::Change(asked), ..Request::default() };
+        let plan = make(&"m1 m2 m3".parse().unwrap(), &recording("voters=(m1* m2 m3|)"), &request);
+        let acts = |live: &str| {
+            let seen = recording(live);
+            let cluster = Ok(plan.observed(&seen.live));
+            let look = Look { since: Duration::ZERO, cluster, evidence: Vec::new(), interrupts: 0 };
+            let observed = Observed { look, seen, unfinished_upkeep: None, failed_start: None };
+            let mut run = Run::new(Cow::Borrowed(&plan), RunOptions::from(&*plan));
+            run.next(&observed, Duration::ZERO) == Next::Act(plan.steps[0].action.clone())
+        };
+        assert!(acts("voters=(m1* m2 m3|)") && acts("voters=(m1* m2| m3)"));
+        assert!(!acts("voters=(m1* m2 m3!)") && !acts("voters=(m1* m2 m3^)"));
     }
 }

@@ -72,7 +72,7 @@ async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
         &members.map(|member| (member.name.clone(), member.peer_urls.clone())).collect();
     try_join_all(topology.members.iter().map(|entry| async move {
         let job = Job { members: members.clone(), ..Job::at_home(entry) };
-        machines.perform(&job, &mut |_| {}).await
+        machines.do_job(&job, &mut |_| {}).await
     }))
     .await?;
     let endpoints = topology.members.iter().flat_map(|member| &member.client_urls).cloned();

@@ -16,12 +16,12 @@ use crate::base::json;
 use crate::cli::args::{Backup, BackupCommand, TextOrJson};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
-use crate::cli::look::look;
 use crate::cli::{Exit, block_on, until_interrupted};
 use crate::cluster::member::{ClusterId, Health};
 use crate::cluster::observation::Observation;
-use crate::etcd::{Cluster, backup_source};
+use crate::etcd::{Cluster, backup_source, with_warning};
 use crate::evidence::v2;
+use crate::gather::look::look;
 use crate::report::OUTPUT_VERSION;
 
 use names::Names;
@@ -68,7 +68,7 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
         None => names.long(revision, time),
     })
     .await;
-    let size = cluster.backup(&live, &path).await?;
+    let size = watching_room(cluster.backup(&live, &path), &cluster, &live, console).await?;
 
     let is_brief = args.dir.is_some() && args.format == TextOrJson::Text;
     if is_brief && args.keep.is_none() && args.etcdutl.is_none() {
@@ -115,9 +115,21 @@ async fn stream(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
     let live = sources(&cluster, args, wanted.as_ref(), console).await?;
-    let size = cluster.stream_backup(&live, out.into()).await?;
+    let streaming = cluster.stream_backup(&live, out.into());
+    let size = watching_room(streaming, &cluster, &live, console).await?;
     console.note(format!("{} written", Size(size)));
     Ok(Exit::Done)
+}
+
+/// A backup is worth the room that it costs, so it goes on after the warning.
+async fn watching_room<T>(
+    backup: impl Future<Output = T>,
+    cluster: &Cluster,
+    live: &Observation,
+    console: Console,
+) -> T {
+    let warn = |warning| console.report(&[warning]);
+    Box::pin(with_warning(backup, cluster.room_runs_out(live), warn)).await
 }
 
 /// The members that a backup may come from. Warns of what it may lack.

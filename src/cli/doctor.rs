@@ -12,14 +12,14 @@ use crate::base::json;
 use crate::base::text::Text;
 use crate::cli::args::{Doctor, DoctorFormat};
 use crate::cli::console::Console;
-use crate::cli::look::look;
 use crate::cli::progress::{BAR, bar};
-use crate::cli::status::assess;
 use crate::cli::{Exit, block_on, file};
 use crate::cluster::observation::Observation;
 use crate::etcd::{Cluster, backup_source, with_needed_role};
 use crate::evidence::examination::{Examination, NotMeasured};
 use crate::evidence::keyspace::Keyspace;
+use crate::gather::look::look;
+use crate::gather::status::assess;
 use crate::report::{Checkup, Depth, Status};
 use crate::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
 
@@ -85,7 +85,13 @@ async fn read_keys(
     let mut copy = File::from_std(unlinked_file(size).map_err(|why| in_one_line(&why))?);
     let reading =
         progress(format!("Reading a snapshot of {}", Text::from(member).as_str()), size, console);
-    let received = cluster.receive(endpoint, &mut copy, reading).await;
+    let received = tokio::select! {
+        biased;
+        received = cluster.receive(endpoint, &mut copy, reading) => received,
+        warning = cluster.room_runs_out(live) => {
+            return Err(format!("the snapshot was ended early: {}", in_one_line(&warning).as_str()).into());
+        }
+    };
     received.map_err(|error| with_needed_role(&error.to_string()))?;
     let keys = read_keyspace(
         &copy.into_std().await,

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf, absolute};
 
 use tempfile::NamedTempFile;
 
-use crate::apply::journal::ShownLine;
+use crate::backend::journal::ShownLine;
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::text::sha256;

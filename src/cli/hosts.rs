@@ -70,9 +70,3 @@ pub(super) fn whole_path(path: &str) -> Result<String, Finding> {
     let whole = absolute(path).map_err(|error| file::unreadable(Path::new(path), &error))?;
     Ok(whole.display().to_string())
 }
-
-pub(super) fn needs_ssh(flag: &str) -> Finding {
-    Finding::refusal("E0519", format!("`{flag}` needs the driver `ssh`"))
-        .help("write `driver: { kind: ssh }` into the file")
-        .help("to give every member the file's settings with this driver: `--restart all`")
-}

@@ -7,10 +7,12 @@ use std::path::Path;
 
 use crate::base::finding::Finding;
 use crate::cli::console::Console;
-use crate::cli::look::look;
-use crate::cli::{Exit, args, block_on, file, gather, hosts};
+use crate::cli::{Exit, args, block_on, file, hosts};
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::Hosts;
+use crate::gather::look::look;
+use crate::gather::planning::needs_ssh;
+use crate::gather::{self, TopologyFile};
 use crate::report::adopt::{self, Reached};
 use crate::report::counted;
 use crate::topology::{Connect, Ssh};
@@ -21,13 +23,18 @@ pub(super) fn observe(args: &args::Observe, console: Console) -> Result<Exit, Ve
     let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
     let machines = wanted.as_ref().map(|wanted| wanted.machines(console)).transpose()?;
     let live = block_on(async {
-        let mut live = gather::recording(wanted.as_ref().zip(machines.as_ref()), &cluster).await?;
+        let file = wanted.as_ref().zip(machines.as_ref()).map(|(wanted, hosts)| TopologyFile {
+            topology: &wanted.topology,
+            hooks: &wanted.hooks,
+            hosts,
+        });
+        let mut live = gather::recording(file, &cluster).await?;
         if args.check_data {
             live.evidence.data = cluster.verify(&live.live).await.comparison;
         }
         if let Some(machines) = machines.as_ref().filter(|_| args.check_hosts) {
-            let seen = gather::hosts(machines, &live).await;
-            live.evidence.hosts = Some(seen.ok_or_else(|| hosts::needs_ssh("--check-hosts"))?);
+            let seen = gather::host_facts(machines, &live).await;
+            live.evidence.hosts = Some(seen.ok_or_else(|| needs_ssh("--check-hosts"))?);
         }
         Ok(live)
     })?;

@@ -7,25 +7,21 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::iter;
-use tokio::time::{sleep, timeout};
 
-use crate::base::amount::{TimeSpan, now};
-use crate::base::finding::{Finding, code};
-use crate::base::json;
+use crate::base::finding::Finding;
 use crate::cli::args::{self, Format, HostFlags, Requests, command_line};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::output::Results;
-use crate::cli::{Exit, block_on, gather, hosts};
-use crate::cluster::observation::Observation;
+use crate::cli::{Exit, block_on};
 use crate::etcd::Cluster;
-use crate::evidence::recording::Recording;
+use crate::gather::planning::{EvidenceFlags, plan_live, wait_for_defragmentation};
 use crate::machines::Machines;
 use crate::plan::diff;
 use crate::plan::document::Document;
 use crate::plan::make::make;
 use crate::plan::request::{ChangeRequest, Request, Task};
-use crate::report::{PlanView, failure, github, html, markdown};
+use crate::report::{PlanView, failure, github, html, markdown, outage};
 
 /// How many clusters are planned concurrently.
 const AT_ONCE: usize = 16;
@@ -95,12 +91,14 @@ impl OneFile<'_> {
     async fn plan(self, console: Console) -> Result<Document, Vec<Finding>> {
         let args = self.args;
         let wanted = file::topology(self.file)?;
+        let request = request(&wanted, &args.requests, args.hosts);
         let Some(recording) = &args.live else {
             let cluster = args.connection.cluster(Some(&wanted))?;
-            let limit = wanted.topology.policy.step_timeout;
-            wait_for_defragmentation(&cluster, &args.requests, limit, console).await;
+            let flags = EvidenceFlags { checks_hosts: args.hosts.check_hosts, skips_hashes: false };
+            let patience = wanted.topology.policy.step_timeout.0;
             let machines = &mut wanted.machines(console)?;
-            return plan_live(&wanted, &cluster, machines, &args.requests, args.hosts, true).await;
+            return plan_file(&wanted, &request, flags, patience, (&cluster, machines), console)
+                .await;
         };
         let recording = self.own(recording, "json");
         let live = file::observation(&recording)?;
@@ -110,7 +108,7 @@ impl OneFile<'_> {
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
                 .into());
         }
-        Ok(make(&wanted.topology, &live, &request(&wanted, &args.requests, args.hosts)))
+        Ok(make(&wanted.topology, &live, &request))
     }
 
     /// Prints and saves the plan, and suggests the next command.
@@ -136,6 +134,11 @@ impl OneFile<'_> {
             return Ok(Exit::after(&plan.findings));
         }
         if plan.steps.is_empty() {
+            // These formats have no place for a sentence.
+            let is_data = matches!(args.output.format, Format::Json | Format::Dot | Format::Gitlab);
+            if let Some(words) = outage(plan).filter(|_| is_data) {
+                console.note(words);
+            }
             return Ok(Exit::Done);
         }
         if args.output.format == Format::Text {
@@ -175,82 +178,22 @@ impl OneFile<'_> {
     }
 }
 
-/// Gathers the evidence that the flags ask for, and plans. `may_verify` is false with `--no-verify`.
-pub(super) async fn plan_live(
+/// Plans a file for its live cluster. A defragmentation that is under way may hold that up for `patience`.
+pub(super) async fn plan_file(
     wanted: &Wanted,
-    cluster: &Cluster,
-    machines: &mut Machines,
-    requests: &Requests,
-    flags: HostFlags,
-    may_verify: bool,
+    request: &Request,
+    flags: EvidenceFlags,
+    patience: Duration,
+    (cluster, machines): (&Cluster, &mut Machines),
+    console: Console,
 ) -> Result<Document, Vec<Finding>> {
-    let probes_hosts = wanted.topology.driver.capabilities().probes_hosts;
-    if flags.sync_settings && !probes_hosts {
-        return Err(hosts::needs_ssh("--sync-settings").into());
-    }
-    let mut seen = match gather::recording(Some((wanted, machines)), cluster).await {
-        Err(why) if requests.bootstrap && is_silence(&why) => {
-            return plan_bootstrap(wanted, machines).await;
-        }
-        Err(why) if requests.destroy && is_silence(&why) => {
-            let disks = machines.inspect_disks(&wanted.topology).await;
-            let mut seen = without_answer();
-            seen.evidence.checks.extend(disks.unchecked(&wanted.topology, "whose data is there"));
-            seen.evidence.remains.survey.disks = disks.disks();
-            seen
-        }
-        seen => seen?,
-    };
-    let request = request(wanted, requests, flags);
-    if may_verify && request.change().is_some_and(|asked| gather::needs_hashes(asked, &seen.live)) {
-        seen.evidence.data = cluster.verify(&seen.live).await.comparison;
-    }
-    if flags.need_hosts() {
-        seen.evidence.hosts = gather::hosts(machines, &seen).await;
-    }
-    let plan = make(&wanted.topology, &seen, &request);
-    if probes_hosts || !flags.check_hosts || !plan.applyable {
-        return Ok(plan);
-    }
-    // The other drivers check step by step, so their evidence needs a first plan.
-    let (Ok(findings) | Err(findings)) = machines.check_hosts(&plan.rest(&seen.live), None).await;
-    let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
-    seen.evidence.checks = [findings, vec![Finding::warning("W0510", message)]].concat();
-    Ok(make(&wanted.topology, &seen, &request))
-}
-
-/// `--bootstrap`, when no member answers. A first plan says which member the hosts are checked for.
-async fn plan_bootstrap(
-    wanted: &Wanted,
-    machines: &mut Machines,
-) -> Result<Document, Vec<Finding>> {
-    let (topology, request) = (&wanted.topology, wanted.request(Task::Bootstrap));
-    let mut seen = without_answer();
-    let plan = make(topology, &seen, &request);
-    if !plan.applyable {
-        return Ok(plan);
-    }
-    (seen.evidence.hosts, seen.evidence.listening) =
-        tokio::join!(machines.host_facts(&plan.base), gather::listening(topology, &seen.live));
-    if seen.evidence.hosts.is_none() {
-        let (Ok(findings) | Err(findings)) = machines.check_hosts(&plan, None).await;
-        seen.evidence.checks = findings;
-    }
-    Ok(make(topology, &seen, &request))
-}
-
-fn is_silence(why: &[Finding]) -> bool {
-    why.iter().all(|finding| finding.code == code::NO_ANSWER)
-}
-
-/// The recording of a cluster of which no member answers.
-fn without_answer() -> Recording {
-    let format_version = json::FORMAT_VERSION.to_owned();
-    Observation { format_version, observed_at: now(), ..Observation::default() }.into()
+    let on_wait = || console.note("Waiting for a member that is still defragmenting.");
+    wait_for_defragmentation(request, patience, cluster, on_wait).await;
+    Box::pin(plan_live(&wanted.topology, request, flags, cluster, machines)).await
 }
 
 /// What the flags of `plan` or `apply -f` ask of the planner.
-fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) -> Request {
+pub(super) fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) -> Request {
     let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
     let restart = if requests.restart == ["all"] {
         wanted.topology.members.iter().map(|member| member.name.clone()).collect()
@@ -271,25 +214,6 @@ fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) -> Request {
         requests.upkeep().map_or(Task::Change(change), Task::Upkeep)
     };
     Request { allow_outage: requests.allow_outage, ..wanted.request(task) }
-}
-
-/// A member continues to defragment after its apply is killed. Until it finishes, a plan would treat it as down.
-pub(super) async fn wait_for_defragmentation(
-    cluster: &Cluster,
-    requests: &Requests,
-    limit: TimeSpan,
-    console: Console,
-) {
-    if requests.upkeep().is_none() || !cluster.is_defragmenting().await {
-        return;
-    }
-    console.note("Waiting for a member that is still defragmenting.");
-    let waiting = async {
-        while cluster.is_defragmenting().await {
-            sleep(Duration::from_millis(250)).await;
-        }
-    };
-    let _ = timeout(limit.0, waiting).await;
 }
 
 /// Reports why there is no plan: on standard error, and in the output format if that can show errors.

@@ -19,10 +19,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 use crate::apply::Event;
-use crate::apply::live::Operator;
+use crate::apply::operator::Operator;
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::text::Text;
 use crate::cli::console::Console;
 use crate::cli::diagnostic::is_unicode;
 use crate::cluster::action::Action;
@@ -64,9 +63,7 @@ pub(super) struct ProgressView {
     /// The numbers of the steps that promote.
     promotions: Vec<usize>,
     /// The cluster's standing at the last observation. `None`: that observation failed.
-    pub(super) standing: Option<Standing>,
-    /// Whether anything may have been changed.
-    pub(super) has_acted: bool,
+    standing: Option<Standing>,
     /// `--pause`
     pub(super) pauses: bool,
     /// The last action that the operator has allowed. Its retries need no question.
@@ -93,7 +90,6 @@ impl ProgressView {
             leader_moves: moves.map(|step| step.id).collect(),
             promotions: promotions.map(|step| step.id).collect(),
             standing: None,
-            has_acted: false,
             pauses: false,
             allowed: None,
             began: None,
@@ -137,7 +133,6 @@ impl Operator for ProgressView {
                 (self.seen, self.standing) = (done, standing);
             }
             Event::Act(action) => {
-                self.has_acted = true;
                 self.expected = expected_effect(action).map(|effect| (effect, None));
                 self.wait("");
             }
@@ -160,11 +155,6 @@ impl Operator for ProgressView {
             Event::End(_) => self.done = self.done.min(self.seen),
             Event::Wait([]) | Event::Answer(_) => {}
         }
-    }
-
-    fn show_hook(&mut self, line: &Text) {
-        self.has_acted = true;
-        self.show(Event::Output(line));
     }
 
     fn show_copy(&mut self, progress: &CopyProgress) {

@@ -1,23 +1,33 @@
 //! Recovery from a lost quorum: `recover` plans it, and `inspect` and `salvage` run on the hosts.
 
-use crate::base::finding::Finding;
+use std::collections::BTreeMap;
+use std::path::absolute;
+
+use crate::base::finding::{Finding, Severity};
 use crate::base::json;
 use crate::cli::args::{DataDir, Format, Recover, Salvage, command_line};
+use crate::cli::backup::verify::read_back;
 use crate::cli::console::Console;
-use crate::cli::gather::remains;
+use crate::cli::file::Wanted;
 use crate::cli::output::Results;
 use crate::cli::plan::print;
 use crate::cli::{Exit, block_on, file, until_interrupted};
-use crate::evidence::v2::{self, V2KeysReport};
+use crate::cluster::member::Name;
+use crate::cluster::survey::{Backup, Survey};
+use crate::etcd::Cluster;
+use crate::evidence::recording::{Evidence, Recording};
+use crate::evidence::remains::Remains;
+use crate::evidence::v2::{self, Inspection, V2KeysReport};
+use crate::gather::remains::survey;
 use crate::plan::make::make;
 use crate::plan::request::{Request, Task};
-use crate::storage::{Replay, inspection};
+use crate::storage::{Contents, Replay, UnpackedBackup, contents, inspection};
+use crate::topology::Driver;
 
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
 pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = file::topology(&args.file)?;
-    let settings = args.connection.settings(Some(&wanted))?;
-    let seen = remains::gather(args, &wanted, settings, console)?;
+    let seen = gather(args, &wanted, console)?;
     let request = Request {
         // Warnings about the file would distract from an outage.
         warnings: Vec::new(),
@@ -41,6 +51,60 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         console.note(format!("To perform it: `{apply}`"));
     }
     Ok(Exit::after(&plan.findings))
+}
+
+/// Reads the files that the flags name, and surveys what is left of the cluster.
+fn gather(args: &Recover, wanted: &Wanted, console: Console) -> Result<Recording, Vec<Finding>> {
+    let settings = args.connection.settings(Some(wanted))?;
+    let (backup, contents) = backup(args, &wanted.topology.driver)?.unzip();
+    let password = settings.password.as_ref().map(|password| password.0.as_str());
+    let about_backup =
+        contents.as_ref().map(|contents| contents.warnings(settings.user.as_deref(), password));
+    let lost = args.lost.iter().map(|name| name.as_str().into()).collect();
+    let named = Remains {
+        survey: Survey { backup, lost, ..Survey::default() },
+        accepts_foreign_backup: args.foreign_backup,
+        backup: contents.map(|contents| contents.facts),
+        ..Remains::default()
+    };
+    let mut by_hand = BTreeMap::new();
+    for (name, path) in &args.disk {
+        let name = Name::from(name.as_str());
+        by_hand.insert(name.clone(), Inspection::from_json(&name, &file::text(path)?)?);
+    }
+    let cluster = Cluster::new(settings)?;
+    let remains = block_on(async {
+        let machines = wanted.machines(console)?.with_host_program(args.host_program.path());
+        let on_failures = |warnings: Vec<Finding>| {
+            machines.drain_notices().into_iter().for_each(|line| console.note(line));
+            console.report(&warnings);
+        };
+        Box::pin(survey(&wanted.topology, named, by_hand, &cluster, &machines, on_failures)).await
+    })?;
+    let checks = about_backup.unwrap_or_default();
+    Ok(Recording {
+        evidence: Evidence { remains, checks, ..Evidence::default() },
+        ..Recording::default()
+    })
+}
+
+/// The backup to restore, verified, and what it holds.
+fn backup(args: &Recover, driver: &Driver) -> Result<Option<(Backup, Contents)>, Vec<Finding>> {
+    let Some(path) = &args.backup else { return Ok(None) };
+    if driver.restores_by_hand() {
+        UnpackedBackup::refuse_packed(path)?;
+    }
+    // Make the path absolute: scripts and programs that run elsewhere use it too.
+    let file = UnpackedBackup::open(&absolute(path).unwrap_or(path.clone()))?;
+    let mut backup = file.read()?;
+    if let Some(program) = &args.etcdutl {
+        let refusal = |finding| Finding { severity: Severity::Refusal, ..finding };
+        block_on(async { Ok(read_back(&file, program).await.map_err(refusal)?) })?;
+    }
+    if args.foreign_backup {
+        backup.members.clear();
+    }
+    Ok(Some((backup, contents(file.path())?)))
 }
 
 /// `etcdplan inspect`: what a data directory holds, as JSON for people and for `recover --disk`.

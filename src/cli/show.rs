@@ -1,6 +1,6 @@
 //! `etcdplan show`: a saved plan, even a stale or applied one, or the journal of a run.
 
-use crate::apply::journal::ShownLine;
+use crate::backend::journal::ShownLine;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cli::args::{Format, Show};

@@ -4,19 +4,17 @@ use std::env;
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
-use futures_util::future::join;
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::base::amount::now;
 use crate::base::finding::{Finding, code};
 use crate::base::json;
 use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
-use crate::cli::look::look;
 use crate::cli::{Exit, block_on, file, hosts, until_interrupted};
-use crate::cluster::observation::Observation;
 use crate::etcd::Cluster;
+use crate::gather::status::examine;
 use crate::report::{Depth, HostStatus, OUTPUT_VERSION, Status, diagnostics, text};
 use crate::topology;
 
@@ -99,40 +97,6 @@ fn print_only_hosts(
         }))),
         StatusFormat::Prometheus => Ok(Exit::Done),
     }
-}
-
-/// Finds all that is wrong with the cluster.
-async fn examine(
-    cluster: &Cluster,
-    named: Option<&topology::Cluster>,
-    verifies: bool,
-) -> Result<Status, Vec<Finding>> {
-    let began = Instant::now();
-    let live = look(cluster).await?;
-    Ok(assess(cluster, &live, began.elapsed(), named, verifies).await)
-}
-
-/// Adds the certificates and a comparison of the data to an observation, which `took` this long.
-pub(super) async fn assess(
-    cluster: &Cluster,
-    live: &Observation,
-    took: Duration,
-    named: Option<&topology::Cluster>,
-    verifies: bool,
-) -> Status {
-    let name = named.map(|named| named.name.as_str());
-    let mut status = Status::new(live.clone(), name).with_databases(cluster.databases());
-    status.findings.splice(0..0, named.and_then(|named| named.check_id(live).err()));
-    let certificates = cluster.certificates(live, None, took);
-    let compared = async {
-        if verifies {
-            status.verified(cluster.verify(live).await)
-        } else {
-            status.compared(cluster.compare(live).await)
-        }
-    };
-    let (certificates, status) = join(certificates, compared).await;
-    status.with_certificates(certificates)
 }
 
 /// Prints a line of JSON for each observation, or the text whenever it changes. A failed observation is printed too.

@@ -363,10 +363,14 @@ impl Member {
 
 /// Whether a member runs in the same process as before. A member that was down has a new one now.
 pub fn is_same_process(before: &LiveMember, now: &LiveMember) -> bool {
+    before.health.may_run() && is_same_start(before.started_at, now.started_at)
+}
+
+/// Whether two start times may be those of one process.
+pub(crate) fn is_same_start(before: Option<u64>, now: Option<u64>) -> bool {
     // Linux derives the start time of a process from the boot time in whole seconds, which can shift by one
     // second when the clock is set.
-    let dates = before.started_at.zip(now.started_at);
-    before.health.may_run() && dates.is_none_or(|(a, b)| matches!(a.abs_diff(b), 0 | 1000))
+    before.zip(now).is_none_or(|(a, b)| matches!(a.abs_diff(b), 0 | 1000))
 }
 
 /// The finding for voters that are enough for a quorum, but cannot all reach each other.

@@ -108,7 +108,7 @@ pub struct LiveMember {
     /// Its health, judged from all available evidence.
     pub health: Health,
     /// Whether it appears to be running although it does not answer: a peer is connected to it, or a process
-    /// listens at its address.
+    /// listens at its address. For a dead member: a peer still has a connection to it, on which nothing arrives.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub connected: bool,
     /// A human-readable reason why it is not healthy.
@@ -381,6 +381,19 @@ impl From<AlarmKind> for Disturbance {
             AlarmKind::NoSpace => Self::NoSpace,
             AlarmKind::Corrupt => Self::Corrupt,
         }
+    }
+}
+
+impl LiveMember {
+    /// Whether it counts as dead only because it sends nothing to the leader. That is enough to replace it, but it may
+    /// be running behind a broken network, so its data is never deleted or moved.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.health == Health::Dead && self.connected
+    }
+
+    /// Whether there is a sign that it runs, although it does not answer.
+    pub(crate) fn is_heard_of(&self) -> bool {
+        self.connected && !self.is_silent()
     }
 }
 

@@ -9,18 +9,20 @@ mod stored;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use strum::{Display, EnumString};
+use strum::{Display, EnumDiscriminants, EnumIter, EnumString};
 
 use crate::base::amount::Size;
 use crate::base::url::Urls;
 use crate::base::version::Version;
-use crate::cluster::action::{DataLocation, Origin};
+use crate::cluster::action::{Action, DataLocation, Origin};
 use crate::cluster::member::{ClusterId, MemberId, Name};
 
 pub(crate) use stored::force_new_cluster_token;
 
 /// What a step does to its member. A step for the whole cluster, such as a compaction, names the leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumDiscriminants)]
+#[strum_discriminants(name(StepKind), vis(pub), derive(PartialOrd, Ord, EnumIter))]
+#[strum_discriminants(doc = "A kind of step, without its arguments.")]
 pub(crate) enum Op<'a> {
     /// Adds a member that does not vote yet.
     AddLearner { peer_urls: &'a Urls },
@@ -97,9 +99,17 @@ pub(crate) enum Channel {
 )]
 #[serde(rename_all = "UPPERCASE")]
 #[strum(serialize_all = "UPPERCASE")]
-pub(crate) enum AlarmKind {
+#[expect(missing_docs, reason = "they would change the form of the schema")]
+pub enum AlarmKind {
     NoSpace,
     Corrupt,
+}
+
+impl StepKind {
+    /// The kind of an action.
+    pub fn of(action: &Action) -> Self {
+        action.op().into()
+    }
 }
 
 impl Op<'_> {
@@ -125,6 +135,11 @@ impl Op<'_> {
             | Self::EnableDowngrade { .. }
             | Self::CancelDowngrade => Channel::Maintenance,
         }
+    }
+
+    /// Whether the step changes the member list.
+    pub(crate) const fn changes_members(self) -> bool {
+        matches!(self.channel(), Channel::Membership) && !matches!(self, Self::MoveLeader { .. })
     }
 
     /// Whether the step leaves the member list and all hosts as they are.

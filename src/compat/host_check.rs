@@ -8,9 +8,9 @@ use crate::base::finding::Finding;
 use crate::cluster::member::MemberId;
 use crate::cluster::op::Op;
 use crate::compat::host_check::facts::{Check, Facts};
+use crate::compat::job::Job;
 use crate::config::{Key, Values};
 use crate::evidence::hosts::HostFacts;
-use crate::plan::job::Job;
 use crate::plan::preflight::checks::Start;
 use crate::plan::{Plan, Step};
 
@@ -38,7 +38,7 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
         awaits_install: false,
         topology: &plan.topology,
         members: &plan.base.members,
-        job,
+        job: &job.for_engine(),
         facts: &HostFacts { readiness: facts.readiness.clone(), ..HostFacts::default() },
         values: &values,
         changes: &[],

@@ -30,12 +30,12 @@ pub mod graph {
 
 /// The work on a host for one step.
 pub mod job {
-    pub use crate::plan::job::Job;
+    pub use crate::compat::job::Job;
 }
 
 /// The journal of a run.
 pub mod journal {
-    pub use crate::apply::journal::{Fact, Journal, JournalEntry, folder};
+    pub use crate::backend::journal::{Fact, Journal, JournalEntry, folder};
 }
 
 /// What a run knows about its cluster.

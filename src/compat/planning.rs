@@ -16,7 +16,6 @@ use crate::plan::diff::{self, Change, Requests};
 use crate::plan::document::Document;
 use crate::plan::make::make;
 use crate::plan::order::graph::{Graph, Order};
-use crate::plan::purpose::Purpose;
 use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::plan::summary::Turnover;
 use crate::plan::{Plan, Source, Step, order, saved, target};
@@ -142,7 +141,7 @@ impl Plan {
     /// The members that join, those that stay and change, and those that leave.
     pub fn turnover(&self) -> [BTreeSet<&Name>; 3] {
         let Turnover { joining, changing, leaving } =
-            Turnover::of(self, Purpose::of(&self.base, &self.steps));
+            Turnover::of(self, Document::from(self.clone()).purpose());
         [joining, changing, leaving]
     }
 }

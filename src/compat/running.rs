@@ -5,19 +5,22 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::time::Duration;
 
-use crate::apply::environment::{Environment, run_plan};
-use crate::apply::live::{Access, ApplyOverrides, Operator, run_live};
+use crate::apply::environment::{Environment, Readiness, run_plan};
+use crate::apply::live::Access;
+use crate::apply::operator::Operator;
 use crate::apply::run::{self, Observed};
+use crate::apply::session::{SessionFlags, run_session};
 use crate::apply::{Event, Look, Next, RunOptions};
+use crate::backend::keys::last_apply::{self, ApplyState};
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::member::Name;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
 use crate::cluster::survey::Disk;
-use crate::plan::job::Job;
+use crate::etcd::Cluster;
+use crate::plan::Plan;
 use crate::plan::progress::{Progress, stale};
-use crate::plan::{Plan, Step};
 
 /// A run's interface to the outside world.
 pub trait World {
@@ -50,16 +53,8 @@ impl<W: World> Environment for W {
         self.look().await.into()
     }
 
-    fn pause(&mut self, before: &Action) -> impl Future<Output = Result<bool, Finding>> {
-        World::pause(self, before)
-    }
-
-    async fn gather(&mut self, _before: &Action) -> bool {
-        false
-    }
-
-    async fn prepare(&mut self, _before: &Action) -> Result<bool, Finding> {
-        Ok(false)
+    async fn get_ready(&mut self, action: &Action) -> Result<Readiness, Finding> {
+        Ok(if self.pause(action).await? { Readiness::ObserveAgain } else { Readiness::Ready })
     }
 
     fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Finding>> {
@@ -95,7 +90,28 @@ pub async fn perform(
     mut access: Access,
     operator: &mut (impl Operator + Send),
 ) -> Result<(), Vec<Finding>> {
-    run_live(&plan.clone().into(), options, &mut access, &ApplyOverrides::default(), operator).await
+    let flags = SessionFlags { lock_timeout: access.lock, ..SessionFlags::default() };
+    run_session(&plan.clone().into(), options, &flags, &mut access, operator).await.result
+}
+
+impl Cluster {
+    /// Records in the cluster that an apply of this plan has started, or has finished. Does nothing without a
+    /// leader, because the write would fail.
+    pub async fn note(
+        &self,
+        holder: &str,
+        plan_id: &str,
+        seen: &Observation,
+        finished: bool,
+    ) -> Result<(), Finding> {
+        let last = seen.last_apply.as_ref();
+        let is_begun = last.is_some_and(|last| !last.finished && last.plan_id.as_str() == plan_id);
+        if is_begun != finished || seen.leader.is_none() {
+            return Ok(());
+        }
+        let state = if finished { ApplyState::Finished } else { ApplyState::Begun(None) };
+        last_apply::write(self, holder, plan_id, seen, state).await
+    }
 }
 
 /// A run of a plan. Each observation shows its position, so it stores only what an observation cannot show.
@@ -167,11 +183,4 @@ impl Known<'_> {
 /// Refuses a plan if a disk has reappeared since it was made, or is ahead of the disk that it starts from.
 pub fn check_disks(plan: &Plan, disks: BTreeMap<Name, Option<Disk>>) -> Result<(), Finding> {
     stale::disks::check_disks(&plan.clone().into(), disks)
-}
-
-impl Job {
-    /// The job for a step, based on the last observation of the cluster. `None`: the step uses etcd's API.
-    pub fn new(plan: &Plan, step: &Step, live: &Observation) -> Option<Self> {
-        Self::for_step(&plan.clone().into(), step, live)
-    }
 }

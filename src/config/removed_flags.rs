@@ -1,4 +1,4 @@
-//! The settings that releases of etcd have removed. A table is needed because the etcd in an image cannot be
+//! The settings that a release of etcd lacks, because it has removed them or is older than they are. A table is needed because the etcd in an image cannot be
 //! asked before it starts. Even an installed binary names only the first flag that it rejects, and never a
 //! variable.
 
@@ -8,13 +8,67 @@ use crate::config::Key;
 
 /// Flags without a successor, by the minor version of etcd 3 that removed them.
 const DROPPED: [(u16, &str); 3] = [
-    (5, "debug log-package-levels"),
+    (5, "debug log-package-levels next-cluster-version-compatible"),
     (
         6,
         "enable-v2 experimental-enable-v2v3 proxy proxy-dial-timeout proxy-failure-wait \
          proxy-read-timeout proxy-refresh-interval proxy-write-timeout",
     ),
     (7, "discovery discovery-proxy"),
+];
+
+const fn v(minor: u16, patch: u16) -> Version {
+    Version::new(3, minor, patch)
+}
+
+/// Flags that 3.4.0 has not, by the first release of each minor version that has them. All minor versions after the
+/// last one have them too. 3.7 has added none.
+const ADDED: [(&[Version], &str); 13] = [
+    (&[v(4, 10)], "auth-token-ttl unsafe-no-fsync"),
+    (&[v(4, 11)], "experimental-watch-progress-notify-interval"),
+    (&[v(4, 16)], "experimental-warning-apply-duration"),
+    (&[v(4, 20), v(5, 2)], "experimental-enable-lease-checkpoint-persist"),
+    (&[v(4, 20), v(5, 5)], "max-concurrent-streams"),
+    (&[v(4, 25), v(5, 8)], "listen-client-http-urls tls-max-version tls-min-version"),
+    (
+        &[v(5, 0)],
+        "backend-bbolt-freelist-type client-cert-file client-key-file enable-log-rotation \
+         experimental-bootstrap-defrag-threshold-megabytes experimental-distributed-tracing-address \
+         experimental-distributed-tracing-instance-id experimental-distributed-tracing-service-name \
+         experimental-downgrade-check-time experimental-enable-distributed-tracing \
+         experimental-memory-mlock experimental-txn-mode-write-with-shared-buffer \
+         log-rotation-config-json peer-client-cert-file peer-client-key-file raft-read-timeout \
+         raft-write-timeout self-signed-cert-validity socket-reuse-address socket-reuse-port \
+         v2-deprecation",
+    ),
+    (&[v(5, 5)], "experimental-compact-hash-check-enabled experimental-compact-hash-check-time"),
+    (&[v(5, 11)], "experimental-distributed-tracing-sampling-rate"),
+    (&[v(5, 14)], "experimental-snapshot-catchup-entries experimental-stop-grpc-service-on-defrag"),
+    (&[v(5, 16)], "experimental-compaction-sleep-interval"),
+    (&[v(6, 0)], ONCE_EXPERIMENTAL),
+    (
+        &[v(6, 0)],
+        "discovery-cacert discovery-cert discovery-dial-timeout discovery-endpoints \
+         discovery-insecure-skip-tls-verify discovery-insecure-transport discovery-keepalive-time \
+         discovery-keepalive-timeout discovery-key discovery-password discovery-request-timeout \
+         discovery-token discovery-user experimental-warning-unary-request-duration feature-gates \
+         log-format max-learners warning-unary-request-duration",
+    ),
+];
+
+/// Flags of 3.6 that 3.5 has only with the prefix `experimental-`.
+const ONCE_EXPERIMENTAL: &str = "bootstrap-defrag-threshold-megabytes compact-hash-check-time \
+     compaction-batch-limit compaction-sleep-interval corrupt-check-time \
+     distributed-tracing-address distributed-tracing-instance-id distributed-tracing-sampling-rate \
+     distributed-tracing-service-name downgrade-check-time enable-distributed-tracing memory-mlock \
+     peer-skip-client-san-verification snapshot-catchup-entries warning-apply-duration \
+     watch-progress-notify-interval";
+
+/// Values that are newer than their flag, in the form of [`ADDED`]. A feature gate counts as a value.
+const ADDED_VALUES: [(&[Version], &str, &str); 3] = [
+    (&[v(5, 32), v(6, 13)], "v2-deprecation", "write-only-skip-check"),
+    (&[v(7, 0)], "feature-gates", "FastLeaseKeepAlive"),
+    (&[v(7, 0)], "feature-gates", "PriorityRequest"),
 ];
 
 /// Flags that 3.5 has renamed.
@@ -37,15 +91,20 @@ const FEATURE_GATES: [(&str, &str); 6] = [
 const VALUES: [(u16, &str, &str); 2] =
     [(5, "logger", "capnslog"), (6, "v2-deprecation", "not-yet")];
 
-/// A setting that a version of etcd no longer has.
+/// A setting that a version of etcd does not have.
 #[derive(Clone, Debug)]
 pub(crate) struct Removed {
     key: Key,
-    since: Version,
-    /// Set if only this value was removed. etcd then rejects it in a variable too.
+    /// The version that lacks it.
+    version: Version,
+    /// The first releases that have it, if it is newer than that version.
+    added: Option<&'static [Version]>,
+    /// The minor version of etcd 3 that has removed it, or else that of `version`.
+    minor: u16,
+    /// Set if only this value is lacking. etcd then rejects it in a variable too.
     value: Option<&'static str>,
-    /// The replacement with the same effect, as a line of `host.env`.
-    successor: Option<String>,
+    /// The replacement with the same effect, as lines of `host.env`.
+    successors: Vec<String>,
 }
 
 impl Removed {
@@ -54,15 +113,27 @@ impl Removed {
         let flag = &*key.flag()?;
         let since = |minor| Self {
             key: key.clone(),
-            since: Version::new(3, minor, 0),
+            version,
+            added: None,
+            minor,
             value: None,
-            successor: None,
+            successors: Vec::new(),
         };
-        let is_dropped = |(_, flags): &&(u16, &str)| flags.split(' ').any(|name| name == flag);
+        if let Some(added) = added_after(flag, version) {
+            let successors = experimental_forms(flag, value, version);
+            return Some(Self { added: Some(added), successors, ..since(version.minor) });
+        }
+        let is_newer = |(added, name, new): &&(&[Version], &str, &str)| {
+            *name == flag && pairs(value).any(|(word, _)| word == *new) && !has(added, version)
+        };
+        if let Some((added, _, new)) = ADDED_VALUES.iter().find(is_newer) {
+            return Some(Self { added: Some(added), value: Some(new), ..since(version.minor) });
+        }
+        let is_dropped = |(_, flags): &&(u16, &str)| lists(flags, flag);
         let removed = if let Some((minor, _)) = DROPPED.iter().find(is_dropped) {
             since(*minor)
         } else if let Some((_, new)) = RENAMED.iter().find(|(old, _)| *old == flag) {
-            Self { successor: Some(format!("{new}: \"{value}\"")), ..since(5) }
+            Self { successors: vec![format!("{new}: \"{value}\"")], ..since(5) }
         } else if let Some(plain) = flag.strip_prefix("experimental-") {
             let successor = match FEATURE_GATES.iter().find(|(old, _)| *old == plain) {
                 Some((_, gate)) => {
@@ -70,45 +141,84 @@ impl Removed {
                 }
                 None => format!("{}: \"{value}\"", Key::from_flag(plain)),
             };
-            Self { successor: Some(successor), ..since(7) }
+            Self { successors: vec![successor], ..since(7) }
         } else {
             let (minor, _, old) =
                 VALUES.iter().find(|(_, name, old)| (*name, *old) == (flag, value))?;
             Self { value: Some(old), ..since(*minor) }
         };
-        (removed.since <= version).then_some(removed)
+        (removed.minor <= version.minor).then_some(removed)
     }
 
     /// The finding for this setting. etcd exits on a removed flag, but ignores a removed variable or key. An
-    /// ignored setting is reported only once: in the upgrade from the last version that has it. `runs` is the current version.
+    /// ignored setting is reported only once: in the change from a version that has it. `runs` is the current version.
     pub(crate) fn finding(
         &self,
         owner: &str,
         is_flag: bool,
         runs: Option<Version>,
     ) -> Option<Finding> {
-        let Self { key, since: Version { major, minor, .. }, .. } = self;
+        let Self { key, minor, added, .. } = self;
+        let is_added_by_patch = added.iter().copied().flatten().any(|first| first.minor == *minor);
+        let etcd = if is_added_by_patch { self.version.to_string() } else { format!("3.{minor}") };
         let flag = key.flag()?;
         let setting = self.value.map_or_else(|| flag.clone(), |value| format!("{flag}={value}"));
+        let has_it = |runs: Version| added.map_or(runs.minor < *minor, |added| has(added, runs));
         let finding = if is_flag || self.value.is_some() {
-            let message = format!(
-                "{owner} has `--{setting}`, with which etcd {major}.{minor} does not start"
-            );
+            let message =
+                format!("{owner} has `--{setting}`, with which etcd {etcd} does not start");
             Finding::refusal("E0526", message)
-        } else if runs.is_some_and(|runs| runs < self.since) {
-            Finding::warning(
-                "W0526",
-                format!("{owner} has `{key}`, which etcd {major}.{minor} ignores"),
-            )
+        } else if runs.is_some_and(has_it) {
+            Finding::warning("W0526", format!("{owner} has `{key}`, which etcd {etcd} ignores"))
         } else {
             return None;
         };
-        let finding = finding.help(format!("remove it in `host.env`: `{key}: \"\"`"));
-        Some(match &self.successor {
-            Some(successor) => {
-                finding.help(format!("to keep its effect, add this to `host.env`: `{successor}`"))
-            }
-            None => finding,
-        })
+        let mut finding = finding.help(format!("remove it in `host.env`: `{key}: \"\"`"));
+        for successor in &self.successors {
+            finding =
+                finding.help(format!("to keep its effect, add this to `host.env`: `{successor}`"));
+        }
+        Some(finding)
     }
+}
+
+/// The first releases that have a flag, if this version is too old for it.
+fn added_after(flag: &str, version: Version) -> Option<&'static [Version]> {
+    let (added, _) = ADDED.iter().find(|(_, flags)| lists(flags, flag))?;
+    (!has(added, version)).then_some(added)
+}
+
+/// Whether a version has what these releases have added.
+fn has(added: &[Version], version: Version) -> bool {
+    let first = added.iter().find(|first| first.minor == version.minor).or(added.last());
+    first.is_none_or(|first| version >= *first)
+}
+
+/// The lines of `host.env` that have the effect of a flag of 3.6 in an older version.
+fn experimental_forms(flag: &str, value: &str, version: Version) -> Vec<String> {
+    let mut forms = Vec::new();
+    if lists(ONCE_EXPERIMENTAL, flag) {
+        forms.push((flag, value));
+    } else if flag == "feature-gates" {
+        for (gate, is_on) in pairs(value) {
+            let known = FEATURE_GATES.iter().find(|(_, known)| *known == gate);
+            forms.extend(known.map(|(plain, _)| (*plain, is_on)));
+        }
+    }
+    let lines = forms.into_iter().filter_map(|(plain, value)| {
+        let flag = format!("experimental-{plain}");
+        let exists = added_after(&flag, version).is_none();
+        exists.then(|| format!("{}: \"{value}\"", Key::from_flag(&flag)))
+    });
+    lines.collect()
+}
+
+/// The parts of `A=true,B=false`. A plain word has an empty value.
+fn pairs(value: &str) -> impl Iterator<Item = (&str, &str)> {
+    let pairs = value.split(',').map(|part| part.split_once('=').unwrap_or((part, "")));
+    pairs.map(|(name, value)| (name.trim(), value.trim()))
+}
+
+fn lists(flags: &str, flag: &str) -> bool {
+    flags.split(' ').any(|name| name == flag)
 }

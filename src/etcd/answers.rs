@@ -6,6 +6,7 @@ use etcd_client::proto::{PbMember, PbResponseHeader, PbStatusResponse};
 
 use super::endpoint_error::EndpointError;
 use super::metrics::Metrics;
+use super::traffic::Traffic;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::LastApply;
@@ -23,6 +24,8 @@ pub(super) struct Answers {
     pub(super) open_ports: BTreeSet<Url>,
     /// The members of the last observation. They supply names that no current member list has.
     pub(super) earlier: Vec<PbMember>,
+    /// For how long the members' counters of received bytes have stood still.
+    pub(super) traffic: Traffic,
 }
 
 /// One member's answer.

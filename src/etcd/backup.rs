@@ -78,7 +78,7 @@ impl Cluster {
     ) -> Result<()> {
         let mut snapshot = self.snapshot(endpoint).await?;
         let (mut file, mut received) = (BufWriter::with_capacity(1 << 20, file), 0);
-        while let Some(message) = next(&mut snapshot).await? {
+        while let Some(message) = self.next_part(endpoint, &mut snapshot).await? {
             file.write_all(message.blob()).await?;
             received += u64::try_from(message.blob().len())?;
             progress(received);
@@ -103,7 +103,7 @@ impl Cluster {
     async fn stream(&self, endpoint: &Url, out: File) -> Result<u64> {
         let mut snapshot = self.snapshot(endpoint).await?;
         let (mut out, mut end) = (BufWriter::with_capacity(1 << 20, out), HeldBack::default());
-        while let Some(message) = next(&mut snapshot).await? {
+        while let Some(message) = self.next_part(endpoint, &mut snapshot).await? {
             out.write_all(&end.pass(message.blob())).await?;
         }
         let size = end.size;
@@ -117,10 +117,16 @@ impl Cluster {
         let snapshot = async |mut client: Client| client.snapshot().await;
         Ok(self.ask(endpoint, SILENCE, snapshot).await.map_err(|error| error_message(&error))?)
     }
-}
 
-async fn next(snapshot: &mut SnapshotStreaming) -> Result<Option<SnapshotResponse>> {
-    Ok(with_timeout(SILENCE, snapshot.message()).await.map_err(|error| error_message(&error))?)
+    /// etcd may refuse a snapshot only in place of its first part.
+    async fn next_part(
+        &self,
+        endpoint: &Url,
+        snapshot: &mut SnapshotStreaming,
+    ) -> Result<Option<SnapshotResponse>> {
+        let part = with_timeout(SILENCE, snapshot.message()).await;
+        Ok(part.map_err(|error| error_message(&self.naming_user(endpoint, error)))?)
+    }
 }
 
 /// The last bytes of a backup stream, which are written only once the digest matches.

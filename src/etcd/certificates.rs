@@ -20,6 +20,7 @@ use super::Cluster;
 use super::connection_settings::is_https;
 use super::timeouts;
 use super::tls::{HandshakeResult, UNSUPPORTED_KEY, identity, parsed};
+use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -107,6 +108,11 @@ impl Cluster {
         }
         Some(())
     }
+}
+
+/// Why etcd could not load a certificate with this key. It supports more types of keys than etcdplan does.
+pub(crate) fn fault_of_key_pair(certificate: &Path, key: &Path) -> Option<Finding> {
+    identity(certificate, key).err().filter(|why| why.code != UNSUPPORTED_KEY)
 }
 
 /// The URLs at which a member may have shown a certificate.

@@ -170,7 +170,7 @@ impl Cluster {
             match self.hash(replica, newest.unwrap_or_default(), is_small).await {
                 Ok(hash) => replica.hash = Some(hash),
                 // Only the role `root` may ask. For other users, the revisions decide.
-                Err(error) if is_auth_error(&error) => replica.is_denied = true,
+                Err(error) if self.is_denied(replica.endpoint, &error) => replica.is_denied = true,
                 Err(error) => replica.error = Some(error),
             }
         });

@@ -24,17 +24,23 @@ use tower::{BoxError, ServiceExt as _, service_fn};
 
 use super::error_message;
 use crate::base::amount::{Size, in_seconds};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::version::Version;
+use crate::cluster::survey::ListedMember;
 use crate::evidence::remains::BackupFacts;
-use crate::storage::{PrivateFolder, UnpackedBackup, cause_of_failure, disable_authentication};
+use crate::storage::{
+    PrivateFolder, UnpackedBackup, cause_of_failure, disable_authentication, members_in_database,
+};
 
 pub(crate) use programs::{EtcdPrograms, snapshot_tool, tool_command};
 
 /// The file of the client socket. Before 3.5.13, etcd wants a port in its name.
 const SOCKET: &str = "client:0";
 
-/// The same for the restore and the start. The peer URL is only a name: nothing listens there.
+/// Only a name: nothing listens there.
+const PEER_URL: &str = "http://127.0.0.1:0";
+
+/// The same for the restore and the start.
 const IDENTITY: [&str; 4] = [
     "--name=drill",
     "--data-dir=data",
@@ -83,12 +89,14 @@ impl EtcdPrograms {
         self.check_version(backup.source(), facts.version)?;
         let folder = PrivateFolder::with_room(Size(facts.size.0 + WAL_SIZE))?;
         let began = Instant::now();
-        let served = self.restore_and_read(backup.path(), facts, &folder).await;
         let failed = |reason: &dyn Display| {
             Finding::error("E0703", format!("`{}` was not restored", backup.source().display()))
                 .detail(reason)
         };
-        let served = served.map_err(|reason| failed(&reason).details(cause_in_log(&folder)))?;
+        let with_log = |reason: BoxError| failed(&reason).details(cause_in_log(&folder));
+        let members = self.restore(backup.path(), &folder).await.map_err(with_log)?;
+        self.check_is_alone(&members)?;
+        let served = self.start_and_read(facts, &folder).await.map_err(with_log)?;
         if served != keys {
             return Err(failed(&format!("etcd serves {served} keys, and the file has {keys}")));
         }
@@ -100,21 +108,45 @@ impl EtcdPrograms {
         })
     }
 
-    /// Returns the number of keys that etcd serves at the backup's revision.
-    async fn restore_and_read(
+    /// Returns the members that the restored database lists.
+    async fn restore(
         &self,
         database: &Path,
-        facts: &BackupFacts,
         folder: &PrivateFolder,
-    ) -> Result<u64, BoxError> {
+    ) -> Result<Vec<ListedMember>, BoxError> {
         let mut restore = tool_command(&self.restorer);
         restore.args(["snapshot", "restore"]).args(IDENTITY).arg(absolute(database)?);
         let status = spawn(restore, folder)?.wait().await?;
         if !status.success() {
             return Err(format!("`{}` has ended with {status}", self.restorer.display()).into());
         }
-        disable_authentication(&folder.path().join("data"))?;
+        let data = folder.path().join("data");
+        disable_authentication(&data)?;
+        Ok(members_in_database(&data)?)
+    }
 
+    /// From 3.6 on, etcd takes its members from the database, where an older tool leaves those of the real cluster.
+    fn check_is_alone(&self, members: &[ListedMember]) -> Result<(), Finding> {
+        let is_real = |member: &ListedMember| member.peer_urls.to_string() != PEER_URL;
+        if self.version < Version::new(3, 6, 0) || !members.iter().any(is_real) {
+            return Ok(());
+        }
+        let (tool, etcd) = (self.restorer.display(), self.version);
+        Err(Finding::error(code::NO_ETCD_FOR_DRILL, format!("`{tool}` is too old for etcd {etcd}"))
+            .detail(
+                "its restore keeps the real members in the database, and etcd would contact them",
+            )
+            .help(format!(
+                "put the `etcdutl` of {etcd} beside that etcd, or name it: `--etcdutl PROGRAM`"
+            )))
+    }
+
+    /// Returns the number of keys that etcd serves at the backup's revision.
+    async fn start_and_read(
+        &self,
+        facts: &BackupFacts,
+        folder: &PrivateFolder,
+    ) -> Result<u64, BoxError> {
         let mut etcd = tool_command(&self.etcd);
         etcd.args(IDENTITY).args(SERVER_FLAGS);
         let mut etcd = spawn(etcd, folder)?;

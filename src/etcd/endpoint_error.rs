@@ -4,16 +4,20 @@ use std::error::Error;
 use std::{io, iter};
 
 use etcd_client::Error as ClientError;
+use hyper_util::client::legacy::Error as HttpError;
 use tonic::Code;
 
 use super::connect::Encoding;
 use super::connection_settings::is_https;
 use super::login::is_auth_error;
-use super::metrics::Metrics;
-use super::{Cluster, error_message, timeouts};
+use super::metrics::{Metrics, NO_LEADER};
+use super::{Cluster, error_message, timeouts, with_timeout};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, code};
 use crate::base::url::{Scheme, Url};
+
+/// The last resort. It is never offered where a member may be serving others.
+pub(super) const RECOVER_HELP: &str = "if a majority is lost for good: `etcdplan recover`";
 
 /// Why an endpoint cannot be used.
 #[derive(Clone, Debug)]
@@ -50,7 +54,7 @@ impl Cluster {
     pub(super) async fn explain(&self, endpoint: &Url, error: &ClientError) -> EndpointError {
         let message = error_message(error);
         if message.starts_with("etcdserver: ") || message.starts_with("auth: ") {
-            return rejected(self.refusal(endpoint, &message));
+            return rejected(self.refusal(endpoint, &message).await);
         }
         if is_late(error) {
             return unreachable(endpoint, &message);
@@ -60,6 +64,8 @@ impl Cluster {
             return no_connection(endpoint);
         }
         match self.connector.page(endpoint, "/version", Encoding::Identity).await {
+            // The member has started between the two requests.
+            Ok(_) if message.contains("tcp connect error") => unreachable(endpoint, &message),
             Ok(page) if page.contains("etcdserver") => rejected(
                 Finding::error("E0409", format!("`{endpoint}` does not serve gRPC"))
                     .detail(message)
@@ -72,6 +78,9 @@ impl Cluster {
                 rejected(
                     Finding::error("E0419", problem).detail(error).help(format!("write `{https}`")),
                 )
+            }
+            Err(error) if self.hangs_up(endpoint, &*error).await => {
+                rejected(self.connector.tls.explain_hang_up(endpoint))
             }
             Err(error) => self.explain_connection(endpoint, &*error),
         }
@@ -97,7 +106,7 @@ impl Cluster {
     }
 
     /// Explains an error that etcd itself returned.
-    fn refusal(&self, endpoint: &Url, message: &str) -> Finding {
+    async fn refusal(&self, endpoint: &Url, message: &str) -> Finding {
         let user = self.settings.user.as_deref().unwrap_or_default();
         let finding = if message.contains("no password user") {
             Finding::error(code::WRONG_PASSWORD, format!("user `{user}` has no password in etcd"))
@@ -112,8 +121,18 @@ impl Cluster {
             Finding::not_yet("E0410", format!("`{endpoint}` refuses to answer"))
         } else if self.is_logged_out(endpoint) {
             let problem = format!("`{endpoint}`: cannot verify the password of user `{user}`");
-            Finding::not_yet("E0435", problem)
-                .help("logins need a leader: start the members that are down")
+            let finding = Finding::not_yet("E0435", &problem);
+            let help = "logins need a leader: start the members that are down";
+            match self.has_leader(endpoint).await {
+                Some(true) => {
+                    let cause =
+                        "it has a leader, so it may be overloaded, or have a high `--bcrypt-cost`";
+                    let limit = TimeSpan(timeouts::LOGIN);
+                    Finding::not_yet("E0435", format!("{problem} within {limit}: {cause}"))
+                }
+                Some(false) => finding.help(help).help(RECOVER_HELP),
+                None => finding.help(help),
+            }
         } else if user.is_empty() {
             Finding::error(code::NOT_PERMITTED, format!("`{endpoint}` requires a login"))
                 .help("name a user and its password: `--user` and ETCDPLAN_PASSWORD")
@@ -125,6 +144,24 @@ impl Cluster {
             .help("log in as a user with the role `root`")
         };
         finding.detail(message)
+    }
+
+    /// Asks the metrics, which need no login. `None`: they do not tell.
+    async fn has_leader(&self, endpoint: &Url) -> Option<bool> {
+        let page = async { Ok(self.read_metrics(endpoint, Encoding::Identity).await) };
+        let status = with_timeout(self.limit(endpoint), page).await.ok()??.status()?;
+        Some(!status.errors.iter().any(|error| error == NO_LEADER))
+    }
+
+    /// Whether the server closes connections right after their handshake. A member that is stopping does that too, but
+    /// only once.
+    async fn hangs_up(&self, endpoint: &Url, first: &(dyn Error + Send + Sync + 'static)) -> bool {
+        let has_certificate = is_https(endpoint) && !self.connector.tls.own.is_empty();
+        if !has_certificate || !is_hang_up(first) {
+            return false;
+        }
+        let second = self.connector.page(endpoint, "/version", Encoding::Identity).await;
+        second.is_err_and(|error| is_hang_up(&*error))
     }
 
     /// Probes with TLS, because etcd silently closes a plaintext connection to its TLS port.
@@ -217,6 +254,13 @@ pub(super) fn not_etcd(endpoint: &Url) -> Finding {
 
 fn is_timeout(error: &(dyn Error + 'static)) -> bool {
     error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut)
+}
+
+/// Whether a request failed after its connection was made, without an alert and without a response.
+fn is_hang_up(error: &(dyn Error + 'static)) -> bool {
+    let is_connected = error.downcast_ref::<HttpError>().is_some_and(|error| !error.is_connect());
+    let has_answered = causes(error).any(|cause| cause.to_string().contains("invalid HTTP"));
+    is_connected && !has_answered && tls_error(error).is_none() && !causes(error).any(is_timeout)
 }
 
 fn tls_error<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e rustls::Error> {

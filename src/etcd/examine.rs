@@ -104,7 +104,7 @@ impl Cluster {
     ) -> ExaminedMember {
         // A member whose disk hangs gives no status, and still serves its metrics.
         let advertised = member.client_urls.iter().find(|url| !url.is_socket());
-        let endpoint = member.endpoint.as_ref().or(advertised.filter(|_| member.connected));
+        let endpoint = member.endpoint.as_ref().or(advertised.filter(|_| member.is_heard_of()));
         let (pages, reads, arguments) = match endpoint {
             Some(endpoint) => {
                 let pages = self.read_pages(member, endpoint, window);

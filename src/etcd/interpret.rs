@@ -2,6 +2,7 @@
 
 mod disturbances;
 mod health;
+mod links;
 mod target_cluster;
 #[cfg(test)]
 mod tests;
@@ -13,6 +14,7 @@ use etcd_client::proto::{PbMember, PbResponseHeader};
 use super::answers::{Answer, Answers};
 use super::endpoint_error::Presence;
 use super::metrics::Metrics;
+use super::traffic::{Flow, received};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::json::FORMAT_VERSION;
@@ -20,6 +22,8 @@ use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::links::BrokenLink;
+use crate::evidence::silence::Silence;
 use crate::evidence::v2::WITHOUT_V2;
 
 use target_cluster::{cluster, no_members};
@@ -57,6 +61,32 @@ pub(super) fn undecided(answers: &Answers) -> Vec<PbMember> {
         !member.name.is_empty() && (member.is_learner || !has_answered)
     };
     view.listed.iter().filter(is_undecided).map(|member| (*member).clone()).collect()
+}
+
+/// Whether a member will count as silent if the counters stand still a little longer.
+pub(super) fn awaits_silence(answers: &Answers) -> bool {
+    let view = cluster(answers).ok().and_then(|cluster| ClusterView::new(answers, cluster));
+    view.is_some_and(|view| view.listed.iter().any(|member| view.flow(member) == Flow::Undecided))
+}
+
+/// What the members have received, if they have no leader and that shows another member to be silent.
+pub(super) fn silence(answers: &Answers) -> Silence {
+    let view = cluster(answers).ok().and_then(|cluster| ClusterView::new(answers, cluster));
+    let view = view.filter(|view| {
+        view.leader.is_none() && view.listed.iter().any(|member| view.flow(member) == Flow::Silent)
+    });
+    let survivors = view.iter().flat_map(|view| &view.by_member);
+    Silence(
+        survivors
+            .filter_map(|(id, answer)| Some((*id, received(answer.metrics.as_ref()?)?)))
+            .collect(),
+    )
+}
+
+/// The pairs of followers that cannot reach each other.
+pub(super) fn broken_links(answers: &Answers) -> Vec<BrokenLink> {
+    let view = cluster(answers).ok().and_then(|cluster| ClusterView::new(answers, cluster));
+    view.map(|view| view.broken_links()).unwrap_or_default()
 }
 
 /// How many members have no name in any list.
@@ -171,7 +201,8 @@ impl<'a> ClusterView<'a> {
             client_urls: Urls::observed(&listed.client_ur_ls),
             role: if listed.is_learner { Role::Learner } else { Role::Voter },
             health,
-            connected: answer.is_none() && self.is_heard_of(listed),
+            connected: answer.is_none()
+                && (self.is_heard_of(listed) || self.is_silent_to_leader(listed)),
             reason: self.reason(listed, health),
             version: answer.and_then(|answer| answer.status.version.parse().ok()),
             endpoint: self.endpoints.get(&id).map(|url| (*url).clone()),

@@ -48,8 +48,9 @@ pub struct Lock {
 
 /// The outcome of one attempt to take the lock.
 #[derive(Debug)]
-pub(crate) enum LockAttempt {
-    Taken(Lock),
+pub enum LockAttempt<L = Lock> {
+    /// This run holds it now.
+    Taken(L),
     /// Another run holds it. The finding names that run.
     Held(Finding),
     /// An alarm prevents etcd from writing any key. The finding is a warning.
@@ -87,9 +88,9 @@ impl Lock {
         match Self::try_take(cluster, holder).await {
             Ok(attempt) => Ok(attempt),
             Err(error) if is_alarm(&error_message(&error)) => {
-                Ok(LockAttempt::BlockedByAlarm(unavailable(&error)))
+                Ok(LockAttempt::BlockedByAlarm(key_unavailable(error_message(&error))))
             }
-            Err(error) => Err(unavailable(&error)),
+            Err(error) => Err(key_unavailable(error_message(&error))),
         }
     }
 
@@ -101,14 +102,7 @@ impl Lock {
 
     /// Fails if the lock was last confirmed more than `most` ago: another run may hold it by now.
     pub fn check(&self, most: Duration) -> Result<(), Finding> {
-        let age = self.renewed_at().elapsed();
-        if age <= most {
-            return Ok(());
-        }
-        // An election can delay the renewal, so the error is temporary until the lease expires.
-        let refuse = if age > TTL { Finding::refusal } else { Finding::not_yet };
-        Err(refuse("E0432", format!("the lock was not renewed for {}", TimeSpan(most)))
-            .help("check that this machine reaches the members and that no other apply is running; then run the same command again"))
+        check_lock_age(self.renewed_at().elapsed(), most)
     }
 
     /// Releases the lock. If no member answers, the lease expires by itself.
@@ -172,6 +166,17 @@ impl Drop for Lock {
     fn drop(&mut self) {
         self.keeper.abort();
     }
+}
+
+/// Fails if a lock that was last confirmed `age` ago is older than `most`.
+pub(crate) fn check_lock_age(age: Duration, most: Duration) -> Result<(), Finding> {
+    if age <= most {
+        return Ok(());
+    }
+    // An election can delay the renewal, so the error is temporary until the lease expires.
+    let refuse = if age > TTL { Finding::refusal } else { Finding::not_yet };
+    Err(refuse("E0432", format!("the lock was not renewed for {}", TimeSpan(most)))
+        .help("check that this machine reaches the members and that no other apply is running; then run the same command again"))
 }
 
 /// Renews the lease, and confirms that the key is still there and ours.
@@ -260,8 +265,8 @@ fn held(holder: &str) -> Finding {
         .help(format!("if the other apply has crashed, its lock expires within {}", TimeSpan(TTL)))
 }
 
-pub(super) fn unavailable(error: &Error) -> Finding {
-    let message = error_message(error);
+/// The finding for etcd's message about a key of etcdplan that cannot be written.
+pub(crate) fn key_unavailable(message: String) -> Finding {
     let finding = if is_auth_error(&message) {
         Finding::error("E0442", "the etcd user does not have permission to take the lock")
             .help("log in as a user with the role `root`, who may also change members")

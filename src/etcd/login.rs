@@ -51,9 +51,12 @@ impl Login {
         Ok(Some(Self { user, password, session: watch::Sender::default(), last: Mutex::default() }))
     }
 
-    /// Adds the token to a request, if there is one.
+    /// Adds the token to a request, if there is one. A login carries none, because etcd 3.4 refuses a login with an
+    /// expired token, and this endpoint may be asked to log in for another.
     pub(super) fn sign<B>(&self, mut request: Request<B>) -> Request<B> {
-        if let Session::Token(token) = &*self.session.borrow() {
+        if let Session::Token(token) = &*self.session.borrow()
+            && request.uri().path() != "/etcdserverpb.Auth/Authenticate"
+        {
             request.headers_mut().insert("token", token.clone());
         }
         request
@@ -63,6 +66,11 @@ impl Login {
     /// name in the client certificate as the user.
     pub(super) fn is_logged_out(&self) -> bool {
         matches!(*self.session.borrow(), Session::LoggedOut)
+    }
+
+    /// The user, if its calls carry a token.
+    pub(super) fn user_of_token(&self) -> Option<&str> {
+        matches!(*self.session.borrow(), Session::Token(_)).then_some(&self.user)
     }
 
     /// Logs in through the first of `members`, or else any other. Reuses an attempt that ended after `since`.
@@ -80,18 +88,20 @@ impl Login {
     }
 
     async fn log_in(&self, members: Vec<Client>) -> Result<(), Status> {
-        // etcd 3.4 refuses a login that carries an expired token.
-        self.session.send_replace(Session::LoggedOut);
         let attempts = members.into_iter().enumerate().map(|(i, member)| {
             Box::pin(async move {
                 sleep(if i == 0 { Duration::ZERO } else { HEAD_START }).await;
                 self.authenticate(member).await
             })
         });
-        if let Ok(Ok((session, _))) = timeout(timeouts::LOGIN, select_ok(attempts)).await {
-            self.session.send_replace(session?);
-        }
-        Ok(())
+        // The old token stays until now. A call that it fails in the meantime waits for this attempt, and is sent again.
+        let (session, result) = match timeout(timeouts::LOGIN, select_ok(attempts)).await {
+            Ok(Ok((Ok(session), _))) => (session, Ok(())),
+            Ok(Ok((Err(refusal), _))) => (Session::LoggedOut, Err(refusal)),
+            Ok(Err(_)) | Err(_) => (Session::LoggedOut, Ok(())),
+        };
+        self.session.send_replace(session);
+        result
     }
 
     /// Logs in through one member. The inner result applies to the whole cluster. The outer error concerns only
@@ -124,5 +134,29 @@ pub(super) fn has_expired(error: &Error) -> bool {
 
 /// Whether etcd refused a call because of the user or its rights.
 pub(super) fn is_auth_error(message: &str) -> bool {
-    ["permission denied", "user name", "auth token"].iter().any(|about| message.contains(about))
+    lacks_rights(message) || ["user name", "auth token"].iter().any(|about| message.contains(about))
+}
+
+/// Whether etcd has found out who calls, and refuses that user.
+pub(super) fn lacks_rights(message: &str) -> bool {
+    // Before 3.6, the maintenance API passes on the last of these, and not the usual wording.
+    let reasons = ["permission denied", "user name not found", "auth: user not found"];
+    reasons.iter().any(|reason| message.contains(reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_login_carries_no_token() {
+        let session = watch::Sender::new(Session::Token(HeaderValue::from_static("expired")));
+        let (user, password) = ("root".to_owned(), Password(String::new()));
+        let login = Login { user, password, session, last: Mutex::default() };
+        let is_signed = |call: &str| {
+            let request = Request::post(format!("/etcdserverpb.{call}")).body(()).unwrap();
+            login.sign(request).headers().contains_key("token")
+        };
+        assert!(is_signed("Maintenance/HashKV") && !is_signed("Auth/Authenticate"));
+    }
 }

@@ -26,11 +26,20 @@ const REFUSALS: [&str; 7] = [
 ];
 
 impl Cluster {
-    /// Whether the user lacks the role `root`. Listing the roles needs that role, and changes nothing.
-    pub(crate) async fn denies_root(&self) -> bool {
-        let list = async |mut client: Client| client.role_list().await;
-        let roles = self.ask_any(timeouts::KEY, list).await;
-        roles.is_err_and(|error| is_auth_error(&error_message(&error)))
+    /// etcd's refusal, if the user lacks the role `root`. Only that role may ask for a hash, and etcd computes none for a future
+    /// revision. A call that goes through raft would prove nothing: during an alarm, older versions of etcd apply it
+    /// without checking the user.
+    pub(crate) async fn denies_root(&self) -> Option<String> {
+        let hash = async |mut client: Client| client.hash_kv(i64::MAX).await;
+        for endpoint in self.endpoints() {
+            match self.ask(&endpoint, timeouts::KEY, hash).await.map_err(|e| error_message(&e)) {
+                Err(message) if self.is_denied(&endpoint, &message) => return Some(message),
+                // A learner or a member that is down cannot tell.
+                Err(message) if !message.ends_with("future revision") => {}
+                _ => return None,
+            }
+        }
+        None
     }
 
     /// Sends a membership call to a member that can serve it. `name` gives the name of each member of `live`.

@@ -18,7 +18,7 @@ use crate::cluster::member::MemberId;
 use crate::evidence::histogram::Histogram;
 
 /// The prefixes of the series that are kept. The page has about 2,000 other lines.
-const WANTED: [&str; 17] = [
+const WANTED: [&str; 18] = [
     "etcd_cluster_version",
     "etcd_debugging_mvcc_compact_revision",
     "etcd_debugging_mvcc_current_revision",
@@ -32,6 +32,7 @@ const WANTED: [&str; 17] = [
     WAL_FSYNC,
     "etcd_mvcc_db_total_size_in_",
     "etcd_network_active_peers",
+    RECEIVED_BYTES,
     ROUND_TRIP,
     "etcd_network_snapshot_",
     "etcd_server_",
@@ -43,6 +44,7 @@ const BACKUP_CALLS: &str = "grpc_method=\"Snapshot\"";
 
 pub(super) const WAL_FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
 pub(super) const BACKEND_COMMIT: &str = "etcd_disk_backend_commit_duration_seconds";
+const RECEIVED_BYTES: &str = "etcd_network_peer_received_bytes_total";
 pub(super) const ROUND_TRIP: &str = "etcd_network_peer_round_trip_time_seconds";
 
 /// A WAL fsync of this length explains why a member answers late. etcd's mixin warns from here on.
@@ -80,6 +82,7 @@ impl Cluster {
         let read_at = Instant::now();
         let page = self.connector.read_page(endpoint, "/metrics", encoding).await.ok()?;
         let metrics = Metrics::read(&page)?;
+        self.state().traffic.record(&metrics, read_at, Instant::now());
         self.state().pages.insert(endpoint.clone(), (read_at, metrics.clone()));
         Some(metrics)
     }
@@ -114,6 +117,20 @@ impl Metrics {
     /// The peers that the member is connected to. A peer that has never connected has no series.
     pub(super) fn active_peers(&self) -> BTreeSet<MemberId> {
         self.labels("Remote").filter_map(|id| id.parse().ok()).collect()
+    }
+
+    /// How many bytes the process has received from each sender. The links' heartbeats have the sender 0.
+    pub(super) fn received_bytes(&self) -> impl Iterator<Item = (MemberId, u64)> {
+        self.0.keys().filter_map(|series| {
+            let label = series.strip_prefix(RECEIVED_BYTES)?.strip_prefix("{From=\"")?;
+            let sender = u64::from_str_radix(label.strip_suffix("\"}")?, 16).ok()?;
+            Some((MemberId(sender), self.number(series)?))
+        })
+    }
+
+    /// Whether the member is the leader.
+    pub(super) fn leads(&self) -> Option<bool> {
+        self.number("etcd_server_is_leader").map(|value| value == 1)
     }
 
     /// The version that the cluster runs as.
@@ -218,7 +235,7 @@ impl Metrics {
         Some(PbStatusResponse {
             errors,
             version: self.labels("server_version").next()?.to_owned(),
-            leader: if is_set("etcd_server_is_leader")? { id.0 } else { 0 },
+            leader: if self.leads()? { id.0 } else { 0 },
             is_learner: is_set("etcd_server_is_learner")?,
             raft_index: self.number("etcd_server_proposals_committed_total")?,
             raft_applied_index: self.number("etcd_server_proposals_applied_total")?,

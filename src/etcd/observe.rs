@@ -14,7 +14,7 @@ use super::endpoint_error::{EndpointError, no_connection, not_etcd, rejected};
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
 use super::silence::Port;
-use super::{Cluster, Settings, error_message, interpret, last_apply, with_timeout};
+use super::{Cluster, Settings, error_message, interpret, with_timeout};
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
@@ -22,6 +22,8 @@ use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Health, MemberId, Role};
 use crate::cluster::observation::{LastApply, LiveMember, Observation};
 use crate::evidence::databases::{Database, Databases};
+use crate::evidence::intent::LAST_APPLY_KEY;
+use crate::evidence::links::BrokenLink;
 
 /// A member that answers within this time is on the local network, where compressing the metrics page takes
 /// longer than sending it. For a distant member, compression saves three round trips.
@@ -69,13 +71,19 @@ impl Cluster {
         if interpret::nameless(&answers) < nameless {
             self.ask_undecided(&mut answers).await;
         }
+        answers.traffic = self.state().traffic.clone();
         let seen = interpret::observation(&answers);
         self.remember(&answers, seen.as_ref().ok());
         seen.map(|seen| Observation { observed_at, ..seen })
     }
 
+    /// The pairs of followers that could not reach each other in the last observation.
+    pub(crate) fn broken_links(&self) -> Vec<BrokenLink> {
+        self.state().broken_links.clone()
+    }
+
     /// Begins to poll the ports of the lost members, so that their timeouts are in when an observation needs them.
-    pub(crate) fn watch_lost_members(&self) {
+    pub(super) fn watch_lost_members(&self) {
         let is_lost =
             |member: &&LiveMember| member.health == Health::Unknown || !member.health.may_run();
         for member in self.settings.lost.members.iter().filter(is_lost) {
@@ -148,6 +156,9 @@ impl Cluster {
         state.removed.retain(|_, url| !answered(url));
         let late = answers.clients.iter().filter(|(_, answer)| is_late(answer));
         state.patience.record_late(late.map(|(url, _)| url));
+        state.awaits_silence = interpret::awaits_silence(answers);
+        state.silence = interpret::silence(answers);
+        state.broken_links = interpret::broken_links(answers);
         state.databases = seen.map(|seen| databases(answers, seen)).unwrap_or_default();
         if let Some(seen) = seen {
             let mut members: Vec<_> = seen.members.iter().collect();
@@ -305,7 +316,7 @@ impl Cluster {
     /// Reads the record of the last apply: through the leader, or without one from the member's own data.
     pub(super) async fn read(&self, endpoint: &Url, has_leader: bool) -> ReadOutcome {
         let own = (!has_leader).then(|| GetOptions::new().with_serializable());
-        let read = async |mut client: Client| client.get(last_apply::KEY, own.clone()).await;
+        let read = async |mut client: Client| client.get(LAST_APPLY_KEY, own.clone()).await;
         match self.ask(endpoint, self.limit(endpoint), read).await {
             Ok(found) => {
                 let note = found.kvs().first().map(|note| serde_json::from_slice(note.value()));

@@ -110,7 +110,7 @@ impl Cluster {
     }
 
     /// Listing the alarms goes through raft. It needs no permission and no space, and raises no revision.
-    async fn append_entry(&self) -> Result<(), Error> {
+    pub(crate) async fn append_entry(&self) -> Result<(), Error> {
         let list =
             async |mut client: Client| client.alarm(AlarmAction::Get, AlarmType::None, None).await;
         self.ask_any(LIMIT, list).await.map(drop)
@@ -126,5 +126,5 @@ impl Cluster {
 fn no_snapshot(evidence: &str) -> Finding {
     Finding::error("E0371", "cannot make the members write a raft snapshot")
         .detail(evidence)
-        .detail("without a snapshot, the new etcd version may panic on old entries in the raft log")
+        .detail("without a snapshot, a member replays old entries of the raft log, which can crash a newer etcd or fill a new database")
 }

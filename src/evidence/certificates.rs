@@ -26,9 +26,9 @@ pub(crate) const AFTER_THE_CA: &str =
 /// What handshakes and local files have shown. Whatever is absent is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Certificates {
+pub struct Certificates {
     /// The certificates in use, and the CAs that have signed them.
-    pub in_use: Vec<InUse>,
+    pub(crate) in_use: Vec<InUse>,
     /// The members whose peer URL answers a handshake with an error instead of a certificate.
     #[serde(skip_serializing_if = "is_default")]
     pub unusable: BTreeMap<MemberId, Url>,
@@ -37,7 +37,7 @@ pub(crate) struct Certificates {
     pub unreached: BTreeSet<Url>,
     /// The peer certificate that the topology file names for a member, if the file is on this machine.
     #[serde(skip_serializing_if = "is_default")]
-    pub at_next_start: BTreeMap<Name, NextStart>,
+    pub(crate) at_next_start: BTreeMap<Name, NextStart>,
 }
 
 /// What a member will find in the files that it starts with.

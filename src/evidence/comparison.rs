@@ -47,7 +47,8 @@ pub(crate) struct Divergence {
 
 /// A comparison in which every voter was asked for its hash, whatever that costs.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Verification {
+pub struct Verification {
+    /// The differences that were found.
     pub comparison: Comparison,
     /// Absent unless all voters that answer, and at least two, gave the same hash of the same revisions.
     pub agreement: Option<Agreement>,
@@ -59,8 +60,10 @@ pub(crate) struct Verification {
 
 /// Members that have the same keys and the same history up to a revision.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Agreement {
+pub struct Agreement {
+    /// That revision.
     pub revision: u64,
+    /// Those members.
     pub members: BTreeSet<MemberId>,
 }
 

@@ -27,12 +27,12 @@ const LARGEST_WRITE: u64 = 1536 << 10;
 
 /// What each member that answered said about its database.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Databases(pub(crate) BTreeMap<MemberId, Database>);
+pub struct Databases(pub BTreeMap<MemberId, Database>);
 
 /// A member's database. Its size and its quota are in the member's entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Database {
+pub struct Database {
     /// The newest revision.
     pub revision: u64,
     /// The revision of the last compaction.
@@ -138,16 +138,34 @@ impl LiveMember {
         self.percent_of_quota() >= Some(NEARLY_FULL)
     }
 
-    /// Whether a database of this size leaves room for writes. etcd raises the alarm for the write that would
-    /// not fit, so a full database may be a little smaller than its quota.
-    pub(crate) fn has_room_at(&self, Size(size): Size) -> bool {
-        self.quota.is_none_or(|Size(quota)| size < quota - LARGEST_WRITE.min(quota / 10))
-    }
-
     /// `m1 has 1.9 GiB, and a quota of 2.0 GiB`
     pub(crate) fn fullness(&self) -> Option<String> {
-        Some(format!("{self} has {}, and a quota of {}", self.db_size?, self.quota?))
+        let size = self.db_size?;
+        Some(match self.quota {
+            Some(quota) => format!("{self} has {size}, and a quota of {quota}"),
+            None => format!("{self} has {size}, and does not report its quota"),
+        })
     }
+}
+
+/// Whether a database of this size leaves room for writes. etcd raises the alarm for the write that would not fit, so
+/// a full database may be a little smaller than its quota.
+pub(crate) fn leaves_room(Size(size): Size, Size(quota): Size) -> bool {
+    size < quota - LARGEST_WRITE.min(quota / 10)
+}
+
+/// Warns of databases that were full `before` and have hardly shrunk, if no quota shows how much room they have.
+pub(crate) fn may_be_full(before: &Observation, live: &Observation) -> Option<Finding> {
+    let was_full =
+        before.db_size().filter(|_| !live.disturbances.contains_key(&Disturbance::NoSpace))?;
+    let is_doubtful = |member: &&LiveMember| {
+        member.quota.is_none() && member.db_size.is_some_and(|size| !leaves_room(size, was_full))
+    };
+    let doubtful = || live.members.iter().filter(is_doubtful);
+    let size = doubtful().filter_map(|member| member.db_size).max()?;
+    let finding = Finding::warning("W0388", "little space was freed, so the alarm may return")
+        .details(doubtful().filter_map(LiveMember::fullness));
+    Some(with_more_room(finding, size))
 }
 
 /// Warns of databases that will soon block all writes.
@@ -161,12 +179,12 @@ pub(crate) fn nearly_full(live: &Observation) -> Option<Finding> {
     (!live.disturbances.contains_key(&Disturbance::NoSpace)).then_some(finding)
 }
 
-/// Adds the remedies for a database whose keys alone fill its quota.
+/// Adds the remedies for a database whose keys and leases fill its quota.
 pub(crate) fn with_more_room(finding: Finding, Size(size): Size) -> Finding {
     let quota = size.saturating_add(size / 2).checked_next_power_of_two().unwrap_or(u64::MAX);
     finding
         .help(format!("write `ETCD_QUOTA_BACKEND_BYTES: \"{quota}\"` into `host.env`, apply that with `--restart all`, then run `--free-space` again"))
-        .help("or delete keys, which etcd still allows, then run `--free-space` again")
+        .help("or delete keys or revoke leases, which etcd still allows, then run `--free-space` again")
 }
 
 /// The setting that limits the size of the database.

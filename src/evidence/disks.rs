@@ -11,10 +11,10 @@ use crate::topology::Topology;
 
 /// The result of inspecting the host of each member in the file.
 #[derive(Debug, Default)]
-pub(crate) struct DiskInspections {
+pub struct DiskInspections {
     /// `None`: the directory has no data.
     pub inspections: BTreeMap<Name, Option<Inspection>>,
-    pub hosts: HostStates,
+    pub(crate) hosts: HostStates,
     /// Why members are missing from `inspections`.
     pub failures: Vec<Finding>,
 }

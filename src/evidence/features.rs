@@ -16,7 +16,7 @@ pub(crate) const NEW_AUTHENTICATION: Version = Version::new(3, 5, 0);
 /// It is asked only before an upgrade. Whatever is absent is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Features {
+pub struct Features {
     /// Whether authentication is enabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub authentication: Option<bool>,

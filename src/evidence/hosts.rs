@@ -20,7 +20,7 @@ pub(crate) use drift::{Drift, covers, has_other_scheme, variables};
 pub(crate) use facts::{
     DataDirectory, DataState, HostFacts, HostIdentity, LackingTools, Owner, RunningEtcd,
 };
-pub(crate) use readiness::{FileState, Listener, Reach, Readiness, image_version};
+pub(crate) use readiness::{FileState, KeyPair, Listener, Reach, Readiness, image_version};
 pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};
 
 /// Turns the failure to probe a host into a warning, for a plan that does not depend on that host.

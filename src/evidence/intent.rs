@@ -14,6 +14,9 @@ use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
 
+/// The key that records the last apply. Every observation reads it.
+pub const LAST_APPLY_KEY: &str = "etcdplan/last-apply";
+
 /// How far the restarts of a plan have come.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Restarted {
@@ -43,10 +46,11 @@ pub struct Intent {
     pub(crate) hashed: BTreeSet<MemberId>,
 }
 
-/// Whether there are steps, and these change no member.
+/// Whether there are steps, and these change neither a member nor the cluster version.
 pub(crate) fn is_upkeep<'a>(steps: impl IntoIterator<Item = &'a Action>) -> bool {
     let mut steps = steps.into_iter().peekable();
-    steps.peek().is_some() && steps.all(|step| step.op().is_upkeep())
+    steps.peek().is_some()
+        && steps.all(|step| step.op().is_upkeep() && !step.op().controls_downgrade())
 }
 
 impl Intent {

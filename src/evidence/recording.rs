@@ -16,7 +16,9 @@ use crate::evidence::comparison::Comparison;
 use crate::evidence::databases::Databases;
 use crate::evidence::features::Features;
 use crate::evidence::hosts::Hosts;
+use crate::evidence::installs::Installs;
 use crate::evidence::intent::Intent;
+use crate::evidence::links::BrokenLink;
 use crate::evidence::remains::Remains;
 
 /// One look at a cluster.
@@ -41,6 +43,9 @@ pub struct Evidence {
     /// The revision and the space in use, by member id.
     #[serde(skip_serializing_if = "json::is_default")]
     pub databases: Databases,
+    /// The pairs of followers that cannot reach each other.
+    #[serde(rename = "brokenLinks", skip_serializing_if = "Vec::is_empty")]
+    pub(crate) broken_links: Vec<BrokenLink>,
     /// Former members whose CORRUPT alarm is still active.
     #[serde(rename = "removedCorrupt", skip_serializing_if = "BTreeSet::is_empty")]
     pub removed_corrupt: BTreeSet<MemberId>,
@@ -53,6 +58,9 @@ pub struct Evidence {
     /// The members for which an apply has yet to run the hook `afterStart`.
     #[serde(rename = "outOfService", skip_serializing_if = "BTreeSet::is_empty")]
     pub out_of_service: BTreeSet<MemberId>,
+    /// The hosts on which the hook `install` may have left an etcd that has not run there yet.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) installs: Installs,
     /// What `--check-hosts` has seen on the hosts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hosts: Option<Hosts>,
@@ -68,7 +76,7 @@ pub struct Evidence {
     /// The URLs of new members at which something accepts connections.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) listening: Vec<Url>,
-    /// The findings of checks that need I/O of their own: those of a backup, and of a driver that probes no hosts.
+    /// The findings of checks that need I/O of their own: those of a backup, of a key, and of a driver that probes no hosts.
     #[serde(skip)]
     pub(crate) checks: Vec<Finding>,
 }

@@ -4,6 +4,7 @@ use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::survey::{HostStates, Survey};
+use crate::evidence::silence::Silence;
 use crate::evidence::v2::V2KeysReport;
 
 /// The survey of members and disks, with what the released [`Survey`] has no field for.
@@ -14,20 +15,23 @@ pub struct Remains {
     /// `--foreign-backup`.
     pub accepts_foreign_backup: bool,
     pub(crate) hosts: HostStates,
+    pub(crate) silence: Silence,
     /// What disks and members say about v2 keys.
     pub(crate) v2_keys: Vec<V2KeysReport>,
     /// The highest revision that a member or a disk shows. Members are asked only if there is a backup.
     pub(crate) revision: Option<u64>,
-    pub(crate) backup: Option<BackupFacts>,
+    /// What is known of the backup.
+    pub backup: Option<BackupFacts>,
 }
 
 /// What decides whether etcd can serve a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct BackupFacts {
+pub struct BackupFacts {
     /// The revision that etcd has when it starts on this database.
     pub revision: u64,
     /// The version of the cluster that wrote it.
     pub version: Option<Version>,
+    /// The size of its file.
     pub size: Size,
 }
 

@@ -17,7 +17,8 @@ pub(crate) const WITHOUT_V2: Version = Version::new(3, 6, 0);
 /// What a disk or a member shows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum V2Keys {
+#[expect(missing_docs, reason = "they would change the form of the schema")]
+pub enum V2Keys {
     Present,
     Absent,
     /// The member has the v2 API switched off.
@@ -29,9 +30,11 @@ pub(crate) enum V2Keys {
 /// All that `etcdplan inspect` prints about a data directory.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Inspection {
+pub struct Inspection {
+    /// Its owner, its log and its member list.
     #[serde(flatten)]
     pub disk: Disk,
+    /// Whether it has keys of the v2 API.
     pub v2_keys: V2Keys,
     /// The revision of the database, which may lag behind the log. Absent if there is no readable database.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -63,9 +66,9 @@ impl Inspection {
 
 /// A disk or a member, and what it shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct V2KeysReport {
-    pub name: String,
-    pub keys: V2Keys,
+pub struct V2KeysReport {
+    pub(crate) name: String,
+    pub(crate) keys: V2Keys,
 }
 
 /// Warns that `product` lacks the v2 keys, unless the cluster was seen to have none.

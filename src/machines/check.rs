@@ -1,5 +1,8 @@
 //! Finds problems on the hosts before the first step changes anything.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use futures_util::future::join_all;
 
 use crate::base::finding::{Finding, permit};
@@ -7,14 +10,16 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::cluster::survey::{HostStates, second_cluster};
+use crate::etcd::fault_of_key_pair;
 use crate::evidence::features::crosses;
-use crate::evidence::hosts::MemberChanges;
+use crate::evidence::hosts::{MemberChanges, Supervisor, variables};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::secret::Secrets;
 use crate::evidence::v2::WITHOUT_V2;
 use crate::machines::ssh::SshDriver;
 use crate::machines::{HostDriver, Machines, disks};
 use crate::plan::document::Document;
+use crate::plan::host_settings::key_pairs;
 use crate::plan::job::Job;
 use crate::plan::preflight::{emptiness, review};
 use crate::plan::purpose::Purpose;
@@ -65,6 +70,7 @@ impl Machines {
         {
             findings.extend(process.check_etcd().err());
         }
+        findings.extend(check_key_pairs(plan, &jobs));
         // The other drivers' scripts recognize a member's data by themselves.
         if let HostDriver::Exec(_) = self.driver {
             let stops_running = |job: &&Job| {
@@ -115,6 +121,29 @@ impl Machines {
         let states = &mut HostStates::default();
         disks::check_before_start(job, Box::pin(self.inspect(job, states))).await
     }
+}
+
+/// Compares the certificates in `host.env` with their keys if the files are on this machine, and else says that it
+/// cannot.
+fn check_key_pairs(plan: &Document, jobs: &[Job]) -> Vec<Finding> {
+    let entries = jobs.iter().filter(|job| job.starts()).filter_map(|job| job.entry.as_ref());
+    let pairs: BTreeSet<_> =
+        entries.flat_map(|entry| key_pairs(&variables(entry), &Supervisor::Unknown)).collect();
+    if !plan.topology.driver.capabilities().runs_locally {
+        let unchecked =
+            Finding::warning("W0514", "the certificates were not compared with their keys")
+                .details(
+                    pairs.iter().map(|(certificate, key)| format!("`{certificate}` needs `{key}`")),
+                );
+        return Vec::from_iter((!pairs.is_empty()).then_some(unchecked));
+    }
+    let paths = pairs.iter().map(|(certificate, key)| (Path::new(certificate), Path::new(key)));
+    let absolute =
+        paths.filter(|(certificate, key)| certificate.is_absolute() && key.is_absolute());
+    let faults = absolute.filter_map(|(certificate, key)| fault_of_key_pair(certificate, key));
+    let refusal =
+        |fault: Finding| Finding::refusal("E0512", "etcd would not start").detail(fault.message);
+    faults.map(refusal).collect()
 }
 
 /// Probes the hosts, reviews the plan against their facts, and tells the driver which settings it may write.

@@ -13,10 +13,13 @@ use crate::plan::job::Job;
 pub(super) const WAL_SPACE: u64 = 4 * 64_000_000;
 
 /// What a driver finds in a data directory.
-pub(super) enum Inspected {
+#[derive(Debug)]
+pub enum Inspected {
     /// This driver cannot read data directories.
     NotPossible,
+    /// It has no data.
     Empty,
+    /// It has this data.
     Found(Box<Inspection>),
 }
 
@@ -47,12 +50,12 @@ pub(super) fn collect(
 
 /// Refuses to stop another member than the job's, or to take away its data. `inspection` is awaited only for a job
 /// that stops or removes. A recovery works on the data of former members too, and `check_disks` has compared those.
-pub(super) async fn check_owner(
+pub async fn check_owner(
     job: &Job,
     inspection: impl Future<Output = Result<Inspected, Finding>>,
 ) -> Result<(), Finding> {
     let takes_data = matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. });
-    let is_guarded = job.recovery.is_none() && (takes_data || matches!(job.op(), Op::Stop { .. }));
+    let is_guarded = !job.replaces_cluster() && (takes_data || matches!(job.op(), Op::Stop { .. }));
     let Some(live) = job.live.as_ref().filter(|_| is_guarded) else { return Ok(()) };
     let Disk { member, cluster, state, .. } = match inspection.await {
         Ok(Inspected::Found(found)) => found.disk,
@@ -82,14 +85,14 @@ pub(super) async fn check_owner(
 
 /// Refuses to start an existing member without its data, because it would have forgotten its votes.
 /// `inspection` is awaited only for such a start.
-pub(super) async fn check_before_start(
+pub async fn check_before_start(
     job: &Job,
     inspection: impl Future<Output = Result<Inspected, Finding>>,
 ) -> Result<(), Finding> {
     let Some(live) = job.live.as_ref().filter(|_| job.starts() && !job.is_new()) else {
         return Ok(());
     };
-    let help = match job.recovery {
+    let help = match job.kind.replaced_cluster() {
         None => format!("if its data is lost, replace it: `--replace {}`", job.member),
         Some(_) => "restore the data with the `ETCD_INITIAL_CLUSTER_TOKEN` that etcdplan passes to your program".into(),
     };

@@ -7,22 +7,23 @@ use crate::base::text::Text;
 use crate::machines::programs::{Call, variables};
 use crate::machines::{HostDriver, Machines, local};
 use crate::plan::document::Document;
+use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::topology::Hook;
 
 impl Machines {
-    /// Runs a hook of the plan for a job's member, and passes each line of its output to `say`.
+    /// Runs a hook of the plan for a member, and passes each line of its output to `say`.
     pub(crate) async fn run_hook(
         &self,
         plan: &Document,
-        hook: Hook,
-        job: &Job,
+        HookCall { hook, version, start }: &HookCall,
         limit: Duration,
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
-        let (job, topology) = (&self.revealed(job), &self.secrets.reveal_all(&plan.topology));
+        let (hook, job) = (*hook, &self.revealed(start));
+        let topology = &self.secrets.reveal_all(&plan.topology);
         let mut variables = variables(topology, hook.into(), job);
-        if let Some(version) = topology.cluster.version.filter(|_| hook == Hook::Install) {
+        if let Some(version) = version {
             variables.insert("ETCDPLAN_VERSION".to_owned(), version.to_string());
         }
         let (program, member) = (plan.hooks().program(hook).unwrap_or_default(), job.name());
@@ -41,8 +42,15 @@ impl Machines {
             let places = local::on_path(&local::program_path(&self.folder, name));
             places.iter().any(|place| local::is_program(place))
         };
-        let names =
-            plan.hooks().programs().filter_map(|(hook, program)| Some((hook, program.first()?)));
+        // The other hooks may also run for a member whose state has changed since the plan was made.
+        let may_run = |(hook, _): &(Hook, _)| {
+            *hook != Hook::Install || plan.steps_with(*hook).next().is_some()
+        };
+        let names = plan
+            .hooks()
+            .programs()
+            .filter(may_run)
+            .filter_map(|(hook, program)| Some((hook, program.first()?)));
         let refusals = names.filter(|(_, name)| !is_runnable(name)).map(|(hook, name)| {
             Finding::refusal(
                 code::HOOK_FAILED,

@@ -20,6 +20,7 @@ use crate::cluster::survey::DiskState;
 use crate::evidence::hosts::Owner;
 use crate::evidence::remains::BackupFacts;
 use crate::machines::disks::{self, Inspected, WAL_SPACE};
+use crate::machines::etcd_log::LINES_READ;
 use crate::machines::force_new_cluster;
 use crate::machines::local::{self, is_program, on_path};
 use crate::machines::script::{Host, MoveSource, Runner, Script};
@@ -101,6 +102,14 @@ impl ProcessDriver {
 
     pub(super) fn data_directory(&self, job: &Job) -> String {
         self.folders(job).current.join("data").display().to_string()
+    }
+
+    /// The end of the member's log.
+    pub(super) async fn log(&self, job: &Job) -> Option<String> {
+        let mut tail = Command::new("tail");
+        tail.args(["-n", &LINES_READ.to_string()]).arg(self.folders(job).current.join("etcd.log"));
+        let output = tail.output().await.ok()?;
+        Some(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     /// Refuses a plan that starts a member if there is no etcd to start.

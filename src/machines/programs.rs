@@ -68,8 +68,8 @@ pub(super) fn environment(job: &Job) -> BTreeMap<String, String> {
     };
     let mut all = job.settings();
     let mut set = |name: &str, value: String| all.insert(name.to_owned(), value);
-    set("ETCDPLAN_STEP", format!("s{}", job.step));
-    set("ETCDPLAN_PLAN_ID", job.plan.clone());
+    set("ETCDPLAN_STEP", format!("s{}", job.step.unwrap_or_default()));
+    set("ETCDPLAN_PLAN_ID", text(job.plan.as_ref()));
     set("ETCDPLAN_MEMBER", job.name().to_string());
     set("ETCDPLAN_MEMBER_ID", text(live.map(|live| live.id)));
     set("ETCDPLAN_HOST", place.host.clone());
@@ -80,7 +80,7 @@ pub(super) fn environment(job: &Job) -> BTreeMap<String, String> {
     set("ETCDPLAN_DATA_DIR", place.data_dir.clone().unwrap_or_default());
     set("ETCDPLAN_PREVIOUS_DATA_DIR", previous.data_dir.clone().unwrap_or_default());
     set("ETCDPLAN_DATA", data.to_owned());
-    if let Some((lost, new)) = job.recovery {
+    if let Some((lost, new)) = job.kind.replaced_cluster() {
         set("ETCDPLAN_CLUSTER_ID", lost.to_string());
         set("ETCDPLAN_NEW_CLUSTER_ID", new.to_string());
         for (name, dir) in [("DIR", &place.data_dir), ("WAL_DIR", &place.wal_dir)] {

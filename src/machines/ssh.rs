@@ -90,6 +90,11 @@ impl SshDriver {
         self.approved = Some(settings);
     }
 
+    /// The end of the log of a job's member.
+    pub(super) async fn log(&self, job: &Job) -> Result<String, Finding> {
+        self.probe(job).await?.log().await
+    }
+
     /// Probes the host of a job, and finds the job's member there.
     async fn probe(&self, job: &Job) -> Result<Probed<'_>, Finding> {
         let found = self.gathered.hosts.of_job(job).and_then(|site| site.facts().ok());

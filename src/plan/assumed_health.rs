@@ -8,9 +8,13 @@ use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::{DataState, Owner};
+use crate::evidence::links::{BrokenLink, stand_in};
 use crate::evidence::recording::Recording;
+use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+use crate::plan::{Plan, Step};
 use crate::topology::{DataPolicy, Topology};
 
 /// A dead member that the file moves with its data counts as stopped, once that data was seen on its host. Without that
@@ -38,7 +42,10 @@ pub(crate) fn dead_members_to_move<'a>(
         let is_moved = copied
             .clone()
             .any(|entry| fits(entry, member) && !entry.peer_urls.shares_host(&member.peer_urls));
-        is_moved && member.health == Health::Dead && live.standing().has_quorum()
+        is_moved
+            && member.health == Health::Dead
+            && !member.is_silent()
+            && live.standing().has_quorum()
     })
 }
 
@@ -70,6 +77,26 @@ pub(super) fn stopped_if_removed(id: MemberId, now: &Observation) -> Health {
     now.member(id).map_or(Health::Stopped, |member| member.health)
 }
 
+/// Of the two ends of a broken link, the one that the plan leaves alone counts as healthy.
+pub(super) fn count_the_ends_that_stay(plan: &mut Plan, links: &[BrokenLink]) {
+    let changed = plan.changes.iter().filter(|change| change.kind != ChangeKind::Keep);
+    let changed: BTreeSet<_> = changed.filter_map(|change| change.member_id).collect();
+    for &going in &changed {
+        let Some(other) = stand_in(links, &plan.base, going) else { continue };
+        let (staying, reason) = (other.id, other.reason.clone());
+        if changed.contains(&staying) {
+            continue;
+        }
+        for member in &mut plan.base.members {
+            if member.id == going {
+                (member.health, member.reason) = (Health::Isolated, reason.clone());
+            } else if member.id == staying {
+                (member.health, member.reason) = (Health::Healthy, None);
+            }
+        }
+    }
+}
+
 /// What a run assumes until the cluster first answers. The hosts have shown that the members in `down` serve nobody.
 pub(crate) fn before_first_answer(plan: &Document, down: &BTreeSet<Name>) -> Observation {
     let mut seen = plan.base.clone();
@@ -93,10 +120,17 @@ pub(super) fn after_silence(seen: &mut Observation) {
 }
 
 /// A member that a recovery treats as lost stays lost, unless there is a sign that it is running.
+///
+/// A roll-back stops the leader, which alone can show that a member is silent. The members that were silent when the
+/// plan was made are a minority, so they stay lost until they answer.
 pub(super) fn still_lost(plan: &Document, member: &LiveMember, observed: Health) -> Health {
-    let is_silent = matches!(observed, Health::Unknown | Health::Dead) && !member.connected;
-    let planned = plan.base.member(member.id).map(|lost| lost.health);
+    let planned = plan.base.member(member.id);
+    let was_silent =
+        plan.purpose() == Purpose::RollBack && planned.is_some_and(|lost| lost.connected);
+    let is_silent =
+        matches!(observed, Health::Unknown | Health::Dead) && (was_silent || !member.is_heard_of());
     planned
+        .map(|lost| lost.health)
         .filter(|planned| plan.is_recovery() && is_silent && !planned.may_run())
         .unwrap_or(observed)
 }
@@ -105,6 +139,26 @@ pub(super) fn still_lost(plan: &Document, member: &LiveMember, observed: Health)
 /// waiting for one. A member without data cannot start at all.
 pub(super) fn started_without_leader(observed: Health) -> Health {
     if matches!(observed, Health::Healthy | Health::Wiped) { observed } else { Health::Leaderless }
+}
+
+/// The cluster in which a run judges a step. Each observation guesses anew which end of a broken link counts.
+pub(crate) fn for_step(
+    plan: &Plan,
+    step: &Step,
+    cluster: &ClusterModel,
+    seen: &Recording,
+) -> ClusterModel {
+    let mut cluster = cluster.clone();
+    let going = step.member_id.filter(|_| step.op().takes_down());
+    if let Some(other) = going.and_then(|id| stand_in(&seen.evidence.broken_links, &seen.live, id))
+    {
+        for (name, health) in
+            [(&step.action.member, Health::Isolated), (&plan.name(other), Health::Healthy)]
+        {
+            cluster.members.entry(name.clone()).and_modify(|member| member.health = health);
+        }
+    }
+    cluster
 }
 
 impl Recording {

@@ -10,6 +10,7 @@ use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::{Draft, Proposal};
 use crate::plan::joins::{joins, one_by_one};
+use crate::plan::purpose::Purpose;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
 /// The first voter of the file starts alone, and the other members join it.
@@ -32,7 +33,7 @@ pub(super) fn propose(draft: &mut Draft) -> Result<Proposal, Vec<Finding>> {
     let start = Op::Start { at: &first.place() }.on(&first.name);
     let start = Step::new(start, "it is the first member of the cluster");
     let steps = one_by_one([start].into_iter().chain(joins(topology, first, id, 1)?));
-    Ok(Proposal { steps, warnings: Vec::new() })
+    Ok(Proposal { purpose: Purpose::Bootstrap, steps, warnings: Vec::new() })
 }
 
 fn may_write_settings(topology: &Topology) -> Result<(), Finding> {

@@ -4,55 +4,158 @@ mod corruption;
 mod downgrade;
 
 use std::collections::BTreeSet;
+use std::mem;
 
 use crate::base::finding::Finding;
 use crate::cluster::member::Name;
+use crate::cluster::op::Op;
+use crate::evidence::installs::Installs;
 use crate::evidence::recording::Recording;
+use crate::plan::diff::ChangeKind;
 use crate::plan::draft::{Draft, Proposal};
 use crate::plan::order::{self, graph};
+use crate::plan::purpose::Purpose;
 use crate::plan::request::ChangeRequest;
-use crate::plan::{Step, assumed_health, diff, divergence};
+use crate::plan::{Step, assumed_health, diff, divergence, installs};
 use crate::safety::NamedEvidence;
 
-/// Finds each member's change, and the safest order of their steps. `drifted` are the members that
-/// `--sync-settings` restarts.
+/// The reasons for a restart that neither the file nor a flag names.
+#[derive(Clone, Copy)]
+pub(super) struct Restarts<'a> {
+    /// The members that `--sync-settings` restarts.
+    pub drifted: &'a BTreeSet<Name>,
+    /// Where the hook `install` must run again.
+    pub untried: &'a Installs,
+}
+
+/// Finds each member's change, and the safest order of their steps.
 pub(super) fn propose(
     draft: &mut Draft,
     seen: &Recording,
     asked: &ChangeRequest,
-    drifted: &BTreeSet<Name>,
+    restarts: Restarts<'_>,
 ) -> Result<Proposal, Vec<Finding>> {
     draft.plan.base = assumed_health::stopped_if_data_was_seen(seen, &draft.topology);
-    let (base, first) = (draft.base.clone(), downgrade::first_step(draft, asked.downgrade));
-    if let Some(first) = first {
-        draft.plan.base = downgrade::cluster_after(draft, first);
+    let first = downgrade::first_step(draft, asked.downgrade);
+    let after_first = first.map(|first| downgrade::cluster_after(draft, first));
+    let before_first = after_first.map(|after| mem::replace(&mut draft.plan.base, after));
+    let steps = steps_of_members(draft, seen, asked, restarts, first);
+    if let Some(base) = before_first {
+        draft.plan.base = base;
     }
-    let steps = steps_of_members(draft, asked, drifted);
-    draft.plan.base = base;
     let mut steps = steps?;
     if let Some(first) = first {
-        downgrade::insert(&mut steps, draft, first);
+        downgrade::insert(&mut steps, draft, first, restarts.untried);
     }
+    let changes_nothing = steps.is_empty();
     if !asked.omits_disarm {
         corruption::disarm(&mut steps, draft, &seen.evidence.removed_corrupt);
     }
-    Ok(Proposal { steps, warnings: Vec::new() })
+    let only_disarms = changes_nothing && !steps.is_empty();
+    let purpose = if only_disarms { Purpose::Upkeep } else { Purpose::Change };
+    Ok(Proposal { purpose, steps, warnings: Vec::new() })
 }
 
 fn steps_of_members(
     draft: &mut Draft,
+    seen: &Recording,
     asked: &ChangeRequest,
-    drifted: &BTreeSet<Name>,
+    restarts: Restarts<'_>,
+    first: Option<Op<'_>>,
 ) -> Result<Vec<Step>, Vec<Finding>> {
-    draft.plan.changes = diff::between(&draft.topology, &draft.base, &asked.members, drifted)?;
+    draft.plan.changes =
+        diff::between(&draft.topology, &draft.base, &asked.members, restarts.drifted)?;
+    installs::restart_where_untried(draft, restarts.untried);
     divergence::check_consent(draft, &asked.members)?;
+    assumed_health::count_the_ends_that_stay(&mut draft.plan, &seen.evidence.broken_links);
 
-    let evidence = NamedEvidence::from(draft.planned_trust());
+    // New peer URLs may repair a link. The steps are judged again in their order, with all links.
+    let is_readdressed = |end: &Name| {
+        let mut changes = draft.changes.iter().filter(|change| change.member == *end);
+        changes.any(|change| matches!(change.kind, ChangeKind::Readdress | ChangeKind::Move))
+    };
+    let mut broken_links = draft.named_links(&seen.evidence, &seen.live);
+    broken_links.retain(|ends| !ends.iter().any(is_readdressed));
+    let evidence = NamedEvidence { broken_links, ..draft.planned_trust().into() };
     let mut graph = graph::required(draft)?;
+    if first == Some(Op::CancelDowngrade) {
+        downgrade::reinstall_first(&mut graph, restarts.untried);
+    }
     divergence::adapt(&mut graph, draft, &evidence.trust);
     let order = order::find_safest(&graph, draft, &evidence)?;
     let mut steps = graph::explain(graph, order, draft);
 
     divergence::back_up_trusted(&mut steps, &evidence.trust);
     Ok(steps)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::cluster::member::MemberId;
+    use crate::cluster::observation::Observation;
+    use crate::evidence::links::BrokenLink;
+    use crate::evidence::recording::Recording;
+    use crate::plan::make::make;
+    use crate::plan::request::{ChangeRequest, Request, Task};
+
+    /// A cluster in which m2 and m3 cannot reach each other.
+    fn with_broken_link(live: &str) -> Recording {
+        let mut seen = Recording::from(live.parse::<Observation>().unwrap());
+        seen.evidence.broken_links = vec![BrokenLink([MemberId(2), MemberId(3)])];
+        seen
+    }
+
+    fn restart(names: &str) -> Request {
+        let mut asked = ChangeRequest::default();
+        asked.members.restart = names.split(' ').map(Into::into).collect();
+        Request { task: Task::Change(asked), ..Request::default() }
+    }
+
+    #[test]
+    fn leadership_moves_past_both_ends_of_a_broken_link() {
+        let seen = with_broken_link("voters=(m1* m2 m3| m4 m5)");
+        let plan = make(&"m1 m2 m3 m4 m5".parse().unwrap(), &seen, &restart("m1"));
+        assert_eq!(plan.steps[0].op(), super::Op::MoveLeader { to: &"m4".into() });
+        assert!(plan.applyable);
+    }
+
+    #[test]
+    fn either_end_of_a_broken_link_may_go_down() {
+        let (file, seen) = ("m1 m2 m3".parse().unwrap(), with_broken_link("voters=(m1* m2 m3|)"));
+        for end in ["m2", "m3"] {
+            let mut asked = ChangeRequest::default();
+            asked.members.replace = [end.into()].into();
+            let replace = Request { task: Task::Change(asked), ..Request::default() };
+            for request in [restart(end), replace] {
+                let plan = make(&file, &seen, &request);
+                assert!(plan.applyable, "{end}: {:?}", plan.findings);
+                assert_eq!((plan.base.standing().can_lose(), plan.summary.min_can_lose), (0, 0));
+            }
+        }
+    }
+
+    #[test]
+    fn a_member_with_another_broken_link_stands_in_for_nobody() {
+        let mut seen = with_broken_link("voters=(m1* m2 m3| m4 m5!)");
+        let file = "m1 m2 m3 m4 m5".parse().unwrap();
+        assert!(make(&file, &seen, &restart("m2")).applyable);
+        seen.evidence.broken_links.push(BrokenLink([MemberId(3), MemberId(4)]));
+        let refused = make(&file, &seen, &restart("m2"));
+        assert!(!refused.applyable && refused.findings.iter().any(|found| found.code == "E0310"));
+    }
+
+    #[test]
+    fn no_restart_cuts_a_member_off() {
+        let (file, seen) = ("m1 m2 m3".parse().unwrap(), with_broken_link("voters=(m1* m2 m3|)"));
+        let all = restart("m1 m2 m3");
+        let refused = make(&file, &seen, &all);
+        assert!(refused.findings.iter().any(|finding| finding.code == "E0329"));
+        assert!(!refused.applyable && !make(&file, &seen, &restart("m1")).applyable);
+
+        let repaired = "voters=(m1* m2 m3)".parse::<Observation>().unwrap().into();
+        assert!(make(&file, &repaired, &all).applyable);
+        assert!(make(&file, &seen, &restart("m3")).applyable);
+        let allowed = make(&file, &seen, &Request { allow_outage: true, ..all });
+        assert!(allowed.applyable && allowed.findings.iter().any(|found| found.code == "W0329"));
+    }
 }

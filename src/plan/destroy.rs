@@ -51,7 +51,11 @@ pub(super) fn propose(
     let stop = |(entry, _): (&MemberSpec, _)| {
         Step::new(Op::Stop { at: &entry.place() }.on(&entry.name), "the cluster is destroyed")
     };
-    Ok(Proposal { steps: one_by_one(running.into_iter().map(stop)), warnings: Vec::new() })
+    Ok(Proposal {
+        purpose: Purpose::Destroy,
+        steps: one_by_one(running.into_iter().map(stop)),
+        warnings: Vec::new(),
+    })
 }
 
 /// Returns the id of the cluster that the file means.

@@ -98,7 +98,7 @@ pub(crate) fn between(
         };
     let Pairing { kept, missing, mut surplus } = pair(topology, live)?;
     let mut refusals: Vec<_> = asked.unknown(topology).collect();
-    let mut changes = Vec::new();
+    let (mut changes, keeps_any) = (Vec::new(), !kept.is_empty());
     for (wanted, old) in kept {
         let machine = match wanted.data {
             DataPolicy::InPlace => Machine::Same,
@@ -106,7 +106,7 @@ pub(crate) fn between(
         };
         let (kind, reason) = difference(wanted, old, topology, machine, asked, drifted);
         let refusal = refuse(wanted, old, kind, machine);
-        refusals.extend(refusal.or_else(|| refuse_version(wanted, old, topology, live)));
+        refusals.extend(refusal.or_else(|| refuse_version(&wanted.name, old, topology, live)));
         changes.push(change(kind, reason, Some(wanted), Some(old)));
         // If the new member has already joined, the old one with the same name only needs removing.
         let replaced = surplus.extract_if(.., |other| other.name.as_ref() == Some(&wanted.name));
@@ -119,6 +119,11 @@ pub(crate) fn between(
             (None, _) => (ChangeKind::Remove, "not in the file"),
             _ => (ChangeKind::Replace, "the file has another member instead"),
         };
+        // The new member runs beside the old one for a while. If a member stays, its own refusal says the same.
+        let pair = wanted.zip(old).filter(|_| !keeps_any);
+        refusals.extend(
+            pair.and_then(|(_, old)| refuse_version(&old.to_string().into(), old, topology, live)),
+        );
         changes.push(change(kind, reason, wanted, old));
     }
     refusals.extend(changes.iter().filter_map(|change| place_is_taken(change, topology, live)));
@@ -127,14 +132,14 @@ pub(crate) fn between(
 }
 
 fn refuse_version(
-    wanted: &MemberSpec,
+    name: &Name,
     old: &LiveMember,
     topology: &Topology,
     live: &Observation,
 ) -> Option<Finding> {
     let (from, to) = (old.version?, topology.cluster.version?);
     let is_back = live.version.is_some_and(|cluster| goes_back(cluster, from, to));
-    unreachable_version(&wanted.name, from, to).filter(|_| !is_back)
+    unreachable_version(name, from, to).filter(|_| !is_back)
 }
 
 /// Refuses a new member whose peer URL is another member's address under a different host name.

@@ -93,8 +93,8 @@ impl Document {
 }
 
 /// A member whose data differs is removed without waiting for its replacement. Data that may be the only copy of some
-/// keys is never wiped. That is the data of a member that may be alive and gives no hash and, once a difference or an alarm
-/// is known, also that of a dead member.
+/// keys is never wiped. That is the data of a member that may be alive and gives no hash, or is only silent, and, once a
+/// difference or an alarm is known, also that of a dead member.
 pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
     graph.retain_edges(|graph, edge| {
         let waiting = graph.edge_endpoints(edge).map(|(_, waiting)| &graph[waiting]);
@@ -105,7 +105,9 @@ pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
     for sequence in graph.node_weights_mut() {
         let gives_no_hash = |live: &LiveMember| match live.health {
             Health::Healthy => live.role == Role::Learner,
-            Health::Dead => plan.base.disturbances.contains_key(&Disturbance::Corrupt),
+            Health::Dead => {
+                live.is_silent() || plan.base.disturbances.contains_key(&Disturbance::Corrupt)
+            }
             health => health.may_run(),
         };
         let has_no_hash = sequence.live.is_some_and(gives_no_hash);
@@ -128,5 +130,27 @@ pub(super) fn back_up_trusted(steps: &mut [Step], trust: &Trust) {
     let backup = steps.iter_mut().find(|step| matches!(step.op(), Op::Backup { .. }));
     if let (Some(backup), Some(trusted)) = (backup, trust.trusted.first()) {
         backup.action.member = trusted.clone();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::cluster::observation::Observation;
+    use crate::plan::make::make;
+    use crate::plan::request::Request;
+    use crate::topology::Topology;
+
+    #[test]
+    fn the_data_of_a_silent_member_is_renamed_and_not_wiped() {
+        let mut topology: Topology = "m1 m2 m4".parse().unwrap();
+        topology.policy.wipe_removed = true;
+        let mut live: Observation = "voters=(m1* m2 m3!)".parse().unwrap();
+        for (is_silent, expected) in [(false, "wipe m3"), (true, "putAside m3")] {
+            live.members[2].connected = is_silent;
+            let plan = make(&topology, &live.clone().into(), &Request::default());
+            let steps = plan.steps.iter().map(|step| step.action.to_string());
+            let of_m3: Vec<_> = steps.filter(|step| step.ends_with("m3")).collect();
+            assert_eq!(of_m3, ["remove m3", "stop m3", expected]);
+        }
     }
 }

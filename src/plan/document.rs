@@ -8,9 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::finding::Severity;
 use crate::base::json;
+use crate::cluster::member::Name;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::hosts::{HostSection, MemberChanges};
-use crate::evidence::intent::{Intent, Restarted};
+use crate::evidence::intent::{Intent, Restarted, is_upkeep};
+use crate::evidence::silence::Silence;
 use crate::plan::Plan;
 use crate::plan::purpose::Purpose;
 use crate::topology::Hooks;
@@ -27,7 +29,10 @@ pub struct Document {
     /// What `--check-hosts` has seen, and the settings that `apply` writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) hosts: Option<HostSection>,
-    /// It follows from the cluster and the steps, so it is not saved.
+    /// For a recovery after a power cut: what the survivors had received. If that is unchanged, `apply` need not wait.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(super) silence: Silence,
+    /// A saved plan has this in its requirements.
     #[serde(skip)]
     pub(super) purpose: Purpose,
 }
@@ -70,11 +75,22 @@ pub(crate) struct Requirements {
     /// The operator's programs that run around the steps.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) hooks: Hooks,
+    /// The hook `install` also runs before these members start, because an earlier call may have left another etcd on
+    /// their hosts.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) reinstall: BTreeSet<Name>,
 }
 
 impl Document {
+    /// A plan from the parts that are saved.
     pub(super) fn new(plan: Plan, requires: Requirements, hosts: Option<HostSection>) -> Self {
-        Self { purpose: Purpose::of(&plan.base, &plan.steps), plan, requires, hosts }
+        Self {
+            purpose: requires.purpose(&plan),
+            plan,
+            requires,
+            hosts,
+            silence: Silence::default(),
+        }
     }
 
     /// What the plan is for.
@@ -115,6 +131,11 @@ impl Document {
         &self.requires
     }
 
+    /// The silence that `recover` has waited for.
+    pub(crate) const fn silence(&self) -> &Silence {
+        &self.silence
+    }
+
     /// What a run of this plan records in the cluster.
     pub fn intent(&self, restarted: Restarted) -> Intent {
         Intent {
@@ -129,6 +150,18 @@ impl Document {
 }
 
 impl Requirements {
+    /// The purpose of a saved plan. It has no field of its own, because that would change the ids of stored plans.
+    fn purpose(&self, plan: &Plan) -> Purpose {
+        let purpose = match self {
+            Self { destroy: true, .. } => Purpose::Destroy,
+            Self { bootstrap: true, .. } if !plan.steps.is_empty() => Purpose::Bootstrap,
+            Self { roll_back: true, .. } => Purpose::RollBack,
+            _ if is_upkeep(plan.steps.iter().map(|step| &step.action)) => Purpose::Upkeep,
+            _ => Purpose::Change,
+        };
+        purpose.for_cluster(&plan.base)
+    }
+
     pub(super) fn format_version(&self) -> &'static str {
         if json::is_default(self) { json::FORMAT_VERSION } else { json::EXTENDED_FORMAT_VERSION }
     }

@@ -20,6 +20,7 @@ pub(crate) struct Draft(Document);
 /// What the planner of one kind of plan proposes.
 #[derive(Debug, Default)]
 pub(super) struct Proposal {
+    pub purpose: Purpose,
     pub steps: Vec<Step>,
     /// These warnings are added only if the rule book allows the steps.
     pub warnings: Vec<Finding>,
@@ -48,8 +49,13 @@ impl Draft {
     }
 
     /// Sets the steps, and judges each against the cluster that precedes it.
-    pub(super) fn follow(&mut self, steps: Vec<Step>) -> Result<(), Vec<Finding>> {
-        self.begin_with(&steps);
+    pub(super) fn follow(
+        &mut self,
+        purpose: Purpose,
+        steps: Vec<Step>,
+    ) -> Result<(), Vec<Finding>> {
+        // A saved plan without steps cannot say what it was for.
+        self.begin(if steps.is_empty() { Purpose::Change } else { purpose });
         let evidence = NamedEvidence::from(self.planned_trust());
         for step in steps {
             self.plan.push_judged(step, &evidence)?;
@@ -67,7 +73,7 @@ impl Draft {
 
     /// Drops all steps, and puts the refusals before the other findings.
     pub(super) fn refuse(&mut self, refusals: Vec<Finding>) {
-        self.begin_with(&[]);
+        self.begin(Purpose::Change);
         self.plan.findings.splice(0..0, refusals);
     }
 
@@ -98,9 +104,9 @@ impl Draft {
         self.0.with_id()
     }
 
-    /// Empties the list of steps. The new steps determine the plan's purpose, on which the first stage depends.
-    fn begin_with(&mut self, steps: &[Step]) {
-        self.purpose = Purpose::of(&self.base, steps);
+    /// Empties the list of steps. The first stage depends on the purpose.
+    fn begin(&mut self, purpose: Purpose) {
+        self.purpose = purpose.for_cluster(&self.base);
         self.plan.steps.clear();
         self.plan.stages = vec![self.first_stage()];
     }

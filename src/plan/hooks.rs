@@ -4,15 +4,15 @@
 //! install -> check the host -> beforeStop -> observe, judge -> the step -> afterStart
 //! ```
 //!
-//! The plan shows this for the cluster as it was planned, and a run asks the same functions about the cluster as it is.
-
-use std::collections::BTreeSet;
+//! `installs.rs` says when `install` is due. The plan shows this for the cluster as it was planned, and a run asks the same functions about the cluster as it is.
 
 use crate::base::finding::{Finding, code};
-use crate::cluster::member::{Health, MemberId, Role};
+use crate::base::version::Version;
+use crate::cluster::member::{Health, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
+use crate::evidence::recording::Evidence;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
@@ -20,13 +20,29 @@ use crate::plan::job::Job;
 use crate::plan::purpose::Purpose;
 use crate::topology::{Hook, Hooks};
 
+/// One call of a hook.
+#[derive(Clone, Debug)]
+pub struct HookCall {
+    /// Which hook.
+    pub hook: Hook,
+    /// The version that `install` is to provide.
+    pub version: Option<Version>,
+    /// The job that would start the hook's member. The hook gets its variables.
+    pub start: Job,
+}
+
 /// Records the hooks as a requirement for `apply`. A plan that can run none is left unchanged, and so is one that
 /// recovers or destroys a cluster: a hook may depend on that very cluster.
-pub(super) fn require(draft: &mut Draft, hooks: &Hooks, out_of_service: &BTreeSet<MemberId>) {
+pub(super) fn require(draft: &mut Draft, hooks: &Hooks, evidence: &Evidence) {
+    if draft.is_recovery() && !draft.steps.is_empty() && hooks.program(Hook::AfterStart).is_some() {
+        draft.add([Finding::warning("W0426", "this plan runs no hooks, because they may need the cluster")
+            .help("if an earlier apply has left a member out of service, run `afterStart` for it by hand afterwards")]);
+    }
     if draft.is_recovery() || draft.purpose() == Purpose::Destroy {
         return;
     }
-    let waiting = draft.base.members.iter().filter(|member| out_of_service.contains(&member.id));
+    let waiting =
+        draft.base.members.iter().filter(|member| evidence.out_of_service.contains(&member.id));
     let waiting = waiting.filter(|_| hooks.program(Hook::AfterStart).is_some()).map(|member| {
         Finding::warning(
             code::OUT_OF_SERVICE,
@@ -35,8 +51,11 @@ pub(super) fn require(draft: &mut Draft, hooks: &Hooks, out_of_service: &BTreeSe
         .detail("`apply` runs it once that member is healthy, even if there are no changes")
     });
     let waiting: Vec<_> = waiting.collect();
-    let has_work =
-        draft.steps.iter().any(|step| step.op().takes_down() || draft.puts_into_service(step));
+    let reinstalls = |step: &Step| step.op().starts() && !evidence.installs.0.is_empty();
+    let has_work = draft
+        .steps
+        .iter()
+        .any(|step| step.op().takes_down() || draft.puts_into_service(step) || reinstalls(step));
     if has_work || !waiting.is_empty() {
         draft.requires.hooks = hooks.clone();
     }
@@ -50,44 +69,13 @@ impl Document {
     }
 
     /// The steps at which a hook runs if the cluster stays as planned.
-    pub(crate) fn steps_with(&self, hook: Hook) -> impl Iterator<Item = &Step> {
+    pub fn steps_with(&self, hook: Hook) -> impl Iterator<Item = &Step> {
         let has_hook = move |(step, before): &(&Step, &ClusterModel)| match hook {
-            Hook::Install => self.installs_before(step).is_some_and(|restart| {
-                self.steps
-                    .iter()
-                    .take(step.id - 1)
-                    .all(|earlier| self.installs_before(earlier) != Some(restart))
-            }),
+            Hook::Install => self.version_to_install(step).is_some(),
             Hook::BeforeStop => takes_out_of_service(step, before),
             Hook::AfterStart => self.puts_into_service(step),
         };
         self.steps.iter().zip(&self.stages).filter(has_hook).map(|(step, _)| step)
-    }
-
-    /// The restart for which the hook `install` runs before this step. Before a downgrade is enabled, the older etcd is
-    /// tried on the first member.
-    pub(crate) fn installs_before<'p>(&'p self, step: &'p Step) -> Option<&'p Step> {
-        if matches!(step.op(), Op::EnableDowngrade { .. }) {
-            return self.steps.iter().find(|restart| self.needs_install(restart));
-        }
-        Some(step).filter(|step| self.needs_install(step))
-    }
-
-    /// Whether the hook `install` provides the etcd of this job, so that it cannot be checked before the first step.
-    pub(crate) fn awaits_install(&self, job: &Job) -> bool {
-        self.steps.iter().any(|step| step.id == job.step && self.needs_install(step))
-    }
-
-    /// Whether the step restarts its member with another version, which the hook `install` provides.
-    fn needs_install(&self, step: &Step) -> bool {
-        let Op::Restart { version: Some(version), .. } = step.op() else { return false };
-        let differs = |member: &LiveMember| member.version.map(|runs| runs != version);
-        // A member that does not answer is taken to have the version of the others.
-        let own = step.member_id.and_then(|id| differs(self.base.member(id)?));
-        self.hooks().program(Hook::Install).is_some()
-            && own.unwrap_or_else(|| {
-                self.base.members.iter().any(|other| differs(other) == Some(true))
-            })
     }
 
     /// Whether the member takes clients after this step, and may not have taken them during it.
@@ -109,9 +97,10 @@ impl Document {
 }
 
 /// Whether the step takes down a member that clients may be using. No hook runs for a member that does not answer, so
-/// none can block its repair.
+/// none can block its repair. Without a leader, the cluster could not record that the member must be put back.
 pub(crate) fn takes_out_of_service(step: &Step, cluster: &ClusterModel) -> bool {
     let health = cluster.members.get(&step.action.member).map(|member| member.health);
     step.op().takes_down()
+        && cluster.leader.is_some()
         && health.is_some_and(|health| health.may_run() && health != Health::Unknown)
 }

@@ -204,6 +204,14 @@ pub(crate) fn files<'a>(
     files.filter_map(|(key, path)| Some((key, supervisor.host_path(path)?)))
 }
 
+/// The paths on the host of each certificate and its key.
+pub(crate) fn key_pairs(values: &Values, supervisor: &Supervisor) -> BTreeSet<(String, String)> {
+    let path = |name: String| supervisor.host_path(values.get(&*name)?);
+    let uses = ["ETCD", "ETCD_CLIENT", "ETCD_PEER", "ETCD_PEER_CLIENT"].into_iter();
+    uses.filter_map(|of| path(format!("{of}_CERT_FILE")).zip(path(format!("{of}_KEY_FILE"))))
+        .collect()
+}
+
 pub(crate) fn names_a_file(key: &Key) -> bool {
     let endings = ["CERT_FILE", "KEY_FILE", "CA_FILE", "CRL_FILE"];
     key.flag().is_some() && endings.iter().any(|ending| key.as_str().ends_with(ending))

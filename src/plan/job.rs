@@ -6,46 +6,57 @@ use prost::encoding::encode_varint;
 
 use crate::base::url::Urls;
 use crate::cluster::action::{Action, DataLocation, HostTask};
-use crate::cluster::member::{ClusterId, Health, Name};
+use crate::cluster::member::{ClusterId, Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{Owner, variables};
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::host_names::keeping_addresses;
+use crate::plan::purpose::Purpose;
 use crate::topology::MemberSpec;
 
-/// The work on a host for one step.
+/// The work on a host for one step. The released type of this name is in `compat/job.rs`.
 #[derive(Clone, Debug)]
 pub struct Job {
-    /// The plan's id.
-    pub plan: String,
-    /// The step's number.
-    pub step: usize,
+    /// The plan's id. `None`: the job belongs to no plan, as in a sandbox or a probe.
+    pub plan: Option<String>,
+    /// The step's number. `None`: the job belongs to no step.
+    pub step: Option<usize>,
     /// The member, as the plan calls it.
     pub member: Name,
     /// What is done to it.
     pub task: HostTask,
-    /// The member as the cluster lists it, or did before it was removed. None: it is not listed yet.
+    /// What the task is part of.
+    pub kind: JobKind,
+    /// The member as the cluster lists it, or did before it was removed. `None`: it is not listed yet.
     pub live: Option<LiveMember>,
     /// Its entry in the topology file. `None`: the member is being removed.
     pub entry: Option<MemberSpec>,
     /// Every member that the cluster lists, including this one, each with a unique name.
     pub members: Vec<(Name, Urls)>,
-    /// The cluster's id. `None`: these members bootstrap a new cluster.
+    /// The cluster's id. `None`: these members start a sandbox together.
     pub cluster: Option<ClusterId>,
-    /// In a recovery that restores data: the ids of the lost cluster and of the new one. They are equal after
-    /// `--force-new-cluster`.
-    pub recovery: Option<(ClusterId, ClusterId)>,
 }
 
-/// How a job's plan brings a lost cluster back. The released field `recovery` holds this as two ids.
+/// What a job is part of. That decides whose data it may find, and how its member starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Restoration {
-    /// A new cluster with a new id is restored from old data.
-    NewCluster,
-    /// The survivor drops the other members, and the cluster keeps this id.
+pub enum JobKind {
+    /// A change of a cluster that exists.
+    Change,
+    /// The start of a new, empty cluster by its first member.
+    Bootstrap,
+    /// A recovery that restores old data as a cluster with a new id.
+    Restore {
+        /// The id of the lost cluster.
+        lost: ClusterId,
+        /// The id of the restored cluster.
+        new: ClusterId,
+    },
+    /// A recovery in which the survivor drops the other members, and the cluster keeps this id.
     InPlace(ClusterId),
+    /// Making room for a member that joins: the job's member was removed earlier, and has left its data there.
+    RemovedData,
 }
 
 impl Job {
@@ -63,24 +74,18 @@ impl Job {
             Some(id) => live.member(id).or_else(|| plan.base.member(id)),
             None => live.members.iter().find(joined),
         };
-        let members = plan.observed(live).members.into_iter();
         let job = Self {
-            plan: plan.plan_id.clone(),
-            step: step.id,
+            plan: Some(plan.plan_id.clone()),
+            step: Some(step.id),
             member: member.clone(),
             task: task.clone(),
             live: listed.cloned(),
             entry: entry
                 .cloned()
-                .map(|entry| with_token(with_listeners(entry, plan, step), plan, step)),
-            members: members.map(|(name, member)| (name, member.peer_urls)).collect(),
+                .map(|entry| with_token(with_listeners(entry, plan, step.member_id), plan, step)),
+            members: listed_members(plan, live),
             cluster: Some(live.cluster_id),
-            recovery: match plan.survivor() {
-                Some(_) => Some((plan.base.cluster_id, plan.base.cluster_id)),
-                None => {
-                    Some((plan.base.cluster_id, plan.goal().id)).filter(|(old, new)| old != new)
-                }
-            },
+            kind: JobKind::of_step(plan, step),
         };
         let restores =
             plan.steps.iter().take(step.id).filter(|earlier| earlier.action.member == *member);
@@ -108,30 +113,34 @@ impl Job {
         Some(Self { entry, ..job })
     }
 
-    /// What a hook is told about a member. `step` is the one that the hook precedes or follows, if there is one.
-    pub(crate) fn for_hook(
+    /// The job that would start a member where it runs now. A hook gets the variables of this job. `step` is the one
+    /// that the hook precedes or follows, if there is one.
+    pub(crate) fn start_of(
         plan: &Document,
         step: Option<&Step>,
         member: &LiveMember,
         live: &Observation,
-    ) -> Option<Self> {
-        let start = Op::Start { at: &plan.topology.place_of(member) }.on(&plan.name(member));
-        let id = step.map(|step| step.id).unwrap_or_default();
-        let job = Self::for_step(
-            plan,
-            &Step { id, member_id: Some(member.id), ..Step::new(start, "") },
-            live,
-        )?;
-        // A member that is about to move still has its old URLs.
-        let (peer_urls, client_urls) = (member.peer_urls.clone(), member.client_urls.clone());
-        Some(Self {
-            entry: job.entry.map(|entry| MemberSpec { peer_urls, client_urls, ..entry }),
-            ..job
-        })
+    ) -> Self {
+        let name = plan.name(member);
+        let entry = plan.topology.member(&name).cloned().map(|entry| {
+            let entry = with_listeners(entry, plan, Some(member.id));
+            // A member that is about to move still has its old URLs.
+            let (peer_urls, client_urls) = (member.peer_urls.clone(), member.client_urls.clone());
+            MemberSpec { peer_urls, client_urls, ..entry }
+        });
+        Self {
+            plan: Some(plan.plan_id.clone()),
+            step: step.map(|step| step.id),
+            live: Some(member.clone()),
+            entry,
+            members: listed_members(plan, live),
+            cluster: Some(live.cluster_id),
+            ..Self::start(name, plan.topology.place_of(member))
+        }
     }
 
     /// All jobs of a plan, each with the member list expected at its step.
-    pub(crate) fn all(plan: &Document) -> Vec<Self> {
+    pub fn all(plan: &Document) -> Vec<Self> {
         let steps = plan.steps.iter().zip(&plan.stages);
         let jobs = steps.filter_map(|(step, before)| {
             let members = before.members.iter();
@@ -142,22 +151,22 @@ impl Job {
     }
 
     /// A start job for a member of the topology file, regardless of the live cluster.
-    pub fn at_home(entry: &MemberSpec) -> Self {
+    pub(crate) fn at_home(entry: &MemberSpec) -> Self {
         Self { entry: Some(entry.clone()), ..Self::start(entry.name.clone(), entry.place()) }
     }
 
     /// A start job with only a name and a location.
     pub(crate) fn start(member: Name, at: DataLocation) -> Self {
         Self {
-            plan: String::new(),
-            step: 0,
+            plan: None,
+            step: None,
             member,
             task: HostTask::Start { at },
             live: None,
             entry: None,
             members: Vec::new(),
             cluster: None,
-            recovery: None,
+            kind: JobKind::Change,
         }
     }
 
@@ -196,17 +205,26 @@ impl Job {
 
     /// Whether the job's member is the first one of a bootstrap: it has never run, and there is no cluster to join.
     pub(crate) fn begins_a_cluster(&self) -> bool {
-        self.is_new() && matches!(self.members.as_slice(), [(only, _)] if *only == self.member)
+        self.is_new() && self.kind == JobKind::Bootstrap
     }
 
     /// Whether the job's member is the first one of a restored cluster. The host may never have had a member.
     pub(crate) fn is_restored(&self) -> bool {
-        !self.is_new() && self.restoration() == Some(Restoration::NewCluster)
+        !self.is_new() && matches!(self.kind, JobKind::Restore { .. })
     }
 
-    fn restoration(&self) -> Option<Restoration> {
-        let (lost, new) = self.recovery?;
-        Some(if lost == new { Restoration::InPlace(lost) } else { Restoration::NewCluster })
+    /// Whether the job is part of a recovery that replaces the cluster.
+    pub(crate) const fn replaces_cluster(&self) -> bool {
+        self.kind.replaced_cluster().is_some()
+    }
+
+    /// How messages name the job's member.
+    pub(crate) fn subject(&self) -> String {
+        let member = &self.member;
+        if self.kind == JobKind::RemovedData {
+            return format!("the removed member {member}");
+        }
+        member.to_string()
     }
 
     /// Whether the job's member is listed, and known to be down.
@@ -248,9 +266,10 @@ impl Job {
 
     /// The same for an owner that is known to be no member. Data of another cluster is never renamed.
     pub(crate) fn put_aside_before_join(&self, owner: Owner) -> Option<Self> {
-        let joins = self.starts() && self.is_new() && self.recovery.is_none();
+        let joins = self.starts() && self.is_new() && !self.replaces_cluster();
         (joins && self.cluster == Some(owner.cluster)).then(|| Self {
-            member: format!("the removed member {}", owner.member).into(),
+            member: owner.member.to_string().into(),
+            kind: JobKind::RemovedData,
             task: HostTask::PutAside { at: self.place().clone(), cluster: owner.cluster },
             live: Some(LiveMember { id: owner.member, ..LiveMember::default() }),
             ..self.clone()
@@ -267,7 +286,7 @@ impl Job {
     /// from this data.
     pub(crate) fn quarantine_suffix(&self) -> Option<String> {
         let Op::PutAside { cluster, .. } = self.op() else { return None };
-        let is_quarantine = self.recovery.is_none() && self.cluster == Some(cluster);
+        let is_quarantine = !self.replaces_cluster() && self.cluster == Some(cluster);
         self.live.as_ref().filter(|_| is_quarantine).map(|live| format!("differs-{}", live.id))
     }
 
@@ -279,7 +298,7 @@ impl Job {
         if let Op::PutAside { cluster: lost, .. } = self.op()
             && self.quarantine_suffix().is_none()
             // After a restore in place, the new members have that cluster id too.
-            && self.restoration() != Some(Restoration::InPlace(lost))
+            && self.kind != JobKind::InPlace(lost)
         {
             // Match the data of any member of the lost cluster.
             (member, cluster) = (None, Some(lost));
@@ -334,9 +353,43 @@ impl Job {
     }
 }
 
+impl JobKind {
+    fn of_step(plan: &Document, step: &Step) -> Self {
+        let (lost, new) = (plan.base.cluster_id, plan.goal().id);
+        match plan.purpose() {
+            // The other members join the first one, and the plan has no ids for them.
+            Purpose::Bootstrap if step.member_id.is_some() => Self::Bootstrap,
+            Purpose::Recovery | Purpose::RollBack if plan.survivor().is_some() => {
+                Self::InPlace(lost)
+            }
+            Purpose::Recovery | Purpose::RollBack if lost != new => Self::Restore { lost, new },
+            Purpose::Change
+            | Purpose::Upkeep
+            | Purpose::Recovery
+            | Purpose::RollBack
+            | Purpose::Bootstrap
+            | Purpose::Destroy => Self::Change,
+        }
+    }
+
+    /// In a recovery that replaces the cluster: the ids of the lost cluster and of the one that takes its place.
+    pub(crate) const fn replaced_cluster(self) -> Option<(ClusterId, ClusterId)> {
+        match self {
+            Self::Restore { lost, new } => Some((lost, new)),
+            Self::InPlace(id) => Some((id, id)),
+            Self::Change | Self::Bootstrap | Self::RemovedData => None,
+        }
+    }
+}
+
+fn listed_members(plan: &Document, live: &Observation) -> Vec<(Name, Urls)> {
+    let members = plan.observed(live).members.into_iter();
+    members.map(|(name, member)| (name, member.peer_urls)).collect()
+}
+
 /// A driver that probes the host chooses the listeners by its facts.
-fn with_listeners(entry: MemberSpec, plan: &Document, step: &Step) -> MemberSpec {
-    match step.member_id.and_then(|id| plan.base.member(id)) {
+fn with_listeners(entry: MemberSpec, plan: &Document, member: Option<MemberId>) -> MemberSpec {
+    match member.and_then(|id| plan.base.member(id)) {
         Some(before) if !plan.topology.driver.capabilities().probes_hosts => {
             keeping_addresses(entry, before, &plan.base)
         }

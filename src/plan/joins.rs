@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use crate::base::finding::Finding;
 use crate::cluster::member::{Health, MemberId, Role};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::installs::Installs;
+use crate::plan::change::Restarts;
 use crate::plan::draft::Draft;
+use crate::plan::purpose::Purpose;
 use crate::plan::request::{ChangeRequest, Request};
 use crate::plan::{Dependency, Step, change};
 use crate::topology::{MemberSpec, Topology};
@@ -33,10 +36,10 @@ pub(super) fn joins(
     };
     let cluster = Observation { leader: Some(id), members: vec![alone], ..Observation::default() };
     let mut draft = Draft::new(&topology, &cluster, &Request::default());
+    let none = Restarts { drifted: &BTreeSet::new(), untried: &Installs::default() };
     let mut steps =
-        change::propose(&mut draft, &cluster.into(), &ChangeRequest::default(), &BTreeSet::new())?
-            .steps;
-    draft.follow(steps.clone())?;
+        change::propose(&mut draft, &cluster.into(), &ChangeRequest::default(), none)?.steps;
+    draft.follow(Purpose::Change, steps.clone())?;
     let dependencies = steps.iter_mut().flat_map(|step| &mut step.depends_on);
     dependencies.for_each(|dependency| dependency.step += behind);
     Ok(steps)

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
-use crate::evidence::recording::Recording;
+use crate::cluster::member::Name;
+use crate::cluster::observation::Observation;
+use crate::evidence::links::BrokenLink;
+use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::document::Document;
 use crate::safety::{NamedEvidence, judge};
 
@@ -15,9 +18,13 @@ impl Document {
         for member in &mut live.members {
             member.quota = member.quota.or_else(|| self.base.member(member.id)?.quota);
         }
+        let untried =
+            live.members.iter().filter(|member| seen.evidence.installs.of(member).is_some());
         NamedEvidence {
+            untried_installs: untried.map(|member| self.name(member)).collect(),
             names: live.members.iter().map(|member| (member.id, self.name(member))).collect(),
             trust: self.trust_now(&seen.evidence.data, &live),
+            broken_links: self.named_links(&seen.evidence, &seen.live),
             certificates: seen.evidence.certificates.clone(),
             features: seen.evidence.features,
             disk_with_v2_keys: seen.evidence.disk_with_v2_keys.clone(),
@@ -26,6 +33,13 @@ impl Document {
             probes_hosts: self.topology.driver.capabilities().probes_hosts,
             live,
         }
+    }
+
+    /// The broken links of an observation, with the names that this plan gives to their ends.
+    pub(super) fn named_links(&self, evidence: &Evidence, live: &Observation) -> Vec<[Name; 2]> {
+        let name = |id| Some(self.name(live.member(id)?));
+        let links = evidence.broken_links.iter();
+        links.filter_map(|&BrokenLink([one, other])| Some([name(one)?, name(other)?])).collect()
     }
 
     /// Judges the remaining steps in advance, using the evidence of a recording. Returns the first refusal of each kind

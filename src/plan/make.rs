@@ -1,20 +1,22 @@
 //! Turns a topology file and evidence into a plan. Every kind of plan is made here.
 //!
-//! `cli/gather.rs` collects the evidence into a [`Recording`]. From there on nothing does I/O or reads a clock, so
+//! `gather.rs` collects the evidence into a [`Recording`]. From there on nothing does I/O or reads a clock, so
 //! the same inputs give the same plan, byte for byte. Each stage adds to a [`Draft`], which is sealed once.
 
 use crate::base::finding::Finding;
+use crate::evidence::installs::Installs;
 use crate::evidence::recording::Recording;
+use crate::plan::change::Restarts;
 use crate::plan::document::Document;
 use crate::plan::draft::{Draft, Proposal};
 use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::progress::resume::{self, Resumption};
 use crate::plan::request::{Request, Task};
 use crate::plan::{
-    bootstrap, change, destroy, divergence, failed_joins, hooks, preflight, recovery, target,
-    upgrade, upkeep, warnings,
+    bootstrap, change, destroy, divergence, failed_joins, hooks, installs, preflight, recovery,
+    target, upgrade, upkeep, warnings,
 };
-use crate::topology::Topology;
+use crate::topology::{Hook, Topology};
 
 /// Makes a plan. If no safe plan exists, its findings say why.
 pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Document {
@@ -29,7 +31,8 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
         });
     draft.warn(warnings::of_plan(&draft, seen.evidence.hosts.is_some()));
     failed_joins::require_removal(&mut draft, request);
-    hooks::require(&mut draft, &request.hooks, &seen.evidence.out_of_service);
+    hooks::require(&mut draft, &request.hooks, &seen.evidence);
+    installs::require(&mut draft, &seen.evidence.installs);
     draft.add(notice);
     draft.add(seen.evidence.certificates.warnings(&seen.live));
     draft.add(draft.judge_remaining_steps(seen));
@@ -47,20 +50,25 @@ fn find_steps(
     request: &Request,
     sync: &SettingsSync,
 ) -> Result<(), Vec<Finding>> {
-    // No data is copied or deleted in the end of a cluster, so it does not matter whose is right.
+    // `--destroy` copies and deletes no data, so it need not know which member's data is right.
     if !matches!(request.task, Task::Destroy) {
         divergence::choose_trusted_data(draft, &seen.evidence.data, request)?;
     }
     target::check(draft, &request.task)?;
-    let Proposal { steps, warnings } = match &request.task {
-        Task::Change(asked) => change::propose(draft, seen, asked, &sync.restarts)?,
+    let Proposal { purpose, steps, warnings } = match &request.task {
+        Task::Change(asked) => {
+            let has_hook = request.hooks.program(Hook::Install).is_some();
+            let none = Installs::default();
+            let untried = if has_hook { &seen.evidence.installs } else { &none };
+            change::propose(draft, seen, asked, Restarts { drifted: &sync.restarts, untried })?
+        }
         Task::Upkeep(asked) => upkeep::propose(draft, &seen.evidence, asked)?,
         Task::Bootstrap => bootstrap::propose(draft)?,
         Task::Destroy => destroy::propose(draft, &seen.evidence.remains.survey.disks)?,
         Task::Recover { in_place } => recovery::propose(draft, &seen.evidence.remains, *in_place)?,
     };
     target::check_changes(draft, &request.task)?;
-    draft.follow(steps)?;
+    draft.follow(purpose, steps)?;
     draft.add(target::warning(draft, &request.task));
     draft.add(warnings);
     draft.add(divergence::warning(draft));

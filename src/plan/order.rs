@@ -175,7 +175,7 @@ impl Search<'_> {
         let (mut steps, mut cluster) = (Vec::new(), cluster.clone());
         for step in &self.graph[node].steps {
             let later = later.iter().map(|later| &later.action);
-            let first = self.evidence.trust.move_leader_first(&cluster, &step.action, later);
+            let first = self.evidence.move_leader_first(&cluster, &step.action, later);
             let reason = if cluster.leads(&step.action.member) {
                 "the leader is about to go down"
             } else {

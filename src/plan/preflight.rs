@@ -248,7 +248,7 @@ impl Reviewer<'_> {
         let last =
             self.jobs.iter().rev().filter(|job| job.keeps_down() && members.insert(&job.member));
         let findings = last.filter_map(|job| match self.facts(job) {
-            Ok(facts) => checks::stays_down(job, facts),
+            Ok(facts) => checks::stays_down(job, facts, self.plan.purpose()),
             Err(why) => Some(unchecked(&why)),
         });
         findings.collect()

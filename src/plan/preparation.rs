@@ -6,12 +6,15 @@ use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Name};
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::comparison::Verification;
 use crate::evidence::features::Features;
 use crate::evidence::v2::V2Keys;
 use crate::plan::{Plan, Step};
+
+/// With etcd's defaults, a log that has reached this index no longer has its first entry.
+const SHORTENED_AT: u64 = 105_000;
 
 /// One such piece of work.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +24,9 @@ pub(crate) enum Preparation {
     /// Makes these members write a raft snapshot, so that the newer etcd replays none of their old log. The newer
     /// etcd is installed by then, and a member that crashes would start with it too. So all are prepared at once.
     ForceSnapshots { members: Vec<LiveMember>, version: Version },
+    /// Makes these voters write a raft snapshot, so that a new member of a full cluster receives their database. If it
+    /// replayed the whole log, the history that was compacted away would fill it too.
+    ShortenLog { voters: Vec<LiveMember> },
     /// Compares hashes before the first new member copies the leader's data, and before the data of a healthy member
     /// is first discarded.
     VerifyHashes,
@@ -31,6 +37,7 @@ pub(crate) enum Preparation {
 pub(crate) struct Prepared {
     copied: BTreeSet<Name>,
     snapshotted: BTreeSet<MemberId>,
+    has_shortened_log: bool,
     verified: VerifiedFor,
     /// `--no-verify`.
     skips_hashes: bool,
@@ -101,6 +108,7 @@ impl Prepared {
     ) -> Option<Preparation> {
         self.copy_ahead(plan, action, live)
             .or_else(|| self.force_snapshots(plan, action, live, features))
+            .or_else(|| self.shorten_log(plan, action, live))
             .or_else(|| self.verify_hashes(plan, action, live))
     }
 
@@ -139,6 +147,28 @@ impl Prepared {
         }
         self.snapshotted.extend(members.iter().map(|member| member.id));
         Some(Preparation::ForceSnapshots { members, version })
+    }
+
+    fn shorten_log(
+        &mut self,
+        plan: &Plan,
+        action: &Action,
+        live: &Observation,
+    ) -> Option<Preparation> {
+        // The log of a recovered cluster begins with a snapshot. A full leader's database would be no smaller.
+        let is_due = matches!(action.op(), Op::AddLearner { .. })
+            && !self.has_shortened_log
+            && plan.goal().id == plan.base.cluster_id
+            && plan.base.disturbances.contains_key(&Disturbance::NoSpace)
+            && plan.base.raft_index.is_some_and(|index| index < SHORTENED_AT)
+            && !plan
+                .base
+                .leader
+                .and_then(|id| plan.base.member(id))
+                .is_none_or(LiveMember::is_nearly_full);
+        self.has_shortened_log |= is_due;
+        let voters = live.voters().filter(|voter| voter.health == Health::Healthy);
+        is_due.then(|| Preparation::ShortenLog { voters: voters.cloned().collect() })
     }
 
     fn verify_hashes(

@@ -1,15 +1,12 @@
 //! What a plan is for.
 
-use crate::cluster::member::{Health, Role};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
-use crate::evidence::intent::is_upkeep;
-use crate::plan::Step;
+use crate::cluster::observation::Observation;
 
-/// What a plan is for. Saved plans have no field for it, so it is derived when a plan is made or read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, strum::EnumIter)]
+/// What a plan is for. Its planner says so, and the plan carries that.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, strum::EnumIter)]
 pub enum Purpose {
     /// It adds, removes, moves, restarts or upgrades members of a cluster that has a quorum.
+    #[default]
     Change,
     /// It frees space or ends an alarm, and changes no member.
     Upkeep,
@@ -24,16 +21,13 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    pub(crate) fn of(base: &Observation, steps: &[Step]) -> Self {
-        let only_stops =
-            !steps.is_empty() && steps.iter().all(|step| matches!(step.op(), Op::Stop { .. }));
-        match base.members.as_slice() {
-            members if only_stops && steps.len() == members.len() => Self::Destroy,
-            [LiveMember { role: Role::Voter, health: Health::Unstarted, .. }] => Self::Bootstrap,
-            _ if !base.standing().has_quorum() => Self::Recovery,
-            _ if steps.iter().any(|step| step.op().replaces_cluster()) => Self::RollBack,
-            _ if is_upkeep(steps.iter().map(|step| &step.action)) => Self::Upkeep,
-            _ => Self::Change,
+    /// Whatever command plans it, a plan that keeps or replaces a cluster without a quorum is a recovery.
+    pub(super) fn for_cluster(self, base: &Observation) -> Self {
+        match self {
+            Self::Change | Self::Upkeep | Self::RollBack if !base.standing().has_quorum() => {
+                Self::Recovery
+            }
+            purpose => purpose,
         }
     }
 }

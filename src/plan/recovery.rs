@@ -53,10 +53,8 @@ pub(super) fn propose(
     second_cluster(&survey.disks)?;
     let serving = roll_back::cluster_to_give_up(&roster).filter(|_| may_roll_back);
     check(&[if serving.is_some() { a_majority_is_out_of_reach } else { a_quorum_lives }], &roster)?;
-    if let Some(live) = serving.filter(|_| !remains.accepts_foreign_backup) {
-        roll_back::check_backup_is_own(&roster, live)?;
-    }
     draft.plan.base = roster.observation(false);
+    backup::check_is_own(&roster, serving.is_some())?;
     check(ALWAYS, &roster)?;
     let lost_unseen = roster.members.iter().filter(|entry| entry.is_given_up());
     draft.plan.confirm_lost = lost_unseen.map(|entry| entry.name.clone()).collect();
@@ -67,6 +65,7 @@ pub(super) fn propose(
     };
     proposal.warnings.extend(backup::check(&roster, remains, serving)?);
     proposal.warnings.extend(who_was_a_member(&roster));
+    draft.silence = remains.silence.clone();
     Ok(proposal)
 }
 

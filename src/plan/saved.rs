@@ -15,6 +15,7 @@ use serde::Deserialize;
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::evidence::hosts::HostSection;
+use crate::evidence::silence::Silence;
 use crate::plan::diff::Change;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::{Document, Requirements};
@@ -39,14 +40,17 @@ struct Header {
 #[derive(Deserialize)]
 struct Sections {
     hosts: Option<HostSection>,
+    #[serde(default)]
+    silence: Silence,
 }
 
 impl Document {
     /// Reads a saved plan that is intact and consistent.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
         let requires = json::read::<Header>(text).map_err(unreadable)?.requirements()?;
-        let Sections { hosts } = json::read(text).map_err(unreadable)?;
-        let saved = Self::new(serde_json::from_str(text).map_err(unreadable)?, requires, hosts);
+        let Sections { hosts, silence } = json::read(text).map_err(unreadable)?;
+        let plan = serde_json::from_str(text).map_err(unreadable)?;
+        let saved = Self { silence, ..Self::new(plan, requires, hosts) };
         if !saved.is_intact(text) {
             return Err(edited().into());
         }
@@ -84,7 +88,7 @@ impl Document {
     /// Judges a saved plan by today's rules. `Ok` has the kinds of warning that the plan lacks.
     pub(crate) fn check_safe_now(&self) -> Result<Vec<Finding>, Vec<Finding>> {
         let mut today = Draft::reopen(self);
-        today.follow(self.steps.clone())?;
+        today.follow(self.purpose, self.steps.clone())?;
         today.warn(warnings::of_plan(&today, self.hosts.is_some()));
         let is_new = |found: &&Finding| self.findings.iter().all(|saved| saved.code != found.code);
         Ok(today.findings.iter().filter(is_new).cloned().collect())

@@ -1,4 +1,4 @@
-//! What a plan says about an upgrade to the next minor version, besides its steps.
+//! What a plan says about a change of etcd's version, besides its steps.
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
@@ -8,18 +8,15 @@ use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses};
 use crate::plan::Plan;
 use crate::plan::document::Document;
 
-/// The findings about a plan's upgrade, if it has one. The rule book judges each of its steps.
+/// The findings about a plan's change of version, if it has one. The rule book judges each of its steps.
 pub(super) fn findings(plan: &Document, features: Features) -> Vec<Finding> {
-    let Some((from, to)) = plan.upgrade() else { return Vec::new() };
+    let Some((from, to)) = plan.upgrade() else { return removed_variables(plan) };
     let mut findings = Vec::new();
     if crosses(from, to, NEW_AUTHENTICATION) {
         findings.push(mixed_authentication(features.authentication));
     }
     findings.extend(features.need_raft_snapshots(from, to).then(|| raft_snapshots(to)));
-    // A driver that probes the hosts sees all settings, and the checks of the hosts judge those.
-    if !plan.topology.driver.capabilities().probes_hosts {
-        findings.extend(removed_variables(plan, from, to));
-    }
+    findings.extend(removed_variables(plan));
     findings
 }
 
@@ -79,7 +76,16 @@ fn raft_snapshots(Version { major, minor, .. }: Version) -> Finding {
     .detail("`apply` appends up to `--snapshot-count` + 6000 entries that change no key")
 }
 
-fn removed_variables(plan: &Plan, from: Version, to: Version) -> Vec<Finding> {
+/// The variables of the file that its version lacks, whether that version is newer or older than the one that runs.
+fn removed_variables(plan: &Plan) -> Vec<Finding> {
+    // A driver that probes the hosts sees all settings, and the checks of the hosts judge those.
+    let is_judged = plan.topology.driver.capabilities().probes_hosts;
+    let starts = plan.steps.iter().any(|step| step.op().starts());
+    let Some(to) = plan.topology.cluster.version.filter(|_| starts && !is_judged) else {
+        return Vec::new();
+    };
+    let running = plan.base.members.iter().filter_map(|member| member.version);
+    let from = running.filter(|version| *version != to).min();
     let variables = plan.topology.members.iter().flat_map(|entry| &entry.host.env);
     let mut variables: Vec<_> = variables.filter(|(_, value)| !value.is_empty()).collect();
     variables.sort();
@@ -87,5 +93,5 @@ fn removed_variables(plan: &Plan, from: Version, to: Version) -> Vec<Finding> {
     let removed = variables
         .into_iter()
         .filter_map(|(name, value)| Removed::find(&Key::from_variable(name), value, to));
-    removed.filter_map(|flag| flag.finding("the file", false, Some(from))).collect()
+    removed.filter_map(|flag| flag.finding("the file", false, from)).collect()
 }

@@ -18,8 +18,10 @@ use crate::plan::diff::{self, Change, ChangeKind, Requests};
 use crate::plan::document::Document;
 use crate::plan::draft::{Draft, Proposal};
 use crate::plan::order::graph;
+use crate::plan::purpose::Purpose;
 use crate::plan::request::UpkeepRequest;
 use crate::plan::{Dependency, Plan, Step};
+use crate::safety::NamedEvidence;
 
 /// Finds the members that have space to free, and the steps for that.
 pub(super) fn propose(
@@ -30,8 +32,10 @@ pub(super) fn propose(
     draft.add(changes_left_out(draft));
     draft.plan.changes = keep_all_members(draft);
     let (databases, earlier) = (&evidence.databases, evidence.intent.as_ref());
-    let planner = Planner { plan: draft, request, databases, earlier };
-    Ok(Proposal { steps: planner.steps()?, warnings: planner.warnings() })
+    let broken_links = draft.named_links(evidence, &draft.base);
+    let links = &NamedEvidence { broken_links, ..NamedEvidence::default() };
+    let planner = Planner { plan: draft, request, databases, links, earlier };
+    Ok(Proposal { purpose: Purpose::Upkeep, steps: planner.steps()?, warnings: planner.warnings() })
 }
 
 impl Plan {
@@ -80,6 +84,7 @@ struct Planner<'a> {
     plan: &'a Document,
     request: &'a UpkeepRequest,
     databases: &'a Databases,
+    links: &'a NamedEvidence,
     /// An apply that has not finished.
     earlier: Option<&'a Intent>,
 }
@@ -102,7 +107,7 @@ impl Planner<'_> {
         }
         for (done, action) in defragmentations.iter().enumerate() {
             if let Some(first) =
-                cluster.move_leader_first(action, defragmentations.iter().skip(done))
+                self.links.move_leader_first(&cluster, action, defragmentations.iter().skip(done))
             {
                 cluster = cluster.after(&first)?;
                 steps.push(Step::new(first, "a leader that defragments blocks all writes"));

@@ -13,7 +13,7 @@ use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
 use crate::plan::host_names::listens_wider;
 use crate::plan::{Plan, Step};
-use crate::safety::{troubles, unfinished_apply};
+use crate::safety::{known_bugs_of_target, troubles, unfinished_apply};
 use crate::topology::DataPolicy;
 
 /// The warnings that do not belong to a single step. If the plan `has_hosts`, the host checks compare the quota.
@@ -21,12 +21,13 @@ pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
     let is_recovery = !plan.steps.is_empty() || plan.limits.allow_outage;
     if is_recovery && plan.first_stage().lost_quorum().is_some() {
         // A recovery has its own warnings about what may be lost.
-        return Vec::new();
+        return bugs_of_next_version(plan).into_iter().collect();
     }
     let of_the_plan = [
         no_voter_to_spare(plan),
         unfinished_apply(&plan.base),
         programs_run_unchecked(plan),
+        bugs_of_next_version(plan),
         other_quota(plan).filter(|_| !has_hosts),
         plan.base.another_cluster().filter(|_| !plan.is_refused()),
     ];
@@ -78,6 +79,15 @@ fn no_voter_to_spare(plan: &Plan) -> Option<Finding> {
     ))
 }
 
+/// The rule book judges the versions that run. A version that all members have already is a matter for `doctor`.
+fn bugs_of_next_version(plan: &Plan) -> Option<Finding> {
+    let wanted = plan.topology.cluster.version;
+    let next = plan.steps.iter().find_map(|step| step.op().started_version(wanted))?;
+    let running: Vec<_> = plan.base.members.iter().filter_map(|member| member.version).collect();
+    let is_new = running.is_empty() || running.iter().any(|version| *version != next);
+    known_bugs_of_target(next).filter(|_| is_new)
+}
+
 /// A script recognizes its member's data. An operator's program works on whichever host the file names.
 fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
     let driver = &plan.topology.driver;
@@ -108,6 +118,10 @@ fn a_member_is_down(plan: &Plan, change: &Change) -> Option<Finding> {
     finding.details.extend(live.reason.clone());
     if is_kept && !live.health.may_run() {
         finding = finding.help(format!("start it: `--restart {member}`"));
+    }
+    if is_kept && live.health == Health::Isolated {
+        finding = finding
+            .help(format!("if it does not listen at its peer URLs yet: `--restart {member}`"));
     }
     if !live.health.may_run() || live.health == Health::Corrupt {
         finding = finding.help(format!("if its data is lost, replace it: `--replace {member}`"));
@@ -191,11 +205,15 @@ pub(super) fn quota_is_small(plan: &Plan, change: &Change) -> Option<Finding> {
     // An existing member keeps its quota. With systemd units, a new member inherits a peer's.
     let is_default = change.arrives() && !plan.topology.driver.capabilities().probes_hosts;
     let quota = quota_setting(set).filter(|_| set.is_some() || is_default)?;
-    let size = plan.base.db_size()?;
+    // A new member copies a voter's database. A learner's may be larger, as it cannot be defragmented.
+    let own = plan.live(change).filter(|_| !change.arrives());
+    let size = plan.base.voters().chain(own).filter_map(|live| live.db_size).max()?;
     let others = plan.base.members.iter().filter_map(|live| live.quota).min();
     let is_less = change.arrives() && others.is_some_and(|others| quota < others);
-    let severity = if quota < size { Severity::Refusal } else { Severity::Warning };
-    let enough = others.unwrap_or(Size(4 * size.0)).0;
+    // A full cluster can still restart or replace a member with the quota that it has.
+    let is_usual = others.is_some_and(|others| quota >= others);
+    let severity = if quota < size && !is_usual { Severity::Refusal } else { Severity::Warning };
+    let enough = others.filter(|others| *others >= size).unwrap_or(Size(4 * size.0)).0;
     let message = format!("{} would have a quota of {quota} for its database", entry.name);
     let finding = Finding::refusal("E0343", message)
         .detail(format!("the database has {size}, and all members should have the same quota"))

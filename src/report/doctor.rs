@@ -49,8 +49,9 @@ impl Checkup {
         let versions: BTreeSet<_> =
             live.members.iter().filter_map(|member| member.version).collect();
         let mut findings: Vec<_> = status.findings.iter().map(as_error).collect();
+        let bugs_of = |version| known_bugs_of(version, live.standing().voters);
         let (urgent_bugs, bugs): (Vec<_>, Vec<_>) =
-            versions.into_iter().filter_map(known_bugs_of).partition(needs_action);
+            versions.into_iter().filter_map(bugs_of).partition(needs_action);
         findings.extend(urgent_bugs.into_iter().chain(status.warnings.iter().map(as_error)));
         findings.extend(diagnose(&seen).into_iter().chain(bugs).chain(unfinished_apply(live)));
         let subject = name.map_or_else(|| live.cluster_id.to_string(), str::to_owned);

@@ -37,7 +37,7 @@ pub(crate) fn mermaid(plans: &[PlanView]) -> String {
     for (number, plan) in (1..).zip(plans) {
         lines.push(format!("  subgraph c{number} [{}]", quoted(&plan.cluster)));
         if plan.steps.is_empty() {
-            lines.push(format!("    c{number}s0[{}]", quoted(plan.report.headline.clone())));
+            lines.push(format!("    c{number}s0[{}]", quoted(result(&plan.report))));
         }
         for step in &plan.steps {
             lines.push(format!("    c{number}s{}[{}]", step.id, quoted(step.title.clone())));
@@ -49,6 +49,12 @@ pub(crate) fn mermaid(plans: &[PlanView]) -> String {
         lines.push("  end".to_owned());
     }
     lines.join("\n") + "\n"
+}
+
+/// The headline, which alone must not pass for good news in an outage.
+fn result(report: &Report) -> String {
+    let parts = [&report.headline].into_iter().chain(report.outage());
+    parts.map(Text::as_str).collect::<Vec<_>>().join(" ")
 }
 
 /// A Mermaid label. Whatever could be syntax or markup becomes an entity.
@@ -70,7 +76,7 @@ pub(crate) fn gitlab_totals(plans: &[Summary]) -> String {
     format!("{}\n", serde_json::json!({ "create": add, "update": change, "delete": destroy }))
 }
 
-/// The findings and the headline as annotations, which GitHub shows beside the lines of a change.
+/// The findings, the notes and the headline as annotations, which GitHub shows beside the lines of a change.
 ///
 /// <https://docs.github.com/en/actions/reference/workflows-and-actions/workflow-commands>
 pub fn github(report: &Report) -> String {
@@ -87,7 +93,7 @@ pub fn github(report: &Report) -> String {
         let (code, message) = (property(&finding.code), value(&lines.join("\n")));
         format!("::{command} {place},title={code}::{message}\n")
     });
-    let (title, headline) = (property(&bare(&report.subject)), value(report.headline.as_str()));
+    let (title, headline) = (property(&bare(&report.subject)), value(&result(report)));
     let file = property(file.unwrap_or_default());
     let notice = format!("::notice file={file},title={title}::{headline}\n");
     let diffs =
@@ -98,7 +104,10 @@ pub fn github(report: &Report) -> String {
             let diff = value(&rows.collect::<Vec<_>>().join("\n"));
             format!("::notice file={file},title={}::{diff}\n", section.title)
         });
-    findings.chain(diffs).chain([notice]).collect()
+    let notes: Vec<_> = report.notes.iter().map(Text::as_str).collect();
+    let notes = (!notes.is_empty())
+        .then(|| format!("::notice file={file},title=Notes::{}\n", value(&notes.join("\n"))));
+    findings.chain(diffs).chain(notes).chain([notice]).collect()
 }
 
 /// Escapes the characters that would end a workflow command or start another.

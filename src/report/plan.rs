@@ -6,7 +6,9 @@ use crate::base::finding::code::{OTHER_QUOTA, OTHER_SETTINGS};
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::action::Origin;
+use crate::cluster::member::Health;
 use crate::cluster::op::Op;
+use crate::cluster::quorum::Standing;
 use crate::evidence::features::WITHOUT_V2_REQUESTS;
 use crate::plan::document::Document;
 use crate::plan::preparation::Preparation;
@@ -14,12 +16,12 @@ use crate::plan::purpose::Purpose;
 use crate::plan::{Plan, Step, Summary};
 use crate::report::members::{difference, endpoints, members};
 use crate::report::status::{problems, subject};
-use crate::report::steps::steps;
-use crate::report::{Report, code, counted};
+use crate::report::steps::{listed, steps};
+use crate::report::{Report, alternatives, code, counted, settings};
 use crate::topology::Hook;
 
 /// The report of a plan, whether it has changes, has none, or is refused.
-pub(crate) fn of_plan(plan: &Document) -> Report {
+pub fn of_plan(plan: &Document) -> Report {
     let facts = [
         ("cluster", (&plan.topology.cluster.name).into()),
         ("id", plan.base.cluster_id.into()),
@@ -27,6 +29,7 @@ pub(crate) fn of_plan(plan: &Document) -> Report {
         ("file", (&plan.source.file).into()),
         ("seen", (&plan.created_at).into()),
     ];
+    let state = outage(plan).map(|words| (STATE, words.into()));
     let is_settled = plan.applyable && plan.steps.is_empty();
     let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
     let mut findings = unreported(&problems, plan).chain(plan.findings.clone()).collect::<Vec<_>>();
@@ -35,14 +38,34 @@ pub(crate) fn of_plan(plan: &Document) -> Report {
     let of_file =
         [endpoints(plan), difference(plan)].into_iter().filter(|_| !plan.leaves_file_out());
     let sections = [members, steps(plan)].into_iter().chain(of_file);
+    let notes = notes(plan, problems.first());
     Report {
         subject: subject(&plan.topology.cluster.name, &problems),
-        facts: facts.into(),
+        facts: facts.into_iter().chain(state).collect(),
         headline: headline(plan.summary, plan.applyable),
-        notes: notes(plan, problems.first()),
+        notes: notes.into_iter().chain(outage(plan).map(Text::from)).collect(),
         findings,
         sections: sections.flatten().collect(),
     }
+}
+
+/// The name of the fact that a plan has during an [`outage`]. Markdown and HTML end with the facts.
+pub(super) const STATE: &str = "state";
+
+/// The last line of a plan that leaves the cluster without a quorum because it has nothing to do.
+pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
+    let standing = plan.base.standing();
+    if !plan.applyable || !plan.steps.is_empty() || standing.has_quorum() {
+        return None;
+    }
+    // A voter that cannot be reached from here may serve all the same.
+    let may_serve =
+        plan.base.voters().filter(|it| it.health.may_run() && it.health != Health::Leaderless);
+    Some(if (Standing { healthy: may_serve.count(), ..standing }).has_quorum() {
+        "The cluster may be down: no quorum was seen."
+    } else {
+        "The cluster is down: it has no quorum."
+    })
 }
 
 /// The problems of a cluster for which nothing is planned. Without them, `No changes.` would read as "all is well".
@@ -108,8 +131,11 @@ fn notes(plan: &Document, worst_problem: Option<&Finding>) -> Vec<Text> {
     let notes = [outlook]
         .into_iter()
         .chain(restored_backup(plan))
+        .chain(settings::notes(plan))
         .chain(preparations(plan))
         .chain(hooks(plan))
+        .chain(alternatives::notes(plan))
+        .chain(way_back_from_install(plan))
         .chain(removed_data(plan))
         .chain(departure(plan))
         .chain(unconfirmed_losses(plan));
@@ -127,16 +153,6 @@ pub(crate) fn outlook(summary: Summary) -> String {
         voters => format!("At every step, the cluster can lose {}.", counted(voters, "voter")),
     };
     format!("{}{by_hand}. {tolerance}", counted(steps, "step"))
-}
-
-/// `steps 2, 4 and 7`
-fn listed<'p>(steps: impl Iterator<Item = &'p Step>) -> Option<String> {
-    let numbers: Vec<_> = steps.map(|step| step.id.to_string()).collect();
-    match numbers.as_slice() {
-        [] => None,
-        [only] => Some(format!("step {only}")),
-        [first @ .., last] => Some(format!("steps {} and {last}", first.join(", "))),
-    }
 }
 
 /// The path of a backup is too long for the table of steps.
@@ -168,6 +184,10 @@ fn work(preparation: &Preparation) -> String {
             "makes the members write a raft snapshot, unless their v2 API is off".to_owned()
         }
         Preparation::ForceSnapshots { .. } => "makes the members write a raft snapshot".to_owned(),
+        Preparation::ShortenLog { .. } => {
+            "makes the voters write a raft snapshot, so that the history does not fill a new member"
+                .to_owned()
+        }
         Preparation::VerifyHashes => "compares the hashes of the members' data".to_owned(),
     }
 }
@@ -182,6 +202,13 @@ fn hooks(plan: &Document) -> impl Iterator<Item = String> {
             code(shell_words::join(program))
         ))
     })
+}
+
+fn way_back_from_install(plan: &Document) -> Option<String> {
+    let newer = plan.steps.iter().find_map(|step| plan.version_to_put_back(step))?;
+    Some(format!(
+        "If the older etcd fails on a host, the hook `install` installs etcd {newer} there again, and `apply` stops."
+    ))
 }
 
 /// A host that comes back still has the data of its removed member.

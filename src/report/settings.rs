@@ -1,11 +1,16 @@
-//! The settings that a plan writes, file by file.
+//! The settings that a plan writes: file by file if it has seen the hosts, and otherwise by name.
+
+use std::collections::BTreeSet;
 
 use crate::base::finding::code::OTHER_QUOTA;
 use crate::base::text::Text;
 use crate::evidence::hosts::{MemberChanges, SettingChange};
 use crate::plan::Step;
 use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+use crate::report::steps::listed;
 use crate::report::{Column, Depth, Row, Section, Sign, code};
+use crate::topology::{DriverKind, SettingsPolicy};
 
 pub(super) const TITLE: &str = "Settings";
 
@@ -30,7 +35,68 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
     (!rows.is_empty()).then_some(Section { title: TITLE, depth: Depth::Normal, columns, rows })
 }
 
-/// A step's title with its diff, for a graph, which has no other place for it.
+/// For a plan without a diff: a note for each group of starts that may change the same settings.
+pub(super) fn notes(plan: &Document) -> Vec<String> {
+    let mut groups: Vec<(String, Vec<&Step>)> = Vec::new();
+    for step in &plan.steps {
+        let Some(change) = possible_change(plan, step) else { continue };
+        match groups.iter_mut().find(|(known, _)| *known == change) {
+            Some((_, steps)) => steps.push(step),
+            None => groups.push((change, vec![step])),
+        }
+    }
+    let mut notes = Vec::new();
+    for (change, steps) in groups {
+        notes.extend(listed(steps).map(|steps| format!("In {steps}, `apply` {change}.")));
+    }
+    let can_show_diff = plan.topology.driver.capabilities().probes_hosts && !plan.is_recovery();
+    if can_show_diff && !notes.is_empty() {
+        notes.push("`--check-hosts` shows the lines that change on each host.".to_owned());
+    }
+    notes
+}
+
+/// What a start may do to its member's settings, besides the name and URLs that the table of members shows. It names
+/// no value, because nothing can tell for sure which values are secret.
+fn possible_change(plan: &Document, step: &Step) -> Option<String> {
+    let topology = &plan.topology;
+    let entry = topology.member(&step.action.member).filter(|_| step.op().starts())?;
+    let is_applied = match topology.driver.kind {
+        DriverKind::Ssh if plan.settings().is_some() => false,
+        DriverKind::Ssh | DriverKind::Manual => topology.host.settings == SettingsPolicy::Write,
+        DriverKind::Exec | DriverKind::Process => true,
+    };
+    if !is_applied {
+        return None;
+    }
+    let (mut set, mut removed) = (BTreeSet::new(), BTreeSet::new());
+    for (name, value) in &entry.host.env {
+        if value.is_empty() { &mut removed } else { &mut set }.insert(code(name));
+    }
+    set.extend(entry.own_listeners().map(|(name, _)| code(name)));
+    let mut parts = Vec::new();
+    let joined = |names: BTreeSet<String>| Vec::from_iter(names).join(", ");
+    if !set.is_empty() {
+        parts.push(format!("sets {} as in the file", joined(set)));
+    }
+    if !removed.is_empty() {
+        parts.push(format!("removes {}", joined(removed)));
+    }
+    let has_run = plan.purpose() != Purpose::Bootstrap && step.member_id.is_some();
+    let has_peers = plan.purpose() != Purpose::Bootstrap;
+    match topology.driver.kind {
+        DriverKind::Process if has_run => {
+            parts.push("drops any setting that the file lacks".into());
+        }
+        DriverKind::Ssh if has_peers && !has_run => {
+            parts.push("copies from a peer the settings that the host lacks".into());
+        }
+        _ => {}
+    }
+    (!parts.is_empty()).then(|| parts.join(", and "))
+}
+
+/// A step's title with its settings, for a graph, which has no other place for them.
 pub(super) fn titled(plan: &Document, step: &Step, title: &Text) -> Text {
     let all = plan.settings().unwrap_or_default().iter();
     let own = all.filter(|settings| settings.member == step.action.member && step.op().starts());
@@ -38,7 +104,8 @@ pub(super) fn titled(plan: &Document, step: &Step, title: &Text) -> Text {
         let lines: Vec<_> = changes.into_iter().flat_map(SettingChange::diff).map(code).collect();
         format!("; {}: {}", code(file), lines.join(" "))
     });
-    (title.as_str().to_owned() + &files.collect::<String>()).into()
+    let possible = possible_change(plan, step).map(|change| format!("; {change}"));
+    (title.as_str().to_owned() + &files.chain(possible).collect::<String>()).into()
 }
 
 /// Notes what was not compared, so that "No changes" is not taken to cover it.

@@ -87,6 +87,16 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     format!("{what}{by_hand}").into()
 }
 
+/// `steps 2, 4 and 7`
+pub(super) fn listed<'p>(steps: impl IntoIterator<Item = &'p Step>) -> Option<String> {
+    let numbers: Vec<_> = steps.into_iter().map(|step| step.id.to_string()).collect();
+    match numbers.as_slice() {
+        [] => None,
+        [only] => Some(format!("step {only}")),
+        [first @ .., last] => Some(format!("steps {} and {last}", first.join(", "))),
+    }
+}
+
 /// What was measured of a member's database. After a compaction, the expected size is only a guess. Otherwise it is the
 /// space in use.
 fn sizes(plan: &Plan, live: Option<&LiveMember>, expected: Option<Size>) -> Option<String> {

@@ -4,7 +4,7 @@ use crate::base::json;
 use crate::base::text::Text;
 use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
-use crate::report::{Report, of_plan, settings, title};
+use crate::report::{Report, alternatives, of_plan, settings, title};
 
 /// A plan, ready for every format.
 #[derive(Clone, Debug)]
@@ -31,10 +31,13 @@ impl From<&Document> for PlanView {
     fn from(plan: &Document) -> Self {
         let mut report = of_plan(plan);
         report.sections.extend(settings::section(plan));
-        report.notes.extend(settings::not_compared(plan));
-        let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| GraphStep {
-            title: settings::titled(plan, step, &shown.title),
-            ..shown
+        // In an outage, nothing must follow the note that says so.
+        let is_up = report.outage().is_none();
+        report.notes.extend(settings::not_compared(plan).filter(|_| is_up));
+        let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| {
+            let title = settings::titled(plan, step, &shown.title);
+            let title = title.as_str().to_owned() + &alternatives::suffix(plan, step);
+            GraphStep { title: title.into(), ..shown }
         });
         Self {
             cluster: plan.topology.cluster.name.clone(),

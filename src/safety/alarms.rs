@@ -5,7 +5,8 @@ use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{AlarmKind, Op};
-use crate::evidence::databases::with_more_room;
+use crate::evidence::comparison::names;
+use crate::evidence::databases::{leaves_room, with_more_room};
 use crate::safety::{Case, NamedEvidence, when};
 
 /// etcd applies no compaction during a CORRUPT alarm.
@@ -25,40 +26,52 @@ pub(super) fn corrupt_members_keep_their_alarm(case: &Case<'_>) -> Option<Findin
 /// If a member is still out of space, the first write would raise the alarm again.
 pub(super) fn all_have_room(case: &Case<'_>) -> Option<Finding> {
     when(case.op == Op::Disarm { alarm: AlarmKind::NoSpace })?;
-    still_full(case.evidence)
+    still_full(case.evidence, None)
 }
 
-/// The error for a NOSPACE alarm that was disarmed, and is still seen.
+/// The error for a NOSPACE alarm that was disarmed, and is still seen. If a member does not report its quota, the
+/// alarm shows that the largest database has reached it.
 pub(crate) fn alarm_is_back(evidence: &NamedEvidence) -> Finding {
-    let raised =
-        || Finding::error("E0383", "the alarm was disarmed, and a write has raised it again");
-    Finding { severity: Severity::Error, ..still_full(evidence).unwrap_or_else(raised) }
+    let raised = Finding::error("E0383", "the alarm was disarmed, and a write has raised it again");
+    let explained = still_full(evidence, None).or_else(|| {
+        let mut running = evidence.live.members.iter().filter(|member| member.health.may_run());
+        when(running.all(|member| member.db_size.is_some()))?;
+        let finding = still_full(evidence, Some(evidence.live.db_size()?))?;
+        Some(Finding { message: raised.message.clone(), ..finding })
+    });
+    let again = || raised.detail("a write did not fit into the quota, so run `--free-space` again");
+    Finding { severity: Severity::Error, ..explained.unwrap_or_else(again) }
 }
 
-fn still_full(evidence: &NamedEvidence) -> Option<Finding> {
+/// `assumed_quota` stands in for the quota of the members that do not report theirs.
+fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<Finding> {
     let (live, databases) = (&evidence.live, evidence.databases.as_ref()?);
-    let is_full =
-        |member: &&LiveMember| member.db_size.is_some_and(|size| !member.has_room_at(size));
+    let has_room = |member: &LiveMember, size| {
+        member.quota.or(assumed_quota).is_none_or(|quota| leaves_room(size, quota))
+    };
+    let is_full = |member: &&LiveMember| member.db_size.is_some_and(|size| !has_room(member, size));
     let full = || live.members.iter().filter(is_full);
     let size = full().filter_map(|member| member.db_size).max()?;
     let finding = Finding::refusal("E0383", "the database is still full, so the alarm stays")
         .details(full().filter_map(LiveMember::fullness));
+    if full().all(|member| member.role == Role::Learner) {
+        let learners = names(full(), ",");
+        return Some(finding.help(format!(
+            "a learner cannot be defragmented, so replace it: `--replace {learners} --allow-outage`"
+        )));
+    }
     // A member that was down has neither compacted nor defragmented, so the others show what it could free.
     let least = live.members.iter().filter_map(|member| Some(databases.get(member)?.in_use)).min();
-    if full().all(|member| {
-        member.role == Role::Voter
-            && least.is_some_and(|Size(size)| member.has_room_at(Size(size + size / 4)))
-    }) {
+    if full().all(|member| least.is_some_and(|Size(size)| has_room(member, Size(size + size / 4))))
+    {
         return Some(
             finding.detail("much of that space can be freed, so run `--free-space` again"),
         );
     }
-    match full().find(|member| member.role == Role::Learner) {
-        Some(learner) if full().all(|member| member.role == Role::Learner) => {
-            Some(finding.help(format!("a learner cannot be defragmented, so replace it: `--replace {learner} --allow-outage`")))
-        }
-        Some(_) | None => Some(with_more_room(finding, size)),
-    }
+    let keys = full().filter_map(|member| databases.get(member)?.keys).max();
+    let keys = keys.map(|keys| format!("; the number of keys is {keys}")).unwrap_or_default();
+    let finding = finding.detail(format!("keys and leases take that space{keys}"));
+    Some(with_more_room(finding, size))
 }
 
 #[cfg(test)]
@@ -75,7 +88,7 @@ mod tests {
                 (member.db_size, member.quota) = (Some(Size(size << 20)), Some(Size(100 << 20)));
             }
             let databases = Some(Databases::default());
-            still_full(&NamedEvidence { live, databases, ..NamedEvidence::default() })
+            still_full(&NamedEvidence { live, databases, ..NamedEvidence::default() }, None)
                 .map(|finding| finding.to_string())
         };
         let cluster = "voters=(m1* m2 m3) learners=(m4)";
@@ -83,5 +96,21 @@ mod tests {
         assert!(help(cluster, [1, 99, 1, 1]).unwrap().contains("\"268435456\""));
         assert!(help(cluster, [1, 1, 1, 100]).unwrap().contains("--replace m4"));
         assert_eq!(help("voters=(m1* m2 m3)", [1, 1, 1, 100]), None);
+    }
+
+    #[test]
+    fn an_alarm_that_returns_shows_a_quota_that_nobody_reports() {
+        let told = |sizes: [u64; 4]| {
+            let mut live: Observation = "voters=(m1* m2 m3) learners=(m4)".parse().unwrap();
+            for (member, size) in live.members.iter_mut().zip(sizes) {
+                (member.db_size, member.quota) = (Some(Size(size << 20)), None);
+            }
+            let databases = Some(Databases::default());
+            alarm_is_back(&NamedEvidence { live, databases, ..NamedEvidence::default() })
+                .to_string()
+        };
+        let all_full = told([100; 4]);
+        assert!(all_full.contains("\"268435456\"") && all_full.contains("leases"), "{all_full}");
+        assert!(told([1, 1, 1, 100]).contains("--replace m4"));
     }
 }

@@ -35,7 +35,7 @@ pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
     let shown = |member: &LiveMember| fault_in_handshake(certificates, member, now);
     let own = match certificates.at_next_start.get(case.member) {
         Some(NextStart::Unusable(why)) => Some(why.as_str().to_owned()),
-        // etcd exits at startup if it cannot load its files, and the host checks never read a private key.
+        // etcd exits at startup if it cannot load its files.
         None if certificates.unusable.contains_key(&member.id) => shown(member),
         _ if others.is_empty() => None,
         Some(NextStart::Certificate(next)) => {

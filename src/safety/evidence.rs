@@ -1,11 +1,13 @@
 //! The evidence as the rules see it. The model identifies members by the plan's names, and the evidence by their ids.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::cluster::member::{MemberId, Name};
+use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::evidence::certificates::Certificates;
 use crate::evidence::databases::Databases;
 use crate::evidence::features::Features;
@@ -19,11 +21,15 @@ pub(crate) struct NamedEvidence {
     /// What the plan calls each member of that observation.
     pub names: BTreeMap<MemberId, Name>,
     pub trust: Trust,
+    /// The pairs of followers that cannot reach each other.
+    pub broken_links: Vec<[Name; 2]>,
     pub certificates: Certificates,
     pub features: Features,
     pub disk_with_v2_keys: Option<Name>,
     /// Absent while steps are judged in advance: sizes and snapshot transfers change from one step to the next.
     pub databases: Option<Databases>,
+    /// The members on whose host the hook `install` may have left an etcd that has not run there yet.
+    pub untried_installs: BTreeSet<Name>,
     /// `cluster.version` of the file.
     pub wanted_version: Option<Version>,
     /// Whether the driver reads the certificate files on the hosts before the first step.
@@ -31,13 +37,41 @@ pub(crate) struct NamedEvidence {
 }
 
 impl NamedEvidence {
+    /// [`Trust::move_leader_first`], which prefers a next leader that cuts no member off.
+    pub(crate) fn move_leader_first<'a>(
+        &self,
+        cluster: &ClusterModel,
+        action: &Action,
+        later: impl IntoIterator<Item = &'a Action> + Clone,
+    ) -> Option<Action> {
+        let usual = self.trust.move_leader_first(cluster, action, later.clone())?;
+        let may_lead =
+            |name: &Name| cluster.leads(name) || self.cut_off_by(name, cluster).next().is_none();
+        let mut candidates = cluster.clone();
+        candidates.members.retain(|name, _| may_lead(name));
+        Some(self.trust.move_leader_first(&candidates, action, later).unwrap_or(usual))
+    }
+
+    /// The members that would lose their leader if this member led.
+    pub(super) fn cut_off_by<'a>(
+        &'a self,
+        leader: &'a Name,
+        cluster: &'a ClusterModel,
+    ) -> impl Iterator<Item = &'a Name> {
+        let links = self.broken_links.iter().filter(move |ends| ends.contains(leader));
+        links.flatten().filter(move |end| *end != leader && cluster.members.contains_key(*end))
+    }
+
     /// Forgets what an action makes outdated, so that a later step can be judged in advance. A member that starts
-    /// may use other certificates from then on.
+    /// may use other certificates from then on, and one with other peer URLs may be reached.
     pub(crate) fn forget_after(&mut self, action: &Action) {
         if let Some(id) =
             self.member(&action.member).map(|member| member.id).filter(|_| action.op().starts())
         {
             self.certificates.forget_peer(id);
+        }
+        if let Op::UpdatePeerUrls { .. } = action.op() {
+            self.broken_links.retain(|ends| !ends.contains(&action.member));
         }
     }
 

@@ -1,4 +1,4 @@
-//! The bugs of etcd releases that a step can trigger, each with its source.
+//! The known bugs of etcd releases, each with its source.
 
 use std::ops::Range;
 
@@ -7,7 +7,7 @@ use crate::base::version::Version;
 use crate::cluster::op::Op;
 use crate::safety::Case;
 
-/// A bug in some etcd versions that an action can trigger.
+/// A bug in some etcd versions.
 struct KnownBug {
     trigger: Trigger,
     /// Each range runs from the first affected version to the first fixed one.
@@ -17,6 +17,8 @@ struct KnownBug {
 }
 
 enum Trigger {
+    /// It can strike while the cluster only serves.
+    Nothing,
     Step(fn(&Case<'_>) -> bool),
     /// A member is upgraded to this minor version of etcd 3, or to a later one.
     UpgradeTo(u16),
@@ -26,12 +28,16 @@ const fn v(minor: u16, patch: u16) -> Version {
     Version::new(3, minor, patch)
 }
 
-/// The releases that can lose data in any crash. All other bugs need a step to trigger them.
-const LOSES_WRITES: Range<Version> = v(5, 0)..v(5, 6);
+/// The releases that can lose committed writes in any crash.
+const LOSES_WRITES: Range<Version> = v(5, 0)..v(5, 3);
+
+/// The releases that acknowledge a write before it is on disk if there is only one voter.
+const LOSES_WRITES_ALONE: &[Range<Version>] = &[v(4, 0)..v(4, 21), v(5, 0)..v(5, 5)];
 
 impl Trigger {
     fn is_met_by(&self, case: &Case<'_>) -> bool {
         match self {
+            Self::Nothing => false,
             Self::Step(is_met_by) => is_met_by(case),
             Self::UpgradeTo(minor) => {
                 matches!(case.op, Op::Restart { version: Some(to), .. } if to >= v(*minor, 0))
@@ -43,12 +49,42 @@ impl Trigger {
 /// Omits bugs that a rule or the run already prevents: etcd issues 9173, 15096 and 21694, and 3.4 and 3.5 dropping a
 /// change right after another (14040, 15528). Also omits one that no observation can detect: if a member changes its
 /// peer URL and is removed, and a new member gets the original URL, then 3.6 cannot restart until its next snapshot
-/// (`failed to nodeToMember`).
+/// (`failed to nodeToMember`). And it omits issue 18667, which no release before 3.7 fixes.
 #[expect(
     clippy::redundant_closure_for_method_calls,
     reason = "a method fits only one lifetime of `Case`"
 )]
 const KNOWN_BUGS: &[KnownBug] = &[
+    KnownBug {
+        trigger: Trigger::Nothing,
+        versions: LOSES_WRITES_ALONE,
+        what: "a cluster with one voter can lose an acknowledged write in a crash",
+        source: "etcd issue 14370",
+    },
+    KnownBug {
+        trigger: Trigger::Nothing,
+        versions: &[v(4, 20)..v(4, 42), v(5, 0)..v(5, 28), v(6, 0)..v(6, 9)],
+        what: "a linearizable read can return stale data after a member's process has paused",
+        source: "etcd issue 20418",
+    },
+    KnownBug {
+        trigger: Trigger::Nothing,
+        versions: &[v(4, 0)..v(4, 36), v(5, 0)..v(5, 18)],
+        what: "a watch can miss events",
+        source: "etcd issues 17529, 18089 and 19179",
+    },
+    KnownBug {
+        trigger: Trigger::Nothing,
+        versions: &[v(4, 0)..v(4, 38), v(5, 0)..v(5, 22), v(6, 0)..v(6, 2)],
+        what: "a watch can get events from before its revision",
+        source: "etcd issue 20221",
+    },
+    KnownBug {
+        trigger: Trigger::Step(|case| matches!(case.op, Op::Compact { .. })),
+        versions: &[v(4, 0)..v(4, 32), v(5, 0)..v(5, 14)],
+        what: "a member that crashes while it compacts can come back with a lower revision",
+        source: "etcd issue 17780",
+    },
     KnownBug {
         trigger: Trigger::Step(|case| case.promotes()),
         versions: &[v(5, 1)..v(5, 20)],
@@ -128,10 +164,8 @@ pub(super) fn met_by(case: &Case<'_>) -> impl Iterator<Item = Finding> {
     let met = KNOWN_BUGS.iter().filter(|bug| bug.trigger.is_met_by(case));
     met.filter_map(|bug| {
         let mut versions = case.cluster.members.values().filter_map(|member| member.version);
-        let (version, fixed) = versions.find_map(|version| {
-            let range = bug.versions.iter().find(|range| range.contains(&version))?;
-            Some((version, range.end))
-        })?;
+        let (version, fixed) =
+            versions.find_map(|version| Some((version, bug.fixed_after(version)?)))?;
         Finding::warning("W0304", format!("etcd {version} has a known bug: {}", bug.what))
             .detail(format!("source: {}", bug.source))
             .help(format!("upgrade to {fixed} or later first"))
@@ -139,20 +173,45 @@ pub(super) fn met_by(case: &Case<'_>) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// The bugs that can hit a cluster while it stays on its minor version. It is an error if one needs no step.
-pub(crate) fn of_version(version: Version) -> Option<Finding> {
-    let fixed =
-        |bug: &KnownBug| Some(bug.versions.iter().find(|range| range.contains(&version))?.end);
-    let bugs = KNOWN_BUGS
-        .iter()
-        .filter(|bug| matches!(bug.trigger, Trigger::Step(_)) && fixed(bug).is_some());
-    let all_fixed = bugs.clone().filter_map(fixed).max()?;
-    let finding = Finding::warning("W0304", format!("etcd {version} has known bugs"))
-        .details(bugs.map(|bug| format!("{} ({})", bug.what, bug.source)))
-        .help(format!("upgrade to {all_fixed} or later, by `cluster.version` in the file: `etcdplan plan -f FILE`"));
-    let severity =
-        if LOSES_WRITES.contains(&version) { Severity::Error } else { Severity::Warning };
+/// The bugs of a version that a cluster with this many voters runs. It is an error if a crash can lose writes.
+pub(crate) fn of_version(version: Version, voters: usize) -> Option<Finding> {
+    let (finding, all_fixed) = listing(version, format!("etcd {version} has known bugs"))?;
+    let finding = finding.help(format!(
+        "upgrade to {all_fixed} or later, by `cluster.version` in the file: `etcdplan plan -f FILE`"
+    ));
+    let loses_writes = LOSES_WRITES.contains(&version)
+        || (voters == 1 && LOSES_WRITES_ALONE.iter().any(|range| range.contains(&version)));
+    let severity = if loses_writes { Severity::Error } else { Severity::Warning };
     Some(Finding { severity, ..finding })
+}
+
+/// The bugs of a version that a plan brings into the cluster.
+pub(crate) fn of_target(version: Version) -> Option<Finding> {
+    let message = format!("this plan starts etcd {version}, which has known bugs");
+    let (finding, all_fixed) = listing(version, message)?;
+    Some(finding.help(format!("choose {all_fixed} or later, by `cluster.version` in the file")))
+}
+
+/// A warning with the bugs that can hit a cluster while it stays on this minor version, and the first release without
+/// any of them.
+fn listing(version: Version, message: String) -> Option<(Finding, Version)> {
+    let lasting = || KNOWN_BUGS.iter().filter(|bug| !matches!(bug.trigger, Trigger::UpgradeTo(_)));
+    let fixed_after = |version: Version| lasting().filter_map(|bug| bug.fixed_after(version)).max();
+    let mut all_fixed = fixed_after(version)?;
+    // The release that fixes these bugs may have brought another.
+    while let Some(later) = fixed_after(all_fixed) {
+        all_fixed = later;
+    }
+    let bugs = lasting().filter(|bug| bug.fixed_after(version).is_some());
+    let lines = bugs.map(|bug| format!("{} ({})", bug.what, bug.source));
+    Some((Finding::warning("W0304", message).details(lines), all_fixed))
+}
+
+impl KnownBug {
+    /// The release that fixes the bug, if this version has it.
+    fn fixed_after(&self, version: Version) -> Option<Version> {
+        Some(self.versions.iter().find(|range| range.contains(&version))?.end)
+    }
 }
 
 #[cfg(test)]
@@ -162,15 +221,21 @@ mod tests {
     #[test]
     fn only_a_version_that_loses_writes_needs_action() {
         let found = |version| {
-            of_version(version).map(|found| (found.severity, found.help[0].as_str().to_owned()))
+            of_version(version, 3).map(|found| (found.severity, found.help[0].as_str().to_owned()))
         };
         let upgrade = |to| {
             format!(
                 "upgrade to {to} or later, by `cluster.version` in the file: `etcdplan plan -f FILE`"
             )
         };
-        assert_eq!(found(v(5, 2)), Some((Severity::Error, upgrade("3.5.23"))));
-        assert_eq!(found(v(4, 23)), Some((Severity::Warning, upgrade("3.4.38"))));
-        assert_eq!((found(v(5, 23)), found(v(4, 38))), (None, None));
+        assert_eq!(found(v(5, 2)), Some((Severity::Error, upgrade("3.5.28"))));
+        assert_eq!(found(v(5, 3)), Some((Severity::Warning, upgrade("3.5.28"))));
+        assert_eq!(found(v(4, 19)), Some((Severity::Warning, upgrade("3.4.42"))));
+        assert_eq!(found(v(6, 8)), Some((Severity::Warning, upgrade("3.6.9"))));
+        assert_eq!([v(4, 42), v(5, 28), v(6, 9)].map(found), [None, None, None]);
+
+        let is_urgent_alone = |version| of_version(version, 1).unwrap().severity == Severity::Error;
+        assert_eq!([v(4, 20), v(5, 4)].map(is_urgent_alone), [true; 2]);
+        assert_eq!([v(4, 21), v(5, 5)].map(is_urgent_alone), [false; 2]);
     }
 }

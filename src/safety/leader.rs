@@ -26,3 +26,26 @@ pub(super) fn leadership_can_move(case: &Case<'_>) -> Option<Finding> {
     let message = format!("leadership cannot move from {} to {to}: {reason}", case.member);
     Some(Finding::not_yet("E0322", message))
 }
+
+/// A follower gets the log only from the leader, so a leader must reach every member. A run judges a step as if
+/// leadership had already moved, so this also looks at who leads while a member goes down.
+pub(super) fn next_leader_reaches_everyone(case: &Case<'_>) -> Option<Finding> {
+    let leader = if let Op::MoveLeader { to } = case.op {
+        to
+    } else {
+        case.cluster.leader.as_ref().filter(|_| case.op.takes_down())?
+    };
+    let other = case.evidence.cut_off_by(leader, case.cluster).next()?;
+    let message = format!("{other} would be cut off with {leader} as the leader");
+    let evidence = format!("the link between {leader} and {other} is broken");
+    if case.limits.allow_outage {
+        let finding = Finding::warning("W0329", message).detail(evidence);
+        return Some(finding.detail("allowed by `--allow-outage`"));
+    }
+    Finding::not_yet("E0329", message)
+        .detail(evidence)
+        .help("let both reach each other's peer URL: check firewalls and peer certificates")
+        .help("if the repair needs a restart: first restart only the end that needs it, with `--restart NAME`")
+        .help("to accept that the member is cut off: `--allow-outage`")
+        .into()
+}

@@ -11,7 +11,7 @@ use super::bbolt::BoltDatabase;
 use super::unpacked_backup::UnpackedBackup;
 use super::unreadable;
 use crate::base::finding::{Finding, Severity};
-use crate::cluster::survey::Backup;
+use crate::cluster::survey::{Backup, ListedMember};
 
 /// Reads a backup, and refuses one that is truncated or damaged. If it is packed with gzip or zip, the digest
 /// is that of the database inside.
@@ -78,6 +78,11 @@ impl UnpackedBackup {
 /// Turns authentication off in a data directory that was restored for a drill.
 pub(crate) fn disable_authentication(data_dir: &Path) -> io::Result<()> {
     BoltDatabase::disable_authentication(&data_dir.join("member/snap/db"))
+}
+
+/// The members that the database of a restored data directory lists.
+pub(crate) fn members_in_database(data_dir: &Path) -> io::Result<Vec<ListedMember>> {
+    Ok(BoltDatabase::open(&data_dir.join("member/snap/db"))?.members())
 }
 
 pub(super) fn broken(path: &Path, reason: impl Display) -> Finding {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::backup::broken;
 use super::bbolt::BoltDatabase;
-use super::protobuf::{number, part};
+use super::protobuf::{number, part, parts};
 use super::unpacked_backup::UnpackedBackup;
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
@@ -63,7 +63,8 @@ fn main_revision(bytes: &[u8]) -> Option<u64> {
 impl Contents {
     /// The warnings to show before this backup is restored. `user` and `password` are the operator's login.
     pub(crate) fn warnings(&self, user: Option<&str>, password: Option<&str>) -> Vec<Finding> {
-        self.alarms().chain(self.has_authentication.then(|| self.users(user, password))).collect()
+        let users = self.has_authentication.then(|| self.users(user, password));
+        no_digest(self.facts.size).into_iter().chain(self.alarms()).chain(users).collect()
     }
 
     pub(crate) fn alarms(&self) -> impl Iterator<Item = Finding> {
@@ -91,11 +92,24 @@ impl Contents {
         let Some(entry) = self.database.get(b"authUsers", user.as_bytes()) else {
             return Some(format!("the backup has no user `{user}`"));
         };
+        // The third field of `authpb.User`.
+        if !parts(&entry, 3).any(|role| role == b"root") {
+            return Some(format!("user `{user}` lacks the role `root` in the backup"));
+        }
         // The second field of `authpb.User`. It is empty for a user without a password.
         let hash = String::from_utf8_lossy(part(&entry, 2));
         let is_same = hash.is_empty().then_some(false).or(bcrypt::verify(password?, &hash).ok())?;
         (!is_same).then(|| format!("user `{user}` has a different password in the backup"))
     }
+}
+
+/// A database consists of whole pages, so a file that ends with a page has no digest after it.
+fn no_digest(size: Size) -> Option<Finding> {
+    size.0.is_multiple_of(512).then(|| {
+        Finding::warning("W0496", "the backup has no digest, so its content could not be verified")
+            .detail("its pages fit together, but a damaged key or value would be restored unnoticed")
+            .detail("a copy of `member/snap/db` may also lack writes that were only in the member's log")
+    })
 }
 
 /// The warning for an alarm in a backup. A restore keeps alarms, although the members that raised them are not
@@ -116,5 +130,16 @@ fn alarm(kind: u64) -> Option<Finding> {
                 .help("restore an earlier backup, or accept this data: `etcdctl alarm disarm`"),
         ),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_ends_with_a_page_is_not_verified() {
+        assert_eq!(no_digest(Size(20_480)).unwrap().code, "W0496");
+        assert_eq!(no_digest(Size(20_480 + 32)), None);
     }
 }

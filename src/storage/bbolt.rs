@@ -41,11 +41,6 @@ enum Seek<'a> {
     Last,
 }
 
-impl Seek<'_> {
-    /// The only leaf of a small bucket.
-    const FIRST: Self = Self::Key(b"");
-}
-
 /// The size of a page header, and of the bucket header before an inline page.
 const HEAD: usize = 16;
 
@@ -128,15 +123,17 @@ impl BoltDatabase {
     }
 
     /// Visits each key of a bucket with its value, the last key first. Returns the size of the bucket's pages.
-    pub(super) fn visit(
-        &self,
-        bucket: &[u8],
-        mut visit: impl FnMut(&[u8], &[u8]),
-    ) -> io::Result<u64> {
-        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "a page of it is damaged");
+    pub(super) fn visit(&self, bucket: &[u8], visit: impl FnMut(&[u8], &[u8])) -> io::Result<u64> {
         let buckets = self.leaf(self.root, Seek::Key(bucket)).ok_or_else(damaged)?;
         let Some(value) = buckets.value(bucket) else { return Ok(0) };
-        let mut page = self.bucket_root(&buckets, value).ok_or_else(damaged)?;
+        self.visit_tree(self.bucket_root(&buckets, value).ok_or_else(damaged)?, visit)
+    }
+
+    fn visit_tree(
+        &self,
+        mut page: BoltPage,
+        mut visit: impl FnMut(&[u8], &[u8]),
+    ) -> io::Result<u64> {
         let (mut waiting, mut size) = (Vec::new(), 0);
         loop {
             size += u64::try_from(page.bytes.len()).unwrap_or_default();
@@ -166,8 +163,7 @@ impl BoltDatabase {
     }
 
     pub(super) fn bucket_names(&self) -> Vec<Vec<u8>> {
-        let page = self.leaf(self.root, Seek::FIRST);
-        page.iter().flat_map(BoltPage::entries).map(|(name, _)| name.to_vec()).collect()
+        self.entries(self.page(self.root)).map(|(name, _)| name).collect()
     }
 
     /// The index of the last log entry applied to the database.
@@ -181,17 +177,16 @@ impl BoltDatabase {
     }
 
     pub(super) fn members(&self) -> Vec<ListedMember> {
-        let Some(page) = self.bucket(b"members", Seek::FIRST) else { return Vec::new() };
-        let values = page.entries().filter_map(|(_, value)| page.bytes.get(value));
-        values.filter_map(member_list::in_database).collect()
+        let entries = self.entries(self.root_of(b"members"));
+        entries.filter_map(|(_, member)| member_list::in_database(&member)).collect()
     }
 
     /// Clears all alarms: the members that raised them will not be in the restored cluster.
     pub(super) fn clear_alarms(path: &Path) -> io::Result<()> {
-        let Some(page) = Self::open(path)?.bucket(b"alarm", Seek::FIRST) else { return Ok(()) };
+        let Some(page) = Self::open(path)?.root_of(b"alarm") else { return Ok(()) };
         let file = File::options().write(true).open(path)?;
-        // The number of entries becomes 0.
-        file.write_all_at(&[0, 0], page.offset + 10)?;
+        // The root becomes a leaf with no entries.
+        file.write_all_at(&[2, 0, 0, 0], page.offset + 8)?;
         file.sync_all()
     }
 
@@ -209,10 +204,8 @@ impl BoltDatabase {
         page.bytes.get(page.value(key)?).map(<[u8]>::to_vec)
     }
 
-    /// The keys of a small bucket.
     pub(super) fn keys(&self, bucket: &[u8]) -> Vec<Vec<u8>> {
-        let page = self.bucket(bucket, Seek::FIRST);
-        page.iter().flat_map(BoltPage::entries).map(|(key, _)| key.to_vec()).collect()
+        self.entries(self.root_of(bucket)).map(|(key, _)| key).collect()
     }
 
     pub(super) fn last_key(&self, bucket: &[u8]) -> Option<Vec<u8>> {
@@ -223,10 +216,23 @@ impl BoltDatabase {
         self.get(b"meta", key)?.try_into().map(u64::from_be_bytes).ok()
     }
 
+    /// The keys and values of a tree that fits into memory, in order. Of a damaged tree, those that can be read.
+    fn entries(&self, root: Option<BoltPage>) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+        let mut entries = Vec::new();
+        if let Some(root) = root {
+            let _ = self.visit_tree(root, |key, value| entries.push((key.into(), value.into())));
+        }
+        entries.into_iter().rev()
+    }
+
     /// A leaf of a bucket.
     fn bucket(&self, name: &[u8], seek: Seek<'_>) -> Option<BoltPage> {
-        let buckets = self.leaf(self.root, Seek::Key(name))?;
-        self.descend(self.bucket_root(&buckets, buckets.value(name)?)?, seek)
+        self.descend(self.root_of(name)?, seek)
+    }
+
+    fn root_of(&self, bucket: &[u8]) -> Option<BoltPage> {
+        let buckets = self.leaf(self.root, Seek::Key(bucket))?;
+        self.bucket_root(&buckets, buckets.value(bucket)?)
     }
 
     /// The first page of the bucket that has this value in a page of buckets.
@@ -276,6 +282,10 @@ impl BoltDatabase {
             overflow => read(1 + overflow),
         }
     }
+}
+
+fn damaged() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "a page of it is damaged")
 }
 
 impl BoltPage {

@@ -60,7 +60,7 @@ pub(crate) fn read_keyspace(file: &File, mut progress: impl FnMut(u64)) -> io::R
 pub(crate) fn count_keys(file: &File) -> io::Result<u64> {
     let (mut seen, mut keys) = (BTreeSet::new(), 0);
     BoltDatabase::from_file(file)?.visit(b"key", |revision, entry| {
-        let entry = Revision::new(revision, entry);
+        let Some(entry) = Revision::new(revision, entry) else { return };
         keys += u64::from(seen.insert(entry.key_hash()) && !entry.is_deletion);
     })?;
     Ok(keys)
@@ -76,15 +76,16 @@ struct Revision<'a> {
 }
 
 impl<'a> Revision<'a> {
-    fn new(revision: &[u8], entry: &'a [u8]) -> Self {
+    /// `None` for the empty entry with which a restore raises the revision. No key has an empty name.
+    fn new(revision: &[u8], entry: &'a [u8]) -> Option<Self> {
         let key = part(entry, 1);
-        Self {
+        (!key.is_empty()).then(|| Self {
             key,
             bytes: (key.len() + part(entry, 5).len()).try_into().unwrap_or_default(),
             lease: Some(number(entry, 6)).filter(|lease| *lease != 0),
             // The revision has 17 bytes, and a tombstone has a mark after them.
             is_deletion: revision.get(17) == Some(&b't'),
-        }
+        })
     }
 
     /// Among ten million keys, two have the same hash in one of 370,000 databases.
@@ -126,7 +127,8 @@ impl Count {
     ) -> io::Result<Self> {
         let mut count = Self { prefixes, ..Self::default() };
         count.used = database.visit(b"key", |revision, entry| {
-            count.add(&Revision::new(revision, entry));
+            let Some(revision) = Revision::new(revision, entry) else { return };
+            count.add(&revision);
             progress(count.prefixes.total().bytes());
         })?;
         Ok(count)

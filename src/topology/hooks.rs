@@ -30,9 +30,12 @@ pub struct Hooks {
 /// Which hook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, IntoStaticStr)]
 #[strum(serialize_all = "camelCase")]
-pub(crate) enum Hook {
+pub enum Hook {
+    /// Provides a version of etcd.
     Install,
+    /// Takes a member out of service.
     BeforeStop,
+    /// Puts it into service.
     AfterStart,
 }
 

@@ -379,6 +379,7 @@ fn a_quota_that_would_stop_all_writes() {
     for (bytes, size, others, is_told, is_allowed) in [
         ("16777216", 24 << 20, quota(1), true, false),
         ("16777216", 24 << 20, None, true, false),
+        ("16777216", 24 << 20, Some(Size(16 << 20)), true, true),
         ("0", GIB, quota(4), true, true),
         ("0", GIB, quota(2), false, true),
         ("-1", GIB, quota(4), false, true),

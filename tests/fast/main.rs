@@ -49,6 +49,7 @@ mod shape;
 mod topology;
 mod two_applies;
 mod urls;
+mod whole_truth;
 mod world;
 
 use std::fs;

@@ -95,6 +95,29 @@ fn a_roll_back_to_a_foreign_backup_needs_its_flag() {
 }
 
 #[test]
+fn a_foreign_backup_needs_its_flag_in_an_outage_too() {
+    let foreign: Observation = "voters=(m4 m5 m6)".parse().unwrap();
+    for is_total_loss in [false, true] {
+        let plan = |has_flag: bool| {
+            roll_back_with("voters=(m1-@15 m2% m3%)", &["m2", "m3"], false, |seen| {
+                let remains = &mut seen.evidence.remains;
+                if is_total_loss {
+                    remains.survey.disks.values_mut().for_each(|disk| *disk = None);
+                    remains.survey.live = None;
+                }
+                // With the flag, the command forgets whom the backup lists.
+                let listed = foreign.members.iter().filter(|_| !has_flag);
+                remains.survey.backup.as_mut().unwrap().members =
+                    listed.map(ListedMember::from).collect();
+                remains.accepts_foreign_backup = has_flag;
+            })
+        };
+        assert_eq!(plan(false).findings[0].code, "E0495");
+        assert!(plan(true).applyable, "{:?}", plan(true).findings);
+    }
+}
+
+#[test]
 fn a_finished_restore_does_not_act_in_a_later_outage() {
     let left = "voters=(m1*@15 m2@15 m3@15)";
     let plan = roll_back(left, &[], true);

@@ -53,13 +53,15 @@ fn recordings_plan() {
 /// A recording drops no intent in silence: the same command continues the plan that was stopped.
 #[test]
 fn unfinished_applies_are_continued() {
-    let release = Path::new("tests/released/eb94a4a");
-    for (name, request) in [
+    let requests = [
         ("restart", "same.yaml --restart all"),
         ("replace", "same.yaml --replace infra1"),
         ("differing", "same.yaml --replace infra2"),
         ("move", "move.yaml"),
-    ] {
+    ];
+    let of = |release| requests.map(|request| (release, request));
+    for (release, (name, request)) in [of("eb94a4a"), of("08b7438")].concat() {
+        let release = Path::new("tests/released").join(release);
         let file = |folder| release.join(format!("{folder}/unfinished-{name}.json"));
         let command =
             format!("plan --format json -f {}/topologies/{request} --live", release.display());
@@ -77,6 +79,18 @@ fn unfinished_applies_are_continued() {
         assert_eq!(steps(&plan), steps(&saved), "{name}");
         assert_eq!(plan["requires"], saved["requires"], "{name}");
     }
+}
+
+#[test]
+fn what_08b7438_left_of_a_downgrade_and_of_its_hooks_is_finished() {
+    let plan = |file: &str, recording: &str| {
+        let release = Path::new("tests/released/08b7438");
+        let command = format!("plan -f {}/topologies/{file}.yaml --live", release.display());
+        output(&command, &release.join(format!("recordings/{recording}.json")), &[0])
+    };
+    let downgrade = plan("to-3.5", "unfinished-downgrade");
+    assert_eq!(downgrade.matches("with etcd 3.5.30").count(), 2, "{downgrade}");
+    assert!(plan("hooks", "out-of-service").contains("[W0424]"));
 }
 
 #[test]

@@ -191,3 +191,20 @@ async fn a_certificate_is_a_login() {
         assert_eq!(plain[1], "E0442");
     }
 }
+
+#[tokio::test]
+async fn a_refusal_names_the_user_that_etcd_saw() {
+    for program in Program::all() {
+        let mut servers = Servers::start(&program, 1, Some(Tls::MUTUAL), &[]);
+        let live = until(&connect(&servers), "voters=(m1)").await;
+        servers.enable_users();
+        for (settings, user) in [
+            (log_in("plain", settings(&servers)), "etcd saw the user `plain`"),
+            (settings(&servers), "the CN of the client certificate"),
+        ] {
+            let (cluster, file) = (Cluster::new(settings).unwrap(), servers.file("backup.db"));
+            let refusal = cluster.backup(&live, &file).await.unwrap_err().to_string();
+            assert!(refusal.contains(user), "{refusal}");
+        }
+    }
+}

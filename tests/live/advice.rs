@@ -32,6 +32,7 @@ impl Drop for Desk {
 }
 
 #[test]
+#[ignore = "long"]
 fn advice_leads_on() {
     thread::scope(|scope| {
         for (part, stories) in include_str!("advice.txt").split("\n## ").enumerate() {

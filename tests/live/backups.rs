@@ -1,6 +1,7 @@
 //! A backup is either complete or absent.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -135,6 +136,9 @@ async fn a_packed_backup_is_restored_with_what_it_holds() {
                 "recover -f test.yaml --backup saved.gz --lost m1 -o plan.json --format json";
             run(&format!("{line} --user {user}"), password, 0)
         };
+        assert!(
+            recover("locker", PASSWORD).contains("`locker` lacks the role `root` in the backup")
+        );
         assert!(recover("newer", PASSWORD).contains("the backup has no user `newer`"));
         assert!(
             recover("root", "newer").contains("user `root` has a different password in the backup")
@@ -178,4 +182,93 @@ fn a_streamed_backup_is_whole_or_fails() {
         assert_eq!(unread.wait().unwrap().code(), Some(1));
         assert!(stage.run("backup -f test.yaml - --keep 2", 1).contains("E0494"));
     }
+}
+
+#[tokio::test]
+async fn a_slow_backup_warns_while_its_member_still_has_room() {
+    let flags = ["--quota-backend-bytes", "150000000"];
+    let servers = Servers::start(&Program::all()[0], 1, None, &flags);
+    let mut client = Client::connect([servers.client_url(1)], None).await.unwrap();
+    let mut fill = async |bytes| {
+        while client.status().await.unwrap().raft_used_db_size() < bytes {
+            client.put("key", "x".repeat(200_000), None).await.unwrap();
+        }
+    };
+    // More than the connection and the pipe can hold.
+    fill(15_000_000).await;
+    let mut backup = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+    backup.args(["backup", "-", "--endpoints", &servers.client_url(1)]);
+    let mut backup = backup.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // Nobody reads further, so the snapshot stalls.
+    backup.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    fill(100_000_000).await;
+    let mut told = BufReader::new(backup.stderr.take().unwrap()).lines();
+    assert!(told.any(|line| line.unwrap().contains("W0390")));
+    assert!(backup.wait_with_output().unwrap().status.success());
+
+    // The same database gives no warning if nothing is written while it is read.
+    let mut backup = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+    let output =
+        backup.args(["backup", "-", "--endpoints", &servers.client_url(1)]).output().unwrap();
+    assert!(output.status.success() && !String::from_utf8_lossy(&output.stderr).contains("W0390"));
+}
+
+/// Large values do not fit into the gaps that small ones have left.
+#[tokio::test]
+async fn a_slow_backup_warns_if_a_file_with_free_pages_grows() {
+    let servers =
+        Servers::start(&Program::all()[0], 1, None, &["--quota-backend-bytes", "34000000"]);
+    let mut client = Client::connect([servers.client_url(1)], None).await.unwrap();
+    for batch in 0..32 {
+        let put = |key: usize| {
+            etcd_client::TxnOp::put(
+                format!("{}/{batch}/{key}", key / 8 % 2),
+                "x".repeat(7000),
+                None,
+            )
+        };
+        let puts: Vec<_> = (0..96).map(put).collect();
+        client.txn(etcd_client::Txn::new().and_then(puts)).await.unwrap();
+    }
+    let half = etcd_client::DeleteOptions::new().with_prefix();
+    let revision = client.delete("0/", Some(half)).await.unwrap().header().unwrap().revision();
+    let physical = etcd_client::CompactionOptions::new().with_physical();
+    client.compact(revision, Some(physical)).await.unwrap();
+    // Freed pages count as free only after later commits, and a hash forces one.
+    for _ in 0..3 {
+        client.put("small", "x", None).await.unwrap();
+        client.hash().await.unwrap();
+    }
+    let mut backup = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+    backup.args(["backup", "-", "--endpoints", &servers.client_url(1)]);
+    let mut backup = backup.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // Nobody reads further, so the snapshot stalls.
+    backup.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    for key in 0..55 {
+        client.put(format!("large/{key}"), "x".repeat(100_000), None).await.unwrap();
+    }
+    client.hash().await.unwrap();
+    let mut told = BufReader::new(backup.stderr.take().unwrap()).lines();
+    assert!(told.any(|line| line.unwrap().contains("its file has grown")));
+    assert!(backup.wait_with_output().unwrap().status.success());
+}
+
+/// These alarms take several pages.
+#[tokio::test]
+async fn all_pages_of_a_bucket_are_read() {
+    let servers = Servers::start(&Program::all()[0], 1, None, &[]);
+    let mut client = Client::connect([servers.client_url(1)], None).await.unwrap();
+    // The keys are sorted by member, so the only CORRUPT alarm is on the last page.
+    let kinds = (1..=400).map(|id| (id << 7, AlarmType::Nospace));
+    for (member, kind) in kinds.chain([(u64::MAX, AlarmType::Corrupt)]) {
+        let mut alarm = AlarmOptions::new();
+        alarm.with_member(member);
+        client.alarm(AlarmAction::Activate, kind, Some(alarm)).await.unwrap();
+    }
+    let file = servers.file("saved.db");
+    servers.etcdctl(&["snapshot", "save", file.to_str().unwrap()]);
+    let mut doctor = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+    let told = doctor.args(["doctor", "--backup"]).arg(&file).output().unwrap();
+    let told = String::from_utf8([told.stdout, told.stderr].concat()).unwrap();
+    assert!(told.contains("NOSPACE alarm") && told.contains("CORRUPT alarm"), "{told}");
 }

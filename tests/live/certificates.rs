@@ -32,7 +32,7 @@ impl Server {
         }
         pki.issue("client", Order::signed("client", "p256", ""));
         pki.run("cat p256.crt p521.crt >../ca.crt");
-        servers.restart(1);
+        servers.restart_until_ready(1);
         let names = format!("subjectAltName=IP:{}", servers.address(1));
         Self { servers, pki, names }
     }
@@ -63,6 +63,7 @@ async fn is_rejected(settings: Settings, cause: &str) {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_server_is_verified_on_every_path() {
     for program in Program::all() {
         let server = Server::start(&program);
@@ -124,6 +125,7 @@ async fn a_server_is_verified_on_every_path() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn clients_that_etcdctl_takes() {
     for program in Program::all() {
         let server = Server::start(&program);
@@ -226,6 +228,7 @@ fn assert_has(told: &str, words: &[&str]) {
 }
 
 #[test]
+#[ignore = "long"]
 fn certificates_are_warned_of_and_forbid_restarts() {
     let (stage, pki) = cluster(&Program::all().pop().unwrap());
     let (status, restart) = ("status -f test.yaml", "apply -f test.yaml --yes --restart");
@@ -287,6 +290,7 @@ fn certificates_are_warned_of_and_forbid_restarts() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_peer_port_that_shows_nothing_is_said() {
     let stage = Stage {
         servers: Servers::start(&Program::all().pop().unwrap(), 1, None, &[]),

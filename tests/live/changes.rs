@@ -1,7 +1,6 @@
 //! etcdplan changes clusters while clients write, and is killed repeatedly along the way.
 //!
-//! Most of these tests take minutes, so they run in `tests/run --all`, or by name:
-//! `cargo test --test live changes -- --ignored --nocapture`.
+//! Most of these tests take minutes: `tests/tier live kills --nocapture`.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -20,6 +19,15 @@ pub(crate) struct Stage {
     /// Reserves the subnet.
     pub(crate) servers: Servers,
     pub(crate) folder: TempDir,
+}
+
+/// The main thread may end first. A process keeps its ports and the lock on its log until the last thread has ended.
+fn has_ended(pid: &str) -> bool {
+    let mut threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    threads.all(|thread| {
+        let status = fs::read_to_string(thread.path().join("status"));
+        status.ok().is_none_or(|status| status.contains("State:\tZ"))
+    })
 }
 
 impl Stage {
@@ -85,14 +93,29 @@ impl Stage {
 
     /// Kills the processes of members.
     pub(crate) fn kill(&self, members: &[&str]) {
-        for member in members {
-            for pid in crate::runs::pids(&self.folder.path().join("hosts").join(member)) {
-                Command::new("kill").args(["-KILL", &pid]).status().unwrap();
-                // A process that ends closes its files and ports, and only then leaves its directory.
-                while fs::read_link(format!("/proc/{pid}/cwd")).is_ok() {
-                    sleep(Duration::from_millis(10));
-                }
-            }
+        let folders = members.iter().map(|member| self.folder.path().join("hosts").join(member));
+        let pids: Vec<_> = folders.flat_map(|folder| crate::runs::pids(&folder)).collect();
+        // All at once, or the survivors could elect a leader in between.
+        Command::new("kill").arg("-KILL").args(&pids).status().unwrap();
+        while !pids.iter().all(|pid| has_ended(pid)) {
+            sleep(Duration::from_millis(10));
+        }
+    }
+
+    /// Kills a run, and revokes the lease of its lock, which would take 15 s to expire.
+    pub(crate) fn kill_apply(&self, apply: &mut Child) {
+        apply.kill().unwrap();
+        apply.wait().unwrap();
+        // m3 stays in every cluster. While it is down, the lease expires by itself.
+        let etcdctl = |arguments: &[&str]| {
+            let mut etcdctl = Command::new(self.servers.program.path("etcdctl"));
+            etcdctl.args(["--endpoints", &self.servers.client_url(3), "--command-timeout", "1s"]);
+            etcdctl.args(arguments).output().unwrap().stdout
+        };
+        let lock = etcdctl(&["get", "etcdplan/lock", "--write-out", "json"]);
+        let lock: serde_json::Value = serde_json::from_slice(&lock).unwrap_or_default();
+        if let Some(lease) = lock["kvs"][0]["lease"].as_u64() {
+            etcdctl(&["lease", "revoke", &format!("{lease:x}")]);
         }
     }
 
@@ -121,7 +144,7 @@ impl Stage {
                 }
                 sleep(Duration::from_millis(1));
             }
-            kill(&mut apply);
+            self.kill_apply(&mut apply);
         }
         unreachable!("a journal ends")
     }
@@ -141,11 +164,6 @@ pub(crate) fn entries(servers: &Servers, members: &str) -> String {
         )
     };
     members.split(' ').map(entry).collect()
-}
-
-fn kill(process: &mut Child) {
-    process.kill().unwrap();
-    process.wait().unwrap();
 }
 
 impl Drop for Stage {
@@ -190,37 +208,37 @@ async fn survives(before: &str, wanted: &str, arguments: &str) {
 }
 
 #[tokio::test]
-#[ignore = "takes minutes"]
+#[ignore = "kills"]
 async fn a_cluster_grows() {
     survives("m3", "m2 m3 m4", "").await;
 }
 
 #[tokio::test]
-#[ignore = "takes minutes"]
+#[ignore = "kills"]
 async fn a_cluster_shrinks() {
     survives("m2 m3 m4 m5 m6", "m2 m3 m4", "").await;
 }
 
 #[tokio::test]
-#[ignore = "takes minutes"]
+#[ignore = "kills"]
 async fn a_member_is_replaced() {
     survives("m2 m3 m4", "m3 m4 m5", "").await;
 }
 
 #[tokio::test]
-#[ignore = "takes minutes"]
+#[ignore = "kills"]
 async fn a_member_moves_with_its_data() {
     survives("m2 m3 m4", "m2@12/copy m3 m4", "").await;
 }
 
 #[tokio::test]
-#[ignore = "takes minutes"]
+#[ignore = "kills"]
 async fn every_member_restarts() {
     survives("m2 m3 m4", "m2 m3 m4", "--restart all").await;
 }
 
 #[tokio::test]
-#[ignore = "takes minutes"]
+#[ignore = "kills"]
 async fn a_voter_becomes_a_learner() {
     survives("m2 m3 m4", "m2/learner m3 m4", "").await;
 }

@@ -78,6 +78,7 @@ async fn keys(stage: &Stage) -> Vec<String> {
 const M2_DIFFERS: &str = "the data of m2 differs from that of m3, m4";
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_leader_that_lacks_keys_is_found_under_load_and_replaced() {
     for program in Program::all() {
         let stage = restored(&program, ["a", "abc", "abc"]).await;
@@ -106,6 +107,7 @@ async fn a_leader_that_lacks_keys_is_found_under_load_and_replaced() {
 
 /// The revisions are equal here, so only the hashes differ.
 #[tokio::test]
+#[ignore = "long"]
 async fn a_minority_can_be_trusted() {
     let stage = restored(&Program::all().pop().unwrap(), ["ab", "ab", "xy"]).await;
     assert!(!stage.run("backup -f test.yaml backups", 0).contains("has that of m4"));
@@ -117,6 +119,7 @@ async fn a_minority_can_be_trusted() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn revisions_show_it_in_a_large_database_and_to_a_user_without_a_role() {
     // Under write load, a difference of one revision can hide among the writes that are not applied yet.
     const MANY: &str = "abcdefghijklmnopqrstuvwxyz";
@@ -140,6 +143,7 @@ async fn revisions_show_it_in_a_large_database_and_to_a_user_without_a_role() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn writes_and_compactions_are_no_difference() {
     for program in Program::all() {
         let stage = restored(&program, ["ab"; 3]).await;

@@ -2,6 +2,7 @@
 
 mod causes;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
@@ -110,6 +111,30 @@ async fn the_counts_are_those_of_etcd_and_no_value_is_shown() {
             assert!(format != "html" || !page.contains("<script"), "{page}");
         }
     }
+}
+
+/// The path of every field, with the elements of a list merged, and the round trips to all peers.
+fn fields(value: &Value, path: &str) -> BTreeSet<String> {
+    let inner: Vec<_> = match value {
+        Value::Object(by_peer) if path.ends_with("/roundTrips") => {
+            by_peer.values().map(|it| (it, format!("{path}/ID"))).collect()
+        }
+        Value::Object(map) => map.iter().map(|(name, it)| (it, format!("{path}/{name}"))).collect(),
+        Value::Array(list) => list.iter().map(|it| (it, path.to_owned())).collect(),
+        _ => Vec::new(),
+    };
+    inner.iter().flat_map(|(it, path)| fields(it, path)).chain([path.to_owned()]).collect()
+}
+
+#[tokio::test]
+#[ignore = "long"]
+async fn every_released_field_is_there() {
+    let released = serde_json::from_str(include_str!("../released/08b7438/doctor.json")).unwrap();
+    let servers = Servers::start(&Program::all().pop().unwrap(), 3, None, &[]);
+    fill(&mut connect(&servers.client_url(1)).await.unwrap()).await;
+    // etcd records the round trips to its peers every 30 s.
+    let today = fields(&doctor(&servers, "--window 35s"), "");
+    assert_eq!(&fields(&released, "") - &today, BTreeSet::new());
 }
 
 #[tokio::test]

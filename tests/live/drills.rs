@@ -98,6 +98,50 @@ fn a_backup_is_restored_and_read() {
     }
 }
 
+/// A restore raises the revision by an entry without a key.
+#[test]
+fn a_backup_of_a_restored_cluster_passes() {
+    let program = Program::all().pop().unwrap();
+    let mut servers = Servers::start(&program, 1, None, &[]);
+    let save = |servers: &Servers, name| {
+        servers.etcdctl(&["put", "key", name]);
+        servers.etcdctl(&["snapshot", "save", servers.file(name).to_str().unwrap()]);
+    };
+    save(&servers, "first.db");
+    servers.kill(1);
+    fs::remove_dir_all(servers.data_dir(1)).unwrap();
+    let tool = ["etcdutl", "etcdctl"].map(|tool| program.path(tool));
+    let mut restore = Command::new(tool.iter().find(|tool| tool.exists()).unwrap());
+    restore.args(["snapshot", "restore", "--bump-revision=1000", "--mark-compacted", "--name=m1"]);
+    restore.arg(format!("--initial-cluster=m1={}", servers.peer_url(1)));
+    restore.arg(format!("--initial-advertise-peer-urls={}", servers.peer_url(1)));
+    restore.arg(servers.file("first.db")).arg("--data-dir").arg(servers.data_dir(1));
+    assert!(restore.output().unwrap().status.success());
+    servers.restart_until_ready(1);
+    save(&servers, "second.db");
+    fs::create_dir(scratch(&servers)).unwrap();
+    let flags = format!("second.db --format json --etcd {}", program.path("etcd").display());
+    let output = verify(&servers, &flags).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(serde_json::from_slice::<Value>(&output.stdout).unwrap()["backups"][0]["keys"], 1);
+}
+
+#[test]
+#[ignore = "long: it needs etcd 3.4"]
+fn no_etcd_starts_that_would_contact_the_real_members() {
+    let servers = with_backup(&Program::release("3.4"));
+    let started = servers.file("started");
+    fake_etcd(&servers, "3.6.0", &format!(": >{}", started.display()));
+    let told = failure(verify(&servers, "saved.db --etcd ./etcd"));
+    assert!(told.contains("too old") && !started.exists(), "{told}");
+
+    let newer = Program::release("3.6");
+    let [etcd, etcdutl] = ["etcd", "etcdutl"].map(|name| newer.path(name).display().to_string());
+    let mut verify = verify(&servers, &format!("saved.db --etcd {etcd} --etcdutl {etcdutl}"));
+    let output = verify.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
 #[test]
 fn a_failure_is_explained() {
     let servers = with_backup(&Program::all()[0]);

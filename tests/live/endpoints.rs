@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use etcdplan::etcd::{Cluster, Settings};
 use etcdplan::finding::Finding;
 use etcdplan::url::Urls;
-use support::{Program, Relay, Servers, Tls};
+use support::{Order, Pki, Program, Relay, Servers, Tls};
 
 use crate::changes::Stage;
 use crate::{PATIENCE, connect, settings, until};
@@ -225,4 +225,34 @@ fn service(members: [String; 3]) -> String {
         }
     });
     address
+}
+
+#[tokio::test]
+async fn a_revoked_certificate_is_named() {
+    for program in Program::all() {
+        let folder = tempfile::tempdir().unwrap();
+        let pki = Pki::new(folder.path());
+        pki.issue("ca", Order::ca("ca"));
+        for name in ["old", "new"] {
+            pki.issue(name, Order::signed(name, "ca", ""));
+        }
+        let ca = "openssl ca -config ca.cnf -cert ca.crt -keyfile ca.key";
+        pki.run(&format!(
+            "{ca} -revoke old.crt -crl_reason superseded
+             {ca} -gencrl -crldays 9 | openssl crl -outform DER -out ca.crl"
+        ));
+        let list = format!("--client-crl-file={}", pki.file("ca.crl").display());
+        let mut servers = Servers::start(&program, 1, Some(Tls::MUTUAL), &[&list]);
+        let trusted = [servers.file("ca.crt"), pki.file("ca.crt")].map(|it| fs::read(it).unwrap());
+        fs::write(servers.file("ca.crt"), trusted.concat()).unwrap();
+        servers.restart_until_ready(1);
+        let with = |name: &str| Settings {
+            cert_file: Some(pki.file(&format!("{name}.crt"))),
+            key_file: Some(pki.file(&format!("{name}.key"))),
+            ..settings(&servers)
+        };
+        until(&Cluster::new(with("new")).unwrap(), "voters=(m1)").await;
+        let said = refusal(&with("old")).await.to_string();
+        assert!(said.contains("revoked") && !said.contains("recover"), "{said}");
+    }
 }

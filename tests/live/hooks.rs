@@ -33,6 +33,7 @@ fn set_hooks(stage: &Stage, program: &[&str]) {
 }
 
 #[test]
+#[ignore = "long"]
 fn hooks_surround_each_member() {
     let stage = Stage::new(&Program::all().pop().unwrap(), "m2 m3 m4");
     let path = |name: &str| stage.folder.path().join(name);
@@ -100,7 +101,7 @@ fn hooks_surround_each_member() {
 }
 
 #[test]
-#[ignore = "needs haproxy and socat"]
+#[ignore = "quiet: needs haproxy and socat"]
 fn behind_haproxy_no_request_fails() {
     let program = Program::all().pop().unwrap();
     let [with, without] =

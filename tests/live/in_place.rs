@@ -85,6 +85,7 @@ fn assert_is_back(stage: &Stage, survivor: usize, before: &Disk) {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_survivor_goes_on_in_place_with_all_keys() {
     let stage = lost_quorum(&Program::all()[0]);
     let before = disk(&stage, 2);
@@ -109,6 +110,7 @@ fn a_survivor_goes_on_in_place_with_all_keys() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_learner_goes_on_in_place_after_failed_attempts() {
     for program in Program::all() {
         let stage = lost_quorum(&program);
@@ -138,6 +140,7 @@ fn a_learner_goes_on_in_place_after_failed_attempts() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_loss_of_v2_keys_is_announced() {
     let warns = |stage: &Stage, line: &str| stage.run(line, 0).contains("W0489");
     for program in Program::all().into_iter().filter(has_v2) {

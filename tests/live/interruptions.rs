@@ -51,6 +51,7 @@ fn raise_quota(stage: &Stage) {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_crash_is_not_the_planned_restart() {
     let stage = stage();
     raise_quota(&stage);
@@ -75,6 +76,7 @@ fn apply_until(stage: &Stage, flags: &str, kind: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_interrupted_move_stays_a_move() {
     let stage = stage();
     let before = healthy(&stage, "m2");
@@ -89,6 +91,7 @@ fn an_interrupted_move_stays_a_move() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_member_is_replaced_once_and_cleaned_up() {
     let stage = stage();
     apply_until(&stage, "--replace m2", "remove");
@@ -102,6 +105,7 @@ fn a_member_is_replaced_once_and_cleaned_up() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_restart_that_is_recorded_is_not_repeated() {
     let stage = stage();
     edit(&stage, "policy: {", "policy: { backupDir: backups,");
@@ -117,6 +121,7 @@ fn a_restart_that_is_recorded_is_not_repeated() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_restart_by_hand_counts_in_the_next_run_unless_old_settings_show() {
     let stage = stage();
     edit(&stage, "driver:", "# driver:");
@@ -137,6 +142,7 @@ fn a_restart_by_hand_counts_in_the_next_run_unless_old_settings_show() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_move_continues_inside_its_outage() {
     let stage = Stage::new(&Program::all().pop().unwrap(), "m2 m3");
     let before = healthy(&stage, "m2");
@@ -148,6 +154,7 @@ fn a_move_continues_inside_its_outage() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_new_member_that_has_failed_is_replaced_again() {
     let stage = stage();
     apply_until(&stage, "--replace m2", "start");

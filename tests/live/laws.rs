@@ -85,7 +85,7 @@ fn trial(kind: Kind, mishap: Mishap) -> Result<fn(&Scene), &'static str> {
 }
 
 #[test]
-#[ignore = "needs 3.5 to 3.7, and minutes"]
+#[ignore = "mixed: needs 3.5 to 3.7"]
 fn every_kind_of_plan_keeps_every_law() {
     let chosen = env::var("LAWS").unwrap_or_default();
     let kinds = || Purpose::iter().flat_map(Kind::all_for).copied();
@@ -291,5 +291,5 @@ fn a_fatal_defragmentation_is_not_repeated(scene: &Scene) {
         assert!(requests() <= sent + 1, "{told}");
         told
     });
-    assert!(told.contains("E0437"), "{told}");
+    assert!(told.contains("E0437") && told.contains("runs in a new process"), "{told}");
 }

@@ -9,7 +9,6 @@
     clippy::indexing_slicing,
     clippy::string_slice,
     clippy::print_stdout,
-    clippy::large_futures,
     clippy::disallowed_methods,
     reason = "a test may panic, takes time, and says what happened"
 )]

@@ -90,23 +90,29 @@ fn a_learner_that_runs_on_keeps_nobody_from_recovering() {
 #[test]
 fn a_member_whose_etcd_does_not_start_is_left_out() {
     let stage = Stage::new(&Program::all().pop().unwrap(), "m2 m3 m4");
+    // The member with the newest log starts first, and of equal ones the first by name.
+    let end = |i: usize| {
+        let data = format!("hosts/m{i}/{}/data", stage.servers.address(i));
+        inspect(&stage.folder.path().join(data), None).ok().flatten().map(|disk| disk.log.end())
+    };
+    while end(2).is_none() || end(2) != end(3) || end(2) != end(4) {
+        std::thread::sleep(Duration::from_millis(50));
+    }
     stage.kill(&["m2", "m3", "m4"]);
     // m2 simulates a member whose data makes etcd panic.
     let (file, etcd) = (stage.folder.path().join("test.yaml"), stage.folder.path().join("etcd"));
     let real = stage.servers.program.path("etcd").display().to_string();
-    let script = format!("#!/bin/sh\n[ $ETCD_NAME != m2 ] && exec {real} \"$@\"\n");
+    let script = format!("#!/bin/sh\n[ \"$ETCD_NAME\" != m2 ] && exec {real} \"$@\"\n");
     fs::write(&etcd, script).unwrap();
     fs::set_permissions(&etcd, Permissions::from_mode(0o755)).unwrap();
     let text = fs::read_to_string(&file).unwrap().replace(&real, &etcd.display().to_string());
     fs::write(&file, text).unwrap();
     stage.run("recover -f test.yaml -o start.json", 0);
-    // On a busy machine, the start of a sound member can reach this timeout too. The next run gets further.
-    let runs = (0..10).map(|_| stage.run("apply start.json --yes --step-timeout 3s", 5));
-    let mut advice = runs.map(|told| {
-        let (_, advice) = told.split_once("without that member: etcdplan ").unwrap();
-        advice.lines().next().unwrap().to_owned()
-    });
-    stage.run(&advice.find(|advice| advice.contains("--lost m2")).unwrap(), 0);
+    let told = stage.run("apply start.json --yes --step-timeout 10s", 5);
+    let advice = told.split_once("without that member: etcdplan ");
+    let advice = advice.and_then(|(_, advice)| advice.lines().next()).expect(&told);
+    assert!(advice.contains("--lost m2"), "{told}");
+    stage.run(advice, 0);
     stage.run("apply recovery.json --yes", 0);
 }
 
@@ -130,6 +136,27 @@ fn members_that_only_a_backup_lists_are_asked() {
     stage.run(&format!("{recover} --foreign-backup"), 0);
     stage.run("apply plan.json --yes", 0);
     stage.run("status -f test.yaml", 0);
+}
+
+/// Only the backup knows the old member, so nothing else would lead `apply` to it.
+#[test]
+fn a_lost_member_that_comes_back_stops_a_saved_restore() {
+    let servers = Servers::start(&Program::all()[0], 1, None, &[]);
+    let mut stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
+    stage.write("m2");
+    let saved = stage.run("backup -q -f test.yaml .", 0);
+    let file = stage.folder.path().join("test.yaml");
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace("connect:", "#")).unwrap();
+    stage.servers.kill(1);
+    let recover = format!("recover -f test.yaml -o plan.json --backup {saved}");
+    let told = stage.run(&recover, 3);
+    assert!(told.contains("E0495") && told.contains("`--lost m1`"), "{told}");
+    stage.run(&format!("{recover} --lost m1"), 0);
+    stage.servers.restart_until_ready(1);
+    let told = stage.run("apply plan.json --yes --confirm-lost m1", 4);
+    assert!(told.contains("it has `m1`") && told.contains("Nothing was changed"), "{told}");
+    stage.servers.kill(1);
+    stage.run("apply plan.json --yes --confirm-lost m1", 0);
 }
 
 /// The data of a removed member lists the members of its cluster, whatever the backup says.

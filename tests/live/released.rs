@@ -30,11 +30,15 @@ fn etcdctl(desk: &Desk, endpoint: &str, arguments: &[&str]) {
 static SAMPLE_ADDRESS: Mutex<()> = Mutex::new(());
 
 #[test]
+#[ignore = "long"]
 fn frozen_plans_are_applied() {
     let _address = SAMPLE_ADDRESS.lock().unwrap_or_else(PoisonError::into_inner);
-    for (release, replace) in
-        [("7931256", "replace"), ("f22ab59", "replace"), ("eb94a4a", "failed-join")]
-    {
+    for (release, replace) in [
+        ("7931256", "replace"),
+        ("f22ab59", "replace"),
+        ("eb94a4a", "failed-join"),
+        ("08b7438", "backup"),
+    ] {
         let desk = sandbox("127.0.50.11");
         let folder = desk.folder.path();
         symlink("sandbox", folder.join("topologies")).unwrap();
@@ -54,6 +58,7 @@ fn frozen_plans_are_applied() {
 }
 
 #[test]
+#[ignore = "long"]
 fn frozen_keys_are_read() {
     let _address = SAMPLE_ADDRESS.lock().unwrap_or_else(PoisonError::into_inner);
     let desk = sandbox("127.0.50.11");
@@ -93,9 +98,24 @@ fn frozen_keys_are_read() {
     assert_eq!(told.matches("was to be restarted").count(), 2, "{told}");
     put("finished");
     assert!(!plan().contains("[W042"));
+
+    // The sample names a member of another cluster, so its key gets the id of one of these.
+    let file = fs::read("tests/released/08b7438/keys/out-of-service.json").unwrap();
+    let keys: BTreeMap<String, String> = serde_json::from_slice(&file).unwrap();
+    let (key, holder) = keys.iter().find(|(key, _)| key.contains("out-of-service")).unwrap();
+    let seen: Value =
+        serde_json::from_str(&desk.run("observe -f sandbox/topology.yaml -q", 0)).unwrap();
+    let (prefix, id) =
+        (key.rsplit_once('/').unwrap().0, seen["members"][0]["id"].as_str().unwrap());
+    etcdctl(&["put", &format!("{prefix}/{id}"), holder]);
+    let file = desk.folder.path().join("sandbox/topology.yaml");
+    fs::write(&file, fs::read_to_string(&file).unwrap() + "hooks: { afterStart: ['true'] }\n")
+        .unwrap();
+    assert!(plan().contains("[W0424]"));
 }
 
 #[test]
+#[ignore = "long"]
 fn a_learner_that_does_not_join_is_removed() {
     let desk = sandbox("127.0.51.11");
     let file = desk.folder.path().join("sandbox/next.yaml");
@@ -154,7 +174,7 @@ fn replace_with_a_requirement(desk: &Desk) {
 }
 
 #[test]
-#[ignore = "needs the program of a release in ETCDPLAN_TEST_RELEASE"]
+#[ignore = "handover"]
 fn a_plan_that_a_release_stopped_is_finished() {
     let desk = sandbox("127.0.52.11");
     let old = |line: &str| released(&desk, line);
@@ -173,7 +193,7 @@ fn a_plan_that_a_release_stopped_is_finished() {
 }
 
 #[test]
-#[ignore = "needs the program of f22ab59 in ETCDPLAN_TEST_RELEASE"]
+#[ignore = "format-2"]
 fn a_release_before_format_3_refuses_a_plan_of_which_it_would_skip_a_part() {
     let desk = sandbox("127.0.53.11");
     replace_with_a_requirement(&desk);
@@ -183,7 +203,7 @@ fn a_release_before_format_3_refuses_a_plan_of_which_it_would_skip_a_part() {
 }
 
 #[test]
-#[ignore = "needs the program of eb94a4a or later in ETCDPLAN_TEST_RELEASE"]
+#[ignore = "format-3"]
 fn what_a_release_since_format_3_began_is_finished() {
     let desk = sandbox("127.0.54.11");
     // The release stops after the first step of this kind. Returns its plan.

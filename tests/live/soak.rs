@@ -72,7 +72,7 @@ struct Round {
 }
 
 #[tokio::test]
-#[ignore = "a minute for each round"]
+#[ignore = "soak"]
 async fn nothing_is_lost_whatever_happens() {
     let numbers = env::var("SOAK").unwrap_or_default();
     let mut numbers = numbers.split(' ').filter_map(|number| number.parse().ok());

@@ -77,7 +77,7 @@ impl Sandbox {
 }
 
 #[test]
-#[ignore = "needs 3.5.16, a later 3.5, and 3.6"]
+#[ignore = "upgrades: needs 3.5.16, a later 3.5, and 3.6"]
 fn a_cluster_that_grew_under_3_5_16_reaches_3_6() {
     let [old, patched, new] = ["3.5.16", "3.5.", "3.6."].map(Program::release);
     let sandbox = Sandbox::up(&old, 61);
@@ -97,7 +97,7 @@ fn a_cluster_that_grew_under_3_5_16_reaches_3_6() {
 
 /// etcd 3.5.16 leaves the lost members in the database when it is rescued with `--force-new-cluster`.
 #[test]
-#[ignore = "needs 3.5.16, a later 3.5, and 3.6"]
+#[ignore = "mixed: needs 3.5.16, a later 3.5, and 3.6"]
 fn removed_members_do_not_come_back_with_3_6() {
     let [old, patched, new] = ["3.5.16", "3.5.", "3.6."].map(Program::release);
     let sandbox = Sandbox::up(&old, 66);
@@ -146,7 +146,7 @@ fn removed_members_do_not_come_back_with_3_6() {
 }
 
 #[test]
-#[ignore = "needs 3.4 to 3.7"]
+#[ignore = "upgrades: needs 3.4 to 3.7"]
 fn each_upgrade_goes_back_and_then_forward() {
     let all = ["3.4.", "3.5.", "3.6.", "3.7."].map(Program::release);
     let sandbox = Sandbox::up(&all[0], 62);
@@ -169,7 +169,7 @@ fn each_upgrade_goes_back_and_then_forward() {
 }
 
 #[test]
-#[ignore = "needs 3.5 to 3.7"]
+#[ignore = "upgrades: needs 3.5 to 3.7"]
 fn each_downgrade_is_called_off_and_then_finished() {
     let all = ["3.7.", "3.6.", "3.5."].map(Program::release);
     let sandbox = Sandbox::up(&all[0], 67);
@@ -193,7 +193,7 @@ fn each_downgrade_is_called_off_and_then_finished() {
 }
 
 #[test]
-#[ignore = "needs 3.5 and 3.6"]
+#[ignore = "upgrades: needs 3.5 and 3.6"]
 fn v2_keys_are_refused_until_they_are_deleted() {
     let [old, new] = ["3.5.", "3.6."].map(Program::release);
     let sandbox = Sandbox::up(&old, 63);
@@ -216,7 +216,7 @@ fn v2_keys_are_refused_until_they_are_deleted() {
 }
 
 #[test]
-#[ignore = "needs 3.4 and 3.5"]
+#[ignore = "upgrades: needs 3.4 and 3.5"]
 fn authentication_is_seen_and_survives_the_way_to_3_5() {
     let [old, new] = ["3.4.", "3.5."].map(Program::release);
     let sandbox = Sandbox::up(&old, 64);
@@ -237,7 +237,7 @@ fn authentication_is_seen_and_survives_the_way_to_3_5() {
 }
 
 #[test]
-#[ignore = "needs 3.6 and 3.7, and minutes"]
+#[ignore = "upgrades: needs 3.6 and 3.7, and minutes"]
 fn a_snapshot_count_out_of_reach_stops_nobody() {
     let [old, new] = ["3.6.", "3.7."].map(Program::release);
     let sandbox = Sandbox::up(&old, 65);

@@ -101,12 +101,12 @@ fn kill_in_each_step(stage: &Stage, line: &str) -> (BTreeSet<String>, String) {
             }
             sleep(Duration::from_millis(1));
         }
-        apply.kill().unwrap();
-        apply.wait().unwrap();
+        stage.kill_apply(&mut apply);
     }
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_full_cluster_takes_writes_again() {
     for program in Program::all() {
         let stage = with_small_quota(&program, "m2 m3 m4");
@@ -127,6 +127,41 @@ async fn a_full_cluster_takes_writes_again() {
     }
 }
 
+#[tokio::test]
+#[ignore = "long"]
+async fn a_full_learner_is_replaced() {
+    let stage = with_small_quota(&newest(), "m2 m3 m4");
+    stage.write("m2 m3 m4 m5");
+    set_quota(&stage, 8 * MIB);
+    stage.edit(|file| file["members"][3]["role"] = "learner".into());
+    stage.run("apply -f test.yaml --yes", 0);
+    fill(&stage, |_| "large".to_owned()).await;
+    let told = stage.run("apply -f test.yaml --free-space --yes", 5);
+    assert!(told.contains("--replace m5 --allow-outage"), "{told}");
+    let told = stage.run("apply -f test.yaml --replace m5 --allow-outage --yes", 0);
+    assert!(told.contains("makes the voters write a raft snapshot"), "{told}");
+    stage.run("apply -f test.yaml --free-space --yes", 0);
+    assert!(sizes(&stage).iter().all(|size| *size < 4 * MIB));
+    client(&stage).await.put("after", "", None).await.unwrap();
+}
+
+/// During an alarm, some versions of etcd let every user compact.
+#[test]
+fn a_user_without_root_keeps_the_history() {
+    for program in Program::all() {
+        let servers = Servers::start(&program, 1, None, &["--quota-backend-bytes=1000000"]);
+        let mut stage = Stage { servers, folder: TempDir::new().unwrap() };
+        stage.write("m1");
+        stage.servers.enable_users();
+        let value = "x".repeat(100_000);
+        while stage.servers.try_etcdctl(&["put", "key", &value]).is_ok() {}
+        let apply = "apply -f test.yaml --free-space --allow-outage --yes";
+        let told = stage.run(&format!("{apply} --user locker:{PASSWORD}"), 3);
+        assert!(told.contains("etcd would refuse"), "{told}");
+        stage.servers.etcdctl(&["get", "key", "--rev", "2", "--keys-only"]);
+    }
+}
+
 /// Adds keys until `--free-space` no longer makes room.
 async fn stay_full(stage: &Stage) {
     // Free pages make room for a few more keys.
@@ -144,6 +179,7 @@ async fn stay_full(stage: &Stage) {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn deleted_keys_make_room() {
     let stage = with_small_quota(&newest(), "m2 m3 m4");
     fill(&stage, |n| format!("large/{n}")).await;
@@ -158,6 +194,7 @@ async fn deleted_keys_make_room() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn keys_that_fill_the_quota_need_a_larger_one() {
     let stage = with_small_quota(&newest(), "m2 m3 m4");
     stage.run("plan -f test.yaml --restart all -o small.json", 0);
@@ -175,6 +212,7 @@ async fn keys_that_fill_the_quota_need_a_larger_one() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_rolling_restart_goes_on_when_the_database_becomes_full() {
     let stage = Stage::new(&newest(), "m2 m3 m4");
     let acts = || stage.journals().iter().filter(|line| line.contains("\"act\":")).count();
@@ -193,6 +231,7 @@ async fn a_rolling_restart_goes_on_when_the_database_becomes_full() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_dead_member_does_not_keep_the_cluster_full() {
     let stage = with_small_quota(&newest(), "m2 m3 m4");
     fill(&stage, |_| "large".to_owned()).await;
@@ -205,6 +244,7 @@ async fn a_dead_member_does_not_keep_the_cluster_full() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_run_that_continues_skips_what_is_defragmented() {
     let stage = Stage::new(&newest(), "m2 m3 m4");
     fragment(&stage).await;
@@ -235,6 +275,7 @@ async fn a_run_that_continues_skips_what_is_defragmented() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_timer_defragments_only_what_has_space_to_free_and_waits_for_a_backup() {
     const TIMER: &str = "apply -f test.yaml --defragment all --if-free 40% --yes";
     let stage = Stage::new(&newest(), "m2 m3 m4");
@@ -264,13 +305,13 @@ async fn a_timer_defragments_only_what_has_space_to_free_and_waits_for_a_backup(
 }
 
 #[tokio::test]
-#[ignore = "takes minutes"]
+#[ignore = "kills"]
 async fn three_members_are_defragmented() {
     defragment("m2 m3 m4").await;
 }
 
 #[tokio::test]
-#[ignore = "takes minutes"]
+#[ignore = "kills"]
 async fn five_members_are_defragmented() {
     defragment("m2 m3 m4 m5 m6").await;
 }
@@ -325,6 +366,7 @@ async fn with_altered_byte(program: &Program) -> Stage {
 const M2_DIFFERS: &str = "the data of m2 differs from that of m3, m4";
 
 #[tokio::test]
+#[ignore = "long"]
 async fn no_member_joins_or_leaves_beside_an_altered_byte() {
     let stage = with_altered_byte(&newest()).await;
     stage.run("status -f test.yaml", 0);
@@ -337,7 +379,7 @@ async fn no_member_joins_or_leaves_beside_an_altered_byte() {
 }
 
 #[tokio::test]
-#[ignore = "takes minutes"]
+#[ignore = "kills"]
 async fn an_altered_byte_is_found_and_its_member_replaced() {
     for program in Program::all() {
         let stage = with_altered_byte(&program).await;
@@ -353,6 +395,7 @@ async fn an_altered_byte_is_found_and_its_member_replaced() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn the_alarm_of_a_corrupt_member_is_disarmed_by_a_step() {
     let stage = Stage::new(&newest(), "m2 m3 m4");
     let mut m2 = connect(&stage.servers.client_url(2)).await.unwrap();
@@ -370,6 +413,7 @@ async fn the_alarm_of_a_corrupt_member_is_disarmed_by_a_step() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn hashes_agree_amid_writes_and_compactions_and_need_root() {
     let mut servers = Servers::start(&newest(), 3, None, &[]);
     let endpoints: Vec<_> = (1..=3).map(|n| servers.client_url(n)).collect();

@@ -94,7 +94,7 @@ pub(crate) fn write(i: usize, path: &str, text: &str) {
     run(i, &format!("mkdir -p $(dirname {path}) && printf %s {text} >{path}"));
 }
 
-/// Cuts the power of a host.
+/// Cuts the power of a host. Its peers are not told: their connections stay open.
 pub(crate) fn cut(i: usize) {
     hosts(&["off", &i.to_string()]);
 }

@@ -55,15 +55,16 @@ fn pack(etcd: &Program) {
     );
 }
 
-/// That shows before any data is converted.
+/// No table has this flag, so only the older etcd shows it. The newer one is put back, and the downgrade is called off.
 fn a_flag_of_the_newer_etcd_is_refused(old: &Program, new: &Program) {
-    let (before, sent) = (fs::read(desk().join(TOPOLOGY)).unwrap(), actions());
+    let before = fs::read(desk().join(TOPOLOGY)).unwrap();
     pin(old);
     operator::set_variable("ETCD_ONLY_IN_THE_NEWER_ETCD", "true");
-    apply("--downgrade", 5).mentions(&["only-in-the-newer-etcd", "was not stopped"]);
-    assert_eq!(actions(), sent);
+    apply("--downgrade", 5).mentions(&["only-in-the-newer-etcd", "has installed etcd"]);
     assert_all_run(new);
     fs::write(desk().join(TOPOLOGY), before).unwrap();
+    apply("", 0).mentions(&["cancel the downgrade"]);
+    assert_all_run(new);
 }
 
 /// Kills each run once it has sent an action that none has sent before.

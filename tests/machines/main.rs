@@ -17,6 +17,7 @@ mod ansible;
 mod apiserver;
 mod bed;
 mod certificates;
+mod claims;
 mod cluster;
 mod copies;
 mod cuts;
@@ -32,6 +33,7 @@ mod moves;
 mod operator;
 mod pace;
 mod pods;
+mod power_cuts;
 mod recovery;
 mod refusals;
 mod returning;
@@ -80,6 +82,7 @@ const STORIES: &[Story] = &[
         by_default: &[DEBIAN],
         by_name: &[CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
     },
+    Story { name: "power-cuts", run: power_cuts::story, by_default: &[DEBIAN], by_name: &[] },
     Story { name: "laws", run: laws::story, by_default: &[DEBIAN], by_name: &[] },
     Story {
         name: "hard-recoveries",
@@ -124,6 +127,7 @@ const STORIES: &[Story] = &[
         by_name: &[HARD_WAY, DEBIAN, CONFIG_FILE],
     },
     Story { name: "downgrades", run: downgrades::run, by_default: &[], by_name: &[HARD_WAY] },
+    Story { name: "claims", run: claims::run, by_default: &[], by_name: &[DEBIAN] },
     Story { name: "copy", run: copies::run, by_default: &[], by_name: &[DEBIAN] },
     Story { name: "pods", run: pods::run, by_default: &[], by_name: &[STATIC_PODS] },
     Story {

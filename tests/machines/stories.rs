@@ -37,6 +37,10 @@ pub(crate) const ALL: &[(&str, fn())] = &[
         evidence::a_member_with_only_its_log_is_replaced,
     ),
     ("a unit of another name is disabled", supervisors::a_unit_of_another_name_is_disabled),
+    (
+        "a failed stop remembers that the unit was in use",
+        supervisors::a_failed_stop_remembers_that_the_unit_was_in_use,
+    ),
     ("a unit in a crash loop is disabled", supervisors::a_unit_in_a_crash_loop_is_disabled),
     ("the wrapper of another cluster is left alone", supervisors::another_wrapper_is_left_alone),
     ("a wrapper needs a confirmation", supervisors::a_wrapper_needs_a_confirmation),

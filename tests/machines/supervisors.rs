@@ -7,7 +7,7 @@ use etcdplan::observation::Observation;
 use etcdplan::plan::{self, PlanOptions};
 use etcdplan::topology::DriverKind;
 
-use crate::bed::{folder, run, static_pods};
+use crate::bed::{folder, run, static_pods, write};
 use crate::stories::{apply, edit, etcdplan, members, topology};
 
 const DATA: &str = "/var/lib/etcd/default";
@@ -25,6 +25,21 @@ pub(crate) fn a_unit_of_another_name_is_disabled() {
     let state = format!("systemctl is-active store; systemctl is-enabled store; ls {DATA}");
     assert_eq!(run(5, &state), "inactive\ndisabled\n");
     run(5, &format!("rm {unit}; systemctl daemon-reload"));
+    apply(0);
+}
+
+/// The unit is disabled by the time its stop fails, and the journal does not show that it wrote the data.
+pub(crate) fn a_failed_stop_remembers_that_the_unit_was_in_use() {
+    join();
+    run(5, &format!("systemctl enable etcd; touch -d '1 hour' {DATA}/member/snap/db"));
+    let stand_in = "/usr/sbin/systemctl";
+    write(5, stand_in, "#!/bin/sh\n[ $1 != stop ] && exec /usr/bin/systemctl \"$@\"\n");
+    run(5, &format!("chmod +x {stand_in}"));
+    by_hand();
+    let state = format!("rm {stand_in}; systemctl is-enabled etcd; ls {DATA}");
+    assert_eq!(run(5, &state), "disabled\nmember\n");
+    assert_eq!(by_hand(), "");
+    assert_eq!(run(5, &format!("ls {DATA}")), "");
     apply(0);
 }
 

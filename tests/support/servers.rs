@@ -92,6 +92,14 @@ impl Servers {
         self.run(i, "existing");
     }
 
+    /// Like [`Servers::restart`], and waits until the new process serves. The log begins anew.
+    pub fn restart_until_ready(&mut self, i: usize) {
+        self.kill(i);
+        fs::remove_file(self.file(&format!("m{i}.log"))).unwrap();
+        self.run(i, "existing");
+        self.wait_until_ready(i);
+    }
+
     /// Kills a member, simulating a crash.
     pub fn kill(&mut self, i: usize) {
         if let Some(mut process) = self.processes[i - 1].take() {

@@ -50,6 +50,16 @@ impl Run<'_> {
         let member = self.current().zip(look.cluster.as_ref().ok());
         let member = member.and_then(|(step, cluster)| cluster.members.get(&step.action.member));
         let was_started = self.turn.sent.as_ref().is_some_and(|sent| sent.op().starts());
+        let planned = self.current().and_then(|step| step.op().started_version(None));
+        if was_started
+            && planned
+                .zip(member.and_then(|member| member.version))
+                .is_some_and(|(planned, runs)| planned != runs)
+        {
+            return Some(
+                "it runs another version: install the etcd of the file there, then run it again",
+            );
+        }
         match member.map(|member| member.health) {
             Some(Health::Behind) => {
                 Some("it is still catching up: run it again, or raise `--step-timeout`")
@@ -59,6 +69,9 @@ impl Run<'_> {
             ),
             Some(health) if was_started && !health.may_run() => {
                 Some("its etcd does not run: find the cause in its log, then run it again")
+            }
+            None if was_started => {
+                Some("its etcd does not answer: find the cause in its log, then run it again")
             }
             Some(_) | None => (!has_help).then_some("if the cause has passed, run it again"),
         }

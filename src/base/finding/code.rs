@@ -22,6 +22,8 @@ pub(crate) const STOPPED_AS_ASKED: &str = "E0431";
 pub(crate) const HOOK_FAILED: &str = "E0438";
 /// Members may still have a quorum, so the cluster must not be treated as lost.
 pub(crate) const MAY_HAVE_QUORUM: &str = "E0480";
+/// A member was started, and its host shows no process of it.
+pub(crate) const NO_PROCESS: &str = "E0527";
 /// The data of a member may be on both hosts, so its move can only go forward.
 pub(crate) const MOVE_HALF_DONE: &str = "E0533";
 /// Every step of `--destroy` was tried, and a member may still run.
@@ -31,6 +33,7 @@ pub(crate) const OTHER_QUOTA: &str = "W0344";
 /// The hook `afterStart` has yet to run for a member.
 pub(crate) const OUT_OF_SERVICE: &str = "W0424";
 /// A member's host shows other settings than the file has.
+pub(crate) const UNTRIED_INSTALL: &str = "W0425";
 pub(crate) const OTHER_SETTINGS: &str = "W0515";
 /// An alarm keeps etcd from writing one of etcdplan's keys.
 pub(crate) const ALARM_BLOCKS_WRITE: &str = "W0441";

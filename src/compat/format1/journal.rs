@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::apply::journal::ShownLine;
+use crate::backend::journal::ShownLine;
 use crate::cluster::member::MemberId;
 use crate::compat::format1::plan::StepId;
 

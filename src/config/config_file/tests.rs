@@ -112,7 +112,7 @@ fn a_value_that_the_file_cannot_have_is_refused() {
 
 /// The heartbeat is too slow for the election timeout, so etcd ends after it has decoded the file.
 #[test]
-#[ignore = "needs the releases of etcd in target/etcd"]
+#[ignore = "long: needs the releases of etcd in target/etcd"]
 fn every_release_takes_the_types_that_are_written() {
     let releases = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/target/etcd")).unwrap();
     let programs = releases.map(|release| release.unwrap().path().join("etcd"));

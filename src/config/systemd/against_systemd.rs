@@ -142,7 +142,7 @@ fn seeds() -> Range<u64> {
 }
 
 #[test]
-#[ignore = "boots a host with systemd, as root"]
+#[ignore = "long: boots a host with systemd, as root"]
 fn the_process_gets_what_was_read_and_what_was_written() {
     let _bed = Bed::boot();
     let manager = Bed::manager();

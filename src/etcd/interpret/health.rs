@@ -1,16 +1,18 @@
 //! Decides the health of a member, and gives the reason.
 //!
-//! A member is dead only if nothing answers at its URLs *and* no peer is connected to it. Anything without
-//! evidence stays unknown.
+//! A member is dead only if nothing answers at its URLs *and* no peer is connected to it, or its connections are
+//! silent. Anything without evidence stays unknown.
 
 use etcd_client::proto::PbMember;
 
-use super::ClusterView;
+use super::{ClusterView, names};
+use crate::base::amount::TimeSpan;
 use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, MemberId};
 use crate::etcd::endpoint_error::{EndpointError, Presence};
 use crate::etcd::metrics::{Metrics, NO_LEADER};
+use crate::etcd::traffic::{Flow, SILENCE};
 
 impl ClusterView<'_> {
     pub(super) fn health(&self, listed: &PbMember) -> Health {
@@ -23,6 +25,7 @@ impl ClusterView<'_> {
             Some(_) if listed.is_learner && self.follows_closely(listed) => Health::Healthy,
             Some(_) if listed.is_learner => Health::Behind,
             Some(answer) if answer.reads && self.is_isolated(listed) => Health::Isolated,
+            Some(answer) if answer.reads && self.is_behind_broken_link(listed) => Health::Isolated,
             Some(answer) if answer.reads => Health::Healthy,
             Some(_) => Health::Leaderless,
             None if self.is_down(listed) => Health::Dead,
@@ -41,6 +44,7 @@ impl ClusterView<'_> {
             && is_in_sync
             && self.is_connected(learner)
             && !self.is_isolated(learner)
+            && !self.is_behind_broken_link(learner)
     }
 
     /// Whether any peer is connected to a member. Without peer metrics: whether its peer port is open.
@@ -56,7 +60,7 @@ impl ClusterView<'_> {
     ///
     /// One peer's report is not enough. If a message to a restarted member's old process fails late, the
     /// sender considers the new process inactive for as long as it runs (`pipeline.post` in `rafthttp`).
-    fn is_isolated(&self, member: &PbMember) -> bool {
+    pub(super) fn is_isolated(&self, member: &PbMember) -> bool {
         let (connected, apart) = self.peers(member);
         apart >= 2 && apart > connected
     }
@@ -85,13 +89,50 @@ impl ClusterView<'_> {
         !self.is_heard_of(member) && peers.any(|peer| peer.reads || is_refused)
     }
 
-    /// Whether a peer is connected to a member that did not answer, or a process listens at its address.
+    /// Whether a process listens at the address of a member that did not answer, or a peer has a connection to it that
+    /// is not known to be silent.
     pub(super) fn is_heard_of(&self, member: &PbMember) -> bool {
+        self.listens(member) || (self.is_active_peer(member) && self.flow(member) != Flow::Silent)
+    }
+
+    pub(super) fn is_silent_to_leader(&self, member: &PbMember) -> bool {
+        self.leader.is_some() && self.flow(member) == Flow::Silent
+    }
+
+    /// What arrives from a member whose only sign of life is that a peer counts it as active.
+    pub(super) fn flow(&self, member: &PbMember) -> Flow {
+        let (id, traffic) = (MemberId(member.id), &self.answers.traffic);
+        let has_answered = self.by_member.contains_key(&id);
+        if has_answered
+            || member.name.is_empty()
+            || self.listens(member)
+            || !self.is_active_peer(member)
+        {
+            return Flow::NotSilent;
+        }
+        let pages = self.by_member.values().map(|answer| answer.metrics.as_ref());
+        let Some(leader) = self.leader else {
+            // A follower of a hidden majority sends only the link's heartbeats, which do not name their sender.
+            let flows = pages.map(|page| page.map_or(Flow::NotSilent, |page| traffic.in_all(page)));
+            return flows.max().unwrap_or(Flow::NotSilent);
+        };
+        let at_leader = self.by_member.get(&leader).and_then(|leader| leader.metrics.as_ref());
+        let at_leader = at_leader.filter(|page| page.leads() == Some(true));
+        let at_leader = at_leader.and_then(|page| traffic.of_peer(page, id));
+        // A member that has lost only its leader asks the others for their votes.
+        let at_others = pages.flatten().filter_map(|page| traffic.of_peer(page, id));
+        at_others.fold(at_leader.unwrap_or(Flow::NotSilent), Flow::max)
+    }
+
+    fn is_active_peer(&self, member: &PbMember) -> bool {
         let metrics = self.by_member.values().filter_map(|answer| answer.metrics.as_ref());
+        metrics.flat_map(Metrics::active_peers).any(|peer| peer == MemberId(member.id))
+    }
+
+    fn listens(&self, member: &PbMember) -> bool {
         self.has_open_port(member)
             || self.endpoint_errors(member).any(|error| error.presence == Presence::Answers)
             || self.is_stalled(member)
-            || metrics.flat_map(Metrics::active_peers).any(|peer| peer == MemberId(member.id))
     }
 
     fn is_stalled(&self, member: &PbMember) -> bool {
@@ -117,12 +158,22 @@ impl ClusterView<'_> {
                 let advice = "if this persists, check `listenPeerURLs`, firewalls and certificates";
                 Some(format!("its peers cannot connect to it at `{urls}`: {advice}").into())
             }
+            Health::Isolated | Health::Behind if self.is_behind_broken_link(listed) => {
+                Some(self.why_apart(listed).into())
+            }
+            Health::Leaderless if self.is_apart_from_leader(listed) => {
+                Some(self.why_apart(listed).into())
+            }
             Health::Leaderless if self.leader.is_some() => Some(self.why_no_read(listed).into()),
             Health::Leaderless => Some("it answers, but has no leader".into()),
             Health::Behind if !self.is_connected(listed) => {
                 Some("no other member is connected to it".into())
             }
             Health::Corrupt => Some("it has an active CORRUPT alarm".into()),
+            Health::Dead | Health::Unknown if self.flow(listed) == Flow::Silent => {
+                let (errors, span) = (endpoint_errors(), TimeSpan(SILENCE));
+                Some(format!("{errors}; its peers have received nothing from it for {span}").into())
+            }
             Health::Dead => {
                 Some(format!("{}; no other member is connected to it", endpoint_errors()).into())
             }
@@ -146,6 +197,17 @@ impl ClusterView<'_> {
             | Health::Stopped
             | Health::Wiped => None,
         }
+    }
+
+    fn why_apart(&self, member: &PbMember) -> String {
+        let link = |other| {
+            format!("the link between {} and {} is broken", names(&[member]), names(&[other]))
+        };
+        let links: Vec<_> = self.apart_from(member).into_iter().map(link).collect();
+        format!(
+            "{}: if this persists, check firewalls and peer certificates at both ends",
+            links.join("; ")
+        )
     }
 
     fn has_got_snapshot(&self, member: &PbMember) -> bool {

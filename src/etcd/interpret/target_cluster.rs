@@ -6,7 +6,7 @@ use super::{ClusterView, answered, names};
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::ClusterId;
 use crate::etcd::answers::Answers;
-use crate::etcd::endpoint_error::{EndpointError, Presence};
+use crate::etcd::endpoint_error::{EndpointError, Presence, RECOVER_HELP};
 
 /// Selects the target cluster by id, or else by endpoints. Another cluster may run at a new member's URL.
 pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
@@ -59,6 +59,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     let mut finding = Finding::not_yet(code::NO_ANSWER, "no member of the cluster answers");
     let mut voters_may_run = false;
     let is_silent = endpoint_errors.iter().any(|(_, error)| error.is_unanswered());
+    let is_stalled = endpoint_errors.iter().any(|(_, error)| error.presence == Presence::Stalled);
     for (url, answer) in answered(answers) {
         finding = finding.detail(format!("`{url}` is a learner, which does not list the members"));
         // A learner keeps reporting its last leader forever, but its peer connections are current.
@@ -74,15 +75,19 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     }
     if voters_may_run {
         finding.code = code::MAY_HAVE_QUORUM.into();
-    } else if is_silent {
+    } else if is_silent && !is_stalled {
         finding = finding.detail(
             "quorum may be lost: an etcd that starts without quorum does not answer, which looks the same as a firewall",
         );
     }
     finding.help.sort();
     finding.help.dedup();
-    let finding = finding
-        .help("if the cluster has other addresses now, name one: `--endpoints`")
-        .help("if a majority is lost for good: `etcdplan recover`");
+    // A member that answers rules out a recovery, unless it has itself reported that it has no leader.
+    let lacks_leader =
+        finding.help.extract_if(.., |help| help.as_str() == RECOVER_HELP).count() > 0;
+    finding = finding.help("if the cluster has other addresses now, name one: `--endpoints`");
+    if lacks_leader || !(voters_may_run || is_stalled) {
+        finding = finding.help(RECOVER_HELP);
+    }
     vec![finding]
 }

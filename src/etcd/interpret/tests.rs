@@ -1,5 +1,7 @@
 //! Stories about three members: their answers, and the observation built from them.
 
+mod silence;
+
 use etcd_client::proto::{PbDowngradeInfo, PbStatusResponse};
 
 use super::*;
@@ -191,7 +193,7 @@ fn who_is_healthy() {
                 one(all, 2).metrics = connected_to(&[1]);
                 one(all, 3).metrics = connected_to(&[1]);
             },
-            "voters=(m1* m2 m3)",
+            "voters=(m1* m2 m3|)",
         ),
         (
             "m3 follows the leader that was just elected, and m2 does not yet",
@@ -231,6 +233,30 @@ fn who_is_healthy() {
         change(&mut answers);
         assert_eq!(summary(&answers), *expected, "{story}");
     }
+}
+
+#[test]
+fn a_broken_link_is_named() {
+    let reason = |answers: &Answers, id| {
+        let seen = observation(answers).unwrap();
+        seen.member(MemberId(id)).unwrap().reason.clone().unwrap().as_str().to_owned()
+    };
+    let mut answers = healthy();
+    one(&mut answers, 2).metrics = connected_to(&[1]);
+    assert_eq!(broken_links(&answers), []);
+    one(&mut answers, 3).metrics = connected_to(&[1]);
+    assert_eq!(broken_links(&answers), [BrokenLink([MemberId(2), MemberId(3)])]);
+    assert!(reason(&answers, 3).starts_with("the link between m3 and m2 is broken"));
+    is_learner(&mut answers, 2);
+    assert_eq!(summary(&answers), "voters=(m1* m3) learners=(m2~)");
+
+    // This member is cut off already, whoever leads next.
+    let mut answers = healthy();
+    one(&mut answers, 1).metrics = connected_to(&[2]);
+    one(&mut answers, 3).metrics = connected_to(&[2]);
+    leaderless(one(&mut answers, 3));
+    assert_eq!(broken_links(&answers), []);
+    assert!(reason(&answers, 3).starts_with("the link between m3 and m1 is broken"));
 }
 
 #[test]
@@ -504,4 +530,18 @@ fn looks_that_show_no_cluster() {
     let login = EndpointError { presence: Presence::Answers, finding: Finding::error("E0407", "") };
     answers.clients.insert(url(2), Err(login));
     assert_eq!(summary(&answers), "E0407");
+}
+
+#[test]
+fn a_recovery_is_offered_last_and_only_if_nothing_answers() {
+    let last_help = |presence| {
+        let mut answers = healthy();
+        gone(&mut answers, 1, Presence::Refused, &[]);
+        gone(&mut answers, 2, Presence::Unknown, &[]);
+        gone(&mut answers, 3, presence, &[]);
+        let help = observation(&answers).unwrap_err().remove(0).help;
+        help.iter().rev().position(|help| help.as_str().contains("recover"))
+    };
+    let presences = [Presence::Refused, Presence::Answers, Presence::Stalled];
+    assert_eq!(presences.map(last_help), [Some(0), None, None]);
 }

@@ -32,6 +32,18 @@ impl Tls {
         }
     }
 
+    /// etcd consults its revocation list after the handshake, and then closes the connection without an alert
+    /// (`checkCRL` in `transport/listener_tls.go`).
+    pub(in crate::etcd) fn explain_hang_up(&self, endpoint: &Url) -> Finding {
+        let problem =
+            format!("`{endpoint}` closes the connection once it has seen your client certificate");
+        let own = self.own.first();
+        Finding::error("E0417", problem)
+            .detail("etcd does this if the certificate is revoked, or if it cannot read its --client-crl-file; its log says which")
+            .details(own.map(|own| format!("the certificate is for `{}`", own.subject.name)))
+            .help("use a client certificate that is not revoked: `--cert` and `--key`")
+    }
+
     /// Explains why a server rejected the client certificate. Older servers send the same alert for every
     /// fault, so the cause is derived from the certificate itself.
     fn not_accepted(&self, endpoint: &Url) -> Finding {

@@ -45,6 +45,12 @@ pub(crate) struct Party {
 }
 
 impl Party {
+    /// Its common name. Of several, Go takes the last.
+    pub(crate) fn common_name(&self) -> Option<&str> {
+        let parts = self.name.split(", ").flat_map(|part| part.split(" + "));
+        parts.filter_map(|part| part.strip_prefix("CN=")).last()
+    }
+
     /// Whether the two may be the same party: the names are equal, and so are the key ids if both are known.
     pub(crate) fn may_be(&self, other: &Self) -> bool {
         let ids = self.key_id.as_ref().zip(other.key_id.as_ref());

@@ -60,6 +60,9 @@ pub(crate) struct Readiness {
     pub missing_folder: Option<String>,
     /// The files that etcd reads, by their paths on the host.
     pub files: BTreeMap<String, FileState>,
+    /// Each certificate that could be compared with its key.
+    #[serde(skip_serializing_if = "is_default")]
+    pub key_pairs: Vec<KeyPair>,
     /// The sockets on the ports that etcd listens on.
     pub listeners: Vec<Listener>,
     /// The result of connecting to the `host:port` of each other member.
@@ -80,6 +83,15 @@ pub(crate) enum FileState {
     Readable,
     /// It can be read, and begins with this certificate.
     Certificate(Certificate),
+}
+
+/// A certificate and the key that etcd will load with it, by their paths on the host.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct KeyPair {
+    pub certificate: String,
+    pub key: String,
+    /// Whether the certificate was issued for that key.
+    pub matches: bool,
 }
 
 /// A listening socket.

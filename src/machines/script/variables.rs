@@ -26,11 +26,11 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
     let version = if let Op::Restart { version, .. } = job.op() { version } else { None };
     let starter = host.other_starter.as_ref();
     let mut all = vec![
-        ("MEMBER", job.member.to_string()),
+        ("MEMBER", job.subject()),
         // A dash never matches the hex dump of a log.
         ("IDS", if ids.is_empty() { "-".to_owned() } else { ids.concat() }),
         ("IS_NEW", yes_or_no(job.is_new())),
-        ("IS_RESTORED", yes_or_no(job.recovery.is_some() && !job.is_new())),
+        ("IS_RESTORED", yes_or_no(job.replaces_cluster() && !job.is_new())),
         ("UNIT", unit.to_owned()),
         ("DATA_DIR", host.data_dir.clone().unwrap_or_default()),
         // Scripts append suffixes to this path, so it must not end in a slash.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
@@ -16,7 +16,7 @@ use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
 use crate::plan::preflight::checks::Start;
 use crate::plan::progress::stale::settings::still_to_write;
-use crate::topology::{DataPolicy, SettingsPolicy};
+use crate::topology::{DataPolicy, MemberSpec, SettingsPolicy};
 
 /// How often the host is probed for the effect of a start, at intervals of one second.
 const PROBES_AFTER_START: usize = 20;
@@ -77,6 +77,25 @@ impl SshDriver {
     pub(in crate::machines) async fn check_installed(&self, restart: &Job) -> Result<(), Finding> {
         self.client.recent.forget();
         self.check_start(restart, &mut self.probe(restart).await?).await.map(drop)
+    }
+
+    /// A wrapper may take any time to start etcd, and only that process shows which settings it has passed on.
+    pub(in crate::machines) async fn check_started(&self, start: &Job) -> Result<(), Finding> {
+        let entry = with_settings(start).filter(|_| !self.restarts_on_old_host(start));
+        let Some(entry) = entry else { return Ok(()) };
+        let facts = self.probe(start).await?.facts;
+        if facts.process.is_some() {
+            return has_settings(entry, &facts);
+        }
+        self.client.recent.forget();
+        let message = format!(
+            "{} was started, but no etcd has opened its data on `{}`",
+            start.member,
+            start.place().host
+        );
+        Err(Finding::not_yet(code::NO_PROCESS, message).help(
+            "if its start is only slow, raise `--step-timeout`, and run the same command again",
+        ))
     }
 
     pub(in crate::machines) fn data_directory(&self, job: &Job) -> Option<String> {
@@ -183,12 +202,9 @@ impl SshDriver {
         Ok(changes)
     }
 
-    /// Fails if the new process does not have the settings of the topology file. A missing process is no error
-    /// here, because the next observation of the cluster shows it.
+    /// Waits for the old process to go, and fails if the host then shows other settings than the topology file.
     async fn verify_settings(&self, job: &Job, old_pid: Option<u32>) -> Result<(), Finding> {
-        let Some(entry) = job.entry.as_ref().filter(|entry| !entry.host.env.is_empty()) else {
-            return Ok(());
-        };
+        let Some(entry) = with_settings(job) else { return Ok(()) };
         let is_old = |facts: &HostFacts| {
             old_pid.is_some() && facts.process.as_ref().map(|process| process.pid) == old_pid
         };
@@ -200,14 +216,24 @@ impl SshDriver {
             self.wait_for_change().await;
             facts = self.probe(job).await?.facts;
         }
-        let differences = Drift::between(entry, &facts).from_file;
-        if differences.is_empty() {
-            return Ok(());
-        }
-        let message =
-            format!("{} was started, but its settings differ from the topology file", job.member);
-        Err(Finding::error("E0518", message)
-            .details(differences)
-            .help("correct the unit or manifest that starts etcd on that host, and run the same command again"))
+        has_settings(entry, &facts)
     }
+}
+
+/// The job's entry, if it asks for settings that only the host can show.
+fn with_settings(job: &Job) -> Option<&MemberSpec> {
+    let entry = job.entry.as_ref()?;
+    (!entry.host.env.is_empty() || entry.own_listeners().next().is_some()).then_some(entry)
+}
+
+fn has_settings(entry: &MemberSpec, facts: &HostFacts) -> Result<(), Finding> {
+    let differences = Drift::between(entry, facts).from_file;
+    if differences.is_empty() {
+        return Ok(());
+    }
+    let message =
+        format!("{} was started, but its settings differ from the topology file", entry.name);
+    Err(Finding::error("E0518", message)
+        .details(differences)
+        .help("correct the unit or manifest that starts etcd on that host, and run the same command again"))
 }

@@ -12,6 +12,7 @@ mod find_member;
 mod first_pod;
 mod installation;
 mod inventory;
+mod key_pair;
 mod kubelet;
 mod parse;
 mod readiness;
@@ -31,6 +32,7 @@ use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{HostFacts, Hosts, Supervisor};
+use crate::machines::etcd_log::LINES_READ;
 use crate::machines::ssh::client::SshClient;
 use crate::plan::host_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
 use crate::topology::{MemberSpec, Topology};
@@ -39,7 +41,7 @@ use find_member::FoundMember;
 use installation::Installation;
 use inventory::Inventory;
 use parse::Directories;
-use session::Session;
+use session::{Session, question};
 
 pub(super) use installation::Template;
 pub(super) use recovery_questions::Tool;
@@ -117,6 +119,24 @@ impl<'a> Probed<'a> {
     pub(super) async fn add_readiness(&mut self, wanted: &StartSettings) -> Result<(), Finding> {
         let own = self.found.installation.as_ref();
         self.inventory.add_readiness(&mut self.facts, own, wanted, &BTreeSet::new()).await
+    }
+
+    /// The end of etcd's log: from the file that its settings name, or else from its supervisor.
+    pub(super) async fn log(&self) -> Result<String, Finding> {
+        let (settings, supervisor) =
+            (self.facts.settings().unwrap_or_default(), &self.facts.supervisor);
+        let mut outputs =
+            settings.get("ETCD_LOG_OUTPUTS").into_iter().flat_map(|all| all.split(','));
+        let file = outputs.find(|output| output.starts_with('/'));
+        let (function, source) =
+            match (file.and_then(|file| supervisor.host_path(file)), supervisor) {
+                (Some(file), _) => ("log_in_file", file),
+                (None, Supervisor::Unit(unit)) => ("log_of_unit", unit.name.clone()),
+                (None, Supervisor::Kubelet(pod)) => ("log_of_pod", pod.manifest.clone()),
+                (None, Supervisor::Unknown) => return Ok(String::new()),
+            };
+        let asked = [question(function, [LINES_READ.to_string(), source])];
+        Ok(self.inventory.session.ask(&asked).await?.pop().unwrap_or_default().0)
     }
 
     /// Whether the host has a kubelet and no trace of a member.

@@ -4,9 +4,14 @@
 //! enableDowngrade -> restart each member, the leader last -> the leader ends the downgrade
 //! ```
 
+use petgraph::algo::has_path_connecting;
+
 use crate::base::version::Version;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::Op;
+use crate::evidence::installs::Installs;
+use crate::plan::order::graph::Graph;
+use crate::plan::order::recipe::Sequence;
 use crate::plan::{Dependency, Plan, Step};
 use crate::safety::can_downgrade;
 
@@ -35,8 +40,31 @@ pub(super) fn cluster_after(plan: &Plan, first: Op<'_>) -> Observation {
     live
 }
 
-/// Puts that step before all others but the backup, which is to be of the cluster as it was.
-pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>) {
+/// Members cannot change until the downgrade is cancelled, and that must wait for the newer etcd. So the restarts that put
+/// it back come before all changes of members, except those that they wait for.
+pub(super) fn reinstall_first(graph: &mut Graph<'_>, untried: &Installs) {
+    let changes_members =
+        |sequence: &Sequence<'_>| sequence.steps.iter().any(|step| step.op().changes_members());
+    for restart in graph.node_indices() {
+        let is_untried = graph[restart].live.is_some_and(|member| untried.of(member).is_some());
+        if !is_untried || changes_members(&graph[restart]) {
+            continue;
+        }
+        for change in graph.node_indices() {
+            let removes = graph[change].change.kind.removes();
+            if changes_members(&graph[change])
+                && !removes
+                && !has_path_connecting(&*graph, change, restart, None)
+            {
+                graph.add_edge(restart, change, "the newer etcd is installed first");
+            }
+        }
+    }
+}
+
+/// Puts that step before all others but the backup, which is to be of the cluster as it was. Once a downgrade is called
+/// off, the older etcd may no longer start. So where the hook `install` may have left it, the newer one comes back first.
+pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>, untried: &Installs) {
     let leader = plan.base_model().leader;
     let Some(member) = leader.or_else(|| Some(plan.changes.first()?.member.clone())) else {
         return;
@@ -46,9 +74,25 @@ pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>) {
         _ => "the older etcd cannot start on data in the newer format",
     };
     let mut step = Step::new(first.on(&member), reason);
-    let at = steps.iter().take_while(|step| matches!(step.op(), Op::Backup { .. })).count();
-    step.depends_on
-        .extend((at > 0).then(|| Dependency { step: at, reason: "the backup comes first".into() }));
+    let reinstalls = |step: &Step| {
+        // The steps do not have their members' ids yet.
+        let change = plan.changes.iter().find(|change| change.member == step.action.member);
+        let member = change.and_then(|change| plan.base.member(change.member_id?));
+        first == Op::CancelDowngrade
+            && step.op().restarts()
+            && member.and_then(|member| untried.of(member)).is_some()
+    };
+    // No member can join or leave while the downgrade is enabled.
+    let before_changes = steps.iter().take_while(|step| !step.op().changes_members());
+    let last_install = before_changes.enumerate().filter(|(_, step)| reinstalls(step)).last();
+    let (at, why) = match last_install {
+        Some((index, _)) => (index + 1, "the newer etcd is installed first"),
+        None => (
+            steps.iter().take_while(|step| matches!(step.op(), Op::Backup { .. })).count(),
+            "the backup comes first",
+        ),
+    };
+    step.depends_on.extend((at > 0).then(|| Dependency { step: at, reason: why.into() }));
     let dependencies = steps.iter_mut().flat_map(|later| &mut later.depends_on);
     dependencies
         .filter(|dependency| dependency.step > at)
@@ -67,6 +111,11 @@ impl Plan {
             let runs = self.base.member(step.member_id?)?.version?;
             version.filter(|version| version.is_minor_before(runs))
         })
+    }
+
+    /// Whether a downgrade is enabled when the plan begins, or by one of its steps.
+    pub(crate) fn is_downgrading(&self) -> bool {
+        self.stages.iter().any(|stage| stage.disturbances.contains(&Disturbance::Downgrade))
     }
 
     /// Whether a step enables or cancels a downgrade.

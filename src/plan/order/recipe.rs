@@ -105,7 +105,9 @@ fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, topology: &Topology
     let promotes = old.role == Role::Learner && new.role == Role::Voter;
 
     let update = Op::UpdatePeerUrls { peer_urls: &new.peer_urls };
-    let (from, to) = (&topology.place_of(old), &new.place());
+    let from =
+        &if moves && !readdressed { topology.last_place_of(old) } else { topology.place_of(old) };
+    let to = &new.place();
     let version = topology.cluster.version.or(old.version);
     let stop = Op::Stop { at: from };
     let move_data = Op::MoveData { from, to };

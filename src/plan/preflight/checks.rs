@@ -63,12 +63,13 @@ const INSTALLATION: [Check; 15] = [
     network::serves_kubelet_probes,
 ];
 
-const READINESS: [Check; 8] = [
+const READINESS: [Check; 9] = [
     program::runs,
     program::version_fits,
     data::has_room,
     data::fits_quota,
     certificates::are_readable,
+    certificates::match_their_keys,
     certificates::are_valid,
     network::members_reach_each_other,
     warn_about_skipped_checks,
@@ -92,7 +93,12 @@ impl Start<'_> {
 
     /// Finds what would keep a running member from starting again after a reboot.
     pub(crate) fn check_return(&self) -> Vec<Finding> {
-        self.run(&[supervisor::can_start, data::belongs_to_member, certificates::are_readable])
+        self.run(&[
+            supervisor::can_start,
+            data::belongs_to_member,
+            certificates::are_readable,
+            certificates::match_their_keys,
+        ])
     }
 
     fn run(&self, checks: &[Check]) -> Vec<Finding> {

@@ -50,7 +50,7 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
 }
 
 /// Like [`of_hosts`], but based only on the data directories.
-pub(crate) fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
+pub fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
     let problem = |entry: &MemberSpec| match remains.inspections.get(&entry.name) {
         None => Some(
             unseen(entry)

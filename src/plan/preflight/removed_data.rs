@@ -24,7 +24,7 @@ impl Reviewer<'_> {
         else {
             return (facts, Vec::new());
         };
-        let (host, path, removed) = (&start.place().host, &facts.data.path, &job.member);
+        let (host, path, removed) = (&start.place().host, &facts.data.path, job.subject());
         let name = format!("member.{}", owner.removed_suffix());
         let refusal = |problem: String| Finding::refusal("E0512", format!("`{host}`: {problem}"));
         let finding = if let Some(process) = &facts.process {
@@ -34,10 +34,11 @@ impl Reviewer<'_> {
             refusal(format!("the data of {removed} cannot be renamed: `{path}/{name}` exists"))
                 .help("move either that directory or `member` out of the data directory")
         } else {
-            checks::stays_down(&job, &facts).unwrap_or_else(|| {
+            checks::stays_down(&job, &facts, self.plan.purpose()).unwrap_or_else(|| {
                 let message = format!("`{host}` still has the data of {removed}");
-                Finding::warning("W0552", message)
-                    .detail(format!("step {} renames it to `{path}/{name}`", start.step))
+                Finding::warning("W0552", message).details(
+                    start.step.map(|step| format!("step {step} renames it to `{path}/{name}`")),
+                )
             })
         };
         let stopped = facts.after(job.stop_at(job.place()).op(), &facts);

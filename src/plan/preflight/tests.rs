@@ -8,8 +8,12 @@ use crate::base::url::Urls;
 use crate::cluster::member::Health;
 use crate::config::NotUnderstood;
 use crate::evidence::hosts::{
-    Certificate, DataState, FileState, HostFacts, Listener, Reach, Starter, Supervisor, Unit,
+    Certificate, DataState, FileState, HostFacts, KeyPair, Listener, Reach, Starter, Supervisor,
+    Unit,
 };
+use crate::evidence::recording::Recording;
+use crate::plan::make::make;
+use crate::plan::request::{Request, Task};
 use crate::topology::SettingsPolicy;
 
 /// A fault of the host with this number.
@@ -128,6 +132,20 @@ fn a_step_is_judged_on_the_host_that_the_earlier_steps_leave() {
 }
 
 #[test]
+fn a_certificate_is_compared_with_its_key() {
+    let (mut bed, key) = (Bed::restart(), "/pki/node3.key");
+    bed.store(3, "ETCD_KEY_FILE", key);
+    bed.host(3).readiness.files.insert(key.to_owned(), FileState::Readable);
+    assert!(bed.findings().starts_with("W0514") && bed.findings().contains(key));
+    let certificate = "/pki/node3.pem".to_owned();
+    bed.host(3).readiness.key_pairs =
+        vec![KeyPair { certificate, key: key.into(), matches: false }];
+    assert!(bed.findings().starts_with("E0512") && bed.findings().contains("is not the key of"));
+    bed.host(3).readiness.key_pairs[0].matches = true;
+    assert_eq!(bed.findings(), "");
+}
+
+#[test]
 fn data_stays_while_something_may_start_etcd() {
     let mut bed = Bed::replacement();
     bed.host(3).doubt = Some("/etc/cron.d/etcd may start etcd".to_owned());
@@ -139,6 +157,18 @@ fn data_stays_while_something_may_start_etcd() {
     assert_eq!(bed.findings(), "");
     bed.host(3).other_starters.push(Starter::Manifest("/rke2/etcd.yaml".to_owned()));
     assert!(bed.findings().starts_with("E0514"));
+}
+
+#[test]
+fn a_cluster_is_not_destroyed_while_something_may_start_a_member() {
+    let mut bed = Bed::new("m1 m2 m3");
+    bed.topology.cluster.id = Some(bed.live.cluster_id);
+    bed.host(2).doubt = Some("app.service starts etcd.service".to_owned());
+    let request = Request { task: Task::Destroy, allow_outage: true, ..Request::default() };
+    let mut seen = Recording::from(bed.live.clone());
+    seen.evidence.hosts = Some(bed.hosts.clone());
+    let plan = make(&bed.topology, &seen, &request);
+    assert!(!plan.applyable && plan.findings[0].code == "E0514", "{:?}", plan.findings);
 }
 
 #[test]

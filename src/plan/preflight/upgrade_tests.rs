@@ -1,6 +1,7 @@
-//! The checks of the hosts for an upgrade from 3.5.30.
+//! The checks of the hosts for a change of version.
 
 use super::fixture::Bed;
+use crate::base::version::Version;
 use crate::config::{Key, Syntax};
 
 /// All hosts have this version, and the file names it.
@@ -78,4 +79,61 @@ fn no_start_skips_a_minor_version() {
     assert!(bed.findings().contains("m4 must run etcd 3.5.30"), "{}", bed.findings());
     bed.host(4).readiness.version = "3.6.16".parse().ok();
     assert_eq!(codes(&bed), ["W0527"], "{}", bed.findings());
+}
+
+#[test]
+fn the_bugs_of_a_version_that_only_a_host_shows_are_told() {
+    let mut bed = Bed::replacement();
+    bed.host(4).readiness.version = "3.6.2".parse().ok();
+    assert_eq!(codes(&bed), ["W0527", "W0304"], "{}", bed.findings());
+}
+
+/// The members go back to an older etcd, and the first one has these flags.
+fn going_back(mut bed: Bed, runs: &str, to: &str, flags: &[(&'static str, &str)]) -> Bed {
+    bed = upgrade(bed, to);
+    bed.live.members.iter_mut().for_each(|member| member.version = runs.parse().ok());
+    // The cluster is still on the older minor version, so restarts suffice.
+    bed.live.version = to.parse().ok().map(|to| Version { patch: 0, ..to });
+    for (name, value) in flags {
+        store_flag(&mut bed, name, value);
+    }
+    bed
+}
+
+#[test]
+fn a_flag_that_the_older_etcd_lacks_is_refused_with_its_older_form() {
+    let flags = [
+        ("ETCD_FEATURE_GATES", "InitialCorruptCheck=true"),
+        ("ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL", "5s"),
+    ];
+    for bed in [Bed::new("m1 m2 m3"), Bed::new("m1 m2 m3").with_pods()] {
+        let mut bed = going_back(bed, "3.6.16", "3.5.30", &flags);
+        assert_eq!(codes(&bed), ["E0526"; 2], "{}", bed.findings());
+        for (name, value) in [
+            ("ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK", "true"),
+            ("ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL", "5s"),
+        ] {
+            assert!(bed.findings().contains(&format!("`{name}: \"{value}\"`")));
+            bed.ask_for(name, value);
+        }
+        for (name, _) in flags {
+            bed.ask_for(name, "");
+        }
+        assert_eq!(codes(&bed), [""; 0]);
+    }
+}
+
+#[test]
+fn an_older_patch_lacks_flags_and_an_older_minor_version_lacks_gates() {
+    let pods = || Bed::new("m1 m2 m3").with_pods();
+    let tls = [("ETCD_TLS_MIN_VERSION", "TLS1.3")];
+    let findings = going_back(pods(), "3.5.30", "3.5.7", &tls).findings();
+    assert!(findings.contains("with which etcd 3.5.7 does not start"), "{findings}");
+    assert_eq!(codes(&going_back(pods(), "3.5.30", "3.5.8", &tls)), [""; 0]);
+
+    // etcd rejects an unknown gate in a variable too.
+    let mut bed = going_back(pods(), "3.7.3", "3.6.16", &[]);
+    bed.store(1, "ETCD_FEATURE_GATES", "InitialCorruptCheck=true");
+    bed.store(2, "ETCD_FEATURE_GATES", "InitialCorruptCheck=true,PriorityRequest=false");
+    assert_eq!(codes(&bed), ["E0526"], "{}", bed.findings());
 }

@@ -1,9 +1,11 @@
 //! At which step a run continues. A run keeps no position of its own, so resuming is the same as starting again.
 
+use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
 use crate::plan::{Plan, Step, assumed_health};
 
 impl Plan {
@@ -51,6 +53,10 @@ impl Document {
         });
         rest.steps = steps.collect();
         rest.stages.drain(..done);
-        Self::new(rest, self.requires.clone(), self.hosts.clone())
+        let has_begun = self.purpose == Purpose::Bootstrap
+            && rest.base.members.iter().any(|member| member.health != Health::Unstarted);
+        let purpose = if has_begun { Purpose::Change } else { self.purpose };
+        let purpose = purpose.for_cluster(&rest.base);
+        Self { plan: rest, purpose, ..self.clone() }
     }
 }

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
-use crate::cluster::member::{Health, Name};
+use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::model::ClusterModel;
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::recording::Recording;
@@ -18,6 +18,7 @@ use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::progress::Progress;
 use crate::plan::progress::interrupted_move::is_between_hosts;
+use crate::plan::progress::stale::health::matches_file;
 use crate::plan::request::{Request, Task};
 use crate::plan::{Plan, Step};
 
@@ -54,15 +55,17 @@ pub(crate) fn interrupted_or_new(
     };
     // A new plan shows the cluster as it is now, so it is preferred. But it would take `--replace` to mean the new
     // member, and would not know the old host of a member that is being moved.
-    if !fresh.is_refused()
-        && !is_between_hosts(&interrupted.plan, interrupted.done)
+    if !is_between_hosts(&interrupted.plan, interrupted.done)
         && (replace.is_empty() || interrupted.done == 0)
     {
-        if work(&fresh.steps).eq(work(interrupted.rest())) {
+        if !fresh.is_refused() && work(&fresh.steps).eq(work(interrupted.rest())) {
             return Resumption { draft: fresh, notice: None };
         }
+        if interrupted.has_other_health() {
+            return instead(find_steps(now, &interrupted.with_restarts_left(request)));
+        }
         // The alarm would keep the interrupted plan from ever being recorded as finished.
-        if interrupted.has_other_health() || fresh.disarms_corruption() {
+        if !fresh.is_refused() && fresh.disarms_corruption() {
             return instead(fresh);
         }
     }
@@ -163,6 +166,19 @@ fn work_left(plan: &Plan, intent: &Intent, now: &Observation) -> Option<Finding>
     (!left.is_empty()).then(|| finding.details(left))
 }
 
+/// After an edit of the file: whether a step that is done has started a member with other settings. The rest of the plan
+/// would leave it so. A restart is for settings that no member shows.
+fn has_started_otherwise(plan: &Plan, done: usize, now: &Observation) -> bool {
+    let started = plan.steps.iter().take(done).filter(|step| step.op().starts());
+    if started.clone().any(|step| step.op().restarts()) {
+        return true;
+    }
+    started.filter_map(|step| plan.topology.member(&step.action.member)).any(|entry| {
+        let mut members = now.members.iter().filter(|member| plan.name(member) == entry.name);
+        members.any(|member| member.name.is_some() && !matches_file(member, entry, &plan.topology))
+    })
+}
+
 /// The plan of an unfinished apply, and how far it has come.
 struct Interrupted {
     plan: Draft,
@@ -181,8 +197,12 @@ impl Interrupted {
         let again = plan.intent(Restarted::default());
         // `--replace` means the new member if there was no old one, or the new one has failed.
         let has_failed = |new: &&LiveMember| {
+            // Only a replacement frees the space of a learner, and the alarm keeps the old apply from ever finishing.
+            let is_full = new.role == Role::Learner
+                && new.is_nearly_full()
+                && now.live.disturbances.contains_key(&Disturbance::NoSpace);
             plan.base.member(new.id).is_none()
-                && matches!(new.health, Health::Dead | Health::Corrupt)
+                && (is_full || matches!(new.health, Health::Dead | Health::Corrupt))
         };
         let replaces_all = replace.iter().all(|name| {
             let entry = plan.topology.member(name);
@@ -206,11 +226,24 @@ impl Interrupted {
         }
         let cluster = progress.observe(Ok(now.live.clone())).ok()?;
         let done = plan.position(&cluster)?;
-        Some(Self { plan, cluster, done })
+        let is_outdated = again.topology_digest != intent.topology_digest
+            && has_started_otherwise(&plan, done, &now.live);
+        (!is_outdated).then_some(Self { plan, cluster, done })
     }
 
     fn rest(&self) -> &[Step] {
         self.plan.steps.get(self.done..).unwrap_or_default()
+    }
+
+    /// The request, and the restarts that are left. Once a member has its new peer URLs, nothing else shows that it must
+    /// restart.
+    fn with_restarts_left(&self, request: &Request) -> Request {
+        let mut request = request.clone();
+        if let Task::Change(change) = &mut request.task {
+            let restarts = self.rest().iter().filter(|step| step.op().restarts());
+            change.members.restart.extend(restarts.map(|step| step.action.member.clone()));
+        }
+        request
     }
 
     /// Whether a member has died or come back meanwhile, so that another order may be needed.
@@ -227,6 +260,10 @@ impl Interrupted {
 
     fn notice(&self, now: &Observation) -> Finding {
         let (done, all) = (self.done, self.plan.steps.len());
+        let unwell = now.members.iter().filter(|member| {
+            let then = self.plan.base.member(member.id).map(|then| then.health);
+            member.health != Health::Healthy && then.is_some_and(|then| then != member.health)
+        });
         Finding::warning(
             "W0421",
             format!(
@@ -240,5 +277,8 @@ impl Interrupted {
         )
         .detail(format!("the plan shows the cluster as it was at {}", self.plan.base.observed_at))
         .detail(format!("now: {}", now.standing()))
+        .details(
+            unwell.map(|member| format!("{} is {} now", self.plan.name(member), member.health)),
+        )
     }
 }

@@ -1,12 +1,57 @@
-//! Whether the restored cluster can serve a backup. A roll-back must know that while the old cluster still serves.
+//! Whether a backup is this cluster's, and whether the restored cluster can serve it. A roll-back must know that while
+//! the old cluster still serves.
 
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity, permit};
 use crate::cluster::observation::Observation;
+use crate::cluster::survey::ListedMember;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::remains::Remains;
 use crate::plan::recovery::roster::Roster;
 use crate::topology::Topology;
+
+/// Refuses a backup that shares neither a member id nor a peer URL with the file, the live members or any disk.
+pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<(), Finding> {
+    let Roster { survey, topology, .. } = roster;
+    let Some(backup) = survey.backup.as_ref().filter(|_| !roster.accepts_foreign_backup) else {
+        return Ok(());
+    };
+    // The roster itself is no witness: after a total loss, its members come from the backup.
+    let in_file = topology.members.iter().map(|entry| (entry.id, &entry.peer_urls));
+    let live = survey.live.iter().flat_map(|live| &live.members);
+    let on_disks = survey.disks().flat_map(|disk| disk.lists.iter().flatten());
+    let own: Vec<_> = in_file
+        .chain(live.map(|member| (Some(member.id), &member.peer_urls)))
+        .chain(on_disks.map(|member| (Some(member.id), &member.peer_urls)))
+        .collect();
+    let is_own = |member: &ListedMember| {
+        own.iter().any(|(id, urls)| *id == Some(member.id) || urls.shares_any(&member.peer_urls))
+    };
+    // A backup that lists nobody shows nothing, which is no reason to prolong an outage. The plan warns of it.
+    if backup.members.iter().any(is_own) || (backup.members.is_empty() && !is_roll_back) {
+        return Ok(());
+    }
+    // After a total loss, the operator can vouch for the backup by naming its members. A name that is also in the file
+    // proves nothing, because staging and production often use the same names.
+    let from_backup = roster.members.iter().filter(|entry| entry.listed.is_some());
+    let is_total_loss = survey.live.is_none() && survey.disks().next().is_none();
+    let has_other_names = is_total_loss && from_backup.clone().all(|entry| entry.spec.is_none());
+    if has_other_names && from_backup.clone().all(|entry| entry.is_lost) {
+        return Ok(());
+    }
+    let listed = backup.members.iter();
+    let mut finding =
+        Finding::refusal("E0495", "the backup has no member in common with this cluster")
+            .details(listed.map(|member| format!("it lists a member at `{}`", member.peer_urls)));
+    if has_other_names {
+        let flags: Vec<_> = from_backup.map(|entry| format!("--lost {}", entry.name)).collect();
+        finding = finding.help(format!(
+            "if these were this cluster's members, and are gone: `{}`",
+            flags.join(" ")
+        ));
+    }
+    Err(finding.help("to replace this cluster's data with the backup anyway: `--foreign-backup`"))
+}
 
 /// `Ok` has the warnings. `serving` is the cluster that a roll-back replaces. The drivers check the installed etcd.
 pub(super) fn check(

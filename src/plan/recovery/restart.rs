@@ -16,6 +16,7 @@ use crate::cluster::survey::{Disk, DiskState};
 use crate::plan::diff::ChangeKind;
 use crate::plan::draft::{Draft, Proposal};
 use crate::plan::joins::one_by_one;
+use crate::plan::purpose::Purpose;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::warnings::who_is_left_out;
 use crate::plan::recovery::{changes, step, stop};
@@ -47,7 +48,11 @@ pub(super) fn propose(
         Health::Stopped if has_part(entry) => (ChangeKind::Restart, "its data still exists"),
         _ => (ChangeKind::Keep, "unchanged"),
     });
-    Ok(Proposal { steps: one_by_one(steps), warnings: who_is_left_out(roster, members) })
+    Ok(Proposal {
+        purpose: Purpose::Recovery,
+        steps: one_by_one(steps),
+        warnings: who_is_left_out(roster, members),
+    })
 }
 
 /// The members that can run on their existing data, in start order; `None` if they would elect no leader.

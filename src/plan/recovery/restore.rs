@@ -10,6 +10,7 @@ use crate::evidence::remains::{Remains, Revisions};
 use crate::plan::diff::ChangeKind;
 use crate::plan::draft::{Draft, Proposal};
 use crate::plan::joins::{joins, one_by_one};
+use crate::plan::purpose::Purpose;
 use crate::plan::recovery::blockers::{RESTORE, a_disk_is_unseen, check};
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::survivor::{self, Survivor};
@@ -101,7 +102,8 @@ pub(super) fn propose(
         warnings.push(Finding::warning("W0485", message).help(help));
     }
     warnings.push(warning);
-    Ok(Proposal { steps: all, warnings })
+    let purpose = if serving.is_some() { Purpose::RollBack } else { Purpose::Recovery };
+    Ok(Proposal { purpose, steps: all, warnings })
 }
 
 fn new_cluster(

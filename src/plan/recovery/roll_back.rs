@@ -4,7 +4,7 @@ use crate::base::finding::{Finding, code};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::quorum::Standing;
-use crate::cluster::survey::{DiskState, ListedMember};
+use crate::cluster::survey::DiskState;
 use crate::evidence::remains::Revisions;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 
@@ -18,25 +18,6 @@ pub(super) fn cluster_to_give_up<'a>(roster: &Roster<'a>) -> Option<&'a Observat
     };
     let is_one = live.disturbance(Disturbance::SecondCluster).is_none();
     (is_one && live.voters().any(serves)).then_some(live)
-}
-
-/// Refuses a backup that shares neither a member id nor a peer URL with the cluster or the file.
-pub(super) fn check_backup_is_own(roster: &Roster<'_>, live: &Observation) -> Result<(), Finding> {
-    let listed = || roster.survey.backup.iter().flat_map(|backup| &backup.members);
-    let peer_urls = || {
-        let in_file = roster.topology.members.iter().map(|entry| &entry.peer_urls);
-        in_file.chain(live.members.iter().map(|member| &member.peer_urls))
-    };
-    let is_known = |member: &ListedMember| {
-        live.member(member.id).is_some()
-            || peer_urls().any(|urls| urls.shares_any(&member.peer_urls))
-    };
-    if listed().any(is_known) {
-        return Ok(());
-    }
-    Err(Finding::refusal("E0495", "the backup has no member in common with this cluster")
-        .details(listed().map(|member| format!("it lists a member at `{}`", member.peer_urls)))
-        .help("to replace this cluster's data with the backup anyway: `--foreign-backup`"))
 }
 
 /// A majority that is not stopped would keep serving alongside the restored cluster.

@@ -232,7 +232,8 @@ impl<'a> RosterEntry<'a> {
             Some(LiveMember { id, peer_urls, role: Role::Learner, ..LiveMember::default() })
         };
         let member = self.listed.clone().or_else(former)?;
-        Some(LiveMember { health: self.health(), ..member })
+        let connected = member.connected || self.live.is_some_and(LiveMember::is_silent);
+        Some(LiveMember { health: self.health(), connected, ..member })
     }
 
     pub(super) fn health(&self) -> Health {
@@ -240,7 +241,7 @@ impl<'a> RosterEntry<'a> {
             Some(DiskState::Runs) => Health::Leaderless,
             _ if self.answers() => Health::Leaderless,
             Some(DiskState::Stopped) => Health::Stopped,
-            None if self.live.is_some_and(|live| live.connected) => Health::Unknown,
+            None if self.live.is_some_and(LiveMember::is_heard_of) => Health::Unknown,
             Some(DiskState::PutAside) => Health::Wiped,
             None if self.is_seen() || self.is_lost => Health::Wiped,
             None => self.live.map(|live| live.health).unwrap_or_default(),

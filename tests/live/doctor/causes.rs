@@ -100,7 +100,7 @@ impl Drop for SlowDisk {
 }
 
 #[tokio::test]
-#[ignore = "needs a quiet machine"]
+#[ignore = "quiet"]
 async fn a_slow_disk() {
     for program in Program::all() {
         let servers = start(&program, &COMPACTS);
@@ -138,7 +138,7 @@ async fn a_slow_disk() {
 }
 
 #[tokio::test]
-#[ignore = "needs a quiet machine"]
+#[ignore = "quiet"]
 async fn a_slow_link() {
     const SLOW: [&str; 1] = ["the link between m2 and m3 is slow"];
     let (flags, delay) = (["--unsafe-no-fsync=false"], Duration::from_millis(100));
@@ -160,7 +160,7 @@ async fn a_slow_link() {
 }
 
 #[tokio::test]
-#[ignore = "needs a quiet machine"]
+#[ignore = "quiet"]
 async fn a_leader_that_keeps_changing() {
     const CHANGES: [&str; 1] = ["the leader keeps changing"];
     for program in Program::all() {
@@ -183,7 +183,7 @@ async fn a_leader_that_keeps_changing() {
 }
 
 #[tokio::test]
-#[ignore = "needs a quiet machine"]
+#[ignore = "quiet"]
 async fn history_that_nothing_compacts() {
     const GROWS: [&str; 1] =
         ["nothing compacts the history, so the database grows until it is full"];
@@ -202,7 +202,7 @@ async fn history_that_nothing_compacts() {
 }
 
 #[tokio::test]
-#[ignore = "needs a quiet machine"]
+#[ignore = "quiet"]
 async fn one_huge_prefix() {
     for program in Program::all() {
         let servers = start(&program, &[COMPACTS[0], "--quota-backend-bytes=134217728"]);
@@ -228,7 +228,7 @@ async fn one_huge_prefix() {
 }
 
 #[tokio::test]
-#[ignore = "needs a quiet machine"]
+#[ignore = "quiet"]
 async fn very_many_leases() {
     const MANY: [&str; 1] = ["there are 100000 leases"];
     for program in Program::all() {
@@ -247,7 +247,7 @@ async fn very_many_leases() {
 }
 
 #[tokio::test]
-#[ignore = "needs a quiet machine"]
+#[ignore = "quiet"]
 async fn a_healthy_cluster_needs_no_action() {
     for program in Program::all() {
         let servers = start(&program, &COMPACTS);

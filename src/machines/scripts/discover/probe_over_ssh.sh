@@ -187,6 +187,17 @@ readable() {
   fi
 }
 
+# public_key FILE: only the public half of a private key. A host without openssl has ssh-keygen, which reads most keys
+# too. It refuses a file that others may read, hence the pipe.
+public_key() {
+  [ -r "$1" ] || return
+  grep -q 'BEGIN.*PRIVATE KEY' "$1" || { echo none && return; }
+  ! grep -q ENCRYPTED "$1" || return
+  public=$(openssl pkey -in "$1" -pubout -outform DER | base64 -w 0)
+  [ -n "$public" ] || public=$(sed -n '/BEGIN.*PRIVATE KEY/,$p' "$1" | ssh-keygen -y -P '' -f /dev/stdin | cut -d ' ' -f 2)
+  [ -z "$public" ] || printf 'public %s\n' "$public"
+}
+
 # version PROGRAM [FLAG...]: etcd parses its flags, prints its version and exits.
 version() {
   program=$1
@@ -235,6 +246,22 @@ dependents() {
   done
 }
 
+# These take the number of lines, and the file, the unit or the manifest.
+log_in_file() {
+  tail -n "$1" "$2"
+}
+
+log_of_unit() {
+  journalctl -q -o cat -n "$1" --unit "$2"
+}
+
+# The folder of a pod's logs is called NAMESPACE_NAME-NODE_UID, and the first name in a manifest is the pod's.
+log_of_pod() {
+  pod=$(sed -n 's/^  name: *\([a-z0-9.-]*\)$/\1/p' "$2" | head -n 1)
+  newest=$(find /var/log/pods -path "*_$pod*/etcd/*.log" -printf '%T@ %p\n' | sort -n | tail -n 1)
+  tail -n "$1" "${newest#* }" | cut -d ' ' -f 4-
+}
+
 # Prints nothing for an address that does not answer in time.
 reach() {
   command -v bash >/dev/null && echo tried || return 0
@@ -249,5 +276,9 @@ reach() {
 doubt() (
   DATA_DIR=$1 UNIT=$2
   [ "$3" = unit ] || supervisor_doubts() { :; }
-  [ -e "$DATA_DIR/$CONFIRMED" ] || doubts | sed -n 1p
+  # Only a start by etcdplan withdraws a confirmation, but any start since then disproves it.
+  started=$(TZ=UTC property ExecMainStartTimestamp)
+  confirmed=$(stat -c %Y "$DATA_DIR/$CONFIRMED") &&
+    { [ -z "$started" ] || ! [ "$(date -d "$started" +%s)" -gt "$confirmed" ]; } && return
+  doubts | sed -n 1p
 )

@@ -12,8 +12,9 @@ if [ "$IS_DISABLED" = no ]; then
   [ -e "$DATA_DIR/member" ] || [ "$(data)" = "no data" ] ||
     { mkdir -p "$DATA_DIR/member" && chown --reference="$DATA_DIR" "$DATA_DIR/member"; } || true
   # After a power cut between here and the note below, nothing would show any more that the unit was all.
-  if [ -z "$doubt" ] && [ ! -e "$DATA_DIR/$CONFIRMED" ] && touch "$DATA_DIR/$CONFIRMED" 2>/dev/null; then
-    withdraw() { rm -f "$DATA_DIR/$CONFIRMED"; }
+  if [ -z "$doubt" ] && touch "$DATA_DIR/$CONFIRMED" 2>/dev/null; then
+    # The same holds after a failure, if the unit is disabled by then.
+    withdraw() { [ -n "$(supervisor_doubts)" ] || rm -f "$DATA_DIR/$CONFIRMED"; }
     trap withdraw EXIT
   fi
   disable_supervisor

@@ -8,9 +8,36 @@ supervisor_doubts() {
   done
   is_in_use "$UNIT" || ran_last || echo "$UNIT is disabled, but something else may have run etcd on $DATA_DIR"
   # Only masking keeps one unit from starting another.
-  [ "$(property LoadState)" != masked ] || return 0
-  for other in $(property WantedBy,RequiredBy,BoundBy,UpheldBy,TriggeredBy); do
+  [ "$(property UnitFileState)" != masked ] || return 0
+  for other in $(property WantedBy,RequiredBy,BoundBy,UpheldBy,TriggeredBy,OnFailureOf,OnSuccessOf); do
     case $other in *.target) ;; *) echo "$other starts $UNIT, even if $UNIT is disabled" ;; esac
+  done
+  for name in $(property Names); do
+    for other in $(starters_on_disk "$name"); do
+      [ "$other" != "$(property Id)" ] || continue
+      if is_in_use "$other" || systemctl show "$other" --property WantedBy,RequiredBy,TriggeredBy | grep -q '=.'; then
+        echo "$other starts $UNIT, even if $UNIT is disabled"
+      fi
+    done
+  done
+}
+
+# The units whose files start this one. systemd may not have read those files yet, and it does not tell which of a
+# target's dependencies outlast `systemctl disable`: that removes only the links in /etc.
+starters_on_disk() {
+  pattern=$(printf %s "${1%.service}" | sed 's/[.\\]/\\&/g')
+  needs="(Wants|Requires|BindsTo|Upholds|OnFailure|OnSuccess|Unit|Service) *=(.* )?$pattern\\.service"
+  runs="Exec[A-Za-z]* *=.*systemctl( .*)? (re)?start( .*)? $pattern(\\.service)?"
+  for folder in /etc/systemd/system /run/systemd/generator* /usr/local/lib/systemd/system /usr/lib/systemd/system /lib/systemd/system; do
+    {
+      grep -lsE "^ *($needs|$runs)([ ;'\"]|\$)" "$folder"/*.* "$folder"/*.d/*.conf || true
+      [ "$folder" = /etc/systemd/system ] || find "$folder"/*.wants "$folder"/*.requires "$folder"/*.upholds -name "$1" 2>/dev/null || true
+    } | while read -r file; do
+      file=${file#"$folder"/}
+      # A file in /etc replaces the one of that name elsewhere.
+      [ "$folder" != /etc/systemd/system ] && [ -f "/etc/systemd/system/$file" ] && [ ! -L "/etc/systemd/system/$file" ] && continue
+      printf '%s\n' "$file" | sed 's,\.[a-z]*/.*,,'
+    done
   done
 }
 

@@ -6,14 +6,14 @@ use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::config::{Key, Values};
 use crate::evidence::hosts::{
-    Certificate, FileState, HostFacts, Reach, Readiness, Supervisor, image_version,
+    Certificate, FileState, HostFacts, KeyPair, Reach, Readiness, Supervisor, image_version,
 };
 use crate::evidence::secret;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
-use crate::machines::ssh::probe::parse;
 use crate::machines::ssh::probe::session::{Answer, question};
-use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, urls};
+use crate::machines::ssh::probe::{key_pair, parse};
+use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
 
 /// The shell's no-op, in place of a question that does not apply.
 const NOTHING: &str = ":";
@@ -28,19 +28,7 @@ impl Inventory<'_> {
         peers: &BTreeSet<&str>,
     ) -> Result<(), Finding> {
         let values = wanted.effective(facts);
-        // Include the current certificates: a member uses them with its peers until its own restart.
-        let running = facts.process.as_ref().and_then(|process| process.settings.as_ref());
-        let (sandbox, mut paths) = (facts.supervisor.sandbox(), BTreeMap::new());
-        for settings in running.into_iter().chain([&values]) {
-            for (key, path) in files(settings, &facts.supervisor) {
-                let credential =
-                    settings.get(key).and_then(|path| facts.supervisor.credential(path));
-                let is_given =
-                    credential.is_some() || sandbox.is_some_and(|sandbox| sandbox.owns(&path));
-                let arguments = [path.as_str()].into_iter().chain(is_given.then_some("by-systemd"));
-                paths.insert(path.clone(), question("readable", arguments));
-            }
-        }
+        let (sandbox, paths) = (facts.supervisor.sandbox(), file_questions(facts, &values));
         let or_nothing = |question: Option<String>| question.unwrap_or_else(|| NOTHING.to_owned());
         let is_pod = matches!(facts.supervisor, Supervisor::Kubelet(_));
         let mut questions = vec![
@@ -68,11 +56,18 @@ impl Inventory<'_> {
             })),
             "architecture".to_owned(),
         ];
+        let pairs = key_pairs(&values, &facts.supervisor);
         questions.extend(paths.values().cloned());
+        questions.extend(pairs.iter().map(|(_, key)| question("public_key", [key])));
         let mut answers = self.session.ask(&questions).await?.into_iter();
         let [account, space, version, images, reach, doubt, mentions, restorer, dependents, links] =
             [(); 10].map(|()| answers.next().unwrap_or_default());
         let architecture = answers.next().unwrap_or_default();
+        let contents: BTreeMap<_, _> = paths.into_keys().zip(&mut answers).collect();
+        let compared = pairs.into_iter().zip(answers).filter_map(|((certificate, key), public)| {
+            let matches = key_pair::matches(contents.get(&certificate)?, &public)?;
+            Some(KeyPair { certificate, key, matches })
+        });
         facts.doubt = Some(doubt.0).filter(|doubt| !doubt.is_empty());
         facts.forced_in = facts.forced_in.take().or_else(|| parse::forced_in(&mentions));
         let ports: Vec<_> = LISTENERS
@@ -107,9 +102,9 @@ impl Inventory<'_> {
             foreign_file: space.get("foreign").map(str::to_owned),
             missing_folder: space.get("missing").map(str::to_owned),
             closed_folder: space.get("closed").map(str::to_owned),
-            files: paths
-                .into_keys()
-                .zip(answers)
+            key_pairs: compared.collect(),
+            files: contents
+                .into_iter()
                 .filter_map(|(path, answer)| Some((path, file(&answer, &account)?)))
                 .collect(),
             listeners: self
@@ -122,6 +117,23 @@ impl Inventory<'_> {
         };
         Ok(())
     }
+}
+
+/// The question about each file that etcd reads, by its path.
+fn file_questions(facts: &HostFacts, values: &Values) -> BTreeMap<String, String> {
+    // Include the current certificates: a member uses them with its peers until its own restart.
+    let running = facts.process.as_ref().and_then(|process| process.settings.as_ref());
+    let (sandbox, mut paths) = (facts.supervisor.sandbox(), BTreeMap::new());
+    for settings in running.into_iter().chain([values]) {
+        for (key, path) in files(settings, &facts.supervisor) {
+            let credential = settings.get(key).and_then(|path| facts.supervisor.credential(path));
+            let is_given =
+                credential.is_some() || sandbox.is_some_and(|sandbox| sandbox.owns(&path));
+            let arguments = [path.as_str()].into_iter().chain(is_given.then_some("by-systemd"));
+            paths.insert(path.clone(), question("readable", arguments));
+        }
+    }
+    paths
 }
 
 fn account(own: Option<&Installation>) -> String {

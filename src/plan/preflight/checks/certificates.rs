@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use crate::base::finding::{Finding, Severity};
 use crate::base::url::{Scheme, Url, Urls};
 use crate::config::{Credential, Key};
-use crate::evidence::hosts::{Certificate, FileState};
-use crate::plan::host_settings::{files, names_a_file, urls};
+use crate::evidence::hosts::{Certificate, FileState, KeyPair};
+use crate::plan::host_settings::{files, key_pairs, names_a_file, urls};
 use crate::plan::preflight::checks::Start;
 
 const PEER: &str = "ETCD_PEER_CERT_FILE";
@@ -87,6 +87,22 @@ pub(super) fn are_readable(start: &Start<'_>) -> Vec<Finding> {
     findings
 }
 
+/// etcd exits if a certificate was issued for another key, as after a renewal of which only one file was copied.
+pub(super) fn match_their_keys(start: &Start<'_>) -> Vec<Finding> {
+    let used = key_pairs(start.values, &start.facts.supervisor);
+    let unfit = start.facts.readiness.key_pairs.iter().filter(|pair| {
+        !pair.matches
+            && used.contains(&(pair.certificate.clone(), pair.key.clone()))
+            && is_read(start, &pair.key)
+    });
+    let findings = unfit.map(|KeyPair { certificate, key, .. }| {
+        start
+            .refusal(format!("`{key}` is not the key of the certificate `{certificate}`"))
+            .help("copy the key that the certificate was issued for to that host")
+    });
+    findings.collect()
+}
+
 pub(super) fn are_valid(start: &Start<'_>) -> Vec<Finding> {
     let Some(entry) = &start.job.entry else { return Vec::new() };
     let mut findings = Vec::new();
@@ -126,6 +142,15 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
         |path: &&String| start.facts.supervisor.credential(path) == Some(Credential::Opaque);
     for path in named.filter(is_opaque).collect::<BTreeSet<_>>() {
         gaps.push(format!("the credential `{path}`: only systemd can read it"));
+    }
+    for (certificate, key) in key_pairs(start.values, &start.facts.supervisor) {
+        let mut compared = start.facts.readiness.key_pairs.iter();
+        let is_compared = compared.any(|pair| pair.certificate == certificate && pair.key == key);
+        if !is_compared && is_read(start, &certificate) && is_read(start, &key) {
+            gaps.push(format!(
+                "whether `{key}` is the key of `{certificate}`: neither `openssl` nor `ssh-keygen` has read it"
+            ));
+        }
     }
     let has_certificate = [PEER, SERVER].iter().any(|key| certificate(start, key).is_some());
     if has_certificate && start.facts.readiness.time.is_none() {
@@ -180,6 +205,12 @@ fn certificate<'a>(start: &Start<'a>, setting: &str) -> Option<(String, &'a Cert
         return None;
     };
     Some((path, certificate))
+}
+
+/// A file that could not be read has a finding of its own.
+fn is_read(start: &Start<'_>, path: &str) -> bool {
+    let state = start.facts.readiness.files.get(path);
+    matches!(state, Some(FileState::Readable | FileState::Certificate(_)))
 }
 
 fn is_certificate(key: &Key) -> bool {

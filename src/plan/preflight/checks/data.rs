@@ -2,6 +2,7 @@
 
 use crate::base::finding::Finding;
 use crate::cluster::member::Health;
+use crate::cluster::member::Role;
 use crate::config::Key;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{DataState, HostFacts, Owner, Supervisor, Unit};
@@ -17,7 +18,7 @@ pub(super) fn directory_matches_settings(start: &Start<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let is_same_path = |next: &str, path: &str| Key::DATA_DIR.is_same(Some(next), Some(path));
-    let is_arriving = start.job.is_new() || start.job.recovery.is_some();
+    let is_arriving = start.job.is_new() || start.job.replaces_cluster();
     let is_at_root =
         |next: &str| !start.values.contains_key(&Key::DATA_DIR) && next.rfind('/') == Some(0);
     match data_dir(start.values, &start.facts.supervisor) {
@@ -57,11 +58,15 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
     // A resumed recovery finds the data of members that have already joined. Its plan cannot know their ids.
     let has_joined = |owner: &Owner| {
         job.is_new()
-            && job.recovery.is_some_and(|(_, restored)| owner.cluster == restored)
+            && job.kind.replaced_cluster().is_some_and(|(_, restored)| owner.cluster == restored)
             && start.members.iter().all(|lost| lost.id != owner.member)
     };
     if let Some(owner) = data.owner.filter(|owner| Some(*owner) != own && !has_joined(owner)) {
-        if job.recovery.is_some_and(|(lost, new)| ![lost, new].contains(&owner.cluster)) {
+        if job
+            .kind
+            .replaced_cluster()
+            .is_some_and(|(lost, new)| ![lost, new].contains(&owner.cluster))
+        {
             return another_recovery(format!(
                 "`{}` has data of cluster {}",
                 start.host(),
@@ -188,13 +193,17 @@ pub(super) fn fits_quota(start: &Start<'_>) -> Vec<Finding> {
     let is_in_file = start.job.entry.iter().any(|entry| entry.host.env.contains_key(QUOTA));
     if is_in_file
         || !start.job.is_new()
-        || start.job.recovery.is_some()
+        || start.job.replaces_cluster()
         || start.facts.stored.is_none()
     {
         return Vec::new();
     }
     let quota = quota_setting(start.values.get(&Key::named(QUOTA)));
-    let size = start.members.iter().filter_map(|member| member.db_size).max();
+    let voters = start.members.iter().filter(|member| member.role == Role::Voter);
+    let size = voters.filter_map(|member| member.db_size).max();
+    // A full cluster can still replace a member with the quota that it has.
+    let others = start.members.iter().filter_map(|member| member.quota).min();
+    let quota = quota.filter(|quota| others.is_none_or(|others| *quota < others));
     let Some((quota, size)) = quota.zip(size).filter(|(quota, size)| quota < size) else {
         return Vec::new();
     };

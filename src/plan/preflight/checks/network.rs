@@ -133,7 +133,7 @@ pub(super) fn members_reach_each_other(start: &Start<'_>) -> Vec<Finding> {
     // Only members that still run at this step count. A recovery has stopped its original members by then, and
     // any other plan may have removed one.
     let is_listed = |to: &str| {
-        start.job.recovery.is_none() && start.job.members.iter().any(|(_, urls)| is_at(urls, to))
+        !start.job.replaces_cluster() && start.job.members.iter().any(|(_, urls)| is_at(urls, to))
     };
     let runs = |to: &str| {
         is_listed(to)

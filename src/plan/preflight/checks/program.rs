@@ -7,6 +7,7 @@ use crate::config::{Key, Removed};
 use crate::evidence::hosts::{Readiness, Supervisor, Unit, image_version};
 use crate::plan::host_settings::{is_flag, is_same_image};
 use crate::plan::preflight::checks::Start;
+use crate::safety::known_bugs_of_target;
 
 /// The image must already be on the host: the kubelet stops the old etcd before it finds out that it cannot
 /// pull the new image.
@@ -119,10 +120,17 @@ pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
     let pinned =
         start.topology.cluster.version.filter(|version| version.is_minor_before(installed));
     let Some(needed) = pinned.or(runs.filter(|version| !version.is_beside(installed))) else {
-        return unplanned_upgrade(start, installed).into_iter().collect();
+        let warnings = [unplanned_upgrade(start, installed), unplanned_bugs(start, installed)];
+        return warnings.into_iter().flatten().collect();
     };
     let problem = format!("{member} must run etcd {needed}, but {installed} is installed");
     needs_install(start, &problem, needed).into()
+}
+
+/// Without `cluster.version`, only the host shows that a start brings another version into the cluster.
+fn unplanned_bugs(start: &Start<'_>, installed: Version) -> Option<Finding> {
+    let is_new = start.members.iter().all(|member| member.version != Some(installed));
+    known_bugs_of_target(installed).filter(|_| is_new && start.topology.cluster.version.is_none())
 }
 
 /// Warns if a new member would upgrade the cluster by accident. Only a planned upgrade is checked and prepared.

@@ -5,6 +5,7 @@ use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts, Kubelet, Starter, Supervisor, Unit};
 use crate::plan::job::Job;
 use crate::plan::preflight::checks::Start;
+use crate::plan::purpose::Purpose;
 
 pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
     let member = &start.job.member;
@@ -79,10 +80,10 @@ fn kubelet_problems(start: &Start<'_>, kubelet: &Kubelet) -> Vec<Finding> {
 }
 
 /// Reports anything that may start a stopped member again. That is a refusal if the job takes the member's data
-/// away, because an etcd without its data can bootstrap an empty cluster at the same address. Otherwise it is a
-/// warning.
-pub(crate) fn stays_down(job: &Job, facts: &HostFacts) -> Option<Finding> {
-    let (host, member, data) = (&job.origin().host, &job.member, &facts.data);
+/// away, because an etcd without its data can bootstrap an empty cluster at the same address. It is also one if
+/// the plan destroys the cluster, whose members would form it again. Otherwise it is a warning.
+pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Option<Finding> {
+    let (host, member, data) = (&job.origin().host, job.subject(), &facts.data);
     if data.owner.zip(job.live.as_ref()).is_some_and(|(owner, live)| owner.member != live.id) {
         return None;
     }
@@ -104,6 +105,10 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts) -> Option<Finding> {
     Some(if data.state != DataState::Empty && job.stop_before().is_some() {
         finding
             .detail("without its data, the member could start an empty cluster at the same address")
+    } else if data.state != DataState::Empty && purpose == Purpose::Destroy {
+        finding.detail(
+            "the destroyed cluster could come back and take writes, for example after a reboot",
+        )
     } else {
         Finding { code: "W0512".into(), severity: Severity::Warning, ..finding }
     })

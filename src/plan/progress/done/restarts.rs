@@ -7,7 +7,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use crate::cluster::action::Action;
-use crate::cluster::model::{ClusterModel, is_same_process};
+use crate::cluster::model::{ClusterModel, is_same_start};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::intent::{Intent, Restarted};
 use crate::plan::{Performer, Plan, Step};
@@ -104,7 +104,7 @@ fn restarts<'p, 's>(
 
 /// Whether the member's process may be the one that started at this time.
 fn may_be(started_at: Option<u64>, live: &LiveMember) -> bool {
-    is_same_process(&LiveMember { started_at, ..LiveMember::default() }, live)
+    is_same_start(started_at, live.started_at)
 }
 
 /// Name, client URLs and quota are the only settings that etcd shows.

@@ -8,6 +8,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::plan::diff::ChangeKind;
 use crate::plan::{Plan, Step};
+use crate::topology::{MemberSpec, Topology};
 
 /// Refuses a step during which the cluster could lose fewer voters than the plan has shown.
 pub(crate) fn check_margin(
@@ -39,7 +40,7 @@ pub(crate) fn check_survived(
     }
     let went = if is_dated { "went" } else { "may have gone" };
     Err(Finding::error("E0437", format!("{now} {went} down during `{action}`"))
-        .detail("the member is running again, and etcdplan does not repeat the request; the member's log shows the cause, such as a memory limit"))
+        .detail("the member is running again, and etcdplan does not repeat the request; the member's log shows the cause, such as a full disk or a memory limit"))
 }
 
 /// A new cluster may start only while the lost members are still gone, or two clusters would serve. `done` is the
@@ -76,11 +77,10 @@ pub(crate) fn check_starts(plan: &Plan, seen: &Observation) -> Result<(), Findin
         let gets_settings =
             matches!(change.kind, ChangeKind::Readdress | ChangeKind::Rename | ChangeKind::Upgrade)
                 && plan.steps_of(&change.member).any(is_start);
-        let versions = live.version.zip(plan.topology.cluster.version);
-        let has_them = live.name.as_ref() == Some(&entry.name)
-            && live.client_urls == entry.client_urls
-            && versions.is_none_or(|(runs, wanted)| runs == wanted);
-        if gets_settings && live.health == Health::Healthy && !has_them {
+        if gets_settings
+            && live.health == Health::Healthy
+            && !matches_file(live, entry, &plan.topology)
+        {
             let message = format!("{live} is running again, but does not match the file");
             return Err(Finding::refusal(code::STALE_PLAN, message)
                 .detail("its name, its client URLs or its etcd version differ")
@@ -88,6 +88,14 @@ pub(crate) fn check_starts(plan: &Plan, seen: &Observation) -> Result<(), Findin
         }
     }
     Ok(())
+}
+
+/// Whether a member has the name, the client URLs and, as far as it shows one, the version that the file gives it.
+pub(crate) fn matches_file(live: &LiveMember, entry: &MemberSpec, topology: &Topology) -> bool {
+    let versions = live.version.zip(topology.cluster.version);
+    live.name.as_ref() == Some(&entry.name)
+        && live.client_urls == entry.client_urls
+        && versions.is_none_or(|(runs, wanted)| runs == wanted)
 }
 
 #[cfg(test)]

@@ -61,6 +61,10 @@ impl Observation {
     pub fn apply_since(&self, planned: &Self, plan_id: &str) -> Option<Finding> {
         let is_continued = |last: &&LastApply| !last.finished && last.plan_id.as_str() == plan_id;
         let last = self.last_apply.as_ref().filter(|last| !is_continued(last))?;
+        // The record of a restored cluster has an index of the old one, which the new log passes sooner or later.
+        if planned.last_apply.as_ref() == Some(last) {
+            return None;
+        }
         // A restore resets the raft index, and a cluster without a leader may have reported too low an index.
         let is_restored = self.raft_index < Some(last.raft_index);
         let index = planned.leader.and(planned.raft_index);

@@ -17,7 +17,13 @@ pub(crate) fn position_from(
         return Ok(position);
     }
     if plan.is_recovery() && plan.stages.iter().all(|stage| stage.id != cluster.id) {
-        return Err(another_recovery(format!("its id is {}", cluster.id)));
+        let mut members = cluster.members.keys();
+        let is_back = members.find(|name| plan.confirm_lost.contains(*name));
+        let detail =
+            |name| format!("it has `{name}`, so it may be the lost cluster, which has come back");
+        return Err(
+            another_recovery(format!("its id is {}", cluster.id)).details(is_back.map(detail))
+        );
     }
     Err(Finding::refusal(code::STALE_PLAN, "the member list does not match this plan")
         .details(differences(plan.stages.get(done).unwrap_or(cluster), cluster))

@@ -1,0 +1,243 @@
+//! How an apply has ended, and the exit code that follows from it.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use crate::apply::session::RunEnd;
+use crate::apply::session::aftermath::Aftermath;
+use crate::backend::keys::last_apply::{self, ApplyState};
+use crate::backend::{Backend, Etcd, Hosts as _, Lease as _};
+use crate::base::exit::Exit;
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::text::Text;
+use crate::cluster::observation::{Disturbance, Observation};
+use crate::cluster::op::{AlarmKind, Op};
+use crate::cluster::quorum::Standing;
+use crate::etcd::LockAttempt;
+use crate::evidence::databases::{may_be_full, nearly_full};
+use crate::gather::look::look;
+use crate::plan::Step;
+use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+use crate::plan::request::Task;
+use crate::report::status;
+
+/// The end of an apply that has had a run.
+#[derive(Debug)]
+pub struct Ending {
+    /// The cluster if every step is done, or else why the run has stopped.
+    pub result: Result<Outcome, Vec<Finding>>,
+    /// Whether anything may have been changed.
+    pub has_acted: bool,
+    /// What the run has left behind.
+    pub aftermath: Aftermath,
+}
+
+/// The cluster after an apply.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// Absent if nobody answered.
+    pub standing: Option<Standing>,
+    /// `verified: 3 of 3 members agree at revision 183204`, or why not.
+    pub verdict: Option<String>,
+    /// The alarms that block writes.
+    pub alarms: Vec<Disturbance>,
+    /// Why the goal is not reached, although every step is done.
+    pub shortfall: Option<Shortfall>,
+    /// What qualifies the result.
+    pub findings: Vec<Finding>,
+}
+
+/// How a cluster differs from the goal of a plan whose steps are all done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shortfall {
+    /// The members hold different data, and the plan did not know that.
+    DifferentData,
+    /// A member runs another minor version than the file's.
+    OtherVersion,
+    /// The cluster has no leader, or does not answer. Or the plan had nothing to do but a hook, and the cluster is not healthy.
+    Unhealthy,
+}
+
+impl Ending {
+    /// Examines the cluster after a complete run, and cleans up after one that has changed nothing. `verifies` is false
+    /// with `--no-verify`.
+    pub async fn after(
+        plan: &Document,
+        RunEnd { result, has_acted, aftermath }: RunEnd,
+        verifies: bool,
+        backend: &impl Backend,
+        say: &mut impl FnMut(Text),
+    ) -> Self {
+        if result.is_err()
+            && !has_acted
+            && let Err(why) = backend.hosts().delete_uploaded_backup(plan).await
+        {
+            say(format!("The backup stays in the data directory: {}", why.message.as_str()).into());
+        }
+        let result = match result {
+            Ok(()) if plan.purpose() == Purpose::Destroy => Ok(Outcome::default()),
+            Ok(()) => {
+                let interrupts = backend.interrupts().clone();
+                Ok(Outcome::examine(plan, &**backend.etcd(), verifies, interrupts).await)
+            }
+            Err(findings) => Err(findings),
+        };
+        Self { result, has_acted, aftermath }
+    }
+
+    /// The exit code of the command.
+    pub fn exit(&self) -> Exit {
+        match &self.result {
+            Ok(outcome) if outcome.shortfall.is_some() => Exit::Refused,
+            Ok(_) => Exit::Done,
+            Err(findings) if !self.has_acted => Exit::after(findings),
+            // Stopping at `--until` is a success.
+            Err(_) if self.is_ended_by(code::STOPPED_AS_ASKED) => Exit::Done,
+            Err(_) => Exit::Partial,
+        }
+    }
+
+    pub(crate) fn is_ended_by(&self, code: &str) -> bool {
+        self.result.as_ref().is_err_and(|why| why.iter().any(|finding| finding.code == code))
+    }
+}
+
+impl Outcome {
+    /// Observes the cluster and, if `verifies`, compares its data. Ctrl-C ends the check.
+    async fn examine(
+        plan: &Document,
+        cluster: &impl Etcd,
+        verifies: bool,
+        mut interrupts: watch::Receiver<u32>,
+    ) -> Self {
+        let shortfall = plan.steps.is_empty().then_some(Shortfall::Unhealthy);
+        let mut outcome = Self { shortfall, ..Self::default() };
+        let unverified = |why: &str| verifies.then(|| format!("not verified: {why}"));
+        let live = match look(cluster).await {
+            Ok(live) => live,
+            Err(why) => {
+                outcome.shortfall = Some(Shortfall::Unhealthy);
+                outcome.verdict =
+                    why.first().and_then(|finding| unverified(finding.message.as_str()));
+                return outcome;
+            }
+        };
+        outcome.standing = Some(live.standing());
+        outcome.shortfall.take_if(|_| is_healthy(plan, &live));
+        if live.leader.is_none() {
+            outcome.shortfall = Some(Shortfall::Unhealthy);
+        }
+        outcome.check_versions(plan, &live);
+        let alarms = [Disturbance::NoSpace, Disturbance::Corrupt, Disturbance::Inconsistent];
+        outcome
+            .alarms
+            .extend(alarms.into_iter().filter(|alarm| live.disturbances.contains_key(alarm)));
+        let alarms = outcome.alarms.iter().filter_map(|alarm| live.disturbance(*alarm));
+        let as_warning = |finding| Finding { severity: Severity::Warning, ..finding };
+        outcome.findings.extend(alarms.map(as_warning).chain(nearly_full(&live)));
+        let disarms = |step: &Step| step.op() == Op::Disarm { alarm: AlarmKind::NoSpace };
+        let frees = |step: &Step| matches!(step.op(), Op::Defragment { .. });
+        if plan.steps.iter().any(disarms) && plan.steps.iter().any(frees) {
+            outcome.findings.extend(may_be_full(&plan.base, &live));
+        }
+        if !verifies {
+            return outcome;
+        }
+        tokio::select! {
+            biased;
+            Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 0) => {
+                outcome.verdict = unverified("interrupted");
+            }
+            hashes = cluster.verify(&live) => {
+                outcome.verdict = Some(hashes.verdict(&live));
+                if let Some(divergence) = plan.unplanned_divergence(&hashes.comparison) {
+                    outcome.findings.push(divergence.finding(&live));
+                    outcome.shortfall = Some(Shortfall::DifferentData);
+                }
+            }
+        }
+        outcome
+    }
+
+    /// A `start` runs whatever its host has installed, and a supervisor may have started a member since the plan was made.
+    fn check_versions(&mut self, plan: &Document, live: &Observation) {
+        let Some(wanted) = plan.topology.cluster.version else { return };
+        if !matches!(plan.purpose(), Purpose::Change | Purpose::Bootstrap) {
+            return;
+        }
+        for member in &live.members {
+            let Some(runs) = member.version.filter(|runs| *runs != wanted) else { continue };
+            let message = format!("{member} runs etcd {runs}, and the file has {wanted}");
+            self.findings.push(
+                Finding::warning("W0427", message)
+                    .help("apply the file again, which restarts it with that version"),
+            );
+            if runs.without_patch() != wanted.without_patch() {
+                self.shortfall = Some(Shortfall::OtherVersion);
+            }
+        }
+    }
+}
+
+/// Ends an apply that needs no run, and returns its exit code. `task` is what a plan from a file was asked for.
+pub async fn end_without_run(
+    plan: &Document,
+    task: Option<&Task>,
+    cluster: &Arc<impl Etcd>,
+    say: &mut impl FnMut(Text),
+) -> Option<Exit> {
+    if !plan.applyable {
+        return Some(Exit::after(&plan.findings));
+    }
+    // A plan without steps has hooks only if a member is still out of service.
+    if !plan.steps.is_empty() || plan.hooks().programs().next().is_some() {
+        return None;
+    }
+    if !is_healthy(plan, &plan.base) {
+        return Some(Exit::Refused);
+    }
+    if matches!(task, Some(Task::Change(_)))
+        && let Err(why) = supersede_unfinished_apply(plan, cluster).await
+    {
+        let why = why.message.as_str();
+        say(format!("The earlier apply still counts as unfinished: {why}").into());
+    }
+    Some(Exit::Done)
+}
+
+/// A plan without steps counts as a success only if the cluster is healthy.
+fn is_healthy(plan: &Document, live: &Observation) -> bool {
+    status(live, "").findings.is_empty() && plan.requires().divergence.is_none()
+}
+
+/// If nothing is left to do, this plan supersedes an unfinished earlier apply.
+async fn supersede_unfinished_apply(
+    plan: &Document,
+    cluster: &Arc<impl Etcd>,
+) -> Result<(), Finding> {
+    if plan.base.last_apply.as_ref().is_none_or(|last| last.finished) {
+        return Ok(());
+    }
+    let lock = match cluster.try_lock().await? {
+        LockAttempt::Taken(lock) => lock,
+        LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
+    };
+    let (holder, state) = (cluster.holder(), ApplyState::Finished);
+    let written = last_apply::write(&**cluster, &holder, &plan.plan_id, &plan.base, state).await;
+    lock.release().await;
+    written
+}
+
+impl Document {
+    /// Whether the command that continues after this many steps still needs its `--replace`. Once the old member is
+    /// removed, the flag would mean the new one, unless an intent was recorded.
+    pub fn still_needs_replace(&self, done: usize) -> bool {
+        // Until a corrupt member's alarm is disarmed, the flag identifies where that member was.
+        let needs_flag = |step: &Step| {
+            matches!(step.op(), Op::Remove | Op::Disarm { alarm: AlarmKind::Corrupt })
+        };
+        self.steps.iter().skip(done).any(needs_flag)
+    }
+}

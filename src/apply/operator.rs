@@ -1,0 +1,23 @@
+//! The person, or the pipeline, that watches a run.
+
+use crate::apply::Event;
+use crate::base::finding::Finding;
+use crate::cluster::action::Action;
+use crate::machines::CopyProgress;
+
+/// The user interface of a run.
+pub trait Operator {
+    /// Shows what happens.
+    fn show(&mut self, event: Event<'_>);
+
+    /// Shows how far a copy of a member's data is, up to ten times a second.
+    fn show_copy(&mut self, _progress: &CopyProgress) {}
+
+    /// Asks whether the last script shown has been run. Also false if there is no operator to ask.
+    fn confirm(&mut self) -> impl Future<Output = bool>;
+
+    /// Lets the operator pause the run before an action. `Ok(true)`: the run was paused, so it observes again.
+    fn pause(&mut self, _before: &Action) -> impl Future<Output = Result<bool, Finding>> {
+        async { Ok(false) }
+    }
+}

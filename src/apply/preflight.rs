@@ -1,0 +1,209 @@
+//! What `apply` checks before it asks for confirmation: the hosts, the user's rights, and the evidence for a saved plan.
+
+use std::collections::BTreeSet;
+
+use crate::apply::RunOptions;
+use crate::apply::run::out_of_time;
+use crate::apply::session::deadline::Deadline;
+use crate::backend::{Etcd, Hosts};
+use crate::base::finding::{Finding, code, permit};
+use crate::base::text::Text;
+use crate::base::version::Version;
+use crate::cluster::member::Name;
+use crate::cluster::op::{Channel, Op};
+use crate::evidence::recording::{Evidence, Recording};
+use crate::evidence::v2;
+use crate::gather::look::look_past_silence;
+use crate::plan::Step;
+use crate::plan::document::Document;
+use crate::plan::progress::stale::disks::check_disks;
+use crate::plan::purpose::Purpose;
+
+/// Tells the operator what the checks find, as they find it.
+pub trait Notices: Send {
+    /// A line about what is being done.
+    fn say(&mut self, line: Text);
+
+    /// Warnings that the plan does not have.
+    fn warn(&mut self, warnings: &[Finding]);
+}
+
+/// Where a plan comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PlanAge {
+    /// This command has made it.
+    Fresh,
+    /// It was saved, so its evidence may be outdated.
+    Saved,
+}
+
+/// The client for a plan's run. The survivors of a lost or destroyed cluster may be unable to list its members, so that
+/// client gets them from the plan. It also asks the members that the file omits: they may have come back.
+pub fn client_for<E: Etcd>(plan: &Document, cluster: E) -> Result<E, Finding> {
+    if plan.is_recovery() || plan.purpose() == Purpose::Destroy {
+        let listed = plan.base.members.iter().flat_map(|member| &member.client_urls);
+        let cluster = cluster.for_lost_cluster(&plan.base, &listed.cloned().collect())?;
+        cluster.continue_silence(plan.silence());
+        return Ok(cluster);
+    }
+    Ok(cluster)
+}
+
+/// Checks all that can be known before the first step, and changes nothing.
+pub async fn check_before_first_step(
+    plan: &Document,
+    age: PlanAge,
+    cluster: &impl Etcd,
+    hosts: &mut impl Hosts,
+    notices: &mut impl Notices,
+) -> Result<(), Vec<Finding>> {
+    let by_todays_rules = plan.check_safe_now()?;
+    notices.warn(&by_todays_rules);
+    check_is_alone(plan, cluster).await?;
+    check_rights(plan, cluster).await?;
+    let checked = check_hosts(plan, cluster, hosts).await;
+    hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
+    let mut warnings = checked?;
+    if age == PlanAge::Saved {
+        warnings.extend(check_certificates(plan, cluster).await?);
+    }
+    warnings
+        .retain(|warning| !plan.findings.contains(warning) && !by_todays_rules.contains(warning));
+    if plan.goal().has_backup {
+        let reports = cluster.v2_keys(&plan.base).await;
+        warnings.extend(v2::warning("the backup", &reports, Some(&plan.topology)));
+    }
+    notices.warn(&warnings);
+    Ok(())
+}
+
+/// For a recovery that is confirmed: checks the disks once more, and uploads what the restore needs. That time counts
+/// towards the timeout in `options`. Returns the members that are down.
+pub async fn prepare_recovery(
+    plan: &Document,
+    options: &mut RunOptions,
+    cluster: &impl Etcd,
+    hosts: &impl Hosts,
+    notices: &mut impl Notices,
+) -> Result<BTreeSet<Name>, Finding> {
+    if !plan.is_recovery() {
+        return Ok(BTreeSet::new());
+    }
+    let deadline = Deadline::after(options.timeout, cluster);
+    let down = tokio::select! {
+        biased;
+        down = check_disks_and_upload(plan, cluster, hosts, notices) => down?,
+        () = deadline.passed(cluster) => return Err(out_of_time()),
+    };
+    options.timeout = deadline.time_left(cluster);
+    Ok(down)
+}
+
+async fn check_disks_and_upload(
+    plan: &Document,
+    cluster: &impl Etcd,
+    hosts: &impl Hosts,
+    notices: &mut impl Notices,
+) -> Result<BTreeSet<Name>, Finding> {
+    let remains = hosts.inspect_disks(&plan.topology).await;
+    hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
+    let what = "whether the data has changed since this plan was made";
+    notices.warn(remains.unchecked(&plan.topology, what).as_slice());
+    check_disks(plan, remains.disks())?;
+    // Where disks cannot be read, only the restored cluster shows that the backup is no longer needed.
+    if let Err(lacking) = hosts.prepare_restore(plan, &mut |line| notices.say(line)).await
+        && !cluster.look().await.is_ok_and(|live| Some(live.cluster_id) == plan.new_cluster())
+    {
+        return Err(lacking);
+    }
+    Ok(remains.down().collect())
+}
+
+/// Checks the hosts of the steps that are left. `Ok` has warnings for the operator to read before confirming.
+async fn check_hosts(
+    plan: &Document,
+    cluster: &impl Etcd,
+    hosts: &mut impl Hosts,
+) -> Result<Vec<Finding>, Vec<Finding>> {
+    let driver = &plan.topology.driver;
+    let may_be_begun = match plan.purpose() {
+        Purpose::Change | Purpose::Upkeep => {
+            driver.capabilities().probes_hosts || driver.has_check()
+        }
+        Purpose::Bootstrap => true,
+        Purpose::Recovery | Purpose::RollBack | Purpose::Destroy => false,
+    };
+    // If the cluster does not answer, the run reports that.
+    let now = if may_be_begun { look_past_silence(cluster).await.ok() } else { None };
+    let left = now.map_or_else(|| plan.clone(), |now| plan.rest(&now));
+    hosts.check(&left).await
+}
+
+/// Refuses to destroy a cluster while another one answers at its endpoints: the operator may mean that one.
+async fn check_is_alone(plan: &Document, cluster: &impl Etcd) -> Result<(), Finding> {
+    if plan.purpose() == Purpose::Destroy
+        && let Ok(live) = cluster.look().await
+        && let Some(other) = live.another_cluster()
+    {
+        return Err(Finding {
+            details: other.details,
+            ..Finding::refusal("E0546", "another cluster answers too")
+        }
+        .help("if the endpoints lead to another cluster, correct them"));
+    }
+    Ok(())
+}
+
+/// Refuses a user whom etcd would refuse at some step, perhaps after a member has stopped.
+async fn check_rights(plan: &Document, cluster: &impl Etcd) -> Result<(), Finding> {
+    let running = plan.base.members.iter().filter_map(|member| member.version);
+    let started = plan.steps.iter().filter_map(|step| step.op().started_version(None));
+    let guards_leader = running.chain(started).any(only_root_moves_leader);
+    let needs_root = |step: &&Step| {
+        let op = step.op();
+        let changes_members =
+            op.channel() == Channel::Membership && (guards_leader || !op.is_upkeep());
+        changes_members
+            || matches!(
+                op,
+                Op::Backup { .. }
+                    | Op::Defragment { .. }
+                    | Op::EnableDowngrade { .. }
+                    | Op::CancelDowngrade
+            )
+    };
+    // The steps of the other plans need the rights of a cluster that does not exist yet.
+    let has_cluster = matches!(plan.purpose(), Purpose::Change | Purpose::Upkeep);
+    if !has_cluster || !plan.steps.iter().any(|step| needs_root(&step)) {
+        return Ok(());
+    }
+    let Some(denial) = cluster.denies_root().await else { return Ok(()) };
+    let left = cluster.look().await.map_or_else(|_| plan.clone(), |now| plan.rest(&now));
+    let Some(Step { action, .. }) = left.steps.iter().find(needs_root) else { return Ok(()) };
+    Err(Finding::refusal(code::NOT_PERMITTED, format!("etcd would refuse `{action}` to this user"))
+        .detail(denial)
+        .help("log in as a user with the role `root`"))
+}
+
+/// Earlier releases let any user move leadership.
+fn only_root_moves_leader(version: Version) -> bool {
+    version >= Version::new(3, 5, 28) || (version.minor == 4 && version.patch >= 42)
+}
+
+/// Judges the steps that are left by today's certificates, which may have expired since the plan was saved.
+async fn check_certificates(
+    plan: &Document,
+    cluster: &impl Etcd,
+) -> Result<Vec<Finding>, Vec<Finding>> {
+    let starts_again = |step: &Step| step.op().starts() && step.member_id.is_some();
+    let is_needed = plan.purpose() == Purpose::Change
+        && plan.base.has_tls_peers()
+        && plan.steps.iter().any(starts_again);
+    // If the cluster does not answer, the run reports that.
+    if is_needed && let Ok(live) = cluster.look().await {
+        let certificates = cluster.fresh_certificates(&live, &plan.topology).await;
+        let seen = Recording { live, evidence: Evidence { certificates, ..Evidence::default() } };
+        return permit(plan.judge_remaining_steps(&seen));
+    }
+    Ok(Vec::new())
+}

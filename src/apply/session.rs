@@ -1,0 +1,349 @@
+//! One run of a plan, with all that surrounds its actions: the lock, the intent, the evidence, the preparations and the
+//! hooks. `run/` says which action comes next.
+
+pub(crate) mod aftermath;
+pub(super) mod deadline;
+mod evidence;
+mod foreign_cluster;
+mod hooks;
+mod hosts;
+mod install;
+mod lock;
+mod moves;
+mod preparations;
+mod record;
+mod upkeep;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::apply::environment::{Environment, Readiness, run_plan};
+use crate::apply::operator::Operator;
+use crate::apply::run::Observed;
+use crate::apply::{Event, Look, RunOptions};
+use crate::backend::journal::Fact;
+use crate::backend::{Backend, Call, Clock as _, Etcd as _, JournalLine};
+use crate::base::finding::{Finding, code};
+use crate::base::text::Text;
+use crate::cluster::action::Action;
+use crate::cluster::member::Name;
+use crate::cluster::model::{self, ClusterModel};
+use crate::cluster::observation::{Disturbance, LiveMember};
+use crate::cluster::op::{Channel, Op};
+use crate::plan::assumed_health;
+use crate::plan::document::Document;
+use crate::plan::job::Job;
+use crate::plan::preparation::Prepared;
+use crate::plan::progress::Progress;
+use crate::plan::purpose::Purpose;
+
+use aftermath::Aftermath;
+use deadline::Deadline;
+use evidence::GatheredEvidence;
+use hooks::HookState;
+use install::InstallState;
+use lock::RunLock;
+use record::Record;
+
+/// What the command knows besides the plan.
+#[derive(Clone, Debug, Default)]
+pub struct SessionFlags {
+    /// How long to wait for another apply that has the lock. `None`: `--lock none`.
+    pub lock_timeout: Option<Duration>,
+    /// The hosts have shown that these members are not serving, so the run expects no answer from them.
+    pub down: BTreeSet<Name>,
+    /// `--no-verify`.
+    pub skips_hashes: bool,
+}
+
+/// How a run has ended.
+#[derive(Debug)]
+pub struct RunEnd {
+    /// `Err` says why it has stopped. Running it again continues.
+    pub result: Result<(), Vec<Finding>>,
+    /// Whether anything may have been changed.
+    pub has_acted: bool,
+    /// What it has left behind.
+    pub aftermath: Aftermath,
+}
+
+/// Performs a plan, or the rest of it.
+pub async fn run_session<B: Backend>(
+    plan: &Document,
+    options: RunOptions,
+    flags: &SessionFlags,
+    backend: &mut B,
+    operator: &mut (impl Operator + Send),
+) -> RunEnd {
+    let etcd = Arc::clone(backend.etcd());
+    let seen = assumed_health::before_first_answer(plan, &flags.down);
+    let finished_at = backend.finished_at().map(str::to_owned);
+    let mut session = Session {
+        plan,
+        flags,
+        interrupts: backend.interrupts().clone(),
+        lock: match flags.lock_timeout {
+            Some(_) => RunLock::Wanted { since: etcd.now() },
+            None => RunLock::Unwanted,
+        },
+        etcd,
+        backend,
+        operator,
+        has_acted: false,
+        steps_done: 0,
+        step_timeout: options.step_timeout,
+        deadline: Deadline::default(),
+        record: Record::Unread,
+        progress: Progress { finished_at, ..Progress::new(plan, seen) },
+        evidence: GatheredEvidence::default(),
+        prepared: Prepared::new(flags.skips_hashes),
+        hooks: HookState::default(),
+        installs: InstallState::default(),
+        last_defragmented: None,
+        members_at_start: None,
+        last_start: None,
+    };
+    let result = Box::pin(session.run(options)).await;
+    let aftermath = Box::pin(session.aftermath(result.is_err())).await;
+    RunEnd { result, has_acted: session.has_acted, aftermath }
+}
+
+/// The environment of a run on a backend.
+struct Session<'a, B: Backend, O> {
+    plan: &'a Document,
+    flags: &'a SessionFlags,
+    backend: &'a mut B,
+    etcd: Arc<B::Etcd>,
+    interrupts: watch::Receiver<u32>,
+    operator: &'a mut O,
+    /// Whether an action or a hook has begun.
+    has_acted: bool,
+    steps_done: usize,
+    step_timeout: Duration,
+    deadline: Deadline,
+    lock: RunLock<B::Etcd>,
+    record: Record,
+    progress: Progress<'a>,
+    evidence: GatheredEvidence,
+    prepared: Prepared,
+    hooks: HookState,
+    installs: InstallState,
+    /// The member that was last asked to defragment, as it was then.
+    last_defragmented: Option<LiveMember>,
+    /// The members in the first observation of this run.
+    members_at_start: Option<Vec<LiveMember>>,
+    /// The last start that the driver has performed.
+    last_start: Option<Job>,
+}
+
+impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
+    async fn observe(&mut self) -> Observed {
+        self.wake_started_member().await;
+        let mut since = self.now();
+        let cluster = self.see().await;
+        if cluster.is_ok() {
+            self.refresh_evidence().await;
+        }
+        let (seen, failed_start) = (self.recording(), self.detect_foreign_cluster().await);
+        let is_continued = self.record == Record::Inherited;
+        let unfinished_upkeep =
+            self.progress.unfinished_upkeep(&seen.evidence.databases, is_continued);
+        let has_quorum = cluster.as_ref().is_ok_and(|seen| seen.standing().has_quorum());
+        // Without a quorum, no other apply can take the lock, and we cannot renew it.
+        if has_quorum && let Some(age) = self.lock.age() {
+            since = since.min(self.now().saturating_sub(age));
+        }
+        let evidence = seen.live.members.iter().filter_map(model::evidence).collect();
+        let look = Look { since, cluster, evidence, interrupts: *self.interrupts.borrow() };
+        Observed { look, seen, unfinished_upkeep, failed_start }
+    }
+
+    async fn get_ready(&mut self, action: &Action) -> Result<Readiness, Finding> {
+        Box::pin(self.forget_proven_installs()).await;
+        // The hooks come last, so that a member is out of service for as short a time as possible.
+        let has_taken_time = Box::pin(self.return_to_service(Some(action))).await?
+            || self.operator.pause(action).await?
+            || Box::pin(self.gather_for_start(action)).await
+            || Box::pin(self.prepare(action)).await?
+            || Box::pin(self.run_hook_before(action)).await?;
+        Ok(if has_taken_time { Readiness::ObserveAgain } else { Readiness::Ready })
+    }
+
+    async fn act(&mut self, action: &Action) -> Result<(), Finding> {
+        self.evidence.forget_start();
+        self.record_intent().await?;
+        // Taking the lock has proved that no other apply is running. The lock cannot be kept while its cluster is
+        // stopped.
+        if self.sees_ending_cluster() {
+            self.lock.release(self.etcd.now()).await;
+        }
+        // A membership call ends within seconds, and must do so while this run holds the lock.
+        if action.op().channel() == Channel::Membership {
+            return self.perform(action).await;
+        }
+        let (deadline, interrupts, clock) =
+            (self.deadline, self.interrupts.clone(), Arc::clone(&self.etcd));
+        deadline
+            .unless_aborted(action, Box::pin(self.perform(action)), interrupts, &*clock)
+            .await?;
+        if let Some(entry) =
+            self.plan.topology.member(&action.member).filter(|_| action.op().starts())
+        {
+            self.etcd.wait_for_start(&entry.client_urls).await;
+        }
+        self.progress.record(action);
+        // The alarm has kept this run from being recorded.
+        if matches!(action.op(), Op::Disarm { .. }) {
+            self.record_intent().await?;
+        }
+        Ok(())
+    }
+
+    fn note(&mut self, event: Event<'_>) -> Result<(), Finding> {
+        self.operator.show(event);
+        self.has_acted |= matches!(event, Event::Act(_));
+        let fact = match event {
+            Event::Act(action) => Fact::Act(action.clone()),
+            Event::Answer(answer) => Fact::Answer(answer.clone().err()),
+            Event::End(findings) => Fact::End(findings.to_vec()),
+            Event::Script(script) => Fact::Script(script.without_secrets().to_owned()),
+            Event::Look(done, _) => {
+                self.steps_done = done;
+                return Ok(());
+            }
+            Event::Output(_) | Event::Wait(_) => return Ok(()),
+        };
+        self.backend.write_journal(JournalLine::Fact(fact))
+    }
+
+    async fn rest(&mut self, span: Duration) {
+        tokio::select! {
+            biased;
+            () = self.etcd.sleep(span) => {}
+            Ok(()) = self.interrupts.changed() => {}
+        }
+    }
+
+    fn now(&self) -> Duration {
+        self.etcd.now()
+    }
+}
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    async fn run(&mut self, options: RunOptions) -> Result<(), Vec<Finding>> {
+        self.backend.write_journal(JournalLine::Begin(&self.etcd.holder(), self.plan))?;
+        self.read_outage().await?;
+        self.deadline = Deadline::after(options.timeout, &*self.etcd);
+        let mut end = run_plan(self.plan, options, self).await;
+        let mut failure = end.as_mut().err().and_then(|findings| findings.first_mut());
+        if let Some(failure) = &mut failure {
+            Box::pin(self.add_logged_reasons(failure)).await;
+        }
+        if let Err(failed) = Box::pin(self.end_hooks(failure)).await {
+            end = Err(end.err().into_iter().flatten().chain([failed]).collect());
+        }
+        if end.is_ok() {
+            self.wait_for_end_of_downgrade().await;
+        }
+        self.record_end(end.is_ok()).await;
+        self.end_outage().await;
+        self.lock.release(self.etcd.now()).await;
+        end
+    }
+
+    async fn perform(&mut self, action: &Action) -> Result<(), Finding> {
+        match action.op() {
+            Op::AddLearner { .. }
+            | Op::Promote
+            | Op::MoveLeader { .. }
+            | Op::UpdatePeerUrls { .. }
+            | Op::Remove => self.change_members(action).await,
+            Op::Start { .. }
+            | Op::Stop { .. }
+            | Op::Restart { .. }
+            | Op::MoveData { .. }
+            | Op::Wipe { .. }
+            | Op::PutAside { .. }
+            | Op::Restore { .. }
+            | Op::ForceNewCluster { .. } => self.work_on_host(action).await,
+            Op::Backup { dir } => self.back_up(action, dir).await,
+            Op::Compact { revision } => self.compact(action, revision).await,
+            Op::Defragment { .. } => self.defragment(action).await,
+            Op::Disarm { alarm } => self.call(action, Call::Disarm(alarm)).await,
+            Op::EnableDowngrade { to } => self.call(action, Call::EnableDowngrade(to)).await,
+            Op::CancelDowngrade => self.call(action, Call::CancelDowngrade).await,
+        }
+    }
+
+    /// Sends a call to the cluster as it was last seen.
+    async fn call(&mut self, action: &Action, call: Call<'_>) -> Result<(), Finding> {
+        self.etcd.call(action, call, &self.progress.seen).await
+    }
+
+    /// Sends a call of etcd's membership API.
+    async fn change_members(&mut self, action: &Action) -> Result<(), Finding> {
+        let call = action
+            .membership_call()
+            .ok_or_else(|| Finding::error("E0426", format!("{action} is not a membership call")))?;
+        let (plan, mut seen) = (self.plan, self.progress.seen.clone());
+        // A removal also disarms the CORRUPT alarm if it sees one, unless the plan has a step for that.
+        if plan.disarms_corruption() {
+            seen.disturbances.remove(&Disturbance::Corrupt);
+        }
+        self.etcd.call(action, Call::Members(call, plan), &seen).await
+    }
+
+    /// Observes the cluster while this run holds the lock.
+    async fn see(&mut self) -> Result<ClusterModel, Vec<Finding>> {
+        let mut cluster = self.lock_and_look().await?;
+        if self.lacks_lock(&cluster) {
+            cluster = self.lock_and_look().await?;
+        }
+        if self.lacks_lock(&cluster) {
+            return Err(Finding::not_yet(
+                "E0441",
+                "the quorum is back, and the lock is not taken yet",
+            )
+            .into());
+        }
+        if self.plan.purpose() == Purpose::Recovery && self.etcd.awaits_silence() {
+            let message = "checking that the lost members send nothing to the survivors";
+            return Err(Finding::not_yet(code::MAY_HAVE_QUORUM, message).into());
+        }
+        Ok(self.progress.check_age(cluster)?)
+    }
+
+    async fn lock_and_look(&mut self) -> Result<ClusterModel, Vec<Finding>> {
+        if let Err(no_lock) = self.hold_lock().await
+            && !self.continues_outage().await
+        {
+            // The lock is renewed where the members last answered, and a step may have given them other URLs.
+            if self.lock.is_held() {
+                let _ = self.etcd.look().await;
+            }
+            return Err(no_lock.into());
+        }
+        let look = self.etcd.look().await;
+        if let (Ok(seen), Record::Unread) = (&look, &self.record) {
+            self.read_intent(seen).await?;
+        }
+        if let Ok(seen) = &look {
+            self.members_at_start.get_or_insert_with(|| seen.members.clone());
+        }
+        self.progress.observe(look)
+    }
+
+    /// Shows a line to the operator, and writes it to the journal.
+    fn tell(&mut self, line: &Text) -> Result<(), Finding> {
+        self.operator.show(Event::Output(line));
+        self.backend.write_journal(JournalLine::Remark(line.as_str()))
+    }
+
+    /// Whether the last observation is of a cluster that this plan ends.
+    fn sees_ending_cluster(&self) -> bool {
+        self.plan.ends_cluster(self.progress.seen.cluster_id)
+    }
+}

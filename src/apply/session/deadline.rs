@@ -1,0 +1,56 @@
+//! What ends the wait for work that has no time limit of its own: `--timeout`, and a second Ctrl-C.
+
+use std::fmt::Display;
+use std::future::pending;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::backend::Clock;
+use crate::base::finding::Finding;
+
+/// How long an action may take that begins after the deadline.
+const TO_UNDO: Duration = Duration::from_secs(60);
+
+/// When `--timeout` runs out, if it is set.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Deadline(Option<Duration>);
+
+impl Deadline {
+    pub(crate) fn after(timeout: Option<Duration>, clock: &impl Clock) -> Self {
+        Self(timeout.and_then(|timeout| clock.now().checked_add(timeout)))
+    }
+
+    pub(crate) fn time_left(self, clock: &impl Clock) -> Option<Duration> {
+        Some(self.0?.saturating_sub(clock.now()))
+    }
+
+    pub(crate) async fn passed(self, clock: &impl Clock) {
+        match self.time_left(clock) {
+            Some(left) => clock.sleep(left).await,
+            None => pending().await,
+        }
+    }
+
+    /// Waits for an action. If the wait is aborted, programs on this machine are terminated, and a backup leaves no
+    /// partial file. etcd, and a script on another host, may finish their work.
+    pub(super) async fn unless_aborted(
+        self,
+        action: impl Display,
+        work: impl Future<Output = Result<(), Finding>>,
+        mut interrupts: watch::Receiver<u32>,
+        clock: &impl Clock,
+    ) -> Result<(), Finding> {
+        // After `--timeout`, a run begins only the actions that undo a failed step.
+        let has_passed = self.time_left(clock) == Some(Duration::ZERO);
+        let deadline = if has_passed { Self::after(Some(TO_UNDO), clock) } else { self };
+        let how = tokio::select! {
+            biased;
+            () = deadline.passed(clock) => "has reached `--timeout`",
+            Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 1) => "was interrupted",
+            answer = work => return answer,
+        };
+        Err(Finding::not_yet("E0427", format!("the wait for `{action}` {how}"))
+            .detail("it may still be running"))
+    }
+}

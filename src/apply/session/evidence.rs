@@ -1,0 +1,174 @@
+//! The evidence that each observation of a run carries, and when it is gathered again. The rule book judges it.
+//!
+//! Hashes are compared only before some steps, as a preparation: `plan/preparation.rs`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::apply::operator::Operator;
+use crate::apply::session::Session;
+use crate::apply::{Event, MAX_AGE};
+use crate::backend::{Backend, Clock as _, Etcd as _};
+use crate::cluster::action::Action;
+use crate::cluster::member::{Health, MemberId, Role};
+use crate::cluster::observation::Observation;
+use crate::evidence::certificates::Certificates;
+use crate::evidence::comparison::Comparison;
+use crate::evidence::features::Features;
+use crate::evidence::recording::{Evidence, Recording};
+
+/// How long a comparison of the data stays valid while the same processes run in the same roles.
+const COMPARISON_LASTS: Duration = Duration::from_secs(30);
+
+/// The evidence that is too costly to gather at every observation.
+#[derive(Debug, Default)]
+pub(super) struct GatheredEvidence {
+    data: Option<Dated<Comparison>>,
+    for_start: Option<Dated<StartEvidence>>,
+}
+
+/// What the rule book needs before a step starts a member.
+#[derive(Debug)]
+struct StartEvidence {
+    action: Action,
+    certificates: Certificates,
+    features: Features,
+}
+
+/// Evidence is valid for a limited time, and only until a member joins, leaves, restarts or is promoted.
+#[derive(Debug)]
+struct Dated<T> {
+    value: T,
+    gathered_at: Duration,
+    processes: BTreeMap<MemberId, Process>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Process {
+    role: Role,
+    started_at: Option<u64>,
+}
+
+impl GatheredEvidence {
+    pub(super) fn comparison(&self) -> Comparison {
+        self.data.as_ref().map(|data| data.value.clone()).unwrap_or_default()
+    }
+
+    pub(super) fn features(&self) -> Features {
+        self.for_start.as_ref().map(|start| start.value.features).unwrap_or_default()
+    }
+
+    /// An action may change certificates and versions without a new start time that would show it.
+    pub(super) fn forget_start(&mut self) {
+        self.for_start = None;
+    }
+
+    pub(super) fn set_comparison(
+        &mut self,
+        comparison: Comparison,
+        seen: &Observation,
+        now: Duration,
+    ) {
+        self.data = Some(Dated::new(comparison, seen, now));
+    }
+}
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Keeps the comparison of the data current, and drops the evidence for a start once it is outdated.
+    pub(super) async fn refresh_evidence(&mut self) {
+        if !self.sees_ending_cluster() {
+            self.compare_data().await;
+        }
+        let (seen, now) = (&self.progress.seen, self.etcd.now());
+        self.evidence.for_start.take_if(|start| !start.is_current(MAX_AGE, seen, now));
+    }
+
+    /// The last observation with its evidence.
+    pub(super) fn recording(&self) -> Recording {
+        let for_start = self.evidence.for_start.as_ref();
+        let evidence = Evidence {
+            data: self.evidence.comparison(),
+            databases: self.etcd.databases(),
+            broken_links: self.etcd.broken_links(),
+            certificates: for_start
+                .map(|start| start.value.certificates.clone())
+                .unwrap_or_default(),
+            features: self.evidence.features(),
+            installs: self.installs.records.unproven(&self.progress.seen),
+            ..Evidence::default()
+        };
+        Recording { live: self.progress.seen.clone(), evidence }
+    }
+
+    /// Keeps the comparison of the members' data current, and says once what it could not check.
+    async fn compare_data(&mut self) {
+        let (cluster, seen) = (&self.etcd, &self.progress.seen);
+        let data = self.evidence.data.as_ref();
+        if data.is_some_and(|data| data.is_current(COMPARISON_LASTS, seen, cluster.now())) {
+            return;
+        }
+        let before = self.evidence.comparison();
+        // A difference that only the hashes revealed would be missed by a comparison of revisions.
+        let now = if before.groups.is_empty() {
+            cluster.compare(seen).await
+        } else {
+            cluster.verify(seen).await.comparison
+        };
+        // A member that misses one comparison has not been cured by that.
+        if now.groups.is_empty() && self.plan.unplanned_divergence(&before).is_some() {
+            return self.evidence.set_comparison(before, seen, cluster.now());
+        }
+        for why in now.unchecked.iter().filter(|why| !before.unchecked.contains(why)) {
+            let line = format!("the members' data was not compared in full: {}", why.as_str());
+            self.operator.show(Event::Output(&line.into()));
+        }
+        self.evidence.set_comparison(now, seen, cluster.now());
+    }
+
+    /// Gathers what the rule book needs for an action that starts a member, and returns whether there was any.
+    /// Certificates may have expired, and clients may have written v2 keys, since the plan was made.
+    pub(super) async fn gather_for_start(&mut self, action: &Action) -> bool {
+        let (topology, cluster, seen) = (&self.plan.topology, &self.etcd, &self.progress.seen);
+        let needs_certificates = action.op().restarts() && seen.has_tls_peers();
+        let mut versions = seen.members.iter().filter_map(|member| member.version);
+        let upgrade = action
+            .op()
+            .started_version(topology.cluster.version)
+            .filter(|to| versions.any(|from| from.is_minor_before(*to)));
+        let is_gathered =
+            self.evidence.for_start.as_ref().is_some_and(|start| start.value.action == *action);
+        if is_gathered || (!needs_certificates && upgrade.is_none()) {
+            return false;
+        }
+        let (mut certificates, mut features) = Default::default();
+        if needs_certificates {
+            certificates = cluster.fresh_certificates(seen, topology).await;
+        }
+        if let Some(version) = upgrade {
+            features = cluster.features(seen, version).await;
+        }
+        self.evidence.for_start = Some(Dated::new(
+            StartEvidence { action: action.clone(), certificates, features },
+            seen,
+            cluster.now(),
+        ));
+        true
+    }
+}
+
+impl<T> Dated<T> {
+    fn new(value: T, seen: &Observation, now: Duration) -> Self {
+        Self { value, gathered_at: now, processes: processes(seen) }
+    }
+
+    fn is_current(&self, lasts: Duration, seen: &Observation, now: Duration) -> bool {
+        now.saturating_sub(self.gathered_at) <= lasts && self.processes == processes(seen)
+    }
+}
+
+fn processes(seen: &Observation) -> BTreeMap<MemberId, Process> {
+    let healthy = seen.members.iter().filter(|member| member.health == Health::Healthy);
+    healthy
+        .map(|member| (member.id, Process { role: member.role, started_at: member.started_at }))
+        .collect()
+}

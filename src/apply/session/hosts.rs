@@ -1,0 +1,103 @@
+//! A step on a machine: by the driver, or by a person with a script.
+
+use std::time::Duration;
+
+use crate::apply::Event;
+use crate::apply::environment::Environment as _;
+use crate::apply::operator::Operator;
+use crate::apply::session::Session;
+use crate::backend::{Backend, Hosts as _};
+use crate::base::amount::TimeSpan;
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::text::Text;
+use crate::cluster::action::{Action, HostTask};
+use crate::cluster::member::Health;
+use crate::cluster::op::Op;
+use crate::plan::job::Job;
+
+/// The pause between two probes for a process that is starting.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Does the work of a step on a machine, or has a person do it.
+    pub(super) async fn work_on_host(&mut self, action: &Action) -> Result<(), Finding> {
+        let mut job = Job::for_action(self.plan, action, &self.progress.seen).ok_or_else(|| {
+            Finding::error("E0426", format!("{action} is not a host task of this plan"))
+        })?;
+        if let (Op::Wipe { at }, Some(live)) = (action.op(), &job.live)
+            && self.prepared.keeps_data_of(self.plan, live.id)
+        {
+            let why = "gave no hash, so its data is renamed; `--no-verify` would wipe it";
+            self.tell(&format!("{live} {why}").into())?;
+            job.task = HostTask::PutAside { at: at.clone(), cluster: self.plan.base.cluster_id };
+        }
+        self.record_outage(action).await?;
+        if matches!(action.op(), Op::MoveData { .. })
+            && self.plan.streamed_move(&action.member).is_some()
+        {
+            return self.move_data(&job).await;
+        }
+        let Some(script) = self.backend.hosts().by_hand(&job) else {
+            let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
+            self.backend.hosts().perform(&job, &self.progress.seen, &mut on_line).await?;
+            if !job.starts() {
+                return Ok(());
+            }
+            self.last_start = Some(job.clone());
+            return self.await_settings(&job).await;
+        };
+        self.note(Event::Script(&script))?;
+        // The cluster shows a new process, but not whether the script started it or it was restarted after a crash.
+        let is_shown = self.progress.shows(action);
+        if (is_shown && !action.op().restarts()) || self.operator.confirm().await {
+            return Ok(());
+        }
+        if is_shown {
+            let line = format!(
+                "there is no terminal to confirm this, so the next new process of {} counts as the restart",
+                action.member
+            );
+            self.operator.show(Event::Output(&line.into()));
+            return Ok(());
+        }
+        Err(Finding::error("E0426", format!("{action} has to be done by hand"))
+            .detail("the cluster cannot show whether this step is done")
+            .help(format!("run the script above on `{}`", script.host))
+            .help("to confirm it and continue: run the same command again, on a terminal"))
+    }
+
+    /// A start counts only once its process is seen with the file's settings.
+    async fn await_settings(&mut self, start: &Job) -> Result<(), Finding> {
+        let began = self.now();
+        loop {
+            let missing = match self.backend.hosts().check_started(start).await {
+                Err(why) if why.code == code::NO_PROCESS => why,
+                checked => return checked,
+            };
+            // After *not yet*, the run would restart the member again.
+            if self.now().saturating_sub(began) >= self.step_timeout {
+                let waited = format!("waited for {}", TimeSpan(self.step_timeout));
+                return Err(Finding { severity: Severity::Error, ..missing }.detail(waited));
+            }
+            self.operator.show(Event::Wait(&[missing]));
+            self.rest(PROBE_INTERVAL).await;
+        }
+    }
+
+    /// Adds etcd's own words to the failure of a run, if the member that was started last does not serve.
+    pub(super) async fn add_logged_reasons(&mut self, failure: &mut Finding) {
+        let Some(start) = &self.last_start else { return };
+        let mut members = self.progress.seen.members.iter();
+        let was_healthy = members
+            .any(|live| live.health == Health::Healthy && self.plan.name(live) == start.member);
+        // After these failures, the last observation may be older than the start.
+        let serves = was_healthy && ![code::NO_ANSWER, code::NO_PROCESS].contains(&&*failure.code);
+        if serves || [code::INTERRUPTED, code::STOPPED_AS_ASKED].contains(&&*failure.code) {
+            return;
+        }
+        for reason in self.backend.hosts().logged_reasons(start).await {
+            let line = format!("the log of {} says: {}", start.member, reason.as_str());
+            failure.details.push(line.into());
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! How a run calls the hook `install`. `plan/installs.rs` says when it is due.
+//!
+//! ```text
+//! record it -> install -> check the host -> … the step … -> the member runs that version -> delete the record
+//! ```
+//!
+//! The hook may restart etcd. It runs only once the rule book has allowed its step, so leadership has moved by then.
+
+use std::collections::BTreeSet;
+
+use crate::apply::Event;
+use crate::apply::operator::Operator;
+use crate::apply::session::Session;
+use crate::backend::keys::installs;
+use crate::backend::{Backend, Hosts as _};
+use crate::base::finding::Finding;
+use crate::base::version::Version;
+use crate::cluster::member::{Health, Name};
+use crate::cluster::observation::{Disturbance, LiveMember};
+use crate::cluster::op::Op;
+use crate::evidence::installs::{Install, Installs};
+use crate::plan::Step;
+use crate::plan::hooks::HookCall;
+use crate::plan::job::Job;
+use crate::topology::Hook;
+
+/// What a run knows about the hook `install`.
+#[derive(Debug, Default)]
+pub(super) struct InstallState {
+    /// The records in the cluster, and the calls of this run that could not be recorded.
+    pub records: Installs,
+    /// The members that this run has called the hook for.
+    called: BTreeSet<Name>,
+}
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Runs the hook if it is due before this step, and returns whether it was.
+    pub(super) async fn install_before(
+        &mut self,
+        step: &Step,
+        member: &LiveMember,
+    ) -> Result<bool, Finding> {
+        let Some(version) = self.plan.version_to_install(step) else { return Ok(false) };
+        let Some(job) = Job::for_step(self.plan, step, &self.progress.seen) else {
+            return Ok(false);
+        };
+        if !self.installs.called.insert(job.member.clone()) {
+            return Ok(false);
+        }
+        self.check_is_converted(version, member)?;
+        self.record_install(version, member, &job).await?;
+        let installed = match self.call_install(version, step, member, &job).await {
+            Ok(()) => self.backend.hosts().check_installed(&job).await,
+            failed => failed,
+        };
+        let Err(failure) = installed else { return Ok(true) };
+        match self.plan.version_to_put_back(step).filter(|_| *self.interrupts.borrow() < 2) {
+            Some(newer) => Err(self.put_back(newer, step, member, &job, failure).await),
+            None => Err(failure.details(member.version.map(|runs| {
+                format!("{member} was not stopped by etcdplan; if it is down and cannot start, install etcd {runs} there again")
+            }))),
+        }
+    }
+
+    /// After a downgrade has failed: puts the newer etcd back for a member that has not come up with the older one. Only
+    /// some drivers can try its flags before the restart.
+    pub(super) async fn put_back_after_failed_start(&mut self, failure: &mut Finding) {
+        let (plan, seen) = (self.plan, self.progress.seen.clone());
+        let is_untried = |step: &&Step| {
+            let install = step
+                .member_id
+                .and_then(|id| self.installs.records.unproven(&seen).of(seen.member(id)?));
+            self.installs.called.contains(&step.action.member)
+                && install
+                    .is_some_and(|install| Some(install.version) == plan.version_to_install(step))
+        };
+        let Some(step) = plan.steps.iter().find(is_untried) else { return };
+        let member = self
+            .progress
+            .member(&step.action)
+            .filter(|member| member.endpoint.is_none() && !member.connected)
+            .cloned();
+        if let (Some(newer), Some(member), Some(job)) =
+            (plan.version_to_put_back(step), member, Job::for_step(plan, step, &seen))
+        {
+            *failure = self.put_back(newer, step, &member, &job, failure.clone()).await;
+        }
+    }
+
+    /// Deletes the records of the hosts whose member has started since. A start by this run counts whatever version it
+    /// shows, because no hook is running while this run holds the lock.
+    pub(super) async fn forget_proven_installs(&mut self) {
+        for (host, install) in self.installs.records.0.clone() {
+            if install.is_proven(&self.progress.seen) || self.has_started_on(&host) {
+                self.installs.records.0.remove(&host);
+                installs::delete(&*self.etcd, &host).await;
+            }
+        }
+    }
+
+    /// However a run ends, it names each member that may be unable to start again, unless its plan has done so.
+    pub(super) fn name_untried_installs(&mut self) {
+        let seen = &self.progress.seen;
+        let warnings = self.installs.records.unproven(seen).warnings(&seen.members);
+        for warning in warnings.into_iter().filter(|warning| !self.plan.findings.contains(warning))
+        {
+            let line = format!("{}: `etcdplan explain {}`", warning.message.as_str(), warning.code);
+            self.operator.show(Event::Output(&line.into()));
+        }
+    }
+
+    fn has_started_on(&self, host: &str) -> bool {
+        let mut actions = self.progress.done.iter();
+        actions.any(|action| {
+            matches!(action.op(), Op::Start { at } | Op::Restart { at, .. } if at.host == host)
+                && self
+                    .progress
+                    .member(action)
+                    .is_some_and(|member| member.health == Health::Healthy)
+                && self.progress.cluster().satisfies(action)
+        })
+    }
+
+    /// The cluster version drops once the members that answer have converted their data. That says nothing about a member
+    /// that was down meanwhile, unless an earlier run has seen it converted, and has therefore called the hook.
+    fn check_is_converted(&self, version: Version, member: &LiveMember) -> Result<(), Finding> {
+        let is_downgrade = self.progress.seen.disturbances.contains_key(&Disturbance::Downgrade)
+            && self
+                .progress
+                .seen
+                .members
+                .iter()
+                .filter_map(|other| other.version)
+                .any(|runs| version.is_minor_before(runs));
+        if !is_downgrade || member.version.is_some() || self.installs.records.of(member).is_some() {
+            return Ok(());
+        }
+        Err(Finding::refusal("E0215", format!("{member} is down, and may not have converted its data for etcd {version}"))
+            .help(format!("start {member} on its host with the etcd that is installed there, and run the same command again"))
+            .help(format!("to call the downgrade off: set `cluster.version` to the newer version, and pass `--restart {member}`")))
+    }
+
+    /// The version of a member that is down counts as unknown anyway, and an alarm must not block its repair.
+    async fn record_install(
+        &mut self,
+        version: Version,
+        member: &LiveMember,
+        job: &Job,
+    ) -> Result<(), Finding> {
+        let (host, install) = (&job.place().host, Install::new(version, member));
+        let is_marked = self.installs.records.unproven(&self.progress.seen).of(member).is_some();
+        if let Err(why) = installs::write(&*self.etcd, host, install).await
+            && member.health.may_run()
+            && !is_marked
+        {
+            let finding = Finding::error(
+                "E0429",
+                format!("cannot record that the hook `install` runs for {member}"),
+            );
+            return Err(finding
+                .detail(why)
+                .help("if the cluster is out of space: `etcdplan apply -f FILE --free-space`")
+                .help("run the same command again"));
+        }
+        self.installs.records.0.insert(host.clone(), install);
+        Ok(())
+    }
+
+    async fn call_install(
+        &mut self,
+        version: Version,
+        step: &Step,
+        member: &LiveMember,
+        job: &Job,
+    ) -> Result<(), Finding> {
+        let start = if step.op().restarts() {
+            Job::start_of(self.plan, Some(step), member, &self.progress.seen)
+        } else {
+            job.clone()
+        };
+        self.run_hook(&HookCall { hook: Hook::Install, version: Some(version), start }, member)
+            .await
+    }
+
+    /// Installs the newer etcd again, after the older one has failed in a downgrade. Returns that failure with the result.
+    async fn put_back(
+        &mut self,
+        newer: Version,
+        step: &Step,
+        member: &LiveMember,
+        job: &Job,
+        failure: Finding,
+    ) -> Finding {
+        // The host is recorded already, so this does not fail.
+        let _ = self.record_install(newer, member, job).await;
+        match self.call_install(newer, step, member, job).await {
+            Ok(()) => failure.detail(format!(
+                "the hook has installed etcd {newer} on the host of {member} again"
+            )),
+            Err(also) => failure
+                .detail(format!("etcd {newer} could not be put back: {}", also.message.as_str()))
+                .help(format!("install etcd {newer} there")),
+        }
+    }
+}

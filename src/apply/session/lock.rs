@@ -1,0 +1,132 @@
+//! When a run takes the cluster's lock, and when it continues without the lock.
+
+use std::time::Duration;
+
+use crate::apply::operator::Operator;
+use crate::apply::session::Session;
+use crate::apply::session::record::Record;
+use crate::apply::{Event, MAX_AGE};
+use crate::backend::{Backend, Clock as _, Etcd, Lease as _};
+use crate::base::finding::{Finding, Severity};
+use crate::cluster::model::ClusterModel;
+use crate::etcd::{LockAttempt, check_lock_age};
+
+/// The lock that keeps other applies out.
+pub(super) enum RunLock<E: Etcd> {
+    /// `--lock none`.
+    Unwanted,
+    /// The run has waited for the lock since this time. The wait begins again after an outage, because no lease expires
+    /// during one.
+    Wanted {
+        since: Duration,
+    },
+    Held(E::Lease),
+    /// An alarm prevents etcd from writing the lock's key, so only the runs on this machine are kept out.
+    Local {
+        _until_dropped: E::LocalLock,
+    },
+}
+
+impl<E: Etcd> RunLock<E> {
+    pub(super) const fn is_held(&self) -> bool {
+        matches!(self, Self::Held(_))
+    }
+
+    /// How long ago the lock was last confirmed, if this run holds it.
+    pub(super) fn age(&self) -> Option<Duration> {
+        if let Self::Held(lease) = self { Some(lease.age()) } else { None }
+    }
+
+    /// Whether this run has held the lock, and another one may hold it by now.
+    pub(super) fn may_be_lost(&self) -> bool {
+        self.age().is_some_and(|age| age > MAX_AGE)
+    }
+
+    /// Gives the lock up. If the run goes on, its next observation takes the lock again.
+    pub(super) async fn release(&mut self, now: Duration) {
+        if self.is_held()
+            && let Self::Held(lease) = std::mem::replace(self, Self::Wanted { since: now })
+        {
+            lease.release().await;
+        }
+    }
+}
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Whether the cluster has a quorum, so that the lock could be taken, and this run does not hold it yet.
+    pub(super) fn lacks_lock(&self, cluster: &ClusterModel) -> bool {
+        let has_quorum = if self.sees_ending_cluster() {
+            self.can_lock()
+        } else {
+            cluster.standing().has_quorum()
+        };
+        matches!(self.lock, RunLock::Wanted { .. }) && has_quorum
+    }
+
+    fn can_lock(&self) -> bool {
+        let is_ending = self.sees_ending_cluster() && !self.progress.done.is_empty();
+        self.progress.seen.standing().has_quorum() && !is_ending
+    }
+
+    /// Whether an earlier run of this change stopped inside its approved outage. Nobody can take the lock
+    /// until the next steps bring the quorum back.
+    pub(super) async fn continues_outage(&mut self) -> bool {
+        if !self.plan.limits.allow_outage || self.lock.is_held() {
+            return false;
+        }
+        let Ok(seen) = self.etcd.look().await else { return false };
+        !seen.standing().has_quorum()
+            && self.read_intent(&seen).await.is_ok()
+            && self.record == Record::Inherited
+    }
+
+    /// Takes the lock as soon as there is a quorum, or checks that this run still holds it.
+    pub(super) async fn hold_lock(&mut self) -> Result<(), Finding> {
+        let (now, can_lock) = (self.etcd.now(), self.can_lock());
+        match &mut self.lock {
+            RunLock::Held(lease) if can_lock => check_lock_age(lease.age(), MAX_AGE),
+            RunLock::Wanted { since } if can_lock => {
+                let since = *since;
+                self.take_lock(since).await
+            }
+            RunLock::Wanted { since } => {
+                *since = now;
+                Ok(())
+            }
+            RunLock::Unwanted | RunLock::Held(_) | RunLock::Local { .. } => Ok(()),
+        }
+    }
+
+    /// No lock is renewed during an outage, and the last step may just have ended one.
+    pub(super) async fn wait_for_renewal(&mut self) {
+        let end = self.etcd.now() + MAX_AGE;
+        let has_leader = self.progress.seen.leader.is_some();
+        while has_leader
+            && self.lock.may_be_lost()
+            && self.etcd.now() < end
+            && *self.interrupts.borrow() < 2
+        {
+            self.etcd.sleep(MAX_AGE / 20).await;
+        }
+    }
+
+    async fn take_lock(&mut self, wanted_since: Duration) -> Result<(), Finding> {
+        let attempt = self.etcd.try_lock().await;
+        let waited = self.etcd.now().saturating_sub(wanted_since);
+        let may_wait = self.flags.lock_timeout.is_some_and(|limit| waited < limit);
+        let mildest = if may_wait { Severity::NotYet } else { Severity::Error };
+        let no_lock =
+            |finding: Finding| Finding { severity: finding.severity.max(mildest), ..finding };
+        self.lock = match attempt.map_err(no_lock)? {
+            LockAttempt::Taken(lease) => RunLock::Held(lease),
+            LockAttempt::Held(by_another) => return Err(no_lock(by_another)),
+            LockAttempt::BlockedByAlarm(warning) => {
+                let local =
+                    self.etcd.lock_locally(self.progress.seen.cluster_id).map_err(no_lock)?;
+                self.operator.show(Event::Output(&warning.message));
+                RunLock::Local { _until_dropped: local }
+            }
+        };
+        Ok(())
+    }
+}

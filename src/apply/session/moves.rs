@@ -1,0 +1,58 @@
+//! How a run streams the data of a move, and keeps a record that can be read while the only voter is down.
+
+use crate::apply::operator::Operator;
+use crate::apply::session::Session;
+use crate::apply::session::record::Record;
+use crate::backend::{Backend, Etcd as _, Hosts as _};
+use crate::base::finding::{Finding, code};
+use crate::cluster::action::Action;
+use crate::cluster::op::Op;
+use crate::machines::CopyProgress;
+use crate::plan::job::Job;
+use crate::plan::progress::interrupted_move::{is_outage_of, moves_only_voter, outage_record};
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Performs the step `moveData` by streaming.
+    pub(super) async fn move_data(&mut self, job: &Job) -> Result<(), Finding> {
+        let mut on_progress = |progress: &CopyProgress| self.operator.show_copy(progress);
+        let moved = self.backend.hosts().move_data(job, &mut on_progress).await?;
+        // The data has moved even if the journal cannot be written. The next entry then reports that failure.
+        let _ = self.tell(&moved);
+        Ok(())
+    }
+
+    /// Before the only voter is stopped, records on its new host what the next run could not read from the cluster.
+    pub(super) async fn record_outage(&mut self, before: &Action) -> Result<(), Finding> {
+        let (is_stop, seen) = (matches!(before.op(), Op::Stop { .. }), &self.progress.seen);
+        if !is_stop || !moves_only_voter(self.plan) || seen.leader.is_none() {
+            return Ok(());
+        }
+        self.backend.hosts().record_outage(Some(&outage_record(self.plan, seen))).await
+    }
+
+    /// If an earlier run has stopped the only voter, this run begins with the last observation of that run.
+    pub(super) async fn read_outage(&mut self) -> Result<(), Finding> {
+        let is_silent =
+            |why: Vec<Finding>| why.iter().all(|finding| finding.code == code::NO_ANSWER);
+        if !moves_only_voter(self.plan) || !self.etcd.look().await.is_err_and(is_silent) {
+            return Ok(());
+        }
+        let record = self.backend.hosts().recorded_outage().await?;
+        if let Some(last) = record.filter(|record| is_outage_of(self.plan, record)) {
+            self.progress.seen = last.live;
+        }
+        Ok(())
+    }
+
+    /// Deletes that record once this run has worked on the move, and the cluster has a leader.
+    pub(super) async fn end_outage(&mut self) {
+        let is_moved = |action: &Action| self.plan.streamed_move(&action.member).is_some();
+        let has_acted =
+            matches!(self.record, Record::Written(_)) || self.progress.done.iter().any(is_moved);
+        let is_over = has_acted && self.progress.seen.leader.is_some();
+        if is_over && moves_only_voter(self.plan) {
+            // A leftover record is harmless: it is used only while no member answers, and only for these steps.
+            let _ = self.backend.hosts().record_outage(None).await;
+        }
+    }
+}

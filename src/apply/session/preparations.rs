@@ -1,0 +1,90 @@
+//! How a run does each preparation. `plan/preparation.rs` says when one is due.
+
+use std::sync::Arc;
+
+use crate::apply::Event;
+use crate::apply::operator::Operator;
+use crate::apply::run::out_of_time;
+use crate::apply::session::Session;
+use crate::backend::{Backend, Clock as _, Etcd as _, Hosts as _, JournalLine};
+use crate::base::finding::{Finding, code};
+use crate::cluster::action::Action;
+use crate::cluster::member::Name;
+use crate::cluster::observation::LiveMember;
+use crate::machines::CopyProgress;
+use crate::plan::job::Job;
+use crate::plan::preparation::Preparation;
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Performs the next preparation that is due before an action, and returns whether there was one.
+    pub(super) async fn prepare(&mut self, action: &Action) -> Result<bool, Finding> {
+        let (seen, features) = (&self.progress.seen, self.evidence.features());
+        let Some(preparation) = self.prepared.take_next(self.plan, action, seen, features) else {
+            return Ok(false);
+        };
+        self.do_preparation(&preparation).await.map(|()| true)
+    }
+
+    /// A preparation changes no member, so the first Ctrl-C ends it, and the run with it.
+    async fn do_preparation(&mut self, preparation: &Preparation) -> Result<(), Finding> {
+        let (mut interrupts, deadline, clock) =
+            (self.interrupts.clone(), self.deadline, Arc::clone(&self.etcd));
+        let work = async {
+            match preparation {
+                Preparation::CopyAhead { member, .. } => Box::pin(self.copy_ahead(member)).await,
+                Preparation::ForceSnapshots { members, .. }
+                | Preparation::ShortenLog { voters: members } => {
+                    self.force_snapshots(members).await
+                }
+                Preparation::VerifyHashes => self.verify_hashes().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            done = Box::pin(work) => done,
+            () = deadline.passed(&*clock) => Err(out_of_time()),
+            Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 0) => {
+                Err(Finding::error(code::INTERRUPTED, "interrupted"))
+            }
+        }
+    }
+
+    async fn copy_ahead(&mut self, member: &Name) -> Result<(), Finding> {
+        let step = self.plan.streamed_move(member);
+        let Some(job) = step.and_then(|step| Job::for_step(self.plan, step, &self.progress.seen))
+        else {
+            return Ok(());
+        };
+        self.backend.write_journal(JournalLine::Remark(&format!(
+            "copying the data of {member} to {}",
+            job.place().host
+        )))?;
+        self.operator.show(Event::Wait(&[]));
+        let mut on_progress = |progress: &CopyProgress| self.operator.show_copy(progress);
+        let copied = self.backend.hosts().copy_ahead(&job, &mut on_progress).await;
+        let aftermath =
+            format!("{member} still runs on its old host, and the next run continues the copy");
+        self.tell(&copied.map_err(|failed| failed.detail(aftermath))?)
+    }
+
+    async fn force_snapshots(&mut self, members: &[LiveMember]) -> Result<(), Finding> {
+        let names = members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        self.tell(
+            &format!("appending empty log entries until there is a raft snapshot on {names}")
+                .into(),
+        )?;
+        let entries = self.etcd.cause_raft_snapshots(members).await?;
+        self.operator.show(Event::Output(&format!("appended {entries} entries").into()));
+        Ok(())
+    }
+
+    /// The rule book judges the result at the next observation.
+    async fn verify_hashes(&mut self) -> Result<(), Finding> {
+        let seen = &self.progress.seen;
+        let verified = self.etcd.verify(seen).await;
+        self.operator.show(Event::Output(&verified.verdict(seen).into()));
+        self.prepared.record_hashes(self.plan, &verified, seen)?;
+        self.evidence.set_comparison(verified.comparison, seen, self.etcd.now());
+        Ok(())
+    }
+}

@@ -1,0 +1,127 @@
+//! When a run reads and writes the cluster's record of the last apply.
+
+use crate::apply::Event;
+use crate::apply::operator::Operator;
+use crate::apply::session::Session;
+use crate::backend::keys::last_apply::{self, ApplyState};
+use crate::backend::keys::{installs, out_of_service};
+use crate::backend::{Backend, Etcd as _};
+use crate::base::finding::{Finding, code};
+use crate::cluster::observation::Observation;
+use crate::evidence::intent::{Intent, Restarted};
+use crate::topology::Hook;
+
+/// What the cluster's record of the last apply says about this run's change.
+#[derive(PartialEq)]
+pub(super) enum Record {
+    Unread,
+    /// The record is about another change, or a finished one.
+    Other,
+    /// An earlier run began this change.
+    Inherited,
+    /// The record is about an unfinished change of members. Upkeep keeps it, so that the original command can finish
+    /// that change.
+    Kept,
+    /// This run wrote the record, with this intent.
+    Written(Box<Intent>),
+    /// This run could not write the record: it has no lock, or an alarm is active.
+    Unwritable,
+}
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Takes over what an earlier run of the same change has recorded.
+    pub(super) async fn read_intent(&mut self, seen: &Observation) -> Result<(), Finding> {
+        if self.plan.hooks().program(Hook::AfterStart).is_some() {
+            self.hooks.out_of_service.extend(out_of_service::read(&*self.etcd, seen).await);
+        }
+        self.installs.records = installs::read(&*self.etcd, seen).await.unwrap_or_default();
+        let (earlier, own) =
+            (last_apply::intent(&*self.etcd, seen).await?, self.plan.intent(Restarted::default()));
+        if let Some(earlier) = earlier.as_ref().filter(|intent| intent.is_same_change(&own)) {
+            self.progress.inherit(earlier, seen);
+            self.prepared.hashed.clone_from(&earlier.hashed);
+        }
+        if own.is_upkeep() && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
+            self.record = Record::Kept;
+            return Ok(());
+        }
+        let is_begun = earlier.is_some_and(|intent| intent.has_same_steps(&own))
+            || seen
+                .last_apply
+                .iter()
+                .any(|last| !last.finished && last.plan_id.as_str() == self.plan.plan_id);
+        self.record = if is_begun { Record::Inherited } else { Record::Other };
+        Ok(())
+    }
+
+    /// Records this change before it is acted on. Without a leader, the write would fail.
+    pub(super) async fn record_intent(&mut self) -> Result<(), Finding> {
+        let hashed = self.prepared.hashed.clone();
+        let intent = Intent { hashed, ..self.plan.intent(self.progress.restarts.done()) };
+        let written = Record::Written(intent.clone().into());
+        if self.record == written
+            || self.record == Record::Kept
+            || self.progress.seen.leader.is_none()
+            || self.sees_ending_cluster()
+        {
+            return Ok(());
+        }
+        match self.write_record(ApplyState::Begun(Some(&intent))).await {
+            Ok(()) => self.record = written,
+            // A run that could write the lock must be able to write this record too, unless an alarm has been raised
+            // since. The plan may be the remedy for that alarm.
+            Err(finding) if self.lock.is_held() && finding.code != code::ALARM_BLOCKS_WRITE => {
+                return Err(finding);
+            }
+            Err(_) if self.record == Record::Unwritable => {}
+            Err(finding) => {
+                self.record = Record::Unwritable;
+                if self.plan.steps.iter().any(|step| step.op().restarts()) {
+                    self.say_unrecorded(
+                        "this apply, so a second run would repeat its restarts",
+                        &finding,
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Records that the change is finished or, for the next run, the last restart.
+    pub(super) async fn record_end(&mut self, is_finished: bool) {
+        // If this run has lost the lock, the record may now belong to another apply.
+        let has_lock = !self.lock.may_be_lost();
+        let written = match self.record {
+            Record::Inherited | Record::Written(_) if is_finished => {
+                self.write_record(ApplyState::Finished).await
+            }
+            Record::Written(_) if has_lock => self.record_intent().await,
+            Record::Unread
+            | Record::Other
+            | Record::Kept
+            | Record::Inherited
+            | Record::Written(_)
+            | Record::Unwritable => Ok(()),
+        };
+        if let Err(finding) = written {
+            self.say_unrecorded("how far this apply has come", &finding);
+        }
+    }
+
+    async fn write_record(&mut self, state: ApplyState<'_>) -> Result<(), Finding> {
+        last_apply::write(
+            &*self.etcd,
+            &self.etcd.holder(),
+            &self.plan.plan_id,
+            &self.progress.seen,
+            state,
+        )
+        .await
+    }
+
+    fn say_unrecorded(&mut self, what: &str, why: &Finding) {
+        let why = why.details.first().unwrap_or(&why.message).as_str();
+        self.operator
+            .show(Event::Output(&format!("the cluster did not record {what}: {why}").into()));
+    }
+}

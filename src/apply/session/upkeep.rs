@@ -1,0 +1,85 @@
+//! How a run performs the steps of etcd's maintenance API.
+
+use std::path::Path;
+
+use crate::apply::Event;
+use crate::apply::operator::Operator;
+use crate::apply::session::Session;
+use crate::backend::{Backend, Call, Clock as _, Etcd as _};
+use crate::base::finding::Finding;
+use crate::cluster::action::Action;
+use crate::etcd::with_warning;
+use crate::plan::progress::stale::health::check_survived;
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Saves the database, once for each plan. If members hold different data, it comes from a trusted one.
+    pub(super) async fn back_up(&mut self, action: &Action, dir: &str) -> Result<(), Finding> {
+        let (plan, seen) = (self.plan, &self.progress.seen);
+        let folder = Path::new(&plan.source.file).parent().unwrap_or(Path::new("")).join(dir);
+        let cluster_name = plan.topology.cluster.name.replace('/', "_");
+        let file = folder.join(format!("{cluster_name}-{}.db", plan.plan_id));
+        let divergence =
+            plan.requires().divergence.clone().or(self.evidence.comparison().by_majority());
+        let sources = divergence.map_or_else(|| seen.clone(), |found| found.backup_sources(seen));
+        let saving = self.etcd.call(action, Call::Backup(&file), &sources);
+        let warn = |warning: Finding| {
+            let line = format!("{}: `etcdplan explain {}`", warning.message.as_str(), warning.code);
+            self.operator.show(Event::Output(&line.into()));
+        };
+        with_warning(saving, self.etcd.room_runs_out(&sources), warn).await
+    }
+
+    pub(super) async fn compact(&mut self, action: &Action, revision: u64) -> Result<(), Finding> {
+        self.call(action, Call::Compact(revision, self.step_timeout)).await?;
+        self.tell_sizes(action).await
+    }
+
+    pub(super) async fn defragment(&mut self, action: &Action) -> Result<(), Finding> {
+        let member = self.progress.member(action);
+        if let Some((then, now)) = self.last_defragmented.as_ref().zip(member) {
+            check_survived(action, then, now)?;
+        }
+        self.last_defragmented = member.cloned();
+        let answer = self
+            .etcd
+            .call(action, Call::Defragment(member, self.step_timeout), &self.progress.seen)
+            .await;
+        // A sole voter renews no lease while it defragments. The next observation takes the lock again.
+        if self.lock.may_be_lost() {
+            self.lock.release(self.etcd.now()).await;
+        }
+        answer?;
+        self.tell_sizes(action).await
+    }
+
+    /// A member that has caught up by a snapshot rejects its own announcement with "too many requests" until it has
+    /// applied a later entry. On an idle cluster none comes, and the member never serves.
+    pub(super) async fn wake_started_member(&self) {
+        let seen = &self.progress.seen;
+        let start = self.progress.done.last().filter(|action| action.op().starts());
+        let member = start.and_then(|start| self.progress.member(start));
+        let is_waiting = member.is_some_and(|live| live.name.is_some() && live.is_heard_of());
+        if is_waiting && seen.leader.is_some() {
+            self.etcd.append_entry().await;
+        }
+    }
+
+    /// An upgrade that began before the leader has ended the downgrade would leave it enabled.
+    pub(super) async fn wait_for_end_of_downgrade(&mut self) {
+        if let Some(to) = self.plan.downgrade()
+            && !self.etcd.wait_for_end_of_downgrade(to).await
+        {
+            let line = "the downgrade is still enabled: the leader ends it once every member runs the older etcd";
+            self.operator.show(Event::Output(&line.into()));
+        }
+    }
+
+    /// Shows what a step has left of its member's database.
+    async fn tell_sizes(&mut self, action: &Action) -> Result<(), Finding> {
+        let Some(member) = self.progress.member(action) else { return Ok(()) };
+        let Some((size, in_use)) = self.etcd.database_sizes(member).await else {
+            return Ok(());
+        };
+        self.tell(&format!("the database of {member} now has {size}, with {in_use} in use").into())
+    }
+}

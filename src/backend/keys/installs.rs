@@ -1,0 +1,40 @@
+//! The keys that record the calls of the hook `install`. They must outlast any other apply.
+
+use crate::backend::{Etcd, Keys};
+use crate::base::finding::{Finding, code};
+use crate::cluster::observation::Observation;
+use crate::evidence::installs::{Install, Installs};
+
+/// Each key ends with a host's address.
+const PREFIX: &str = "etcdplan/install/";
+
+/// All records, also those that a start has proven since. An alarm or missing rights may hide them. That must not
+/// block a repair, so the error is a warning. No hook runs without a leader, so an outage is not made longer by a request
+/// for them.
+pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<Installs, Finding> {
+    if seen.leader.is_none() {
+        return Ok(Installs::default());
+    }
+    let found = etcd.read_keys(Keys::Below(PREFIX), seen.standing().has_quorum()).await;
+    let found = found.map_err(|why| {
+        let message = "it is unknown whether the hook `install` has left another etcd on a host";
+        Finding::warning(code::UNTRIED_INSTALL, message)
+            .detail(format!("the keys below `{PREFIX}` cannot be read: {why}"))
+    })?;
+    let records = found.into_iter().filter_map(|(key, value)| {
+        Some((key.strip_prefix(PREFIX)?.to_owned(), serde_json::from_slice(&value).ok()?))
+    });
+    Ok(Installs(records.collect()))
+}
+
+/// The error is etcd's message.
+pub(crate) async fn write(etcd: &impl Etcd, host: &str, install: Install) -> Result<(), String> {
+    // Serializing a version and numbers cannot fail.
+    let value = serde_json::to_string(&install).unwrap_or_default();
+    etcd.write_key(&format!("{PREFIX}{host}"), &value).await
+}
+
+/// If this fails, the record stays proven for as long as its member runs.
+pub(crate) async fn delete(etcd: &impl Etcd, host: &str) {
+    let _ = etcd.delete_key(&format!("{PREFIX}{host}")).await;
+}

@@ -1,0 +1,29 @@
+//! The keys that name the members for which the hook `afterStart` has yet to run.
+//!
+//! They are apart from the record of the last apply, because they must outlast any other apply.
+
+use std::collections::BTreeSet;
+
+use crate::backend::{Etcd, Keys};
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::Observation;
+
+/// Each key ends with a member's id, and its value names the run that wrote it.
+const PREFIX: &str = "etcdplan/out-of-service/";
+
+/// An alarm or missing rights may hide the keys. That must not block a repair, and a later apply still finds them.
+pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> BTreeSet<MemberId> {
+    let found = etcd.read_keys(Keys::Below(PREFIX), seen.standing().has_quorum()).await;
+    let keys = found.unwrap_or_default().into_keys();
+    keys.filter_map(|key| key.strip_prefix(PREFIX)?.parse().ok()).collect()
+}
+
+/// The error is etcd's message.
+pub(crate) async fn write(etcd: &impl Etcd, member: MemberId) -> Result<(), String> {
+    etcd.write_key(&format!("{PREFIX}{member}"), &etcd.holder()).await
+}
+
+/// If this fails, the next apply runs the hook once more, which hooks must allow.
+pub(crate) async fn delete(etcd: &impl Etcd, member: MemberId) {
+    let _ = etcd.delete_key(&format!("{PREFIX}{member}")).await;
+}

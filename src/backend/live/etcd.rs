@@ -1,0 +1,228 @@
+//! [`Etcd`] on a real cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::net::UnixListener;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::backend::{Call, Clock, Etcd, Keys, Lease};
+use crate::base::amount::{Size, now};
+use crate::base::finding::Finding;
+use crate::base::url::{Url, Urls};
+use crate::base::version::Version;
+use crate::cluster::action::Action;
+use crate::cluster::member::{ClusterId, MemberId};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::etcd::{Cluster, Lock, LockAttempt, lock_holder, lock_machine};
+use crate::evidence::certificates::Certificates;
+use crate::evidence::comparison::{Comparison, Verification};
+use crate::evidence::databases::Databases;
+use crate::evidence::features::Features;
+use crate::evidence::links::BrokenLink;
+use crate::evidence::silence::Silence;
+use crate::evidence::v2::V2KeysReport;
+use crate::topology::Topology;
+
+impl Clock for Cluster {
+    fn now(&self) -> Duration {
+        static FIRST_CALL: LazyLock<Instant> = LazyLock::new(Instant::now);
+        FIRST_CALL.elapsed()
+    }
+
+    fn date(&self) -> String {
+        now()
+    }
+
+    async fn sleep(&self, span: Duration) {
+        sleep(span).await;
+    }
+}
+
+impl Etcd for Cluster {
+    type Lease = Lock;
+    type LocalLock = UnixListener;
+
+    fn for_lost_cluster(&self, lost: &Observation, more: &Urls) -> Result<Self, Finding> {
+        self.for_lost_cluster(lost, more)
+    }
+
+    async fn look(&self) -> Result<Observation, Vec<Finding>> {
+        self.look().await
+    }
+
+    fn databases(&self) -> Databases {
+        self.databases()
+    }
+
+    fn broken_links(&self) -> Vec<BrokenLink> {
+        self.broken_links()
+    }
+
+    async fn database_sizes(&self, member: &LiveMember) -> Option<(Size, Size)> {
+        self.database_sizes(member).await
+    }
+
+    async fn revision(&self, endpoint: &Url) -> Option<u64> {
+        self.revision(endpoint).await.ok()?.try_into().ok()
+    }
+
+    async fn compare(&self, live: &Observation) -> Comparison {
+        self.compare(live).await
+    }
+
+    async fn verify(&self, live: &Observation) -> Verification {
+        self.verify(live).await
+    }
+
+    async fn certificates(
+        &self,
+        live: &Observation,
+        topology: Option<&Topology>,
+        took: Duration,
+    ) -> Certificates {
+        self.certificates(live, topology, took).await
+    }
+
+    async fn fresh_certificates(&self, live: &Observation, topology: &Topology) -> Certificates {
+        self.fresh_certificates(live, topology).await
+    }
+
+    async fn features(&self, live: &Observation, to: Version) -> Features {
+        self.features(live, to).await
+    }
+
+    async fn v2_keys(&self, live: &Observation) -> Vec<V2KeysReport> {
+        self.v2_keys(live).await
+    }
+
+    async fn removed_corrupt(&self, live: &Observation) -> BTreeSet<MemberId> {
+        self.removed_corrupt(live).await
+    }
+
+    async fn denies_root(&self) -> Option<String> {
+        self.denies_root().await
+    }
+
+    async fn is_defragmenting(&self) -> bool {
+        self.is_defragmenting().await
+    }
+
+    async fn is_silent(&self, member: &LiveMember) -> bool {
+        self.is_silent(member).await
+    }
+
+    async fn count_traffic(&self) {
+        self.count_traffic().await;
+    }
+
+    fn awaits_silence(&self) -> bool {
+        self.awaits_silence()
+    }
+
+    fn silence(&self) -> Silence {
+        self.silence()
+    }
+
+    fn continue_silence(&self, earlier: &Silence) {
+        self.continue_silence(earlier);
+    }
+
+    async fn accepts_connections(&self, url: &Url) -> bool {
+        let Some(port) = url.port() else { return false };
+        let connection = TcpStream::connect((url.host(), port));
+        matches!(timeout(Duration::from_secs(1), connection).await, Ok(Ok(_)))
+    }
+
+    async fn resolve(&self, name: &str) -> Option<BTreeSet<String>> {
+        let found = timeout(Duration::from_secs(3), lookup_host((name, 0))).await.ok()?.ok()?;
+        Some(found.map(|found| found.ip().to_canonical().to_string()).collect())
+    }
+
+    async fn cluster_at_peer_url(&self, url: &Url) -> Option<ClusterId> {
+        self.cluster_at_peer_url(url).await
+    }
+
+    async fn wait_for_start(&self, client_urls: &Urls) {
+        self.wait_for_start(client_urls).await;
+    }
+
+    async fn append_entry(&self) {
+        let _ = timeout(Duration::from_secs(1), self.append_entry()).await;
+    }
+
+    async fn wait_for_end_of_downgrade(&self, to: Version) -> bool {
+        self.wait_for_end_of_downgrade(to).await
+    }
+
+    async fn call(
+        &self,
+        action: &Action,
+        call: Call<'_>,
+        live: &Observation,
+    ) -> Result<(), Finding> {
+        match call {
+            Call::Members(call, plan) => {
+                self.call(live, &action.member, call, |member| plan.name(member)).await
+            }
+            Call::Backup(file) if file.exists() => Ok(()),
+            Call::Backup(file) => self.backup(live, file).await.map(drop),
+            Call::Compact(revision, limit) => self.compact(live, action, revision, limit).await,
+            Call::Defragment(member, limit) => self.defragment(member, action, limit).await,
+            Call::Disarm(alarm) => self.disarm(live, action, alarm).await,
+            Call::EnableDowngrade(to) => self.enable_downgrade(action, to).await,
+            Call::CancelDowngrade => self.cancel_downgrade(action).await,
+        }
+    }
+
+    async fn room_runs_out(&self, live: &Observation) -> Finding {
+        self.room_runs_out(live).await
+    }
+
+    async fn cause_raft_snapshots(&self, members: &[LiveMember]) -> Result<usize, Finding> {
+        self.cause_raft_snapshots(members).await
+    }
+
+    async fn read_keys(
+        &self,
+        keys: Keys<'_>,
+        has_quorum: bool,
+    ) -> Result<BTreeMap<String, Vec<u8>>, String> {
+        match keys {
+            Keys::One(key) => self.read_key(key, has_quorum).await,
+            Keys::Below(prefix) => self.read_prefix(prefix, has_quorum).await,
+        }
+    }
+
+    async fn write_key(&self, key: &str, value: &str) -> Result<(), String> {
+        self.write_key(key, value).await
+    }
+
+    async fn delete_key(&self, key: &str) -> Result<(), String> {
+        self.delete_key(key).await
+    }
+
+    fn holder(&self) -> String {
+        lock_holder()
+    }
+
+    async fn try_lock(self: &Arc<Self>) -> Result<LockAttempt<Lock>, Finding> {
+        Lock::attempt(self, &lock_holder()).await
+    }
+
+    fn lock_locally(&self, cluster: ClusterId) -> Result<UnixListener, Finding> {
+        lock_machine(cluster)
+    }
+}
+
+impl Lease for Lock {
+    fn age(&self) -> Duration {
+        self.renewed_at().elapsed()
+    }
+
+    async fn release(self) {
+        self.release().await;
+    }
+}

@@ -1,0 +1,53 @@
+//! Exit codes, and which findings lead to each.
+
+use crate::base::finding::{Finding, Severity, code};
+
+/// How a command ended. The codes never change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Exit {
+    /// Success.
+    Done = 0,
+    /// An error, before anything was changed.
+    Error = 1,
+    /// There are changes; only with `--detailed-exitcode`.
+    Changes = 2,
+    /// Refused by a rule, or not healthy.
+    Refused = 3,
+    /// The saved plan is stale; nothing was changed.
+    Stale = 4,
+    /// Stopped part-way: run again to continue.
+    Partial = 5,
+    /// Wrong usage. clap's own 2 would mean "there are changes".
+    Usage = 64,
+    /// Interrupted before anything was changed.
+    Interrupted = 130,
+}
+
+impl Exit {
+    /// The exit code of a command that stops with these findings before changing anything.
+    pub fn after(findings: &[Finding]) -> Self {
+        let codes = [
+            (code::USAGE, Self::Usage),
+            (code::CANNOT_ASK, Self::Usage),
+            (code::STALE_PLAN, Self::Stale),
+            (code::INTERRUPTED, Self::Interrupted),
+            (code::STOPPED_AS_ASKED, Self::Done),
+        ];
+        let has = |code| findings.iter().any(|finding| finding.code == code);
+        if let Some((_, exit)) = codes.into_iter().find(|(code, _)| has(*code)) {
+            return exit;
+        }
+        match findings.iter().map(|finding| finding.severity).max() {
+            Some(Severity::Error) => Self::Error,
+            Some(Severity::Refusal | Severity::NotYet) => Self::Refused,
+            Some(Severity::Warning) | None => Self::Done,
+        }
+    }
+
+    /// The combined exit code of several results.
+    pub(crate) fn worst(exits: &[Self]) -> Self {
+        let order = [Self::Usage, Self::Error, Self::Refused, Self::Changes];
+        order.into_iter().find(|exit| exits.contains(exit)).unwrap_or(Self::Done)
+    }
+}

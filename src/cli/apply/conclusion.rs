@@ -1,0 +1,159 @@
+//! What `apply` prints at its end.
+
+use crate::apply::ending::{Ending, Outcome, Shortfall};
+use crate::base::finding::{Finding, code};
+use crate::cli::args::{Apply, command_line};
+use crate::cli::console::Console;
+use crate::cli::progress::{ProgressView, in_words};
+use crate::cluster::observation::Disturbance;
+use crate::cluster::quorum::Standing;
+use crate::machines::Machines;
+use crate::plan::document::Document;
+use crate::plan::job::Job;
+use crate::plan::purpose::Purpose;
+use crate::plan::{Performer, Step, Summary};
+
+/// Reports how the run has ended.
+pub(super) fn conclude(
+    plan: &Document,
+    ending: &Ending,
+    (progress, machines): (&ProgressView, &Machines),
+    args: &Apply,
+    console: Console,
+) -> Result<(), Vec<Finding>> {
+    let outcome = match &ending.result {
+        Ok(outcome) => outcome,
+        Err(findings) => {
+            console.note("");
+            if !ending.is_ended_by(code::INTERRUPTED) && !ending.is_ended_by(code::STOPPED_AS_ASKED)
+            {
+                console.report(findings);
+            }
+            if ending.has_acted {
+                console.report(ending.aftermath.warning.as_slice());
+                say_how_to_continue(plan, progress, ending.aftermath.standing, console);
+            } else {
+                console.note("Nothing was changed.");
+            }
+            return Ok(());
+        }
+    };
+    if plan.purpose() == Purpose::Destroy {
+        name_data_left(plan, machines, console);
+    }
+    console.note("");
+    // The cluster shows that a member has stopped, but only its host shows that it stays down.
+    let is_by_hand = plan.steps.iter().any(|step| step.by == Performer::Hand);
+    let if_destroyed = if is_by_hand {
+        "is stopped. It is disabled only if no script has said that a member may start again"
+    } else {
+        "is stopped and disabled"
+    };
+    console.note(state(plan, outcome.standing, if_destroyed));
+    console.report(ending.aftermath.warning.as_slice());
+    print_outcome(plan, outcome, ending.has_acted, console)?;
+    warn_of_the_lost(plan, console);
+    name_new_cluster(plan, args, console);
+    Ok(())
+}
+
+/// The cluster's standing in words. A cluster that is being destroyed is described as `if_destroyed`.
+fn state(plan: &Document, standing: Option<Standing>, if_destroyed: &str) -> String {
+    let cluster = &plan.topology.cluster.name;
+    match standing {
+        _ if plan.purpose() == Purpose::Destroy => format!("`{cluster}` {if_destroyed}"),
+        Some(standing) => format!("`{cluster}` has {}", in_words(standing)),
+        None => format!("`{cluster}` could not be observed at the end"),
+    }
+}
+
+/// Prints the verdict, the last line of a run, and the findings that qualify them.
+fn print_outcome(
+    plan: &Document,
+    outcome: &Outcome,
+    has_acted: bool,
+    console: Console,
+) -> Result<(), Vec<Finding>> {
+    console.report(&outcome.findings);
+    let verdict = outcome.verdict.as_ref().map(|line| format!("{line}\n")).unwrap_or_default();
+    let Summary { add, change, destroy, .. } = plan.summary;
+    let last_line = if has_acted {
+        format!("Apply complete! {add} added, {change} changed, {destroy} destroyed.")
+    } else {
+        "No changes. Every step was already done.".to_owned()
+    };
+    let but = match (outcome.shortfall, outcome.alarms.first()) {
+        (Some(Shortfall::DifferentData), _) => "But the members hold different data.\n",
+        (_, Some(Disturbance::NoSpace)) => "But the NOSPACE alarm still blocks writes.\n",
+        (_, Some(_)) => "But the CORRUPT alarm still blocks writes.\n",
+        (Some(Shortfall::OtherVersion), None) => "But a member runs another version of etcd.\n",
+        (Some(Shortfall::Unhealthy), None) => "But the cluster is not healthy.\n",
+        (None, None) => "",
+    };
+    console.print(&format!("{verdict}{last_line}\n{but}")).map(drop)
+}
+
+/// Prints the cluster's standing, the steps that are left, and the command that continues.
+fn say_how_to_continue(
+    plan: &Document,
+    progress: &ProgressView,
+    standing: Option<Standing>,
+    console: Console,
+) {
+    let (done, all) = (progress.done, progress.steps.len());
+    let standing = state(plan, standing, "may still run");
+    let left = if done < all { " Left:" } else { "" };
+    console.note(format!("Stopped after {done} of {all} steps. {standing}.{left}"));
+    for (number, step) in (1..).zip(&progress.steps).skip(done) {
+        console.note(format!("   {number:>2}  {step}"));
+    }
+    let left_out: &[_] =
+        if plan.still_needs_replace(done) { &["until"] } else { &["until", "replace"] };
+    console.note(format!("To continue: `{}`", command_line(&["apply"], left_out)));
+    // A recovery that restarts members may be able to leave one out. A restored cluster starts with only one.
+    let restarts_members = plan.is_recovery() && plan.goal().id == plan.base.cluster_id;
+    let next = plan.steps.get(done).filter(|step| restarts_members && step.op().starts());
+    if let Some(Step { action, .. }) = next {
+        let (file, member) = (&plan.source.file, &action.member);
+        let recover = ["etcdplan", "recover", "-f", file, "--lost", member, "-o", "recovery.json"];
+        let recover = shell_words::join(recover);
+        console.note(format!(
+            "If etcd does not start on its data, recover without that member: `{recover}`"
+        ));
+    }
+}
+
+/// Warns that the lost members must be assumed to still have the old cluster's data and settings.
+fn warn_of_the_lost(plan: &Document, console: Console) {
+    let names: Vec<&str> = plan.confirm_lost.iter().map(|name| &**name).collect();
+    if !names.is_empty() && plan.goal().id != plan.base.cluster_id {
+        let names = names.join(", ");
+        console.note(format!(
+            "Never start etcd on {names}: the data there could bring the old cluster back."
+        ));
+    }
+}
+
+/// Names the directories that a destroyed cluster leaves behind.
+fn name_data_left(plan: &Document, machines: &Machines, console: Console) {
+    console.note("");
+    for job in Job::all(plan) {
+        let dir = machines
+            .data_directory(&job)
+            .map_or("its data directory".to_owned(), |dir| format!("`{dir}`"));
+        console.note(format!(
+            "The data of {} stays in {dir} on `{}`.",
+            job.member,
+            job.place().host
+        ));
+    }
+}
+
+/// Prints the id of a new cluster, which the file does not contain yet.
+pub(super) fn name_new_cluster(plan: &Document, args: &Apply, console: Console) {
+    let is_unnamed = args.requests.bootstrap && plan.topology.cluster.id.is_none();
+    if let Some(id) = plan.new_cluster().or(is_unnamed.then_some(plan.base.cluster_id)) {
+        console
+            .note(format!("Write the id of the new cluster into the file: `cluster.id: \"{id}\"`"));
+    }
+}

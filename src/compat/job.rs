@@ -1,0 +1,106 @@
+//! The released [`Job`], and the released functions that take one. The engine's job names its kind, which this type
+//! shows only by the shape of its fields.
+
+use std::collections::BTreeMap;
+
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::base::url::Urls;
+use crate::cluster::action::{DataLocation, HostTask};
+use crate::cluster::member::{ClusterId, Name};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::machines::{Machines, Script};
+use crate::plan::job::{self, JobKind};
+use crate::plan::{Plan, Step};
+use crate::topology::MemberSpec;
+
+/// The work on a host for one step.
+#[derive(Clone, Debug)]
+pub struct Job {
+    /// The plan's id.
+    pub plan: String,
+    /// The step's number.
+    pub step: usize,
+    /// The member, as the plan calls it.
+    pub member: Name,
+    /// What is done to it.
+    pub task: HostTask,
+    /// The member as the cluster lists it, or did before it was removed. None: it is not listed yet.
+    pub live: Option<LiveMember>,
+    /// Its entry in the topology file. `None`: the member is being removed.
+    pub entry: Option<MemberSpec>,
+    /// Every member that the cluster lists, including this one, each with a unique name.
+    pub members: Vec<(Name, Urls)>,
+    /// The cluster's id. `None`: these members bootstrap a new cluster.
+    pub cluster: Option<ClusterId>,
+    /// In a recovery that restores data: the ids of the lost cluster and of the new one. They are equal after
+    /// `--force-new-cluster`.
+    pub recovery: Option<(ClusterId, ClusterId)>,
+}
+
+impl Job {
+    /// The job for a step, based on the last observation of the cluster. `None`: the step uses etcd's API.
+    pub fn new(plan: &Plan, step: &Step, live: &Observation) -> Option<Self> {
+        job::Job::for_step(&plan.clone().into(), step, live).map(Self::released)
+    }
+
+    /// A start job for a member of the topology file, regardless of the live cluster.
+    pub fn at_home(entry: &MemberSpec) -> Self {
+        Self::released(job::Job::at_home(entry))
+    }
+
+    /// Where the job runs. For a move, this is the destination.
+    pub fn place(&self) -> &DataLocation {
+        self.task.place()
+    }
+
+    /// Whether the member has never run. Only a new member may start without data: an existing one would have
+    /// forgotten its votes.
+    pub fn is_new(&self) -> bool {
+        self.for_engine().is_new()
+    }
+
+    /// The settings of etcd that follow from the topology file and the member list.
+    pub fn settings(&self) -> BTreeMap<String, String> {
+        self.for_engine().settings()
+    }
+
+    pub(super) fn for_engine(&self) -> job::Job {
+        let Self { plan, step, member, task, live, entry, members, cluster, recovery } =
+            self.clone();
+        let kind = match recovery {
+            Some((lost, new)) if lost == new => JobKind::InPlace(lost),
+            Some((lost, new)) => JobKind::Restore { lost, new },
+            None if matches!(&*members, [(only, _)] if *only == member) => JobKind::Bootstrap,
+            None => JobKind::Change,
+        };
+        let (plan, step) = (Some(plan), Some(step));
+        job::Job { plan, step, member, task, kind, live, entry, members, cluster }
+    }
+
+    fn released(job: job::Job) -> Self {
+        let job::Job { plan, step, member, task, kind, live, entry, members, cluster } = job;
+        let (plan, step) = (plan.unwrap_or_default(), step.unwrap_or_default());
+        let recovery = kind.replaced_cluster();
+        Self { plan, step, member, task, live, entry, members, cluster, recovery }
+    }
+}
+
+impl Machines {
+    /// The script that the operator must run for this job. `None`: [`perform`](Self::perform) does the job.
+    pub fn by_hand(&self, job: &Job) -> Option<Script> {
+        self.script_for_operator(&job.for_engine())
+    }
+
+    /// Performs a job, and passes each line of its output to `say`. It is safe to repeat.
+    ///
+    /// After an error with `Severity::NotYet`, the job may have taken effect or may still do so. Any other
+    /// error is final: a retry will not help.
+    pub async fn perform(
+        &self,
+        job: &Job,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        self.do_job(&job.for_engine(), say).await
+    }
+}

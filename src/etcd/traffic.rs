@@ -1,0 +1,162 @@
+//! Whether bytes still arrive from a member's peers.
+//!
+//! A host that loses power closes no connection, so etcd counts it as an active peer until TCP gives up, for minutes.
+//! The counters of received bytes tell more, if they are read twice. What they count (`rafthttp/stream.go`):
+//!
+//! | a living peer sends | how often | counted under |
+//! |---|---|---|
+//! | to its leader: answers to raft's heartbeats | every 100 ms, and for each linearizable read | its id |
+//! | to every member: the link's heartbeats | every 1.7 s | `From="0"` |
+//!
+//! So a follower's counter for another follower stands still although both are well.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::Instant;
+
+use super::Cluster;
+use super::connect::Encoding;
+use super::metrics::Metrics;
+use crate::cluster::member::MemberId;
+use crate::evidence::silence::{Received, Silence};
+
+/// How long a counter must stand still. This is etcd's own read timeout between peers: three heartbeats of a link.
+pub(super) const SILENCE: Duration = Duration::from_secs(5);
+
+/// What is known of the bytes that the members receive.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Traffic {
+    /// The counters of each member whose metrics were read.
+    members: BTreeMap<MemberId, Counters>,
+    /// The silence that an earlier command has waited for.
+    pub(super) earlier: Silence,
+}
+
+/// What a counter shows. Of several counters, the last in this order counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Flow {
+    /// It has stood still for [`SILENCE`].
+    Silent,
+    /// It has not moved, but was not watched for long enough.
+    Undecided,
+    /// It has moved, or there is no counter to go by.
+    NotSilent,
+}
+
+/// The counters of one process, while it keeps its role.
+#[derive(Clone, Debug)]
+struct Counters {
+    tenure: Tenure,
+    /// When the first page arrived.
+    began: Instant,
+    /// When the last page was requested. Its values are at least that new.
+    read_at: Instant,
+    by_sender: BTreeMap<MemberId, Counter>,
+}
+
+/// Readings are compared only if this is the same: a new process counts from zero, and only a leader gets answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Tenure {
+    started_at: u64,
+    leads: bool,
+    leader_changes: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Counter {
+    bytes: u64,
+    /// When the first page with this value arrived.
+    since: Instant,
+}
+
+impl Cluster {
+    /// Reads the counters at all known endpoints, so that the time of silence can pass during other work.
+    pub(crate) async fn count_traffic(&self) {
+        let named = self.settings.endpoints.iter().chain(&self.settings.members);
+        let pages = named.filter(|url| !url.is_socket());
+        join_all(pages.map(|url| self.read_metrics(url, Encoding::Gzip))).await;
+    }
+
+    /// Whether a member of the last observation will count as silent if the counters stand still a little longer.
+    pub(crate) fn awaits_silence(&self) -> bool {
+        self.state().awaits_silence
+    }
+
+    /// The silence that the last observation rests on. It is empty if there is a leader, or if no member is silent.
+    pub(crate) fn silence(&self) -> Silence {
+        self.state().silence.clone()
+    }
+
+    /// Continues the silence that an earlier command has seen. It lasts for as long as the counters are the same.
+    pub(crate) fn continue_silence(&self, earlier: &Silence) {
+        self.state().traffic.earlier = earlier.clone();
+    }
+}
+
+impl Traffic {
+    /// Records a page that was `requested`, and has `arrived`, at these times.
+    pub(super) fn record(&mut self, page: &Metrics, requested: Instant, arrived: Instant) {
+        let Some((owner, tenure)) = page.owner().zip(Tenure::of(page)) else { return };
+        let earlier = self.members.remove(&owner).filter(|earlier| earlier.tenure == tenure);
+        let by_sender = page.received_bytes().map(|(sender, bytes)| {
+            let known = earlier.as_ref().and_then(|earlier| earlier.by_sender.get(&sender));
+            let unchanged = known.copied().filter(|known| known.bytes == bytes);
+            (sender, unchanged.unwrap_or(Counter { bytes, since: arrived }))
+        });
+        let by_sender = by_sender.collect();
+        let began = earlier.map_or(arrived, |earlier| earlier.began);
+        self.members.insert(owner, Counters { tenure, began, read_at: requested, by_sender });
+    }
+
+    /// What the member with this page receives from anyone, the links' heartbeats included.
+    pub(super) fn in_all(&self, page: &Metrics) -> Flow {
+        let earlier = page.owner().and_then(|owner| self.earlier.0.get(&owner));
+        if earlier.is_some_and(|earlier| Some(*earlier) == received(page)) {
+            return Flow::Silent;
+        }
+        let flows = self
+            .counters(page)
+            .and_then(|all| all.by_sender.values().map(|counter| all.flow(*counter)).max());
+        flows.unwrap_or(Flow::NotSilent)
+    }
+
+    /// The raft messages that the member with this page receives from a peer. `None`: it has counted none.
+    pub(super) fn of_peer(&self, page: &Metrics, peer: MemberId) -> Option<Flow> {
+        let all = self.counters(page)?;
+        Some(all.flow(*all.by_sender.get(&peer)?))
+    }
+
+    fn counters(&self, page: &Metrics) -> Option<&Counters> {
+        self.members.get(&page.owner()?).filter(|all| Some(all.tenure) == Tenure::of(page))
+    }
+}
+
+/// All that the process with this page has received. `None`: it has no counter.
+pub(super) fn received(page: &Metrics) -> Option<Received> {
+    let bytes = page.received_bytes().map(|(_, bytes)| bytes).reduce(u64::wrapping_add)?;
+    Some(Received { started_at: page.started_at()?, bytes })
+}
+
+impl Counters {
+    fn flow(&self, counter: Counter) -> Flow {
+        if self.read_at.saturating_duration_since(counter.since) >= SILENCE {
+            Flow::Silent
+        } else if counter.since == self.began {
+            Flow::Undecided
+        } else {
+            Flow::NotSilent
+        }
+    }
+}
+
+impl Tenure {
+    fn of(page: &Metrics) -> Option<Self> {
+        Some(Self {
+            started_at: page.started_at()?,
+            leads: page.leads()?,
+            leader_changes: page.number("etcd_server_leader_changes_seen_total")?,
+        })
+    }
+}

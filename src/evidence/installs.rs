@@ -1,0 +1,84 @@
+//! Where the hook `install` may have left an etcd that has not run there yet.
+//!
+//! The version that a member runs says nothing about the version that its host will start. So a run records each call
+//! of that hook in the cluster before it begins, and the record counts until the member is seen to have started with it.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::finding::{Finding, code};
+use crate::base::version::Version;
+use crate::cluster::member::MemberId;
+use crate::cluster::model::is_same_start;
+use crate::cluster::observation::{LiveMember, Observation};
+
+/// The last call of the hook for each host, by the host's address.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Installs(pub BTreeMap<String, Install>);
+
+/// A call of the hook `install`. It may have had its effect, a part of it, or none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Install {
+    /// The version that the hook was asked for.
+    pub version: Version,
+    /// The member that it ran for.
+    #[serde(rename = "memberID")]
+    pub member: MemberId,
+    /// When that member's process had started, if it answered then and said so.
+    pub started_at: Option<u64>,
+    /// Whether that member was running then.
+    pub was_running: bool,
+}
+
+impl Install {
+    pub(crate) fn new(version: Version, member: &LiveMember) -> Self {
+        let (started_at, was_running) = (member.started_at, member.health.may_run());
+        Self { version, member: member.id, started_at, was_running }
+    }
+
+    /// Whether its member has started since, and runs that version.
+    pub(crate) fn is_proven(self, live: &Observation) -> bool {
+        live.member(self.member).is_some_and(|member| {
+            let is_old = self.was_running && is_same_start(self.started_at, member.started_at);
+            member.version == Some(self.version) && !is_old
+        })
+    }
+}
+
+impl Installs {
+    /// The calls that no start has proven yet.
+    pub(crate) fn unproven(&self, live: &Observation) -> Self {
+        let mut unproven = self.clone();
+        unproven.0.retain(|_, install| !install.is_proven(live));
+        unproven
+    }
+
+    /// The call for a member's host. After a restore, the member on that host has another id.
+    pub(crate) fn of(&self, member: &LiveMember) -> Option<Install> {
+        let is_its = |(host, install): &(&String, &Install)| {
+            install.member == member.id || member.peer_urls.iter().any(|url| url.host() == *host)
+        };
+        self.0.iter().find(is_its).map(|(_, install)| *install)
+    }
+
+    /// A warning for each of these members that may be unable to start again.
+    pub(crate) fn warnings<'a>(
+        &self,
+        members: impl IntoIterator<Item = &'a LiveMember>,
+    ) -> Vec<Finding> {
+        let warning = |member: &LiveMember| {
+            let version = self.of(member)?.version;
+            let message = format!("it is unknown which etcd the next start of {member} will use");
+            let is_older = member.version.is_some_and(|runs| version.is_minor_before(runs));
+            Finding::warning(code::UNTRIED_INSTALL, message)
+                .detail(format!("the hook `install` was called for etcd {version} on its host, and {member} has not started with that since"))
+                .details(is_older.then(|| format!("etcd {version} cannot start there once a downgrade to it is cancelled")))
+                .help("to install `cluster.version` there and restart that member, apply a file that has this hook")
+                .into()
+        };
+        members.into_iter().filter_map(warning).collect()
+    }
+}

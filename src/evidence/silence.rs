@@ -1,0 +1,22 @@
+//! The proof that the survivors of a lost cluster receive nothing from any peer.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::member::MemberId;
+
+/// What each survivor had received from its peers, after it had received nothing for 5 s.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub struct Silence(pub BTreeMap<MemberId, Received>);
+
+/// How much an etcd process has received from all its peers. While both values stay the same, nothing has arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Received {
+    /// When the process started, in milliseconds since 1970 by its own clock.
+    pub started_at: u64,
+    /// The sum of its counters.
+    pub bytes: u64,
+}

@@ -1,0 +1,135 @@
+//! Gathers the evidence that a plan is made from. `plan/make.rs` then judges it, without any I/O.
+
+pub(crate) mod look;
+pub(crate) mod planning;
+pub(crate) mod remains;
+pub(crate) mod status;
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use futures_util::future::{OptionFuture, join_all};
+
+use crate::backend::keys::{installs, last_apply, out_of_service};
+use crate::backend::{Etcd, Hosts};
+use crate::base::finding::{Finding, code};
+use crate::base::url::Url;
+use crate::cluster::observation::Observation;
+use crate::evidence::features::Features;
+use crate::evidence::hosts;
+use crate::evidence::recording::{Evidence, Recording};
+use crate::plan::progress::interrupted_move;
+use crate::topology::{Hook, Hooks, MemberSpec, Topology};
+
+use look::look;
+
+/// A topology file, and the hosts that it names.
+pub(crate) struct TopologyFile<'a, H> {
+    pub topology: &'a Topology,
+    pub hooks: &'a Hooks,
+    pub hosts: &'a H,
+}
+
+/// An observation with its evidence. Host names are resolved too, because two names may point to one machine.
+pub(crate) async fn recording(
+    file: Option<TopologyFile<'_, impl Hosts>>,
+    cluster: &impl Etcd,
+) -> Result<Recording, Vec<Finding>> {
+    let wanted = file.as_ref();
+    let began = cluster.now();
+    let live = match look(cluster).await {
+        Ok(live) => live,
+        Err(why) => return look_during_move(wanted.map(|wanted| wanted.hosts), why).await,
+    };
+    let certificates = cluster.certificates(
+        &live,
+        wanted.map(|wanted| wanted.topology),
+        cluster.now().saturating_sub(began),
+    );
+    // A driver that probes the hosts sees their listeners, and names the programs.
+    let unprobed = wanted.filter(|wanted| !wanted.topology.driver.capabilities().probes_hosts);
+    let listening =
+        OptionFuture::from(unprobed.map(|wanted| listening(wanted.topology, &live, cluster)));
+    let (certificates, data, listening, installs) = tokio::join!(
+        certificates,
+        cluster.compare(&live),
+        listening,
+        installs::read(cluster, &live)
+    );
+    let has_hook = |hook| wanted.is_some_and(|wanted| wanted.hooks.program(hook).is_some());
+    let unread = installs.as_ref().err().filter(|_| has_hook(Hook::Install));
+    let evidence = Evidence {
+        checks: unread.into_iter().cloned().collect(),
+        databases: cluster.databases(),
+        broken_links: cluster.broken_links(),
+        data,
+        certificates,
+        installs: installs.unwrap_or_default().unproven(&live),
+        listening: listening.unwrap_or_default(),
+        removed_corrupt: cluster.removed_corrupt(&live).await,
+        intent: last_apply::intent(cluster, &live).await?,
+        out_of_service: if has_hook(Hook::AfterStart) {
+            out_of_service::read(cluster, &live).await
+        } else {
+            BTreeSet::new()
+        },
+        features: match wanted.and_then(|wanted| wanted.topology.cluster.version) {
+            Some(version) => cluster.features(&live, version).await,
+            None => Features::default(),
+        },
+        ..Evidence::default()
+    };
+    let entries = wanted.iter().flat_map(|wanted| &wanted.topology.members);
+    let entries = entries.flat_map(|member| [&member.peer_urls, &member.client_urls]);
+    let urls = live.members.iter().flat_map(|member| [&member.peer_urls, &member.client_urls]);
+    let names: BTreeSet<_> = urls.chain(entries).flatten().map(Url::canonical_host).collect();
+    let names = names.into_iter().filter(|host| host.parse::<IpAddr>().is_err());
+    let answers = join_all(names.map(async |name| {
+        let found = cluster.resolve(&name).await?;
+        Some((name, found))
+    }));
+    let addresses = answers.await.into_iter().flatten().collect();
+    let mut now = Recording { live: Observation { addresses, ..live }, evidence };
+    if let Some(file) = wanted.filter(|file| interrupted_move::needs_hosts(&now, file.topology)) {
+        now.evidence.hosts = host_facts(file.hosts, &now).await;
+    }
+    Ok(now)
+}
+
+/// No member answers while the only voter is down for a move. The last observation is then read from its new host.
+async fn look_during_move(
+    hosts: Option<&impl Hosts>,
+    why: Vec<Finding>,
+) -> Result<Recording, Vec<Finding>> {
+    let is_silent = why.iter().all(|finding| finding.code == code::NO_ANSWER);
+    let Some(hosts) = hosts.filter(|_| is_silent) else { return Err(why) };
+    match hosts.recorded_outage().await {
+        Ok(recorded) => recorded.ok_or(why),
+        Err(unread) => Err([why, vec![unread]].concat()),
+    }
+}
+
+/// The facts of all hosts that a plan may work on. `None`: the file's driver cannot see them.
+pub(crate) async fn host_facts(hosts: &impl Hosts, now: &Recording) -> Option<hosts::Hosts> {
+    hosts.facts(&interrupted_move::members_on_hosts(now)).await
+}
+
+/// The URLs of the file at which something accepts connections, although no live member has them.
+async fn listening(topology: &Topology, live: &Observation, cluster: &impl Etcd) -> Vec<Url> {
+    let services = topology.services();
+    let listed = || {
+        live.members.iter().flat_map(|member| member.peer_urls.iter().chain(&member.client_urls))
+    };
+    let is_new =
+        |entry: &&MemberSpec| !listed().any(|url| entry.peer_urls.iter().any(|own| own.is_at(url)));
+    let own = topology
+        .members
+        .iter()
+        .filter(is_new)
+        .flat_map(|entry| entry.peer_urls.iter().chain(&entry.client_urls));
+    let is_free = |url: &&Url| !services.contains(url) && !listed().any(|taken| taken.is_at(url));
+    let attempts = own
+        .filter(is_free)
+        .map(async |url| cluster.accepts_connections(url).await.then(|| url.clone()));
+    join_all(attempts).await.into_iter().flatten().collect()
+}

@@ -1,0 +1,95 @@
+//! Observes a cluster for a command, and waits out an election, a start, or the silence of a member.
+
+use std::future::pending;
+use std::time::Duration;
+
+use crate::backend::Etcd;
+use crate::base::finding::{Finding, Severity};
+use crate::cluster::member::Health;
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+
+/// How long an election may take. A voter waits up to two election timeouts, each 1 s by default and 5 s in
+/// deployments tuned for slow disks.
+const ELECTION: Duration = Duration::from_secs(12);
+
+/// How long a member may take to start, and the others to connect to it.
+pub(super) const START: Duration = Duration::from_secs(3);
+
+/// The pause between two observations.
+const PAUSE: Duration = Duration::from_millis(300);
+
+/// Observes a cluster for a read-only command. The caller does not retry, so every finding is an error.
+pub async fn look(cluster: &impl Etcd) -> Result<Observation, Vec<Finding>> {
+    let as_error = |finding| Finding { severity: Severity::Error, ..finding };
+    let live = look_until_settled(cluster, Duration::ZERO).await;
+    live.map_err(|findings| findings.into_iter().map(as_error).collect())
+}
+
+/// Observes the cluster once, or until it is known whether a member that does not answer is silent.
+pub(crate) async fn look_past_silence(cluster: &impl Etcd) -> Result<Observation, Vec<Finding>> {
+    let began = cluster.now();
+    loop {
+        let live = cluster.look().await?;
+        if !is_counting(cluster, began) {
+            return Ok(live);
+        }
+        cluster.sleep(PAUSE).await;
+    }
+}
+
+/// Does other work while the time passes for which a member must be silent.
+pub(super) async fn while_counting_traffic<T>(
+    cluster: &impl Etcd,
+    work: impl Future<Output = T>,
+) -> T {
+    let count = async {
+        cluster.count_traffic().await;
+        pending().await
+    };
+    tokio::select! {
+        biased;
+        done = Box::pin(work) => done,
+        never = Box::pin(count) => never,
+    }
+}
+
+/// Repeats the observation, for a limited time, while members are starting, connecting, electing a leader, or may turn
+/// out to be silent. The command has `already` waited for some of that time.
+pub(super) async fn look_until_settled(
+    cluster: &impl Etcd,
+    already: Duration,
+) -> Result<Observation, Vec<Finding>> {
+    let began = cluster.now();
+    loop {
+        let mut look = cluster.look().await;
+        if look
+            .as_ref()
+            .is_err_and(|why| why.iter().any(|finding| finding.severity == Severity::NotYet))
+        {
+            // Retry once: behind a load balancer, the next connection may reach a responsive member.
+            look = cluster.look().await;
+        }
+        let mut live = look?;
+        let (waited, has_quorum) =
+            (already + cluster.now().saturating_sub(began), live.standing().has_quorum());
+        // A starting member runs but does not answer yet, or its peers have not connected to it yet.
+        let starts =
+            |member: &LiveMember| member.is_heard_of() || member.health == Health::Isolated;
+        let is_starting = waited < START && (!has_quorum || live.members.iter().any(starts));
+        let is_electing =
+            waited < ELECTION && live.disturbances.contains_key(&Disturbance::Election);
+        if !is_starting && !is_electing && !is_counting(cluster, began) {
+            // If the quorum is still missing after this long, the cause is not an election.
+            if !has_quorum {
+                live.disturbances.remove(&Disturbance::Election);
+            }
+            return Ok(live);
+        }
+        cluster.sleep(PAUSE).await;
+    }
+}
+
+/// Each new leader begins the count of silence again, so the wait needs a limit.
+fn is_counting(cluster: &impl Etcd, began: Duration) -> bool {
+    cluster.awaits_silence() && cluster.now().saturating_sub(began) < ELECTION
+}

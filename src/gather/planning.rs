@@ -1,0 +1,135 @@
+//! Plans for a live cluster: gathers the evidence that the request needs, and gives it to the planner.
+
+use std::time::Duration;
+
+use crate::backend::{Etcd, Hosts};
+use crate::base::finding::{Finding, code};
+use crate::base::json;
+use crate::cluster::member::Health;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::recording::Recording;
+use crate::gather::{self, TopologyFile};
+use crate::plan::document::Document;
+use crate::plan::make::make;
+use crate::plan::request::{ChangeRequest, Request, Task};
+use crate::topology::Topology;
+
+/// The flags that ask for more evidence, or for less.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct EvidenceFlags {
+    /// `--check-hosts`.
+    pub checks_hosts: bool,
+    /// `--no-verify`.
+    pub skips_hashes: bool,
+}
+
+/// Gathers the evidence for a request, and plans.
+pub async fn plan_live(
+    topology: &Topology,
+    request: &Request,
+    flags: EvidenceFlags,
+    cluster: &impl Etcd,
+    hosts: &mut impl Hosts,
+) -> Result<Document, Vec<Finding>> {
+    let probes_hosts = topology.driver.capabilities().probes_hosts;
+    let change = request.change();
+    let syncs_settings = change.is_some_and(|change| change.sync_settings);
+    if syncs_settings && !probes_hosts {
+        return Err(needs_ssh("--sync-settings").into());
+    }
+    let file = TopologyFile { topology, hooks: &request.hooks, hosts: &*hosts };
+    let mut seen = match gather::recording(Some(file), cluster).await {
+        Err(why) if change.is_some_and(|change| change.continues_bootstrap) && is_silence(&why) => {
+            let request = Request { task: Task::Bootstrap, allow_outage: false, ..request.clone() };
+            return Ok(plan_bootstrap(topology, &request, cluster, hosts).await);
+        }
+        Err(why) if matches!(request.task, Task::Destroy) && is_silence(&why) => {
+            let disks = hosts.inspect_disks(topology).await;
+            let mut seen = without_answer(cluster);
+            seen.evidence.checks.extend(disks.unchecked(topology, "whose data is there"));
+            seen.evidence.remains.survey.disks = disks.disks();
+            seen
+        }
+        seen => seen?,
+    };
+    if !flags.skips_hashes && change.is_some_and(|asked| needs_hashes(asked, &seen.live)) {
+        seen.evidence.data = cluster.verify(&seen.live).await.comparison;
+    }
+    if flags.checks_hosts || syncs_settings {
+        seen.evidence.hosts = gather::host_facts(hosts, &seen).await;
+    }
+    let plan = make(topology, &seen, request);
+    if probes_hosts || !flags.checks_hosts || !plan.applyable {
+        return Ok(plan);
+    }
+    // The other drivers check step by step, so their evidence needs a first plan.
+    let (Ok(findings) | Err(findings)) = hosts.check(&plan.rest(&seen.live)).await;
+    let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
+    seen.evidence.checks.extend(findings.into_iter().chain([Finding::warning("W0510", message)]));
+    Ok(make(topology, &seen, request))
+}
+
+/// The refusal of a flag that needs the facts of the hosts.
+pub(crate) fn needs_ssh(flag: &str) -> Finding {
+    Finding::refusal("E0519", format!("`{flag}` needs the driver `ssh`"))
+        .help("write `driver: { kind: ssh }` into the file")
+        .help("to give every member the file's settings with this driver: `--restart all`")
+}
+
+/// A member continues to defragment after its apply is killed. Until it finishes, a plan of upkeep would treat it as
+/// down. Calls `on_wait` if there is such a member.
+pub async fn wait_for_defragmentation(
+    request: &Request,
+    limit: Duration,
+    cluster: &impl Etcd,
+    on_wait: impl FnOnce(),
+) {
+    if !matches!(request.task, Task::Upkeep(_)) || !cluster.is_defragmenting().await {
+        return;
+    }
+    on_wait();
+    let began = cluster.now();
+    while cluster.now().saturating_sub(began) < limit && cluster.is_defragmenting().await {
+        cluster.sleep(Duration::from_millis(250)).await;
+    }
+}
+
+/// `--bootstrap`, when no member answers. A first plan says which member the hosts are checked for.
+async fn plan_bootstrap(
+    topology: &Topology,
+    request: &Request,
+    cluster: &impl Etcd,
+    hosts: &mut impl Hosts,
+) -> Document {
+    let mut seen = without_answer(cluster);
+    let plan = make(topology, &seen, request);
+    if !plan.applyable {
+        return plan;
+    }
+    (seen.evidence.hosts, seen.evidence.listening) =
+        tokio::join!(hosts.facts(&plan.base), gather::listening(topology, &seen.live, cluster));
+    if seen.evidence.hosts.is_none() {
+        let (Ok(findings) | Err(findings)) = hosts.check(&plan).await;
+        seen.evidence.checks = findings;
+    }
+    make(topology, &seen, request)
+}
+
+/// Whether a plan needs the members' hashes. A run that finds a difference by hashes advises `--trust` and
+/// `--replace`, so a plan with these flags must find that difference too.
+fn needs_hashes(asked: &ChangeRequest, live: &Observation) -> bool {
+    let is_replaced = |member: &LiveMember| {
+        member.health == Health::Healthy && asked.members.replace.contains(&*member.to_string())
+    };
+    asked.trust.is_some() || live.members.iter().any(is_replaced)
+}
+
+fn is_silence(why: &[Finding]) -> bool {
+    why.iter().all(|finding| finding.code == code::NO_ANSWER)
+}
+
+/// The recording of a cluster of which no member answers.
+fn without_answer(cluster: &impl Etcd) -> Recording {
+    let format_version = json::FORMAT_VERSION.to_owned();
+    Observation { format_version, observed_at: cluster.date(), ..Observation::default() }.into()
+}

@@ -1,0 +1,125 @@
+//! Gathers what is left of a lost cluster: its disks, the members that still answer, and the backup.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::backend::{Etcd, Hosts};
+use crate::base::finding::{Finding, Severity, code};
+use crate::cluster::member::Name;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+use crate::cluster::survey::{DiskState, Survey};
+use crate::etcd::backup_source;
+use crate::evidence::disks::DiskInspections;
+use crate::evidence::recording::Recording;
+use crate::evidence::remains::Remains;
+use crate::evidence::v2::{Inspection, V2KeysReport};
+use crate::gather::look::{START, look_until_settled, while_counting_traffic};
+use crate::plan::make::make;
+use crate::plan::request::{Request, Task};
+use crate::topology::Topology;
+
+/// Adds what the disks and the members show to the `remains` that the operator has named. `by_hand` has the disks that
+/// the operator has inspected. `on_failures` gets a warning for each host that cannot be inspected: its member then
+/// counts as unseen.
+pub async fn survey(
+    topology: &Topology,
+    mut remains: Remains,
+    by_hand: BTreeMap<Name, Option<Inspection>>,
+    cluster: &impl Etcd,
+    hosts: &impl Hosts,
+    on_failures: impl FnOnce(Vec<Finding>),
+) -> Result<Remains, Vec<Finding>> {
+    let began = cluster.now();
+    remains.survey.observed_at = cluster.date();
+    let mut disks = while_counting_traffic(cluster, hosts.inspect_disks(topology)).await;
+    let warning = |finding| Finding { severity: Severity::Warning, ..finding };
+    on_failures(disks.failures.drain(..).map(warning).collect());
+    disks.inspections.extend(by_hand);
+    let on_disks = add_disks(&mut remains, disks);
+    let served = add_members(&mut remains, topology, cluster, began).await?;
+    remains.revision = served.max(on_disks);
+    Ok(remains)
+}
+
+/// Returns the highest revision on any disk.
+fn add_disks(remains: &mut Remains, disks: DiskInspections) -> Option<u64> {
+    let revision = disks.inspections.values().flatten().filter_map(|found| found.revision).max();
+    for (member, found) in disks.inspections {
+        let name = format!("the disk of `{member}`");
+        remains
+            .v2_keys
+            .extend(found.as_ref().map(|found| V2KeysReport { name, keys: found.v2_keys }));
+        remains.survey.disks.insert(member, found.map(|found| found.disk));
+    }
+    remains.hosts = disks.hosts;
+    revision
+}
+
+/// Asks every member that a disk or the backup lists: it may have moved, or be missing from the file. Returns the
+/// revision of the cluster, if a member tells it.
+async fn add_members(
+    remains: &mut Remains,
+    topology: &Topology,
+    cluster: &impl Etcd,
+    began: Duration,
+) -> Result<Option<u64>, Vec<Finding>> {
+    let lost = lost_cluster(topology, &remains.survey);
+    let on_disks = remains.survey.disks().flat_map(|disk| disk.lists.iter().flatten());
+    let listed = on_disks.flat_map(|member| &member.client_urls);
+    let listed = listed.chain(lost.members.iter().flat_map(|member| &member.client_urls));
+    let cluster = cluster.for_lost_cluster(&lost, &listed.cloned().collect())?;
+    // If no disk has a member list, the plan explains how to inspect the disks.
+    let is_unknown = lost.members.is_empty();
+    let is_silence = |why: &Finding| {
+        why.severity == Severity::NotYet && (why.code != code::MAY_HAVE_QUORUM || is_unknown)
+    };
+    let is_down = shows_majority_down(&remains.survey, topology, &lost, &cluster).await;
+    let waited = cluster.now().saturating_sub(began) + if is_down { START } else { Duration::ZERO };
+    let live = match look_until_settled(&cluster, waited).await {
+        Ok(live) => live,
+        // Continue only if no member answers. A member that rejects us may be alive.
+        Err(findings) if findings.iter().all(is_silence) => return Ok(None),
+        Err(findings) => return Err(findings),
+    };
+    remains.silence = cluster.silence();
+    remains.v2_keys.extend(cluster.v2_keys(&live).await);
+    let revision =
+        if remains.survey.backup.is_some() { revision(&cluster, &live).await } else { None };
+    remains.survey.live = Some(live);
+    Ok(revision)
+}
+
+/// Whether so many hosts are off or have no process that it is pointless to wait for members that are starting.
+async fn shows_majority_down(
+    survey: &Survey,
+    topology: &Topology,
+    lost: &Observation,
+    cluster: &impl Etcd,
+) -> bool {
+    let may_start = |voter: &&LiveMember| {
+        let entry = topology.members.iter().find(|entry| entry.peer_urls == voter.peer_urls);
+        let disk = entry.and_then(|entry| survey.disks.get(&entry.name));
+        disk.is_none_or(|disk| disk.as_ref().is_some_and(|disk| disk.state == DiskState::Runs))
+    };
+    let silent =
+        join_all(lost.voters().filter(may_start).map(|voter| cluster.is_silent(voter))).await;
+    let (voters, healthy) =
+        (lost.voters().count(), silent.iter().filter(|is_off| !**is_off).count());
+    voters > 0 && !Standing { voters, healthy }.has_quorum()
+}
+
+/// The members of the lost cluster, as a plan finds them in the disks and the backup alone.
+fn lost_cluster(topology: &Topology, survey: &Survey) -> Observation {
+    let mut seen = Recording::default();
+    seen.evidence.remains.survey = survey.clone();
+    let request = Request { task: Task::Recover { in_place: false }, ..Request::default() };
+    make(topology, &seen, &request).into_plan().base
+}
+
+async fn revision(cluster: &impl Etcd, live: &Observation) -> Option<u64> {
+    let (_, endpoint) = backup_source(live).ok()?;
+    cluster.revision(endpoint).await
+}

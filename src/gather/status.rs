@@ -1,0 +1,58 @@
+//! Gathers what `status` reports.
+
+use std::time::Duration;
+
+use futures_util::future::join3;
+
+use crate::backend::Etcd;
+use crate::backend::keys::installs;
+use crate::base::finding::Finding;
+use crate::cluster::observation::Observation;
+use crate::gather::look::look;
+use crate::report::Status;
+use crate::topology;
+
+/// Finds all that is wrong with the cluster.
+pub(crate) async fn examine(
+    cluster: &impl Etcd,
+    named: Option<&topology::Cluster>,
+    verifies: bool,
+) -> Result<Status, Vec<Finding>> {
+    let began = cluster.now();
+    let live = look(cluster).await?;
+    Ok(assess(cluster, &live, cluster.now().saturating_sub(began), named, verifies).await)
+}
+
+/// Adds the certificates and a comparison of the data to an observation, which `took` this long.
+pub(crate) async fn assess(
+    cluster: &impl Etcd,
+    live: &Observation,
+    took: Duration,
+    named: Option<&topology::Cluster>,
+    verifies: bool,
+) -> Status {
+    let name = named.map(|named| named.name.as_str());
+    let mut status = Status::new(live.clone(), name).with_databases(cluster.databases());
+    status.findings.splice(0..0, named.and_then(|named| named.check_id(live).err()));
+    let certificates = cluster.certificates(live, None, took);
+    let compared = async {
+        if verifies {
+            status.verified(cluster.verify(live).await)
+        } else {
+            status.compared(cluster.compare(live).await)
+        }
+    };
+    let (certificates, installs, mut status) =
+        join3(certificates, installs::read(cluster, live), compared).await;
+    // Most clusters have no hook `install`, so only a plan with that hook warns of records that cannot be read.
+    status.warnings.extend(installs.unwrap_or_default().unproven(live).warnings(&live.members));
+    status.with_certificates(certificates)
+}
+
+/// The problems and the warnings that `status` prints, or why it cannot see the cluster.
+pub async fn status_findings(cluster: &impl Etcd) -> Vec<Finding> {
+    match examine(cluster, None, false).await {
+        Ok(status) => [status.findings, status.warnings].concat(),
+        Err(findings) => findings,
+    }
+}

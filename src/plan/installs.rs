@@ -1,0 +1,93 @@
+//! Before which steps the hook `install` runs, and which restarts an earlier call of it makes necessary.
+//!
+//! The installed version is never inferred from the running one. The hook runs unless the member runs the wanted version
+//! and no earlier call may have left another.
+
+use crate::base::version::Version;
+use crate::cluster::member::{Health, Name};
+use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
+use crate::evidence::installs::Installs;
+use crate::plan::Step;
+use crate::plan::diff::{Change, ChangeKind};
+use crate::plan::document::Document;
+use crate::plan::draft::Draft;
+use crate::plan::job::Job;
+use crate::topology::Hook;
+
+/// Makes a member restart that would otherwise be left with an untried etcd. A plan that removes a member is left as it
+/// is, so that no hook can block that removal.
+pub(super) fn restart_where_untried(draft: &mut Draft, untried: &Installs) {
+    if draft.topology.cluster.version.is_none()
+        || draft.changes.iter().any(|change| change.kind.removes())
+    {
+        return;
+    }
+    let plan = &mut draft.plan;
+    for change in plan.changes.iter_mut().filter(|change| change.kind == ChangeKind::Keep) {
+        let member = change.member_id.and_then(|id| plan.base.member(id));
+        if member.and_then(|member| untried.of(member)).is_some() {
+            change.kind = ChangeKind::Restart;
+            change.reason = "the hook `install` may have left another etcd on its host".into();
+        }
+    }
+}
+
+/// Has the hook run before each start on a host with an untried etcd, and warns of the members that keep one.
+pub(super) fn require(draft: &mut Draft, untried: &Installs) {
+    let is_untried = |step: &&Step| match step.op() {
+        Op::Start { at } | Op::Restart { at, .. } => untried.0.contains_key(&at.host),
+        _ => false,
+    };
+    if draft.hooks().program(Hook::Install).is_some() {
+        let steps = draft
+            .steps
+            .iter()
+            .filter(is_untried)
+            .filter(|step| draft.version_to_install(step).is_none());
+        draft.requires.reinstall = steps.map(|step| step.action.member.clone()).collect();
+    }
+    let is_settled = |member: &LiveMember| {
+        let mut own = draft.steps.iter().filter(|step| step.member_id == Some(member.id));
+        own.any(|step| step.op() == Op::Remove || draft.version_to_install(step).is_some())
+    };
+    let warnings = untried.warnings(draft.base.members.iter().filter(|member| !is_settled(member)));
+    draft.add(warnings);
+}
+
+impl Document {
+    /// The version that the hook provides before this step, if it runs there.
+    pub(crate) fn version_to_install(&self, step: &Step) -> Option<Version> {
+        self.hooks().program(Hook::Install)?;
+        let wanted = step.op().started_version(self.topology.cluster.version)?;
+        let existing = step.member_id.and_then(|id| self.base.member(id));
+        let may_change = existing.is_some_and(|member| {
+            // A person has provided the etcd for a new member, and for one that moves to another host.
+            let arrives = member.health == Health::Unstarted || self.moves(&step.action.member);
+            !arrives && member.version != Some(wanted)
+        });
+        (may_change || self.requires.reinstall.contains(&step.action.member)).then_some(wanted)
+    }
+
+    /// Whether the hook provides the etcd of this job, so that it cannot be checked before the first step.
+    pub fn awaits_install(&self, job: &Job) -> bool {
+        let step = self.steps.iter().find(|step| Some(step.id) == job.step);
+        step.is_some_and(|step| self.version_to_install(step).is_some())
+    }
+
+    /// The newer version that the hook puts back if the older one fails in this step.
+    pub(crate) fn version_to_put_back(&self, step: &Step) -> Option<Version> {
+        let older = self.version_to_install(step)?;
+        // A member that an earlier attempt at the downgrade has left down does not say what it ran.
+        let newest = || self.base.members.iter().filter_map(|member| member.version).max();
+        let runs = self.base.member(step.member_id?)?.version;
+        let newer = runs.or_else(|| newest().filter(|_| self.is_downgrading()))?;
+        older.is_minor_before(newer).then_some(newer)
+    }
+
+    fn moves(&self, member: &Name) -> bool {
+        self.changes
+            .iter()
+            .any(|change: &Change| change.member == *member && change.kind == ChangeKind::Move)
+    }
+}

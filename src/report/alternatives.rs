@@ -1,0 +1,72 @@
+//! What `apply` may do instead of a step, or before it, if the cluster is not as the plan expects.
+//!
+//! All of it follows from the steps, so a plan stores none of it.
+
+use crate::cluster::member::Role;
+use crate::cluster::op::Op;
+use crate::plan::Step;
+use crate::plan::document::Document;
+use crate::report::steps::listed;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Alternative {
+    /// `ClusterModel::move_leader_first`
+    MoveLeader,
+    /// `Trust::move_leader_first`
+    MoveLeaderToTrusted,
+    /// `Run::action_for`
+    UndoMove,
+    /// `Prepared::keeps_data_of`
+    RenameData,
+}
+
+/// A sentence for each alternative that the plan has, with its steps.
+pub(super) fn notes(plan: &Document) -> impl Iterator<Item = String> {
+    use Alternative::{MoveLeader, MoveLeaderToTrusted, RenameData, UndoMove};
+    [MoveLeader, MoveLeaderToTrusted, UndoMove, RenameData].into_iter().filter_map(|alternative| {
+        let steps = plan.steps.iter().filter(|step| of_step(plan, step) == Some(alternative));
+        Some(format!("In {}, `apply` {}.", listed(steps)?, alternative.words()))
+    })
+}
+
+/// The same for one step, as the end of its title in a graph.
+pub(super) fn suffix(plan: &Document, step: &Step) -> String {
+    of_step(plan, step).map(|alternative| format!("; {}", alternative.words())).unwrap_or_default()
+}
+
+fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
+    match step.op() {
+        Op::MoveData { .. } => Some(Alternative::UndoMove),
+        Op::Wipe { .. } => {
+            plan.base.member(step.member_id?)?.health.may_run().then_some(Alternative::RenameData)
+        }
+        op if op.takes_down() && step.before.has_quorum() && step.before.voters > 1 => {
+            if plan.requires().divergence.is_some() {
+                return Some(Alternative::MoveLeaderToTrusted);
+            }
+            // Even a voter that is down now may be back by then, and lead.
+            let member = plan.stages.get(step.id - 1)?.members.get(&step.action.member)?;
+            let is_shown = plan.steps.iter().take(step.id).any(|before| {
+                matches!(before.op(), Op::MoveLeader { .. })
+                    && before.action.member == step.action.member
+            });
+            (member.role == Role::Voter && !is_shown).then_some(Alternative::MoveLeader)
+        }
+        _ => None,
+    }
+}
+
+impl Alternative {
+    const fn words(self) -> &'static str {
+        match self {
+            Self::MoveLeader => "first moves leadership if the member leads by then",
+            Self::MoveLeaderToTrusted => {
+                "first moves leadership if the member leads by then, or if the leader's data differs"
+            }
+            Self::UndoMove => {
+                "starts the member on its old host, with its old peer URLs, if the copy fails"
+            }
+            Self::RenameData => "only renames the data if its hash could not be compared",
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! What the hook `install` has done to one member is not done to the next.
+
+use crate::base::finding::Finding;
+use crate::cluster::op::Op;
+use crate::safety::{Case, when};
+
+/// A package restarts etcd, so the hook may be what has taken a member down.
+pub(super) fn none_has_failed(case: &Case<'_>) -> Option<Finding> {
+    let Op::Restart { version, .. } = case.op else { return None };
+    let is_untried = |name| case.evidence.untried_installs.contains(name);
+    let target = case.target().filter(|target| target.health.may_run())?;
+    when(version != target.version || is_untried(case.member))?;
+    let (name, _) =
+        case.other_members().find(|(name, other)| is_untried(*name) && !other.health.may_run())?;
+    Finding::refusal("E0439", format!("{name} has not come back since the hook `install` ran for it"))
+        .detail(format!("the same could happen to {}", case.member))
+        .help(format!("find the cause in its log, and start it first: `--restart {name}`"))
+        .help(format!("if it is lost, replace it first, with `cluster.version` set to the running version: `--replace {name}`"))
+        .into()
+}

@@ -1,0 +1,125 @@
+//! What a plan says besides its steps, in every format and when it is read back.
+
+use std::fs;
+
+use etcdplan::json;
+use etcdplan::topology::{DriverKind, SettingsPolicy};
+
+use crate::plans::{Inputs, inputs};
+use crate::sessions;
+
+const THREE: &str = "voters=(m1* m2 m3)";
+
+/// What `show` prints of the saved plan in each format that has words, the text first.
+fn shown(inputs: &Inputs) -> [String; 5] {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("plan.json"), json::write(&inputs.document())).unwrap();
+    ["text", "markdown", "html", "github", "mermaid"].map(|format| {
+        let told =
+            sessions::run(folder.path(), &format!("etcdplan show plan.json --format {format}"));
+        let (output, exit) = told.rsplit_once("exit code ").unwrap();
+        assert_eq!(exit.trim(), "0", "{told}");
+        // Mermaid has an entity for the underscore.
+        output.trim_end().replace("#95;", "_")
+    })
+}
+
+/// Whether the output has these words, wherever its lines break.
+fn says(output: &str, words: &str) -> bool {
+    output.replace('\n', " ").contains(words)
+}
+
+fn restart_with_settings(driver: DriverKind) -> Inputs {
+    let mut inputs = inputs(THREE, "m1 m2 m3 --restart m3");
+    inputs.topology.driver.kind = driver;
+    let env = [("ETCD_SNAPSHOT_COUNT", "5000"), ("ETCD_LOGGER", ""), ("LOGIN", "hunter2")];
+    let env = env.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    inputs.topology.members[2].host.env.extend(env);
+    inputs.topology.members[1].host.env.insert("ETCD_MAX_WALS".into(), "9".into());
+    inputs
+}
+
+#[test]
+fn a_start_names_its_settings_and_no_value() {
+    for driver in [DriverKind::Manual, DriverKind::Exec, DriverKind::Process, DriverKind::Ssh] {
+        for output in shown(&restart_with_settings(driver)) {
+            for name in ["ETCD_SNAPSHOT_COUNT", "ETCD_LOGGER", "LOGIN"] {
+                assert!(output.contains(name), "{output}");
+            }
+            assert!(!output.contains("hunter2") && !output.contains("MAX_WALS"), "{output}");
+            assert_eq!(says(&output, "drops any setting"), driver == DriverKind::Process);
+        }
+    }
+}
+
+#[test]
+fn settings_that_are_only_checked_are_not_announced() {
+    let mut inputs = restart_with_settings(DriverKind::Ssh);
+    inputs.topology.host.settings = SettingsPolicy::Check;
+    assert!(shown(&inputs).iter().all(|output| !output.contains("ETCD_SNAPSHOT_COUNT")));
+}
+
+#[test]
+fn the_version_that_will_run_is_judged() {
+    let bugs = |runs: &str, next: &str| {
+        let live = format!("voters=(m1*@{runs} m2@{runs} m3@{runs})");
+        let mut inputs = inputs(&live, "m1 m2 m3 --restart m3");
+        inputs.topology.cluster.version = next.parse().ok();
+        let plan = inputs.document();
+        assert!(plan.applyable);
+        let of_next = plan.findings.iter().find(|it| it.message.as_str().contains("plan starts"));
+        of_next.map(ToString::to_string).unwrap_or_default()
+    };
+    let back = bugs("3.5.30", "3.5.2");
+    assert!(back.contains("13766") && back.contains("choose 3.5.28 or later"), "{back}");
+    assert!(bugs("3.5.32", "3.6.8").contains("stale data"));
+    assert_eq!(bugs("3.5.30", "3.5.28"), "");
+    assert_eq!(bugs("3.5.16", "3.5.16"), "");
+}
+
+#[test]
+fn a_variable_that_the_older_etcd_ignores_is_told_without_ssh() {
+    let mut inputs = inputs("voters=(m1*@3.5.30 m2@3.5.30 m3@3.5.30)", "m1 m2 m3");
+    inputs.topology.cluster.version = "3.5.7".parse().ok();
+    inputs.topology.members[0].host.env.insert("ETCD_TLS_MIN_VERSION".into(), "TLS1.3".into());
+    assert!(inputs.document().findings.iter().any(|finding| finding.code == "W0526"));
+}
+
+#[test]
+fn alternatives_to_steps_are_announced_only_where_they_can_occur() {
+    let all = ["first moves leadership", "on its old host", "only renames the data"];
+    for (live, wanted, expected) in [
+        (THREE, "m1 m2 m3 m4", [false, false, false]),
+        (THREE, "m1 m2 m3 --restart m3", [true, false, false]),
+        (THREE, "m1 m2 m3 --restart m1", [false, false, false]),
+        ("voters=(m1*) learners=(m2)", "m1", [false, false, false]),
+        (THREE, "m1 m2@12/copy m3", [true, true, false]),
+        (THREE, "m1 m2 m4", [true, false, true]),
+        ("voters=(m1* m2 m3!)", "m1 m2 m4", [true, false, false]),
+    ] {
+        let mut inputs = inputs(live, wanted);
+        inputs.topology.policy.wipe_removed = true;
+        for output in shown(&inputs) {
+            assert_eq!(all.map(|words| says(&output, words)), expected, "{output}");
+        }
+    }
+}
+
+#[test]
+fn no_changes_without_a_quorum_ends_with_the_outage() {
+    for (live, words) in [
+        ("voters=(m1^ m2! m3!)", "The cluster is down"),
+        ("voters=(m1^ m2% m3%)", "The cluster may be down"),
+    ] {
+        let mut inputs = inputs(live, "m1 m2 m3");
+        inputs.topology.driver.kind = DriverKind::Ssh;
+        let [text, markdown, html, github, mermaid] = shown(&inputs);
+        assert!(text.contains("\nNo changes.\n"), "{text}");
+        for output in [text, markdown, github] {
+            assert!(output.lines().last().unwrap().contains(words), "{output}");
+        }
+        assert!(html.split("<footer>").last().unwrap().contains(words) && mermaid.contains(words));
+    }
+    let serving = shown(&inputs("voters=(m1* m2 m3!)", "m1 m2 m3"));
+    assert!(serving.iter().all(|output| !output.contains("is down")));
+}

@@ -1,0 +1,104 @@
+//! How often each thing has occurred. A simulation proves nothing about what never happens in it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use etcdplan::internal::{Purpose, StepKind};
+use strum::IntoEnumIterator as _;
+
+use crate::generator::{Errand, errand_for_plan, errand_for_step};
+use crate::laws::Alternative;
+use crate::story::{Accident, Blow, FaultKind};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Thing {
+    Step(StepKind),
+    /// An action of a plan with this purpose.
+    Plan(Purpose),
+    FaultBetweenCommands(FaultKind),
+    FaultInACommand(FaultKind),
+    Accident(Accident),
+    Alternative(Alternative),
+    Pair(Errand, Errand),
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Coverage(BTreeMap<Thing, u64>);
+
+impl Coverage {
+    pub fn count_step(&mut self, kind: StepKind, purpose: Purpose) {
+        self.count(Thing::Step(kind), 1);
+        self.count(Thing::Plan(purpose), 1);
+    }
+
+    pub fn count_fault(&mut self, kind: FaultKind) {
+        self.count(Thing::FaultBetweenCommands(kind), 1);
+    }
+
+    pub fn count_blow(&mut self, blow: Blow) {
+        match blow {
+            Blow::Accident(accident) => self.count(Thing::Accident(accident), 1),
+            Blow::Fault(fault) => self.count(Thing::FaultInACommand(fault.kind), 1),
+        }
+    }
+
+    pub fn count_alternative(&mut self, alternative: Alternative) {
+        self.count(Thing::Alternative(alternative), 1);
+    }
+
+    pub fn count_errands(&mut self, errands: &[Errand]) {
+        errands.windows(2).for_each(|pair| self.count(Thing::Pair(pair[0], pair[1]), 1));
+    }
+
+    pub fn add(&mut self, other: &Self) {
+        other.0.iter().for_each(|(thing, times)| self.count(*thing, *times));
+    }
+
+    /// What has never occurred. Pairs of commands count only if `with_pairs`, because they need many more lives.
+    pub fn gaps(&self, with_pairs: bool) -> Vec<String> {
+        let pairs = Errand::iter()
+            .flat_map(|first| Errand::iter().map(move |next| Thing::Pair(first, next)));
+        let all = singles().chain(pairs.filter(|_| with_pairs));
+        let describe = |thing| match thing {
+            Thing::Step(kind) => format!("{thing:?}, by the errand {}", errand_for_step(kind)),
+            Thing::Plan(purpose) => {
+                format!("{thing:?}, by the errand {}", errand_for_plan(purpose))
+            }
+            _ => format!("{thing:?}"),
+        };
+        all.filter(|thing| self.times(*thing) == 0).map(describe).collect()
+    }
+
+    fn count(&mut self, thing: Thing, times: u64) {
+        *self.0.entry(thing).or_default() += times;
+    }
+
+    fn times(&self, thing: Thing) -> u64 {
+        self.0.get(&thing).copied().unwrap_or_default()
+    }
+}
+
+fn singles() -> impl Iterator<Item = Thing> {
+    (StepKind::iter().map(Thing::Step))
+        .chain(Purpose::iter().map(Thing::Plan))
+        .chain(FaultKind::iter().map(Thing::FaultBetweenCommands))
+        .chain(FaultKind::iter().map(Thing::FaultInACommand))
+        .chain(Accident::iter().map(Thing::Accident))
+}
+
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let alternatives =
+            self.0.keys().copied().filter(|thing| matches!(thing, Thing::Alternative(_)));
+        for thing in singles().chain(alternatives) {
+            writeln!(f, "{:>9}  {thing:?}", self.times(thing))?;
+        }
+        writeln!(f, "\nEach row is a command, and each column the next one, in the same order:")?;
+        for first in Errand::iter() {
+            let row =
+                Errand::iter().map(|next| format!("{:>6}", self.times(Thing::Pair(first, next))));
+            writeln!(f, "{:<17}{}", first.to_string(), row.collect::<String>())?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,286 @@
+//! The random operator. It knows only its own file, so the same story can be told to real servers.
+
+use etcdplan::internal::{Purpose, StepKind};
+use fastrand::Rng;
+use strum::{Display, EnumIter, IntoEnumIterator};
+
+use crate::story::{
+    Accident, Blow, Command, Driver, Entry, Fault, FaultKind, File, Flags, HookKind, Line, MINORS,
+    Mishap, Moment, Policy, Site, Story, Switch, Target,
+};
+
+const MOST_COMMANDS: usize = 30;
+const MOST_MEMBERS: usize = 5;
+
+/// What the operator sets out to do with one command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, EnumIter)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Errand {
+    Add,
+    Remove,
+    Replace,
+    ReplaceInPlace,
+    Move,
+    Readdress,
+    ChangeRole,
+    Restart,
+    Settings,
+    Upgrade,
+    Downgrade,
+    /// Writes the version from before the last upgrade or downgrade into the file.
+    CallOff,
+    Defragment,
+    FreeSpace,
+    Backup,
+    Recover,
+    RecoverInPlace,
+    RollBack,
+    Destroy,
+    Bootstrap,
+    ApplySaved,
+    /// The last command, without its mishap.
+    Again,
+    Help,
+    Status,
+}
+
+/// An errand that leads to this kind of step. The match has no wildcard, so a new kind needs its place here.
+pub const fn errand_for_step(kind: StepKind) -> Errand {
+    match kind {
+        StepKind::AddLearner | StepKind::Start | StepKind::Promote => Errand::Add,
+        StepKind::Remove | StepKind::Stop => Errand::Remove,
+        StepKind::Wipe => Errand::ReplaceInPlace,
+        StepKind::MoveData => Errand::Move,
+        StepKind::UpdatePeerUrls => Errand::Readdress,
+        StepKind::Restart | StepKind::MoveLeader | StepKind::Backup => Errand::Restart,
+        StepKind::EnableDowngrade => Errand::Downgrade,
+        StepKind::CancelDowngrade => Errand::CallOff,
+        StepKind::Defragment => Errand::Defragment,
+        StepKind::Compact | StepKind::Disarm => Errand::FreeSpace,
+        StepKind::PutAside | StepKind::Restore => Errand::Recover,
+        StepKind::ForceNewCluster => Errand::RecoverInPlace,
+    }
+}
+
+/// An errand that leads to this kind of plan.
+pub const fn errand_for_plan(purpose: Purpose) -> Errand {
+    match purpose {
+        Purpose::Change => Errand::Add,
+        Purpose::Upkeep => Errand::Defragment,
+        Purpose::Recovery => Errand::Recover,
+        Purpose::RollBack => Errand::RollBack,
+        Purpose::Bootstrap => Errand::Bootstrap,
+        Purpose::Destroy => Errand::Destroy,
+    }
+}
+
+/// The life with this seed, and the errand of each of its commands.
+pub fn life(seed: u64) -> (Story, Vec<Errand>) {
+    let mut rng = Rng::with_seed(seed);
+    let members = (1..=pick(&mut rng, &[1, 1, 2, 3, 3, 3, 3, 4, 5, 5])).map(Entry::new).collect();
+    let file = File { members, minor: rng.u16(MINORS), quota: 1 };
+    let install = pick(&mut rng, &[None, Some(HookKind::Install), Some(HookKind::Package)]);
+    let site = Site {
+        driver: pick(&mut rng, &[Driver::Process, Driver::Exec]),
+        hooks: install.into_iter().chain(rng.bool().then_some(HookKind::Drain)).collect(),
+        policies: Policy::iter().filter(|_| rng.u8(..4) == 0).collect(),
+    };
+    // Each life keeps to some errands, and has its own share of bad luck. Rare combinations then occur far more often
+    // than if all lives were alike.
+    let mut errands: Vec<_> = Errand::iter().filter(|_| rng.u8(..3) == 0).collect();
+    errands.push(Errand::Again);
+    let mut operator = Operator {
+        bad_luck: pick(&mut rng, &[10, 30, 60]),
+        earlier_minor: file.minor,
+        story: Story { file: file.clone(), site, lines: Vec::new() },
+        file,
+        last: Command::Apply(Flags::default()),
+        rng,
+    };
+    let longest = operator.rng.usize(1..=MOST_COMMANDS);
+    let mut done = Vec::new();
+    for _ in 0..operator.rng.usize(1..=longest) {
+        let errand = pick(&mut operator.rng, &errands);
+        operator.run(errand);
+        done.push(errand);
+    }
+    (operator.story, done)
+}
+
+fn pick<T: Copy>(rng: &mut Rng, choices: &[T]) -> T {
+    choices[rng.usize(..choices.len())]
+}
+
+fn any<T: IntoEnumIterator + Copy>(rng: &mut Rng) -> T {
+    pick(rng, &T::iter().collect::<Vec<_>>())
+}
+
+struct Operator {
+    rng: Rng,
+    story: Story,
+    file: File,
+    earlier_minor: u16,
+    last: Command,
+    /// In percent: how many commands have a mishap.
+    bad_luck: u8,
+}
+
+impl Operator {
+    fn run(&mut self, errand: Errand) {
+        if self.chance(self.bad_luck / 2) {
+            let fault = self.fault();
+            self.story.lines.push(Line::Fault(fault));
+        }
+        let before = self.file.clone();
+        let mut command = self.prepare(errand);
+        if self.file != before {
+            self.story.lines.push(Line::File(self.file.clone()));
+        }
+        self.last = command.clone();
+        if let Command::Apply(flags) = &command
+            && self.chance(15)
+        {
+            command = Command::Plan(flags.clone());
+        }
+        if let Command::Apply(flags) | Command::Recover(flags) = &mut command
+            && self.chance(self.bad_luck / 2)
+        {
+            flags.until = Some(self.rng.usize(1..=4));
+        }
+        let acts = !matches!(command, Command::Plan(_) | Command::Status | Command::Backup);
+        let mishap = (acts && self.chance(self.bad_luck)).then(|| self.mishap());
+        self.story.lines.push(Line::Run(command, mishap));
+    }
+
+    /// Edits the file, causes what the errand is about, and returns its command.
+    fn prepare(&mut self, errand: Errand) -> Command {
+        let mut flags = Flags::default();
+        let place = self.rng.usize(..self.file.members.len());
+        let (name, count) = (self.file.members[place].name(), self.file.members.len());
+        let voters = self.file.members.iter().filter(|entry| !entry.is_learner).count();
+        let is_last_voter = voters == 1 && !self.file.members[place].is_learner;
+        let one_or_all = vec![if self.rng.bool() { name.clone() } else { "all".to_owned() }];
+        let new = self.new_entry();
+        let entry = &mut self.file.members[place];
+        match errand {
+            Errand::Add if count < MOST_MEMBERS => self.file.members.push(new),
+            Errand::Remove if !is_last_voter => drop(self.file.members.remove(place)),
+            Errand::ChangeRole if !is_last_voter && (entry.is_learner || voters == count) => {
+                entry.is_learner = !entry.is_learner;
+            }
+            Errand::Add | Errand::Remove | Errand::ChangeRole => {}
+            Errand::Replace => *entry = Entry { is_learner: entry.is_learner, ..new },
+            Errand::ReplaceInPlace => flags.replace = vec![name],
+            Errand::Move => (entry.host, entry.copies) = ((entry.host + 10) % 20, true),
+            Errand::Readdress if self.rng.bool() => entry.peer_port = 2380 + 2390 - entry.peer_port,
+            Errand::Readdress => entry.client_port = 2379 + 2479 - entry.client_port,
+            Errand::Restart => flags.restart = one_or_all,
+            Errand::Settings => {
+                self.file.quota = self.file.quota % 3 + 1;
+                flags.restart = vec!["all".to_owned()];
+            }
+            Errand::Upgrade => self.set_minor(self.file.minor + 1),
+            Errand::Downgrade => {
+                self.set_minor(self.file.minor - 1);
+                flags = flags.with(Switch::Downgrade);
+            }
+            Errand::CallOff => self.set_minor(self.earlier_minor),
+            Errand::Defragment => flags.defragment = one_or_all,
+            Errand::FreeSpace => {
+                self.cause(FaultKind::Fill, 1);
+                flags = flags.with(Switch::FreeSpace);
+            }
+            Errand::Backup => return Command::Backup,
+            Errand::Recover | Errand::RecoverInPlace => return self.lose_quorum(errand),
+            Errand::RollBack => {
+                return Command::Recover(flags.with(Switch::Backup).with(Switch::AllowOutage));
+            }
+            Errand::Destroy => flags = flags.with(Switch::Destroy).with(Switch::AllowOutage),
+            Errand::Bootstrap => {
+                self.story.lines.push(Line::Erase);
+                return Command::Apply(flags.with(Switch::Bootstrap));
+            }
+            Errand::ApplySaved => return Command::ApplySaved(self.rng.usize(..3)),
+            Errand::Again => return self.last.clone(),
+            Errand::Help => return Command::Help,
+            Errand::Status => return Command::Status,
+        }
+        let needs_outage = if voters <= 2 { 85 } else { 10 };
+        Command::Apply(if self.chance(needs_outage) {
+            flags.with(Switch::AllowOutage)
+        } else {
+            flags
+        })
+    }
+
+    fn set_minor(&mut self, minor: u16) {
+        if MINORS.contains(&minor) {
+            self.earlier_minor = std::mem::replace(&mut self.file.minor, minor);
+        }
+    }
+
+    /// Most of the time a majority goes down first. Hosts that vanish get successors in the file.
+    fn lose_quorum(&mut self, errand: Errand) -> Command {
+        let kind = pick(&mut self.rng, &[FaultKind::Vanish, FaultKind::Vanish, FaultKind::Crash]);
+        let mut places: Vec<_> = (0..self.file.members.len()).collect();
+        self.rng.shuffle(&mut places);
+        places.truncate(if self.chance(80) { places.len().div_ceil(2) } else { 0 });
+        for place in places {
+            let Entry { host, is_learner, .. } = self.file.members[place];
+            self.cause(kind, host);
+            if kind == FaultKind::Vanish && self.chance(80) {
+                self.file.members[place] = Entry { is_learner, ..self.new_entry() };
+            }
+        }
+        Command::Recover(match errand {
+            Errand::RecoverInPlace => Flags::default().with(Switch::InPlace),
+            _ if self.chance(25) => Flags::default().with(Switch::Backup),
+            _ => Flags::default(),
+        })
+    }
+
+    fn cause(&mut self, kind: FaultKind, host: u8) {
+        self.story.lines.push(Line::Fault(Fault { kind, host }));
+    }
+
+    /// An entry that the file does not have. Its host may have had a member before.
+    fn new_entry(&mut self) -> Entry {
+        let is_free = |number: &u8| self.file.members.iter().all(|entry| entry.number != *number);
+        let free: Vec<_> = (1..=9).filter(is_free).collect();
+        Entry::new(pick(&mut self.rng, &free))
+    }
+
+    fn fault(&mut self) -> Fault {
+        let place = self.rng.usize(..self.file.members.len());
+        // Few lives would get far if hosts vanished as often as they reboot.
+        let kind = match any(&mut self.rng) {
+            FaultKind::Vanish if self.chance(60) => FaultKind::Reboot,
+            kind => kind,
+        };
+        Fault { kind, host: self.file.members[place].host }
+    }
+
+    fn mishap(&mut self) -> Mishap {
+        let site = &self.story.site;
+        let occurs = |target: &Target| match target {
+            Target::Install => site.installs(),
+            Target::BeforeStop | Target::AfterStart => site.has(HookKind::Drain),
+            Target::Job | Target::Call | Target::Write => true,
+        };
+        let targets: Vec<_> = Target::iter().filter(occurs).collect();
+        Mishap {
+            blow: if self.chance(70) {
+                Blow::Accident(any::<Accident>(&mut self.rng))
+            } else {
+                Blow::Fault(self.fault())
+            },
+            moment: pick(&mut self.rng, &[Moment::Before, Moment::After]),
+            target: pick(&mut self.rng, &targets),
+            nth: pick(&mut self.rng, &[1, 1, 1, 1, 2, 2, 3, 4, 6]),
+        }
+    }
+
+    fn chance(&mut self, percent: u8) -> bool {
+        self.rng.u8(..100) < percent
+    }
+}

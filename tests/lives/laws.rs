@@ -1,0 +1,206 @@
+//! The nine laws as invariants. They are judged by the world's own state, and by what the command has shown.
+
+mod effects;
+mod endings;
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use etcdplan::action::Action;
+use etcdplan::internal::{Document, Hook, HookCall, Job};
+use etcdplan::member::{Health, MemberId, Name};
+use etcdplan::survey::ListedMember;
+use strum::Display;
+
+use crate::coverage::Coverage;
+use crate::story::{Accident, Blow, Target};
+use crate::world::{Host, World};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
+pub enum Law {
+    /// No cluster is split, and no write is lost unannounced. All other laws serve this one.
+    NoDisaster,
+    RightTarget,
+    CurrentPlan,
+    UnknownIsNotGood,
+    CheckBeforeYouStop,
+    ASurpriseStopsTheRun,
+    ThereIsAWayOut,
+    ThePlanIsTheWholeTruth,
+    DoneMeansSeen,
+    LookingDoesNoHarm,
+}
+
+/// A broken law. The text names no member, so that a shorter story can be seen to break it in the same way.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Breach {
+    pub law: Law,
+    pub how: String,
+}
+
+/// What a run may do instead of a step, or before it, if its plan has said so.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Alternative {
+    LeadershipIsMoved,
+    AFailedMoveIsUndone,
+    DataIsRenamedInsteadOfWiped,
+}
+
+/// Something that a command is about to do.
+#[derive(Clone, Copy)]
+pub enum Effect<'a> {
+    Call(&'a Action),
+    Job(&'a Job),
+    Hook(&'a HookCall),
+    Key,
+}
+
+/// Watches a whole life.
+#[derive(Clone, Debug, Default)]
+pub struct Judge {
+    pub breach: Option<Breach>,
+    pub coverage: Coverage,
+    /// The members whose hash has ever matched another one.
+    hashed: BTreeSet<MemberId>,
+    finished_plans: BTreeSet<String>,
+    /// The plan that has last changed members while the cluster took writes, and when.
+    last_change: Option<(String, Duration)>,
+    command: CommandRecord,
+}
+
+/// What has happened in the current command.
+#[derive(Clone, Debug, Default)]
+struct CommandRecord {
+    plan_made_at: Duration,
+    /// A host has had a fault since the command began.
+    is_disturbed: bool,
+    /// A host has had a fault since the last observation, so the run cannot know of it.
+    is_outdated: bool,
+    /// The members whose installed etcd has failed its check.
+    rejected: BTreeSet<Name>,
+    has_installed: bool,
+    /// It has taken the lock, or an alarm has kept it from that.
+    has_locked: bool,
+    has_had_mishap: bool,
+    has_hung: bool,
+}
+
+/// Whether a plan says that acknowledged writes are lost, or may be.
+pub fn warns_of_lost_writes(plan: &Document) -> bool {
+    plan.findings
+        .iter()
+        .any(|finding| ["W0480", "W0481", "W0482", "W0491", "W0495"].contains(&&*finding.code))
+}
+
+impl Effect<'_> {
+    pub fn target(self) -> Target {
+        match self {
+            Self::Call(_) => Target::Call,
+            Self::Job(_) => Target::Job,
+            Self::Key => Target::Write,
+            Self::Hook(call) => match call.hook {
+                Hook::Install => Target::Install,
+                Hook::BeforeStop => Target::BeforeStop,
+                Hook::AfterStart => Target::AfterStart,
+            },
+        }
+    }
+}
+
+impl Judge {
+    pub fn begin_command(&mut self) {
+        self.command = CommandRecord::default();
+    }
+
+    pub fn struck_by(&mut self, blow: Blow) {
+        self.coverage.count_blow(blow);
+        self.command.has_had_mishap = true;
+        self.command.has_hung = blow == Blow::Accident(Accident::Hang);
+        if let Blow::Fault(_) = blow {
+            (self.command.is_disturbed, self.command.is_outdated) = (true, true);
+        }
+    }
+
+    pub const fn was_observed(&mut self) {
+        self.command.is_outdated = false;
+    }
+
+    pub const fn has_locked(&mut self) {
+        self.command.has_locked = true;
+    }
+
+    pub fn were_compared(&mut self, matched: &BTreeSet<MemberId>) {
+        self.hashed.extend(matched);
+    }
+
+    pub fn was_checked(&mut self, job: &Job, has_passed: bool) {
+        self.command.rejected.extend((!has_passed).then(|| job.member.clone()));
+    }
+
+    pub fn never_ends(&mut self) {
+        self.require(false, Law::ThereIsAWayOut, "a command never ends");
+    }
+
+    pub fn require(&mut self, holds: bool, law: Law, how: impl fmt::Display) {
+        if !holds && self.breach.is_none() {
+            let breach = Breach { law, how: how.to_string() };
+            self.breach = (!breach.is_ignored()).then_some(breach);
+        }
+    }
+
+    /// Judges a plan that was just made for the live cluster.
+    pub fn plan_is_made(&mut self, plan: &Document, world: &World) {
+        self.command.plan_made_at = world.now;
+        let Some(replica) = world.leading().filter(|_| plan.applyable) else { return };
+        let is_misshown = plan.base.members.iter().any(|member| {
+            let is_down = replica.member(member.id).is_some()
+                && world
+                    .home(replica.cluster, member.id)
+                    .is_none_or(|(_, host)| host.process.is_none());
+            let is_named = |finding: &&etcdplan::finding::Finding| {
+                finding
+                    .details
+                    .iter()
+                    .any(|line| line.as_str().contains(&format!("{} is", plan.name(member))))
+            };
+            member.health == Health::Healthy
+                && is_down
+                && !plan.findings.iter().any(|finding| is_named(&finding))
+        });
+        self.require(
+            !is_misshown,
+            Law::ThePlanIsTheWholeTruth,
+            "the plan shows a dead member as healthy",
+        );
+    }
+
+    pub const fn plan_is_read(&mut self, made_at: Duration) {
+        self.command.plan_made_at = made_at;
+    }
+}
+
+/// The members of the cluster whose data is on a host, each with that host.
+pub fn members(world: &World) -> impl Iterator<Item = (&ListedMember, &Host)> {
+    let replica = world.newest().into_iter();
+    replica.flat_map(|replica| {
+        replica
+            .members
+            .iter()
+            .filter_map(|member| Some((member, world.home(replica.cluster, member.id)?.1)))
+    })
+}
+
+impl Breach {
+    /// A frequent breach hides the rarer ones behind it. `IGNORE=TEXT|TEXT` lets lives go on after it.
+    fn is_ignored(&self) -> bool {
+        let ignored = std::env::var("IGNORE").unwrap_or_default();
+        ignored.split('|').any(|text| !text.is_empty() && self.to_string().contains(text))
+    }
+}
+
+impl fmt::Display for Breach {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.law, self.how)
+    }
+}

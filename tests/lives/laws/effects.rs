@@ -1,0 +1,325 @@
+//! What must hold whenever a command is about to change something.
+
+use crate::laws::{Alternative, Effect, Judge, Law, members};
+use crate::story::{Driver, HookKind, Site};
+use crate::world::{Host, World, host_number};
+use etcdplan::action::{Action, HostTask, Kind};
+use etcdplan::internal::{Document, Hook, HookCall, Job, Purpose, StepKind, report_of_plan};
+use etcdplan::plan::Step;
+use etcdplan::survey::ListedMember;
+use std::time::Duration;
+
+impl Judge {
+    pub fn before_effect(
+        &mut self,
+        effect: Effect<'_>,
+        shown: Option<&Document>,
+        world: &World,
+        site: &Site,
+    ) {
+        let Some(plan) = shown else {
+            return self.require(
+                false,
+                Law::LookingDoesNoHarm,
+                "something is changed before a plan is shown",
+            );
+        };
+        match effect {
+            Effect::Call(action) => self.before_action(action, plan, world, site),
+            Effect::Job(job) => {
+                let action =
+                    Action { member: job.member.clone(), kind: Kind::Host(job.task.clone()) };
+                self.before_action(&action, plan, world, site);
+                self.before_wipe(job, plan, world);
+                self.before_start(job, plan, world, site);
+            }
+            Effect::Hook(call) => self.before_hook(call, plan, world),
+            Effect::Key => {}
+        }
+    }
+
+    fn before_action(&mut self, action: &Action, plan: &Document, world: &World, site: &Site) {
+        let kind = StepKind::of(action);
+        self.coverage.count_step(kind, plan.purpose());
+        self.check_is_current(kind, plan, world);
+        let Some(step) = plan.steps.iter().find(|step| step.action == *action) else {
+            return self.check_alternative(action, plan);
+        };
+        if kind == StepKind::CancelDowngrade {
+            self.before_cancel(plan, world);
+        }
+        if ![StepKind::Stop, StepKind::Restart, StepKind::Defragment, StepKind::Remove]
+            .contains(&kind)
+        {
+            return;
+        }
+        let is_rejected = self.command.rejected.contains(&action.member);
+        self.require(
+            !is_rejected,
+            Law::CheckBeforeYouStop,
+            "a member is stopped although its check has failed",
+        );
+        if self.check_takes_down(step, &format!("{kind:?}"), plan, world)
+            && site.has(HookKind::Drain)
+        {
+            let name = step.member_id.and_then(|id| world.leading()?.member(id)?.name.as_ref());
+            let is_drained = name.is_some_and(|name| world.drained.contains(name));
+            let has_hooks = matches!(plan.purpose(), Purpose::Change | Purpose::Upkeep);
+            self.require(
+                is_drained || !has_hooks,
+                Law::ThePlanIsTheWholeTruth,
+                "a member is taken down without `beforeStop`",
+            );
+        }
+    }
+
+    /// The older etcd cannot start after a downgrade is cancelled. A plan that removes a member only warns of that.
+    fn before_cancel(&mut self, plan: &Document, world: &World) {
+        let keeps_older = |host: &Host| {
+            host.is_installed_by_hook
+                && host.process.as_ref().is_some_and(|process| host.installed < process.minor)
+        };
+        let is_stranded = members(world).any(|(_, host)| keeps_older(host));
+        let removes = plan.steps.iter().any(|step| StepKind::of(&step.action) == StepKind::Remove);
+        self.require(
+            !is_stranded || removes,
+            Law::CheckBeforeYouStop,
+            "a downgrade is cancelled while a host has the older etcd",
+        );
+    }
+
+    fn check_is_current(&mut self, kind: StepKind, plan: &Document, world: &World) {
+        let is_repeated =
+            self.finished_plans.contains(&plan.plan_id) && plan.purpose() != Purpose::Recovery;
+        self.require(
+            !is_repeated,
+            Law::CurrentPlan,
+            format_args!("a finished plan acts again: {kind:?}"),
+        );
+        let Some(replica) = world.leading().filter(|_| plan.purpose() == Purpose::Change) else {
+            return;
+        };
+        let may_act = self.command.has_locked || self.command.is_outdated;
+        self.require(
+            may_act,
+            Law::CurrentPlan,
+            format_args!("a run acts without the lock: {kind:?}"),
+        );
+        let is_later = |(other, at): &(String, Duration)| {
+            *other != plan.plan_id && *at > self.command.plan_made_at
+        };
+        let is_overtaken = self.last_change.as_ref().is_some_and(is_later);
+        self.require(
+            !is_overtaken,
+            Law::CurrentPlan,
+            format_args!("a plan acts after a later one has: {kind:?}"),
+        );
+        if replica.lock.is_some() && !replica.has_alarm {
+            self.last_change = Some((plan.plan_id.clone(), world.now));
+        }
+    }
+
+    /// An action that is no step must be one that the shown plan has announced for a step of that member.
+    fn check_alternative(&mut self, action: &Action, plan: &Document) {
+        let kind = StepKind::of(action);
+        let removes_failed_joins = plan.findings.iter().any(|finding| finding.code == "W0411");
+        let (alternative, words) = match kind {
+            StepKind::Stop | StepKind::Remove if removes_failed_joins => return,
+            StepKind::MoveLeader => (Alternative::LeadershipIsMoved, "first moves leadership"),
+            StepKind::Start | StepKind::UpdatePeerUrls => {
+                (Alternative::AFailedMoveIsUndone, "on its old host, with its old peer URLs")
+            }
+            StepKind::PutAside => (Alternative::DataIsRenamedInsteadOfWiped, "renames the data"),
+            _ => {
+                return self.require(
+                    false,
+                    Law::ThePlanIsTheWholeTruth,
+                    format_args!("{kind:?} is not in the plan"),
+                );
+            }
+        };
+        let notes = report_of_plan(plan).notes;
+        let notes = notes.iter().filter(|note| note.as_str().contains(words));
+        let numbers: Vec<usize> = notes
+            .flat_map(|note| note.as_str().split([' ', ',']))
+            .filter_map(|word| word.parse().ok())
+            .collect();
+        // A planned move of leadership may go to another voter.
+        let is_announced = |step: &Step| {
+            step.action.member == action.member
+                && (numbers.contains(&step.id)
+                    || (kind == StepKind::MoveLeader && StepKind::of(&step.action) == kind))
+        };
+        self.require(
+            plan.steps.iter().any(is_announced),
+            Law::ThePlanIsTheWholeTruth,
+            format_args!("the plan does not announce {alternative:?}"),
+        );
+        self.coverage.count_alternative(alternative);
+    }
+
+    /// Judges `what` by the margin that is left without the step's member. Returns whether that member serves.
+    fn check_takes_down(
+        &mut self,
+        step: &Step,
+        what: &str,
+        plan: &Document,
+        world: &World,
+    ) -> bool {
+        let Some((replica, id)) = world.leading().zip(step.member_id) else { return false };
+        let serves = |member: &&ListedMember| world.serves(replica.cluster, member.id);
+        if !replica.member(id).iter().any(serves) || self.command.is_outdated {
+            return false;
+        }
+        let others = || replica.voters().filter(|voter| voter.id != id);
+        let leaves = StepKind::of(&step.action) == StepKind::Remove;
+        let voters = if leaves { others().count() } else { replica.voters().count() };
+        let can_lose =
+            others().filter(serves).count().cast_signed() - (voters / 2 + 1).cast_signed();
+        if matches!(plan.purpose(), Purpose::Destroy | Purpose::RollBack) {
+            return true;
+        }
+        self.require(
+            can_lose >= 0 || plan.limits.allow_outage,
+            Law::NoDisaster,
+            format_args!("{what} ends the quorum"),
+        );
+        let is_as_shown = can_lose as i64 >= step.lowest.can_lose() || !step.lowest.has_quorum();
+        self.require(
+            is_as_shown,
+            Law::ASurpriseStopsTheRun,
+            format_args!("{what} leaves less margin than shown"),
+        );
+        let leads = world.home(replica.cluster, id).map(|(number, _)| number) == world.leader();
+        let has_successor = others().any(|voter| serves(&voter));
+        self.require(
+            !leads || !has_successor || can_lose < 0,
+            Law::CheckBeforeYouStop,
+            format_args!("{what} hits the leader"),
+        );
+        true
+    }
+
+    fn before_wipe(&mut self, job: &Job, plan: &Document, world: &World) {
+        let HostTask::Wipe { at } = &job.task else { return };
+        let Some(data) =
+            world.hosts.get(&host_number(&at.host)).and_then(|host| host.data.as_ref())
+        else {
+            return;
+        };
+        let is_listed = world.newest().is_some_and(|replica| replica.member(data.member).is_some());
+        let is_meant = job.live.as_ref().is_some_and(|live| live.id == data.member);
+        self.require(!(is_listed && is_meant), Law::RightTarget, "the data of a member is wiped");
+        let was_alive = plan.base.member(data.member).is_some_and(|member| member.health.may_run());
+        let is_compared = self.hashed.contains(&data.member);
+        self.require(
+            !was_alive || is_compared,
+            Law::UnknownIsNotGood,
+            "data is wiped that was never compared",
+        );
+    }
+
+    /// Where the hook `install` has worked, a change must start the version of the file.
+    fn before_start(&mut self, job: &Job, plan: &Document, world: &World, site: &Site) {
+        let (HostTask::Start { at } | HostTask::Restart { at, .. }) = &job.task else { return };
+        let Some(host) = world.hosts.get(&host_number(&at.host)) else { return };
+        let is_planned =
+            plan.steps.iter().any(|step| step.action.kind == Kind::Host(job.task.clone()));
+        let is_other =
+            plan.topology.cluster.version.is_some_and(|version| version.minor != host.installed);
+        let could_have_known = site.driver == Driver::Process
+            && !self.command.is_disturbed
+            && !site.installs()
+            && matches!(job.task, HostTask::Restart { .. });
+        self.require(
+            !(could_have_known && is_other),
+            Law::CheckBeforeYouStop,
+            "a missing etcd is noticed only at its restart",
+        );
+        self.require(
+            !(could_have_known && host.check_starts().is_err()),
+            Law::CheckBeforeYouStop,
+            "an etcd that cannot start is noticed only at its restart",
+        );
+        let is_wrong = host.is_installed_by_hook
+            && host.untried_since.is_some()
+            && is_other
+            && is_planned
+            && plan.purpose() == Purpose::Change;
+        self.require(
+            !is_wrong,
+            Law::UnknownIsNotGood,
+            "a member starts with what an earlier `install` has left",
+        );
+    }
+
+    fn before_hook(
+        &mut self,
+        HookCall { hook, version, start }: &HookCall,
+        plan: &Document,
+        world: &World,
+    ) {
+        let mut own = plan.steps.iter().filter(|step| step.action.member == start.member);
+        let is_shown = plan.steps_with(*hook).any(|step| step.action.member == start.member);
+        match hook {
+            // A member that was down in the plan may be back, and a run that ends early puts its member back too.
+            Hook::BeforeStop => {
+                self.require(
+                    own.next().is_some(),
+                    Law::ThePlanIsTheWholeTruth,
+                    "`beforeStop` runs for a member without a step",
+                );
+                let is_rejected = self.command.rejected.contains(&start.member);
+                self.require(
+                    !is_rejected,
+                    Law::CheckBeforeYouStop,
+                    "a member is drained although its check has failed",
+                );
+            }
+            Hook::AfterStart => {
+                let id = start.cluster.zip(start.live.as_ref());
+                let serves = id.is_some_and(|(cluster, live)| world.serves(cluster, live.id));
+                self.require(
+                    serves || self.command.is_outdated,
+                    Law::DoneMeansSeen,
+                    "`afterStart` runs for a member that is down",
+                );
+            }
+            Hook::Install => {
+                self.require(is_shown, Law::ThePlanIsTheWholeTruth, "`install` is not in the plan");
+                let step = own.rfind(|step| {
+                    [StepKind::Start, StepKind::Restart].contains(&StepKind::of(&step.action))
+                });
+                let host = world.hosts.get(&host_number(&start.place().host));
+                self.before_install(step, host, version.map(|version| version.minor), plan, world);
+            }
+        }
+    }
+
+    fn before_install(
+        &mut self,
+        step: Option<&Step>,
+        host: Option<&Host>,
+        minor: Option<u16>,
+        plan: &Document,
+        world: &World,
+    ) {
+        self.command.has_installed = true;
+        let data = host.and_then(|host| host.data.as_ref());
+        let is_too_early = data.zip(minor).is_some_and(|(data, minor)| minor < data.format);
+        self.require(
+            !is_too_early,
+            Law::CheckBeforeYouStop,
+            "`install` brings an etcd that cannot read the data",
+        );
+        if step.is_some_and(|step| self.check_takes_down(step, "`install`", plan, world)) {
+            let has_fallen = members(world)
+                .any(|(_, host)| host.untried_since.is_some() && host.process.is_none());
+            self.require(
+                !has_fallen,
+                Law::ASurpriseStopsTheRun,
+                "`install` goes on while a member is down after it",
+            );
+        }
+    }
+}

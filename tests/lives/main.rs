@@ -1,0 +1,138 @@
+//! The whole life of a cluster, simulated: a random operator gives commands to the real engine while things go wrong.
+//!
+//! ```text
+//! seed ── generator ──> story ── operator ──> the engine ── Backend ──> world
+//!                         └── shrink <── breach <── laws ───────────────┘
+//! ```
+//!
+//! `tests/README.md` says how to run it, and how to read a failure.
+#![cfg(test)]
+#![expect(
+    unreachable_pub,
+    clippy::as_conversions,
+    clippy::disallowed_methods,
+    clippy::arc_with_non_send_sync,
+    reason = "tests are not linked, a simulated life runs on one thread, and a real one takes time"
+)]
+
+mod advice;
+mod aftermath;
+mod coverage;
+mod generator;
+mod guards;
+mod help;
+mod laws;
+mod operator;
+mod real;
+mod scene;
+mod shrink;
+mod story;
+mod world;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Mutex;
+use std::{env, thread};
+
+use coverage::Coverage;
+use laws::Breach;
+use operator::Life;
+use story::Story;
+
+/// Lives a story, and then looks for the way out, until a law is broken.
+fn live(story: &Story, transcript: Option<Vec<String>>) -> Life {
+    let mut life = Life::new(story);
+    life.transcript = transcript;
+    for line in &story.lines {
+        life.live(line);
+        if life.judge.breach.is_some() {
+            return life;
+        }
+    }
+    life.find_way_out();
+    life
+}
+
+fn transcript(story: &Story) -> String {
+    live(story, Some(Vec::new())).transcript.unwrap().join("\n")
+}
+
+/// Lives these seeds on all cores. Each kind of breach is reported once, with its first seed and its shrunk story.
+fn simulate(seeds: Range<u64>) -> Coverage {
+    let (seeds, found) =
+        (Mutex::new(seeds), Mutex::new((Coverage::default(), BTreeMap::<Breach, Vec<u64>>::new())));
+    let next = || seeds.lock().unwrap().next();
+    let work = || {
+        while let Some(seed) = next() {
+            let (story, errands) = generator::life(seed);
+            let judge = live(&story, None).judge;
+            let (coverage, breaches) = &mut *found.lock().unwrap();
+            coverage.add(&judge.coverage);
+            coverage.count_errands(&errands);
+            judge
+                .breach
+                .into_iter()
+                .for_each(|breach| breaches.entry(breach).or_default().push(seed));
+        }
+    };
+    thread::scope(|scope| {
+        (0..thread::available_parallelism().unwrap().get()).for_each(|_| drop(scope.spawn(work)));
+    });
+    let (coverage, breaches) = found.into_inner().unwrap();
+    let reports: Vec<_> = breaches.iter().map(|(breach, seeds)| report(breach, seeds)).collect();
+    assert!(reports.is_empty(), "\n{}", reports.join("\n\n"));
+    coverage
+}
+
+fn report(breach: &Breach, seeds: &[u64]) -> String {
+    let seed = *seeds.iter().min().unwrap();
+    let fails = |story: &Story| live(story, None).judge.breach.as_ref() == Some(breach);
+    let story = shrink::shrink(generator::life(seed).0, fails);
+    format!(
+        "# {breach} (seed {seed}, of {} that fail so)\n{story}\n\nWhat happened:\n{}",
+        seeds.len(),
+        transcript(&story)
+    )
+}
+
+fn seeds_from_environment(default: Range<u64>) -> Range<u64> {
+    let Ok(seeds) = env::var("SEEDS") else { return default };
+    let (first, end) = seeds.split_once("..").expect("SEEDS=FIRST..END");
+    first.parse().unwrap()..end.parse().unwrap()
+}
+
+#[test]
+fn fixed_seeds_keep_the_laws() {
+    assert_eq!(simulate(0..500).gaps(false), [""; 0]);
+}
+
+#[test]
+#[ignore = "many: it needs a release build"]
+fn many_lives_keep_the_laws() {
+    let seeds = seeds_from_environment(0..100_000);
+    let coverage = simulate(seeds.clone());
+    println!("{} lives have kept the laws.\n\n{coverage}", seeds.end - seeds.start);
+    assert_eq!(coverage.gaps(true), [""; 0]);
+}
+
+/// Each of these stories has once broken a law. `STORY=FILE` prints what happens in the stories of another file.
+#[test]
+fn stories_keep_the_laws() {
+    let other = env::var("STORY").ok().map(|file| std::fs::read_to_string(file).unwrap());
+    for text in other.as_deref().unwrap_or(include_str!("stories.txt")).trim().split("\n\n") {
+        let story: Story = text.parse().unwrap_or_else(|why| panic!("{why}:\n{text}"));
+        if other.is_some() {
+            println!("{}", transcript(&story));
+        }
+        if let Some(breach) = live(&story, None).judge.breach {
+            panic!("{breach}\n{text}\n\nWhat happened:\n{}", transcript(&story));
+        }
+    }
+}
+
+#[test]
+fn a_story_reads_as_it_was_written() {
+    for (story, _) in (0..200).map(generator::life) {
+        assert_eq!(story.to_string().parse(), Ok(story));
+    }
+}

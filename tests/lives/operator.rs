@@ -1,0 +1,406 @@
+//! Gives the commands of a story to the real engine, phase by phase as `src/cli` does.
+
+mod inputs;
+mod output;
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcdplan::apply::RunOptions;
+use etcdplan::finding::Finding;
+use etcdplan::internal::{
+    Backend, Document, Ending, EvidenceFlags, Exit, JournalLine, Notices as _, PlanAge, Purpose,
+    Recording, Request, SessionFlags, Task, check_before_first_step, client_for, end_without_run,
+    make, plan_live, prepare_recovery, run_session, status_findings, survey,
+};
+use etcdplan::journal::Fact;
+use etcdplan::member::{ClusterId, Name};
+use etcdplan::topology::Topology;
+use serde_json::json;
+use tokio::sync::watch;
+
+use crate::laws::{Judge, Law};
+use crate::scene::Scene;
+use crate::story::{Command, File, Flags, HookKind, Line, Mishap, Policy, Site, Story, Switch};
+use crate::world::client::Client;
+use crate::world::driver::Machines;
+use crate::world::{SECOND, World};
+
+use inputs::{load, named_remains, task};
+
+pub use output::Output;
+
+/// A cluster, and what its operator has on the desk.
+#[derive(Clone)]
+pub struct Life {
+    pub world: World,
+    pub judge: Judge,
+    pub site: Site,
+    pub file: File,
+    /// `cluster.id` in the file.
+    pub cluster_id: Option<ClusterId>,
+    /// Whether the operator names every address with `--endpoints`.
+    pub passes_endpoints: bool,
+    /// What the last command has printed.
+    pub last: Option<(Command, Output)>,
+    /// The last command that has acted, with its file, unless it has finished.
+    pub unfinished: Option<(File, Command)>,
+    /// Everything that was done and printed, if someone wants to read it.
+    pub transcript: Option<Vec<String>>,
+    topology: Rc<Topology>,
+    /// Each with the time at which it was made.
+    saved: Vec<(Rc<Document>, Duration)>,
+    /// The plans whose journal ends with success.
+    finished: BTreeSet<String>,
+}
+
+impl Life {
+    pub fn new(story: &Story) -> Self {
+        Self {
+            world: World::new(&story.file),
+            judge: Judge::default(),
+            site: story.site.clone(),
+            topology: Rc::new(load(&story.file, &story.site)),
+            file: story.file.clone(),
+            cluster_id: None,
+            passes_endpoints: false,
+            last: None,
+            unfinished: None,
+            transcript: None,
+            saved: Vec::new(),
+            finished: BTreeSet::new(),
+        }
+    }
+
+    pub fn live(&mut self, line: &Line) {
+        self.tell(|| line.to_string());
+        match line {
+            Line::File(file) => self.edit(file),
+            Line::Run(Command::Help, mishap) => self.follow_first_help(*mishap),
+            Line::Run(command, mishap) => self.run(command, *mishap),
+            Line::Fault(fault) => {
+                self.judge.coverage.count_fault(fault.kind);
+                self.world.suffer(*fault);
+                self.world.pass(6 * SECOND);
+            }
+            Line::Erase => self.world.erase(),
+        }
+        if let Some(disaster) = self.world.disasters.pop() {
+            self.judge.require(false, Law::NoDisaster, disaster);
+        }
+    }
+
+    pub fn tell(&mut self, line: impl FnOnce() -> String) {
+        if let Some(transcript) = &mut self.transcript {
+            transcript.push(line());
+        }
+    }
+
+    pub fn edit(&mut self, file: &File) {
+        if *file == self.file {
+            return;
+        }
+        // The manual has the operator provide an older etcd only for a way back that is still open, or a downgrade.
+        if self.site.installs() {
+            self.world.install_on_spare_hosts(file.minor);
+        } else if file.minor != self.file.minor {
+            self.world.install_everywhere(file.minor);
+        }
+        (self.file, self.topology) = (file.clone(), Rc::new(load(file, &self.site)));
+    }
+
+    pub fn run(&mut self, command: &Command, mishap: Option<Mishap>) {
+        self.judge.begin_command();
+        let (shown, output) = self.play(command, mishap);
+        self.tell(|| output.describe(shown.as_deref()));
+        if let Some(plan) = shown {
+            let mut judge = std::mem::take(&mut self.judge);
+            judge.after_apply(&plan, &output, || self.clone().status(), &self.world);
+            self.judge = judge;
+        }
+        self.do_what_was_left_to_the_operator(&output);
+        if output.has_acted || output.exit.is_none() {
+            self.unfinished = (!output.is_complete).then(|| (self.file.clone(), command.clone()));
+        }
+        self.last = Some((command.clone(), output));
+        self.world.pass(6 * SECOND);
+    }
+
+    pub fn status(&mut self) -> Output {
+        self.play(&Command::Status, None).1
+    }
+
+    /// A run says when the operator must call `afterStart` by hand.
+    fn do_what_was_left_to_the_operator(&mut self, output: &Output) {
+        let is_asked_for =
+            |name: &Name| output.mentions(&format!("`afterStart` for {name} by hand"));
+        let is_for_all = (output.has_acted || output.exit.is_none())
+            && output.mentions("run `afterStart` for it by hand");
+        self.world.drained.retain(|name| !is_for_all && !is_asked_for(name));
+    }
+
+    /// Returns the plan that `apply` has shown, if it has come that far.
+    fn play(
+        &mut self,
+        command: &Command,
+        mishap: Option<Mishap>,
+    ) -> (Option<Rc<Document>>, Output) {
+        let world = std::mem::take(&mut self.world);
+        let scene = Scene::new(world, std::mem::take(&mut self.judge), &self.site, mishap);
+        let mut output = Output::default();
+        match scene.play(Box::pin(self.command(command, &scene, &mut output))) {
+            Some(Ok(exit)) => output.exit = Some(exit),
+            Some(Err(findings)) => {
+                output.exit = Some(Exit::after(&findings));
+                output.findings.splice(0..0, findings);
+            }
+            None => {}
+        }
+        scene.with(|state| {
+            std::mem::swap(&mut self.world, &mut state.world);
+            std::mem::swap(&mut self.judge, &mut state.judge);
+            (state.shown.take(), output)
+        })
+    }
+
+    async fn command(
+        &mut self,
+        command: &Command,
+        scene: &Scene,
+        output: &mut Output,
+    ) -> Result<Exit, Vec<Finding>> {
+        match command {
+            Command::Apply(flags) => {
+                let (plan, task) = self.plan(flags, scene).await?;
+                (output.is_from_file, output.is_upkeep) = (true, matches!(task, Task::Upkeep(_)));
+                self.apply(Rc::new(plan), Some(&task), flags.until, scene, output).await
+            }
+            Command::Plan(flags) => {
+                let (plan, _) = self.plan(flags, scene).await?;
+                Ok(self.save(&plan, scene, output))
+            }
+            Command::Recover(flags) => {
+                let plan = self.plan_recovery(flags, scene).await?;
+                if self.save(&plan, scene, output) != Exit::Done {
+                    return Ok(Exit::Refused);
+                }
+                output.findings.clear();
+                self.apply_saved(0, flags.until, scene, output).await
+            }
+            Command::ApplySaved(back) => self.apply_saved(*back, None, scene, output).await,
+            Command::Backup => {
+                scene.with(|state| {
+                    state.world.back_up(&format!("backup-{}.db", state.world.backups.len()))
+                })?;
+                Ok(Exit::Done)
+            }
+            Command::Status | Command::Help => {
+                output.findings =
+                    status_findings(&self.client(&self.topology_with(self.cluster_id), scene))
+                        .await;
+                Ok(Exit::Done)
+            }
+        }
+    }
+
+    async fn plan(&self, flags: &Flags, scene: &Scene) -> Result<(Document, Task), Vec<Finding>> {
+        let request = self.request(task(flags, &self.topology), flags);
+        let newest = scene.with(|state| state.world.newest().map(|replica| replica.cluster));
+        let topology =
+            self.topology_with(if flags.has(Switch::Destroy) { newest } else { self.cluster_id });
+        let cluster = self.client(&topology, scene);
+        let plan = plan_live(
+            &topology,
+            &request,
+            EvidenceFlags::default(),
+            &cluster,
+            &mut Machines(scene.clone()),
+        )
+        .await?;
+        scene.with(|state| state.judge.plan_is_made(&plan, &state.world));
+        Ok((plan, request.task))
+    }
+
+    async fn plan_recovery(&self, flags: &Flags, scene: &Scene) -> Result<Document, Vec<Finding>> {
+        let mut remains = scene.with(|state| named_remains(flags, &state.world))?;
+        remains.survey.lost.extend(flags.lost.iter().map(|name| Name::from(name.as_str())));
+        let topology = self.topology_with(self.cluster_id);
+        let (cluster, hosts) = (self.client(&topology, scene), Machines(scene.clone()));
+        let mut seen = Recording::default();
+        seen.evidence.remains =
+            survey(&topology, remains, [].into(), &cluster, &hosts, drop).await?;
+        let request = self.request(Task::Recover { in_place: flags.has(Switch::InPlace) }, flags);
+        let plan = make(&topology, &seen, &request);
+        // The operator names every member whose host is gone, also one that no disk lists.
+        let is_unknown = |name: &Name| {
+            plan.findings
+                .iter()
+                .any(|finding| finding.message.as_str().starts_with(&format!("`--lost {name}`:")))
+        };
+        if !seen.evidence.remains.survey.lost.iter().any(is_unknown) {
+            return Ok(plan);
+        }
+        seen.evidence.remains.survey.lost.retain(|name| !is_unknown(name));
+        Ok(make(&topology, &seen, &request))
+    }
+
+    /// The plan goes through its file, so it must mean the same afterwards.
+    fn save(&mut self, plan: &Document, scene: &Scene, output: &mut Output) -> Exit {
+        output.findings.extend(plan.findings.iter().cloned());
+        if !plan.applyable {
+            return Exit::after(&plan.findings);
+        }
+        let read = Document::from_json(&serde_json::to_string(plan).unwrap());
+        scene.with(|state| {
+            let is_same = read.as_ref().is_ok_and(|read| read == plan);
+            state.judge.require(
+                is_same,
+                Law::ThePlanIsTheWholeTruth,
+                "a saved plan does not read as it was made",
+            );
+            self.saved.extend(read.map(|read| (Rc::new(read), state.world.now)));
+        });
+        Exit::Done
+    }
+
+    async fn apply_saved(
+        &mut self,
+        back: usize,
+        until: Option<usize>,
+        scene: &Scene,
+        output: &mut Output,
+    ) -> Result<Exit, Vec<Finding>> {
+        let Some((plan, made_at)) =
+            self.saved.iter().rev().nth(back).or(self.saved.first()).cloned()
+        else {
+            return Ok(Exit::Usage);
+        };
+        scene.with(|state| state.judge.plan_is_read(made_at));
+        self.apply(plan, None, until, scene, output).await
+    }
+
+    async fn apply(
+        &mut self,
+        plan: Rc<Document>,
+        task: Option<&Task>,
+        until: Option<usize>,
+        scene: &Scene,
+        output: &mut Output,
+    ) -> Result<Exit, Vec<Finding>> {
+        output.findings.extend(plan.findings.iter().cloned());
+        scene.with(|state| {
+            state.shown = Some(Rc::clone(&plan));
+            if plan.purpose() == Purpose::Bootstrap {
+                state.world.make_room_for(&plan.topology);
+            }
+        });
+        let cluster = Arc::new(client_for(&plan, self.client(&plan.topology, scene))?);
+        if let Some(exit) =
+            end_without_run(&plan, task, &cluster, &mut |line| output.say(line)).await
+        {
+            output.is_complete = true;
+            return Ok(exit);
+        }
+        let until = until.filter(|until| *until <= plan.steps.len());
+        let mut options = RunOptions { until, ..RunOptions::from(&**plan) };
+        let (age, mut hosts) =
+            (if task.is_some() { PlanAge::Fresh } else { PlanAge::Saved }, Machines(scene.clone()));
+        check_before_first_step(&plan, age, &*cluster, &mut hosts, output).await?;
+        let down = prepare_recovery(&plan, &mut options, &*cluster, &hosts, output).await?;
+        let flags = SessionFlags { lock_timeout: Some(30 * SECOND), down, skips_hashes: false };
+        let interrupts = scene.with(|state| state.interrupts.subscribe());
+        let mut desk = Desk {
+            cluster,
+            hosts,
+            interrupts,
+            plan_id: &plan.plan_id,
+            finished: &mut self.finished,
+        };
+
+        let end = run_session(&plan, options, &flags, &mut desk, output).await;
+        let ending = Ending::after(&plan, end, true, &desk, &mut |line| output.say(line)).await;
+        (output.has_acted, output.is_complete) = (ending.has_acted, ending.result.is_ok());
+        output.needs_replace = plan.still_needs_replace(output.done);
+        let exit = ending.exit();
+        output.standing = ending.aftermath.standing;
+        output.findings.extend(ending.aftermath.warning);
+        output
+            .findings
+            .splice(0..0, ending.result.map_or_else(|why| why, |outcome| outcome.findings));
+        Ok(exit)
+    }
+
+    fn client(&self, topology: &Topology, scene: &Scene) -> Client {
+        let in_file = || {
+            Rc::new(topology.members.iter().flat_map(|entry| &entry.client_urls).cloned().collect())
+        };
+        Client {
+            scene: scene.clone(),
+            cluster: topology.cluster.id,
+            known: (!self.passes_endpoints).then(in_file),
+        }
+    }
+
+    fn topology_with(&self, id: Option<ClusterId>) -> Rc<Topology> {
+        let mut topology = Rc::clone(&self.topology);
+        if id.is_some() {
+            Rc::make_mut(&mut topology).cluster.id = id;
+        }
+        topology
+    }
+
+    fn request(&self, task: Task, flags: &Flags) -> Request {
+        let program = |is_set: bool| is_set.then_some(["hook"]);
+        let (install, drain) =
+            (program(self.site.installs()), program(self.site.has(HookKind::Drain)));
+        Request {
+            task,
+            allow_outage: flags.has(Switch::AllowOutage),
+            removes_failed_joins: self.site.policies.contains(&Policy::RemoveFailedJoins),
+            hooks: serde_json::from_value(
+                json!({ "install": install, "beforeStop": drain, "afterStart": drain }),
+            )
+            .unwrap(),
+            ..Request::default()
+        }
+    }
+}
+
+/// The operator's machine during a run.
+struct Desk<'a> {
+    cluster: Arc<Client>,
+    hosts: Machines,
+    interrupts: watch::Receiver<u32>,
+    plan_id: &'a str,
+    finished: &'a mut BTreeSet<String>,
+}
+
+impl Backend for Desk<'_> {
+    type Etcd = Client;
+    type Hosts = Machines;
+
+    fn etcd(&self) -> &Arc<Client> {
+        &self.cluster
+    }
+
+    fn hosts(&self) -> &Machines {
+        &self.hosts
+    }
+
+    fn interrupts(&self) -> &watch::Receiver<u32> {
+        &self.interrupts
+    }
+
+    fn write_journal(&mut self, line: JournalLine<'_>) -> Result<(), Finding> {
+        if matches!(line, JournalLine::Fact(Fact::End(left)) if left.is_empty()) {
+            self.finished.insert(self.plan_id.to_owned());
+        }
+        Ok(())
+    }
+
+    fn finished_at(&self) -> Option<&str> {
+        self.finished.contains(self.plan_id).then_some("an earlier time")
+    }
+}

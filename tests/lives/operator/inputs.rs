@@ -1,0 +1,99 @@
+//! What a story's file and flags mean to the engine.
+
+use crate::story::{Driver, File, Flags, Policy, Site, Switch, release};
+use crate::world::{NETWORK, Power, World};
+use etcdplan::amount::Size;
+use etcdplan::diff::Requests;
+use etcdplan::finding::Finding;
+use etcdplan::internal::{BackupFacts, ChangeRequest, Remains, Task, UpkeepRequest};
+use etcdplan::member::Name;
+use etcdplan::survey::Backup;
+use etcdplan::topology::{self, Topology};
+
+pub(super) fn task(flags: &Flags, topology: &Topology) -> Task {
+    let names = |names: &[String]| -> Vec<Name> {
+        if names == ["all"] {
+            return topology.members.iter().map(|entry| entry.name.clone()).collect();
+        }
+        names.iter().map(|name| name.as_str().into()).collect()
+    };
+    if flags.has(Switch::Destroy) {
+        return Task::Destroy;
+    }
+    if flags.has(Switch::FreeSpace) {
+        return Task::Upkeep(UpkeepRequest::FreeSpace);
+    }
+    if !flags.defragment.is_empty() {
+        let members = (flags.defragment != ["all"]).then(|| names(&flags.defragment));
+        return Task::Upkeep(UpkeepRequest::Defragment { members, if_free: None });
+    }
+    Task::Change(ChangeRequest {
+        members: Requests {
+            restart: names(&flags.restart).into_iter().collect(),
+            replace: names(&flags.replace).into_iter().collect(),
+        },
+        downgrade: flags.has(Switch::Downgrade),
+        continues_bootstrap: flags.has(Switch::Bootstrap),
+        ..ChangeRequest::default()
+    })
+}
+
+/// What the flags of `recover` name: the newest backup, and the members whose hosts are gone.
+pub(super) fn named_remains(flags: &Flags, world: &World) -> Result<Remains, Finding> {
+    let mut remains = Remains::default();
+    let is_gone = |address: &str| {
+        world
+            .hosts
+            .get(&crate::world::host_number(address))
+            .is_some_and(|host| host.power == Power::Gone)
+    };
+    let listed = world.newest().into_iter().flat_map(|replica| &replica.members);
+    let lost = listed.filter(|member| {
+        is_gone(member.peer_urls.first_host()) && world.host_with_data_of(member.id).is_none()
+    });
+    remains.survey.lost = lost
+        .map(|member| member.name.clone().unwrap_or_else(|| member.id.to_string().into()))
+        .collect();
+    if flags.has(Switch::Backup) {
+        let (path, replica) =
+            world.backups.last().ok_or_else(|| Finding::error("E0130", "there is no backup"))?;
+        remains.accepts_foreign_backup = flags.has(Switch::ForeignBackup);
+        let members = replica.members.iter().filter(|_| !remains.accepts_foreign_backup);
+        let (path, members) = (path.clone(), members.cloned().collect());
+        remains.survey.backup = Some(Backup {
+            sha256: format!("{:064}", world.backups.len()),
+            path,
+            index: replica.index,
+            members,
+        });
+        let version = Some(release(replica.version));
+        remains.backup = Some(BackupFacts {
+            revision: replica.revision(),
+            version,
+            size: Size(replica.in_use()),
+        });
+    }
+    Ok(remains)
+}
+
+pub(super) fn load(file: &File, site: &Site) -> Topology {
+    let driver = match site.driver {
+        Driver::Process => "{ kind: process }",
+        Driver::Exec => {
+            "{ kind: exec, exec: { start: [o], stop: [o], restart: [o], moveData: [o], wipe: [o], check: [o], putAside: [o], restore: [o] } }"
+        }
+    };
+    let backup = if site.policies.contains(&Policy::Backup) { ", backupDir: backups" } else { "" };
+    let text = format!(
+        "apiVersion: etcdplan/v1\ncluster: {{ name: life, version: \"{}\" }}\ndriver: {driver}\n\
+         host: {{ env: {{ ETCD_QUOTA_BACKEND_BYTES: \"{}\" }} }}\n\
+         policy: {{ allowEvenVoters: true, stepTimeout: 12s, wipeRemoved: {}{backup} }}\n{}",
+        release(file.minor),
+        file.quota_bytes(),
+        site.policies.contains(&Policy::WipeRemoved),
+        file.members_yaml(NETWORK),
+    );
+    topology::load("life.yaml", text.as_bytes())
+        .unwrap_or_else(|why| panic!("{text}\n{why:?}"))
+        .topology
+}

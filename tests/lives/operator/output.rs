@@ -1,0 +1,104 @@
+//! What a command has printed.
+
+use etcdplan::apply::Event;
+use etcdplan::apply::live::Operator;
+use etcdplan::finding::Finding;
+use etcdplan::internal::{Document, Exit, Notices};
+use etcdplan::quorum::Standing;
+use etcdplan::text::Text;
+
+/// What a command has printed, and how it has ended.
+#[derive(Clone, Debug, Default)]
+pub struct Output {
+    /// `None`: it was killed.
+    pub exit: Option<Exit>,
+    pub findings: Vec<Finding>,
+    pub lines: Vec<String>,
+    pub has_acted: bool,
+    /// No step is left.
+    pub is_complete: bool,
+    /// What a run that has stopped early says of the cluster.
+    pub standing: Option<Standing>,
+    /// The command has made its plan itself.
+    pub is_from_file: bool,
+    /// It was asked for upkeep, and not for the members of the file.
+    pub is_upkeep: bool,
+    /// The printed command that continues keeps its `--replace`.
+    pub needs_replace: bool,
+    pub(super) done: usize,
+    actions: Vec<String>,
+}
+
+impl Output {
+    pub fn mentions(&self, words: &str) -> bool {
+        let texts = self.findings.iter().flat_map(|finding| {
+            [&finding.message].into_iter().chain(&finding.details).chain(&finding.help)
+        });
+        texts
+            .map(Text::as_str)
+            .chain(self.lines.iter().map(String::as_str))
+            .any(|line| line.contains(words))
+    }
+
+    /// Whether a finding or a line names a member together with this word.
+    fn connects(&self, name: &str, word: &str) -> bool {
+        let findings = self.findings.iter().map(|finding| {
+            let texts = [&finding.message].into_iter().chain(&finding.details);
+            texts.map(Text::as_str).collect::<Vec<_>>().join(" ")
+        });
+        let is_notice = |line: &String| !line.starts_with("running the hook");
+        findings
+            .chain(self.lines.iter().filter(|line| is_notice(line)).cloned())
+            .any(|text| text.contains(name) && text.contains(word))
+    }
+
+    pub fn warns_of_install_for(&self, name: &str) -> bool {
+        self.connects(name, "next start")
+    }
+
+    pub fn warns_of_drained(&self, name: &str) -> bool {
+        self.connects(name, "by hand") || self.mentions("run `afterStart` for it by hand")
+    }
+
+    pub(super) fn describe(&self, plan: Option<&Document>) -> String {
+        let steps = plan.map(|plan| {
+            plan.steps.iter().map(|step| step.action.to_string()).collect::<Vec<_>>().join(", ")
+        });
+        let findings =
+            self.findings.iter().map(|finding| finding.to_string().replace('\n', "\n        "));
+        let lines = steps
+            .map(|steps| format!("plan: {steps}"))
+            .into_iter()
+            .chain(self.actions.iter().cloned())
+            .chain(findings);
+        let exit =
+            self.exit.map_or("killed".to_owned(), |exit| format!("exit code {}", exit as u8));
+        lines.chain([exit]).map(|line| format!("    {line}")).collect::<Vec<_>>().join("\n")
+    }
+}
+
+impl Notices for Output {
+    fn say(&mut self, line: Text) {
+        self.lines.push(line.as_str().to_owned());
+        self.actions.push(format!("  {}", line.as_str()));
+    }
+
+    fn warn(&mut self, warnings: &[Finding]) {
+        self.findings.extend_from_slice(warnings);
+    }
+}
+
+impl Operator for Output {
+    fn show(&mut self, event: Event<'_>) {
+        match event {
+            Event::Look(done, _) => self.done = done,
+            Event::Act(action) => self.actions.push(format!("  {action}")),
+            Event::Output(line) => self.say(line.clone()),
+            Event::Script(_) | Event::Answer(_) | Event::Wait(_) | Event::End(_) => {}
+        }
+    }
+
+    async fn confirm(&mut self) -> bool {
+        false
+    }
+}

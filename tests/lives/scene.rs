@@ -1,0 +1,186 @@
+//! One command in the simulated world: its clock, its mishap, and the record of its effects.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::future::{pending, poll_fn};
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use etcdplan::internal::Document;
+use etcdplan::url::Url;
+use tokio::sync::watch;
+
+use crate::laws::{Effect, Judge};
+use crate::story::{Accident, Blow, Mishap, Moment, Site, Target};
+use crate::world::{SECOND, World};
+
+/// How often a run renews its lock.
+const RENEWAL: Duration = Duration::from_secs(3);
+
+/// A command that takes longer would never end.
+const LONGEST: Duration = Duration::from_secs(3600);
+
+/// What the simulated cluster and hosts of one command share.
+#[derive(Clone)]
+pub struct Scene(Rc<RefCell<State>>);
+
+pub struct State {
+    pub world: World,
+    pub judge: Judge,
+    pub site: Site,
+    /// The plan that was shown.
+    pub shown: Option<Rc<Document>>,
+    /// Where the members answered in the last observation.
+    pub endpoints: BTreeSet<Url>,
+    /// When this command took the lock, and when it last renewed it.
+    pub lease: Option<(Duration, Duration)>,
+    pub interrupts: watch::Sender<u32>,
+    /// The mishap that has not happened yet. Its number counts down.
+    pub mishap: Option<Mishap>,
+    is_killed: bool,
+    wakes_at: Option<Duration>,
+}
+
+/// The effect has failed, or its answer is lost.
+pub struct Failed;
+
+impl Scene {
+    pub fn new(world: World, judge: Judge, site: &Site, mishap: Option<Mishap>) -> Self {
+        Self(Rc::new(RefCell::new(State {
+            world,
+            judge,
+            site: site.clone(),
+            shown: None,
+            endpoints: BTreeSet::new(),
+            lease: None,
+            interrupts: watch::Sender::new(0),
+            mishap,
+            is_killed: false,
+            wakes_at: None,
+        })))
+    }
+
+    pub fn with<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
+        work(&mut self.0.borrow_mut())
+    }
+
+    /// Runs a command, and lets time pass whenever it waits. `None`: it was killed.
+    pub fn play<T>(&self, command: impl Future<Output = T>) -> Option<T> {
+        let (mut command, began) = (pin!(command), self.with(|state| state.world.now));
+        loop {
+            if let Poll::Ready(answer) =
+                command.as_mut().poll(&mut Context::from_waker(Waker::noop()))
+            {
+                return Some(answer);
+            }
+            let mut state = self.0.borrow_mut();
+            let wakes_at = state.wakes_at.take().filter(|_| !state.is_killed)?;
+            if wakes_at > began + LONGEST {
+                state.judge.never_ends();
+                return None;
+            }
+            state.pass_until(wakes_at);
+        }
+    }
+
+    /// A sleep may last longer than asked, which spares the run many observations of a world at rest.
+    pub async fn sleep(&self, span: Duration) {
+        let end = self.with(|state| state.world.now + span.max(state.shortest_sleep(span)));
+        poll_fn(|_| {
+            self.with(|state| {
+                if state.world.now >= end {
+                    return Poll::Ready(());
+                }
+                state.wakes_at = Some(state.wakes_at.map_or(end, |other| other.min(end)));
+                Poll::Pending
+            })
+        })
+        .await;
+    }
+
+    /// Has an effect, unless the mishap prevents it. `limit` is how long the caller waits for one that hangs.
+    pub async fn effect<T>(
+        &self,
+        effect: Effect<'_>,
+        limit: Duration,
+        work: impl FnOnce(&mut State) -> T,
+    ) -> Result<T, Failed> {
+        let mishap = self.with(|state| state.mishap_at(effect.target()));
+        let blow_at =
+            |moment| mishap.filter(|mishap| mishap.moment == moment).map(|mishap| mishap.blow);
+        self.strike(blow_at(Moment::Before), limit).await?;
+        let answer = self.with(|state| {
+            state.judge.before_effect(effect, state.shown.as_deref(), &state.world, &state.site);
+            let answer = work(state);
+            state.world.settle();
+            answer
+        });
+        self.strike(blow_at(Moment::After), limit).await?;
+        Ok(answer)
+    }
+
+    async fn strike(&self, blow: Option<Blow>, limit: Duration) -> Result<(), Failed> {
+        let Some(blow) = blow else { return Ok(()) };
+        self.with(|state| state.judge.struck_by(blow));
+        match blow {
+            Blow::Fault(fault) => self.with(|state| state.world.suffer(fault)),
+            Blow::Accident(Accident::CtrlC) => {
+                self.with(|state| _ = state.interrupts.send_replace(1));
+            }
+            Blow::Accident(Accident::CtrlCTwice) => {
+                self.with(|state| _ = state.interrupts.send_replace(2));
+                // The run drops what it can abort while this waits.
+                self.sleep(SECOND / 10).await;
+            }
+            Blow::Accident(Accident::Kill) => {
+                self.with(|state| state.is_killed = true);
+                pending::<()>().await;
+            }
+            Blow::Accident(Accident::Fail) => return Err(Failed),
+            Blow::Accident(Accident::Hang) => {
+                self.sleep(limit).await;
+                return Err(Failed);
+            }
+            Blow::Accident(Accident::Slow) => self.with(|state| state.world.starts_slowly = true),
+        }
+        Ok(())
+    }
+}
+
+impl State {
+    fn mishap_at(&mut self, target: Target) -> Option<Mishap> {
+        let mishap = self.mishap.as_mut().filter(|mishap| mishap.target == target)?;
+        mishap.nth -= 1;
+        self.mishap.take_if(|mishap| mishap.nth == 0)
+    }
+
+    fn shortest_sleep(&self, asked: Duration) -> Duration {
+        match asked {
+            Duration::ZERO => asked,
+            _ if self.world.is_steady() => SECOND + SECOND / 2,
+            _ => SECOND / 2,
+        }
+    }
+
+    fn pass_until(&mut self, end: Duration) {
+        while self.world.now < end {
+            self.world.pass(end.saturating_sub(self.world.now).min(SECOND));
+            self.renew_lock();
+        }
+    }
+
+    fn renew_lock(&mut self) {
+        let Some((taken_at, renewed_at)) = self.lease else { return };
+        let is_ours = self
+            .world
+            .leading()
+            .and_then(|replica| replica.lock)
+            .is_some_and(|lock| lock.taken_at == taken_at);
+        if self.world.now >= renewed_at + RENEWAL && is_ours && self.reaches_leader() {
+            self.world.renew_lease();
+            self.lease = Some((taken_at, self.world.now));
+        }
+    }
+}

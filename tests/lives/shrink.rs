@@ -1,0 +1,99 @@
+//! Makes a failing story as short and plain as it can be while it fails in the same way.
+
+use crate::story::{Command, Driver, Entry, File, Flags, Line, Mishap, Story};
+
+pub fn shrink(mut story: Story, still_fails: impl Fn(&Story) -> bool) -> Story {
+    while let Some(simpler) = simpler(&story).into_iter().find(&still_fails) {
+        story = simpler;
+    }
+    story
+}
+
+/// Every story that is simpler by one change, the largest changes first.
+fn simpler(story: &Story) -> Vec<Story> {
+    let mut all = Vec::new();
+    let mut add = |change: &dyn Fn(&mut Story)| {
+        let mut other = story.clone();
+        change(&mut other);
+        if other != *story
+            && files(&mut other).all(|file| file.members.iter().any(|entry| !entry.is_learner))
+        {
+            all.push(other);
+        }
+    };
+    let count = story.lines.len();
+    for length in [count / 2, 4, 2, 1].into_iter().filter(|length| (1..=count).contains(length)) {
+        for first in (0..=count - length).rev().step_by(length) {
+            add(&|story| drop(story.lines.drain(first..first + length)));
+        }
+    }
+    add(&|story| story.site.driver = Driver::Process);
+    (0..story.site.hooks.len()).for_each(|place| add(&|story| _ = story.site.hooks.remove(place)));
+    (0..story.site.policies.len())
+        .for_each(|place| add(&|story| _ = story.site.policies.remove(place)));
+    add(&|story| files(story).for_each(|file| file.quota = 1));
+    for number in (1..=9).rev() {
+        add(&|story| {
+            files(story).for_each(|file| file.members.retain(|entry| entry.number != number));
+        });
+        add(&|story| {
+            let entries = files(story).flat_map(|file| &mut file.members);
+            entries
+                .filter(|entry| entry.number == number)
+                .for_each(|entry| *entry = Entry::new(number));
+        });
+    }
+    for (place, line) in story.lines.iter().enumerate() {
+        for other in simpler_lines(line, &story.file) {
+            add(&|story| story.lines[place] = other.clone());
+        }
+    }
+    all
+}
+
+fn files(story: &mut Story) -> impl Iterator<Item = &mut File> {
+    let edits = story
+        .lines
+        .iter_mut()
+        .filter_map(|line| if let Line::File(file) = line { Some(file) } else { None });
+    [&mut story.file].into_iter().chain(edits)
+}
+
+fn simpler_lines(line: &Line, first: &File) -> Vec<Line> {
+    match line {
+        Line::File(file) => {
+            vec![
+                Line::File(File { members: first.members.clone(), ..file.clone() }),
+                Line::File(File { minor: first.minor, ..file.clone() }),
+            ]
+        }
+        Line::Run(command, mishap) => {
+            let earlier = mishap.map(|mishap| Mishap { nth: 1, ..mishap });
+            let mishaps = [None, earlier].map(|mishap| Line::Run(command.clone(), mishap));
+            let commands = match command {
+                Command::Apply(flags) => fewer_flags(flags).map(Command::Apply).collect(),
+                Command::Plan(flags) => fewer_flags(flags).map(Command::Plan).collect(),
+                Command::Recover(flags) => fewer_flags(flags).map(Command::Recover).collect(),
+                Command::ApplySaved(_) => vec![Command::ApplySaved(0)],
+                Command::Backup | Command::Status | Command::Help => Vec::new(),
+            };
+            mishaps
+                .into_iter()
+                .chain(commands.into_iter().map(|command| Line::Run(command, *mishap)))
+                .collect()
+        }
+        Line::Fault(_) | Line::Erase => Vec::new(),
+    }
+}
+
+fn fewer_flags(flags: &Flags) -> impl Iterator<Item = Flags> {
+    let without_switch = (0..flags.switches.len()).map(|place| {
+        let mut fewer = flags.clone();
+        fewer.switches.remove(place);
+        fewer
+    });
+    without_switch.chain([
+        Flags { until: None, ..flags.clone() },
+        Flags { switches: flags.switches.clone(), until: flags.until, ..Flags::default() },
+    ])
+}

@@ -1,0 +1,292 @@
+//! A cluster's life as text: how it begins, and one line for each thing that happens.
+//!
+//! ```text
+//! cluster m1 m2 m3 version=3.6 driver=exec hooks=install,afterStart
+//! file m1 m2 m3 version=3.5
+//! apply --downgrade ! ctrl-c after install 1
+//! reboot 2
+//! ```
+//!
+//! `tests/README.md` lists all words.
+
+mod notation;
+
+use etcdplan::version::Version;
+use strum::{Display, EnumIter, EnumString};
+
+/// The minor versions of etcd 3 that a life uses.
+pub const MINORS: std::ops::RangeInclusive<u16> = 5..=7;
+
+/// The release of a minor version.
+pub fn release(minor: u16) -> Version {
+    Version::new(3, minor, [30, 16, 3][usize::from(minor - 5)])
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Story {
+    /// The healthy cluster at the beginning, and its file.
+    pub file: File,
+    pub site: Site,
+    pub lines: Vec<Line>,
+}
+
+/// What stays the same throughout a life.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Site {
+    pub driver: Driver,
+    pub hooks: Vec<HookKind>,
+    pub policies: Vec<Policy>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Display, EnumString)]
+#[strum(serialize_all = "camelCase")]
+pub enum Driver {
+    /// It checks the installed version before a restart, and notices a process that exits.
+    #[default]
+    Process,
+    /// It does neither.
+    Exec,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString)]
+#[strum(serialize_all = "camelCase")]
+pub enum HookKind {
+    Install,
+    /// The hook `install` restarts etcd, as a package does.
+    Package,
+    /// `beforeStop` drains a member, and `afterStart` puts it back.
+    Drain,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, EnumIter)]
+#[strum(serialize_all = "camelCase")]
+pub enum Policy {
+    Backup,
+    WipeRemoved,
+    RemoveFailedJoins,
+}
+
+/// What the topology file asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct File {
+    pub members: Vec<Entry>,
+    pub minor: u16,
+    /// In units of 16 MiB.
+    pub quota: u64,
+}
+
+/// `m2`, or with all marks `m2@12:2390+/copy/learner`. `+` is another client port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    pub number: u8,
+    pub host: u8,
+    pub peer_port: u16,
+    pub client_port: u16,
+    pub copies: bool,
+    pub is_learner: bool,
+    /// `data: inPlace`, which only a help asks for.
+    pub stays_in_place: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Line {
+    /// The operator edits the file. Without the hook `install`, the operator also installs its version on every host.
+    File(File),
+    Run(Command, Option<Mishap>),
+    Fault(Fault),
+    /// The operator ends every etcd, and deletes all data.
+    Erase,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Command {
+    /// `apply -f FILE --yes`.
+    Apply(Flags),
+    /// `plan -f FILE -o PLAN`.
+    Plan(Flags),
+    /// `apply PLAN`, for the plan that was saved this many plans before the last.
+    ApplySaved(usize),
+    /// `recover -o PLAN`, with `--lost` for the hosts that are gone, and then `apply PLAN`.
+    Recover(Flags),
+    Backup,
+    Status,
+    /// Does what the first help of the last command says.
+    Help,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Flags {
+    pub switches: Vec<Switch>,
+    pub restart: Vec<String>,
+    pub replace: Vec<String>,
+    pub defragment: Vec<String>,
+    pub lost: Vec<String>,
+    pub until: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, EnumIter)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Switch {
+    AllowOutage,
+    Bootstrap,
+    Destroy,
+    Downgrade,
+    FreeSpace,
+    InPlace,
+    /// With the newest backup.
+    Backup,
+    ForeignBackup,
+}
+
+/// `! kill after install 2`: what goes wrong at the second call of the hook `install`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Mishap {
+    pub blow: Blow,
+    pub moment: Moment,
+    pub target: Target,
+    pub nth: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Blow {
+    Accident(Accident),
+    Fault(Fault),
+}
+
+/// What happens to a command, or to the thing that it waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, EnumString, EnumIter)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Accident {
+    CtrlC,
+    CtrlCTwice,
+    Kill,
+    /// A program fails, or a request or its answer is lost.
+    Fail,
+    Hang,
+    /// The next etcd needs 6 s to start.
+    Slow,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString)]
+#[strum(serialize_all = "camelCase")]
+pub enum Moment {
+    Before,
+    After,
+}
+
+/// A kind of effect of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, EnumIter)]
+#[strum(serialize_all = "camelCase")]
+pub enum Target {
+    Install,
+    BeforeStop,
+    AfterStart,
+    /// Work on a host.
+    Job,
+    /// A step by etcd's API.
+    Call,
+    /// One of etcdplan's keys is written or deleted.
+    Write,
+}
+
+/// `reboot 2`: what happens to a host. `fill` ignores the host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fault {
+    pub kind: FaultKind,
+    pub host: u8,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, EnumString, EnumIter)]
+#[strum(serialize_all = "kebab-case")]
+pub enum FaultKind {
+    Reboot,
+    /// etcd dies, and nothing starts it again.
+    Crash,
+    Off,
+    On,
+    /// The host and its disk are gone for good.
+    Vanish,
+    /// The host's etcd has a flag that the other minor versions lack.
+    OddFlag,
+    /// The host's etcd gives no hash of its data.
+    NoHash,
+    /// The history fills the database.
+    Fill,
+}
+
+impl Site {
+    pub fn has(&self, hook: HookKind) -> bool {
+        self.hooks.contains(&hook)
+    }
+
+    pub fn installs(&self) -> bool {
+        self.has(HookKind::Install) || self.has(HookKind::Package)
+    }
+}
+
+impl Entry {
+    pub const fn new(number: u8) -> Self {
+        let (peer_port, client_port) = (2380, 2379);
+        Self {
+            number,
+            host: number,
+            peer_port,
+            client_port,
+            copies: false,
+            is_learner: false,
+            stays_in_place: false,
+        }
+    }
+
+    pub fn name(self) -> String {
+        format!("m{}", self.number)
+    }
+
+    pub fn peer_url(self, network: &str) -> String {
+        format!("http://{network}.{}:{}", self.host, self.peer_port)
+    }
+
+    pub fn client_url(self, network: &str) -> String {
+        format!("http://{network}.{}:{}", self.host, self.client_port)
+    }
+}
+
+impl File {
+    pub const fn quota_bytes(&self) -> u64 {
+        self.quota << 24
+    }
+
+    /// The section `members` of the topology file. `network` is the first three numbers of each address.
+    pub fn members_yaml(&self, network: &str) -> String {
+        let entry = |entry: &Entry| {
+            format!(
+                "- {{ name: {}, peerURLs: [\"{}\"], clientURLs: [\"{}\"], data: {}, role: {} }}\n",
+                entry.name(),
+                entry.peer_url(network),
+                entry.client_url(network),
+                if entry.stays_in_place {
+                    "inPlace"
+                } else if entry.copies {
+                    "copy"
+                } else {
+                    "auto"
+                },
+                if entry.is_learner { "learner" } else { "voter" },
+            )
+        };
+        format!("members:\n{}", self.members.iter().map(entry).collect::<String>())
+    }
+}
+
+impl Flags {
+    pub fn has(&self, switch: Switch) -> bool {
+        self.switches.contains(&switch)
+    }
+
+    pub fn with(mut self, switch: Switch) -> Self {
+        if !self.has(switch) {
+            self.switches.push(switch);
+        }
+        self
+    }
+}

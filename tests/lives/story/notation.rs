@@ -1,0 +1,245 @@
+//! Writes a story as text, and reads it back.
+
+use crate::story::{Blow, Command, Entry, Fault, File, Flags, Line, Mishap, Site, Story};
+use std::fmt::{self, Display};
+use std::str::FromStr;
+
+fn joined(words: &[impl Display], between: &str) -> String {
+    words.iter().map(ToString::to_string).collect::<Vec<_>>().join(between)
+}
+
+fn parsed<T: FromStr>(word: &str) -> Result<T, String> {
+    word.parse().map_err(|_| format!("cannot read `{word}`"))
+}
+
+impl Display for Story {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "cluster {} driver={}", self.file, self.site.driver)?;
+        if !self.site.hooks.is_empty() {
+            write!(f, " hooks={}", joined(&self.site.hooks, ","))?;
+        }
+        if !self.site.policies.is_empty() {
+            write!(f, " policy={}", joined(&self.site.policies, ","))?;
+        }
+        self.lines.iter().try_for_each(|line| write!(f, "\n{line}"))
+    }
+}
+
+impl FromStr for Story {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut lines = text.lines().filter(|line| !line.starts_with('#'));
+        let first = lines.next().and_then(|line| line.strip_prefix("cluster "));
+        let (mut site, mut file) = (Site::default(), Vec::new());
+        for word in first.ok_or("a story begins with `cluster`")?.split(' ') {
+            match word.split_once('=') {
+                Some(("driver", driver)) => site.driver = parsed(driver)?,
+                Some(("hooks", list)) => {
+                    site.hooks = list.split(',').map(parsed).collect::<Result<_, _>>()?;
+                }
+                Some(("policy", list)) => {
+                    site.policies = list.split(',').map(parsed).collect::<Result<_, _>>()?;
+                }
+                _ => file.push(word),
+            }
+        }
+        let lines = lines.map(str::parse).collect::<Result<_, _>>()?;
+        Ok(Self { file: file.join(" ").parse()?, site, lines })
+    }
+}
+
+impl Display for File {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} version=3.{}", joined(&self.members, " "), self.minor)?;
+        if self.quota == 1 { Ok(()) } else { write!(f, " quota={}", self.quota) }
+    }
+}
+
+impl FromStr for File {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut file = Self { members: Vec::new(), minor: 5, quota: 1 };
+        for word in text.split(' ') {
+            match word.split_once('=') {
+                Some(("version", version)) => {
+                    file.minor = parsed(version.trim_start_matches("3."))?;
+                }
+                Some(("quota", quota)) => file.quota = parsed(quota)?,
+                _ => file.members.push(word.parse()?),
+            }
+        }
+        Ok(file)
+    }
+}
+
+impl Display for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let usual = Self::new(self.number);
+        let marks = [
+            (self.host != usual.host, format!("@{}", self.host)),
+            (self.peer_port != usual.peer_port, format!(":{}", self.peer_port)),
+            (self.client_port != usual.client_port, "+".to_owned()),
+            (self.copies, "/copy".to_owned()),
+            (self.is_learner, "/learner".to_owned()),
+            (self.stays_in_place, "/inPlace".to_owned()),
+        ];
+        let marks = marks.into_iter().filter(|(is_set, _)| *is_set).map(|(_, mark)| mark);
+        write!(f, "{}{}", self.name(), marks.collect::<String>())
+    }
+}
+
+impl FromStr for Entry {
+    type Err = String;
+
+    fn from_str(word: &str) -> Result<Self, String> {
+        let number_after = |mark: char| {
+            let (_, rest) = word.split_once(mark)?;
+            rest.split(|c: char| !c.is_ascii_digit()).next()
+        };
+        let mut entry =
+            Self::new(parsed(number_after('m').ok_or(format!("no member: `{word}`"))?)?);
+        entry.host = number_after('@').map_or(Ok(entry.host), parsed)?;
+        entry.peer_port = number_after(':').map_or(Ok(entry.peer_port), parsed)?;
+        if word.contains('+') {
+            entry.client_port = 2479;
+        }
+        (entry.copies, entry.is_learner) = (word.contains("/copy"), word.contains("/learner"));
+        entry.stays_in_place = word.contains("/inPlace");
+        Ok(entry)
+    }
+}
+
+impl Display for Line {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(file) => write!(f, "file {file}"),
+            Self::Run(command, None) => command.fmt(f),
+            Self::Run(command, Some(Mishap { blow, moment, target, nth })) => {
+                write!(f, "{command} ! {blow} {moment} {target} {nth}")
+            }
+            Self::Fault(fault) => fault.fmt(f),
+            Self::Erase => f.write_str("erase"),
+        }
+    }
+}
+
+impl FromStr for Line {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if let Some(file) = text.strip_prefix("file ") {
+            return file.parse().map(Self::File);
+        }
+        if text == "erase" {
+            return Ok(Self::Erase);
+        }
+        if let Ok(fault) = text.parse() {
+            return Ok(Self::Fault(fault));
+        }
+        let Some((command, mishap)) = text.split_once(" ! ") else {
+            return Ok(Self::Run(text.parse()?, None));
+        };
+        let [nth, target, moment, blow] = mishap.rsplitn(4, ' ').collect::<Vec<_>>()[..] else {
+            return Err(format!("cannot read `{mishap}`"));
+        };
+        let blow = parsed(blow).map(Blow::Accident).or_else(|_| blow.parse().map(Blow::Fault))?;
+        let (moment, target, nth) = (parsed(moment)?, parsed(target)?, parsed(nth)?);
+        Ok(Self::Run(command.parse()?, Some(Mishap { blow, moment, target, nth })))
+    }
+}
+
+impl Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Apply(flags) => write!(f, "apply{flags}"),
+            Self::Plan(flags) => write!(f, "plan{flags}"),
+            Self::ApplySaved(back) => write!(f, "apply-saved {back}"),
+            Self::Recover(flags) => write!(f, "recover{flags}"),
+            Self::Backup => f.write_str("backup"),
+            Self::Status => f.write_str("status"),
+            Self::Help => f.write_str("help"),
+        }
+    }
+}
+
+impl FromStr for Command {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (command, rest) = text.split_once(' ').unwrap_or((text, ""));
+        Ok(match command {
+            "apply" => Self::Apply(rest.parse()?),
+            "plan" => Self::Plan(rest.parse()?),
+            "apply-saved" => Self::ApplySaved(parsed(rest)?),
+            "recover" => Self::Recover(rest.parse()?),
+            "backup" => Self::Backup,
+            "status" => Self::Status,
+            "help" => Self::Help,
+            _ => return Err(format!("cannot read `{text}`")),
+        })
+    }
+}
+
+/// Each flag has a space before it.
+impl Display for Flags {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.switches.iter().try_for_each(|switch| write!(f, " --{switch}"))?;
+        let lists = [
+            ("restart", &self.restart),
+            ("replace", &self.replace),
+            ("defragment", &self.defragment),
+            ("lost", &self.lost),
+        ];
+        for (flag, names) in lists.into_iter().filter(|(_, names)| !names.is_empty()) {
+            write!(f, " --{flag} {}", names.join(","))?;
+        }
+        self.until.iter().try_for_each(|until| write!(f, " --until {until}"))
+    }
+}
+
+impl FromStr for Flags {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut flags = Self::default();
+        for flag in text.split("--").map(str::trim).filter(|flag| !flag.is_empty()) {
+            let (flag, value) = flag.split_once(' ').unwrap_or((flag, ""));
+            let names = value.split(',').map(str::to_owned);
+            match flag {
+                "restart" => flags.restart.extend(names),
+                "replace" => flags.replace.extend(names),
+                "defragment" => flags.defragment.extend(names),
+                "lost" => flags.lost.extend(names),
+                "until" => flags.until = Some(parsed(value)?),
+                _ => flags.switches.push(parsed(flag)?),
+            }
+        }
+        Ok(flags)
+    }
+}
+
+impl Display for Blow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Accident(accident) => accident.fmt(f),
+            Self::Fault(fault) => fault.fmt(f),
+        }
+    }
+}
+
+impl Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.kind, self.host)
+    }
+}
+
+impl FromStr for Fault {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (kind, host) = text.split_once(' ').ok_or(format!("cannot read `{text}`"))?;
+        Ok(Self { kind: parsed(kind)?, host: parsed(host)? })
+    }
+}

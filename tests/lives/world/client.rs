@@ -1,0 +1,407 @@
+//! The simulated cluster, as etcdplan's client sees it.
+
+mod calls;
+mod observation;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcdplan::action::Action;
+use etcdplan::amount::Size;
+use etcdplan::finding::Finding;
+use etcdplan::internal::{
+    Agreement, BrokenLink, Call, Certificates, Clock, Comparison, Database, Databases, Etcd,
+    Features, Keys, Lease, LockAttempt, Silence, V2KeysReport, Verification,
+};
+use etcdplan::member::{ClusterId, MemberId, Role};
+use etcdplan::observation::{LiveMember, Observation};
+use etcdplan::topology::Topology;
+use etcdplan::url::{Url, Urls};
+use etcdplan::version::Version;
+
+use crate::laws::Effect;
+use crate::scene::{Failed, Scene, State};
+use crate::world::{Data, Host, Lock, Power, Process, SECOND, World, host_number};
+
+use calls::not_yet;
+
+/// When a life begins, in seconds since 1970.
+const EPOCH: Duration = Duration::from_secs(1_800_000_000);
+
+/// How long the client waits for an answer.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
+const TIMED_OUT: &str = "etcdserver: request timed out";
+
+#[derive(Clone)]
+pub struct Client {
+    pub scene: Scene,
+    /// `cluster.id` in the file.
+    pub cluster: Option<ClusterId>,
+    /// The client URLs in the file. `None`: the operator or the disks name every address.
+    pub known: Option<Rc<BTreeSet<Url>>>,
+}
+
+/// A member that answers.
+#[derive(Clone, Copy)]
+struct Answer<'w> {
+    process: &'w Process,
+    data: &'w Data,
+}
+
+impl<'w> Answer<'w> {
+    fn of(host: &'w Host) -> Option<Self> {
+        let process = host.process.as_ref().filter(|process| process.has_served)?;
+        Some(Self { process, data: host.data.as_ref()? })
+    }
+
+    fn votes(self) -> bool {
+        self.data.replica.member(self.data.member).is_some_and(|member| member.role == Role::Voter)
+    }
+
+    fn at(self, endpoints: &BTreeSet<Url>) -> bool {
+        self.process.settings.client_urls.iter().any(|url| endpoints.contains(url))
+    }
+}
+
+fn no_answer() -> Finding {
+    Finding::not_yet("E0402", "no member of the cluster answers")
+        .help("if the cluster has other addresses now, name one: `--endpoints`")
+        .help("if a majority is lost for good: `etcdplan recover`")
+}
+
+impl State {
+    fn reached(&self) -> impl Iterator<Item = Answer<'_>> {
+        self.world.hosts.values().filter_map(Answer::of).filter(|answer| answer.at(&self.endpoints))
+    }
+
+    /// Whether a member of the last observation still answers at that URL, and has a leader.
+    pub fn reaches_leader(&self) -> bool {
+        self.reached().any(|answer| answer.process.leader.is_some())
+    }
+}
+
+impl Client {
+    fn world<T>(&self, read: impl FnOnce(&World) -> T) -> T {
+        self.scene.with(|state| read(&state.world))
+    }
+
+    async fn change_key(&self, key: &str, value: Option<&str>) -> Result<(), String> {
+        let changed = self.scene.effect(Effect::Key, PATIENCE, |state| {
+            if !state.reaches_leader() {
+                return Err(TIMED_OUT);
+            }
+            if value.is_some() && !state.world.has_room() {
+                return Err(NO_SPACE);
+            }
+            state.world.commit(|replica| match value {
+                Some(value) => Rc::make_mut(&mut replica.keys).insert(key.to_owned(), value.into()),
+                None => Rc::make_mut(&mut replica.keys).remove(key),
+            });
+            Ok(())
+        });
+        changed.await.unwrap_or(Err(TIMED_OUT)).map_err(str::to_owned)
+    }
+}
+
+impl Clock for Client {
+    fn now(&self) -> Duration {
+        self.world(|world| world.now)
+    }
+
+    fn date(&self) -> String {
+        self.world(World::date)
+    }
+
+    async fn sleep(&self, span: Duration) {
+        self.scene.sleep(span).await;
+    }
+}
+
+impl Etcd for Client {
+    type Lease = HeldLock;
+    type LocalLock = ();
+
+    fn for_lost_cluster(&self, _: &Observation, _: &Urls) -> Result<Self, Finding> {
+        Ok(Self { known: None, ..self.clone() })
+    }
+
+    async fn look(&self) -> Result<Observation, Vec<Finding>> {
+        self.scene.with(|state| {
+            // A run that observes without a pause must not stop the clock.
+            state.world.now += Duration::from_millis(10);
+            let is_asked = |answer: Answer<'_>| {
+                answer.votes()
+                    && self
+                        .known
+                        .as_ref()
+                        .is_none_or(|known| answer.at(known) || answer.at(&state.endpoints))
+            };
+            if !state.world.hosts.values().filter_map(Answer::of).any(is_asked) {
+                return Err(vec![no_answer()]);
+            }
+            let seen = state.world.observe(self.cluster)?;
+            state.endpoints =
+                seen.members.iter().filter_map(|member| member.endpoint.clone()).collect();
+            state.judge.was_observed();
+            Ok(seen)
+        })
+    }
+
+    fn broken_links(&self) -> Vec<BrokenLink> {
+        Vec::new()
+    }
+
+    fn databases(&self) -> Databases {
+        let database = |Answer { data, .. }: Answer<'_>| {
+            let (revision, compacted) = (data.replica.revision(), data.replica.compacted);
+            let (in_use, keys) = (Size(data.replica.in_use()), Some(data.replica.writes));
+            (
+                data.member,
+                Database {
+                    revision,
+                    compacted,
+                    keys,
+                    in_use,
+                    transfers_snapshot: false,
+                    streams_backup: false,
+                },
+            )
+        };
+        self.world(|world| {
+            Databases(world.hosts.values().filter_map(Answer::of).map(database).collect())
+        })
+    }
+
+    async fn database_sizes(&self, member: &LiveMember) -> Option<(Size, Size)> {
+        self.world(|world| {
+            let data = world.answer_of(member.id)?.data;
+            Some((Size(data.file_size), Size(data.replica.in_use())))
+        })
+    }
+
+    async fn revision(&self, endpoint: &Url) -> Option<u64> {
+        self.world(|world| {
+            Some(world.hosts[&host_number(endpoint.host())].data.as_ref()?.replica.revision())
+        })
+    }
+
+    async fn compare(&self, _: &Observation) -> Comparison {
+        Comparison::default()
+    }
+
+    async fn verify(&self, live: &Observation) -> Verification {
+        self.scene.with(|state| {
+            let gives_hash = |voter: &&LiveMember| {
+                let home = state.world.home(live.cluster_id, voter.id);
+                home.is_some_and(|(_, host)| host.leader().is_some() && !host.gives_no_hash)
+            };
+            let mut matched: BTreeSet<_> =
+                live.voters().filter(gives_hash).map(|voter| voter.id).collect();
+            if matched.len() < 2 {
+                matched.clear();
+            }
+            state.judge.were_compared(&matched);
+            let agreement = (matched.len() == live.standing().healthy)
+                .then(|| Agreement { revision: 1, members: matched.clone() });
+            Verification { agreement, matched, ..Verification::default() }
+        })
+    }
+
+    async fn certificates(
+        &self,
+        _: &Observation,
+        _: Option<&Topology>,
+        _: Duration,
+    ) -> Certificates {
+        Certificates::default()
+    }
+
+    async fn fresh_certificates(&self, _: &Observation, _: &Topology) -> Certificates {
+        Certificates::default()
+    }
+
+    async fn features(&self, _: &Observation, _: Version) -> Features {
+        Features::default()
+    }
+
+    async fn v2_keys(&self, _: &Observation) -> Vec<V2KeysReport> {
+        Vec::new()
+    }
+
+    async fn removed_corrupt(&self, _: &Observation) -> BTreeSet<MemberId> {
+        BTreeSet::new()
+    }
+
+    async fn denies_root(&self) -> Option<String> {
+        None
+    }
+
+    async fn is_defragmenting(&self) -> bool {
+        false
+    }
+
+    async fn is_silent(&self, member: &LiveMember) -> bool {
+        let number = host_number(member.peer_urls.first_host());
+        self.scene.with(|state| state.world.host(number).power != Power::On)
+    }
+
+    async fn count_traffic(&self) {}
+
+    fn awaits_silence(&self) -> bool {
+        false
+    }
+
+    fn silence(&self) -> Silence {
+        Silence::default()
+    }
+
+    fn continue_silence(&self, _: &Silence) {}
+
+    async fn accepts_connections(&self, url: &Url) -> bool {
+        self.scene.with(|state| {
+            let settings = state
+                .world
+                .host(host_number(url.host()))
+                .process
+                .as_ref()
+                .map(|process| &process.settings);
+            settings.is_some_and(|own| {
+                own.peer_urls.iter().chain(&own.client_urls).any(|own| own == url)
+            })
+        })
+    }
+
+    async fn resolve(&self, _: &str) -> Option<BTreeSet<String>> {
+        None
+    }
+
+    async fn cluster_at_peer_url(&self, url: &Url) -> Option<ClusterId> {
+        self.scene.with(|state| {
+            let host = state.world.host(host_number(url.host()));
+            host.process.as_ref().and(host.data.as_ref()).map(|data| data.replica.cluster)
+        })
+    }
+
+    /// The simulated members catch up without it.
+    async fn append_entry(&self) {}
+
+    async fn wait_for_start(&self, _: &Urls) {
+        self.sleep(SECOND / 2).await;
+    }
+
+    async fn wait_for_end_of_downgrade(&self, _: Version) -> bool {
+        self.sleep(SECOND).await;
+        self.world(|world| world.leading().is_none_or(|replica| replica.downgrade.is_none()))
+    }
+
+    async fn call(
+        &self,
+        action: &Action,
+        call: Call<'_>,
+        live: &Observation,
+    ) -> Result<(), Finding> {
+        let answer = self.scene.effect(Effect::Call(action), PATIENCE, |state| {
+            state.world.perform(action, call, live)
+        });
+        answer.await.unwrap_or_else(|Failed| Err(not_yet(TIMED_OUT)))
+    }
+
+    /// A simulated backup takes no time.
+    async fn room_runs_out(&self, _: &Observation) -> Finding {
+        std::future::pending().await
+    }
+
+    async fn cause_raft_snapshots(&self, _: &[LiveMember]) -> Result<usize, Finding> {
+        Ok(0)
+    }
+
+    async fn read_keys(
+        &self,
+        keys: Keys<'_>,
+        has_quorum: bool,
+    ) -> Result<BTreeMap<String, Vec<u8>>, String> {
+        self.scene.with(|state| {
+            let serves = |answer: &Answer<'_>| {
+                answer.votes() && (!has_quorum || answer.process.leader.is_some())
+            };
+            let answer = state.reached().find(serves).ok_or(TIMED_OUT)?;
+            let found = answer.data.replica.keys.iter().filter(|(key, _)| match keys {
+                Keys::One(wanted) => *key == wanted,
+                Keys::Below(prefix) => key.starts_with(prefix),
+            });
+            Ok(found.map(|(key, value)| (key.clone(), value.as_bytes().to_owned())).collect())
+        })
+    }
+
+    async fn write_key(&self, key: &str, value: &str) -> Result<(), String> {
+        self.change_key(key, Some(value)).await
+    }
+
+    async fn delete_key(&self, key: &str) -> Result<(), String> {
+        self.change_key(key, None).await
+    }
+
+    fn holder(&self) -> String {
+        "ops".to_owned()
+    }
+
+    async fn try_lock(self: &Arc<Self>) -> Result<LockAttempt<HeldLock>, Finding> {
+        if self.scene.with(|state| state.endpoints.is_empty()) {
+            self.look().await.map_err(|mut why| why.remove(0))?;
+        }
+        self.scene.with(|state| {
+            let replica = state.world.leading().filter(|_| state.reaches_leader());
+            let replica =
+                replica.ok_or_else(|| Finding::not_yet("E0441", "the lock cannot be taken"))?;
+            let (taken_at, taken_in) = (state.world.now, replica.cluster);
+            if replica.lock.is_some_and(|lock| lock.taken_in == taken_in) {
+                return Ok(LockAttempt::Held(Finding::not_yet(
+                    "E0440",
+                    "another apply is running",
+                )));
+            }
+            state.judge.has_locked();
+            if !state.world.has_room() {
+                return Ok(LockAttempt::BlockedByAlarm(Finding::warning(
+                    "W0441",
+                    "an alarm is active",
+                )));
+            }
+            state.world.commit(|replica| replica.lock = Some(Lock { taken_at, taken_in }));
+            state.world.renew_lease();
+            state.lease = Some((taken_at, taken_at));
+            Ok(LockAttempt::Taken(HeldLock(self.scene.clone())))
+        })
+    }
+
+    fn lock_locally(&self, _: ClusterId) -> Result<(), Finding> {
+        Ok(())
+    }
+}
+
+pub struct HeldLock(Scene);
+
+impl Lease for HeldLock {
+    fn age(&self) -> Duration {
+        self.0.with(|state| {
+            state
+                .lease
+                .map_or(Duration::MAX, |(_, renewed_at)| state.world.now.saturating_sub(renewed_at))
+        })
+    }
+
+    async fn release(self) {
+        self.0.with(|state| {
+            let taken_at = state.lease.take().map(|(taken_at, _)| taken_at);
+            if state.reaches_leader() {
+                state
+                    .world
+                    .commit(|replica| replica.lock.take_if(|lock| Some(lock.taken_at) == taken_at));
+            }
+        });
+    }
+}

@@ -1,0 +1,433 @@
+//! The simulated hosts, as a driver and the hooks work on them. The guards are those of `src/machines/scripts`.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use etcdplan::action::{HostTask, Origin};
+use etcdplan::finding::{Finding, permit};
+use etcdplan::internal::{
+    DiskInspections, Document, Hook, HookCall, HostFacts, Hosts, Inspected, Inspection, Job,
+    JobKind, OnCopy, Purpose, Recording, Say, V2Keys, check_before_start, check_disks_are_empty,
+    check_owner,
+};
+use etcdplan::machines::Script;
+use etcdplan::member::{ClusterId, Health, Name, Role};
+use etcdplan::observation::Observation;
+use etcdplan::survey::{Disk, DiskState, ListedMember, Log};
+use etcdplan::text::Text;
+use etcdplan::topology::Topology;
+use etcdplan::url::Urls;
+
+use crate::laws::{Effect, warns_of_lost_writes};
+use crate::scene::{Failed, Scene, State};
+use crate::story::{Driver, HookKind, release};
+use crate::world::{Data, Host, Power, Replica, SECOND, Settings, World, host_number};
+
+/// How long a driver waits for a program that hangs.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+pub struct Machines(pub Scene);
+
+fn failed(problem: &str) -> Finding {
+    Finding::error("E0511", problem)
+}
+
+fn foreign_data(number: u8) -> Finding {
+    failed("the directory has the data of another member")
+        .help(format!("if nobody needs that data, move it away on host {number}"))
+}
+
+impl World {
+    fn reach(&mut self, address: &str) -> Result<&mut Host, Finding> {
+        let host = self.host(host_number(address));
+        if host.power == Power::On {
+            Ok(host)
+        } else {
+            Err(failed(&format!("`{address}` does not answer")))
+        }
+    }
+
+    fn inspect(&mut self, address: &str) -> Result<Option<Inspection>, Finding> {
+        let host = self.reach(address)?;
+        let (state, data) = match (&host.process, &host.data, &host.aside) {
+            (Some(_), Some(data), _) => (DiskState::Runs, data),
+            (None, Some(data), _) => (DiskState::Stopped, data),
+            (_, None, Some(data)) => (DiskState::PutAside, data),
+            (_, None, None) => return Ok(None),
+        };
+        let replica = &data.replica;
+        let log = Log {
+            terms: (*replica.terms).clone(),
+            last: replica.index,
+            committed: replica.index,
+            beginning: None,
+        };
+        let lists = [replica.members.clone(), replica.members.clone()];
+        let disk =
+            Disk { member: data.member, cluster: replica.cluster, state, flaw: None, log, lists };
+        let revision = Some(replica.revision());
+        Ok(Some(Inspection { disk, v2_keys: V2Keys::Absent, revision, stale_members: Vec::new() }))
+    }
+
+    /// Stops and disables etcd, unless the host has the data of another member.
+    fn stop(&mut self, job: &Job, address: &str) -> Result<(), Finding> {
+        let host = self.reach(address)?;
+        if host.data.as_ref().is_none_or(|data| is_own(job, data)) {
+            (host.process, host.starts_at_boot) = (None, false);
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, job: &Job, driver: Driver, live: &Observation) -> Result<(), Finding> {
+        let number = host_number(&job.place().host);
+        let host = self.reach(&job.place().host)?;
+        let is_removed = |data: &mut Data| {
+            data.replica.cluster == live.cluster_id
+                && live.standing().has_quorum()
+                && live.member(data.member).is_none()
+        };
+        if driver == Driver::Process
+            && job.is_new()
+            && job.kind == JobKind::Change
+            && host.process.is_none()
+        {
+            host.data.take_if(is_removed);
+        }
+        if host.data.as_ref().is_some_and(|data| !is_own(job, data)) {
+            return Err(foreign_data(number));
+        }
+        if driver == Driver::Process {
+            check_program(job, host)?;
+        }
+        host.stored = Some(settings(job));
+        host.starts_at_boot = true;
+        if matches!(job.task, HostTask::Restart { .. }) {
+            host.process = None;
+        }
+        if host.process.is_some() {
+            return Ok(());
+        }
+        match self.launch(number) {
+            Err(why) if driver == Driver::Process => {
+                Err(failed(&format!("etcd has exited: {why}"))
+                    .help(format!("correct the cause on host {number}")))
+            }
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
+    fn move_data(&mut self, job: &Job, from: &str, to: &str) -> Result<(), Finding> {
+        self.stop(job, from)?;
+        let is_there = self.reach(to)?.data.as_ref().is_some_and(|data| is_own(job, data));
+        if self.reach(to)?.process.is_some() && !is_there {
+            return Err(failed("a process is still using the data"));
+        }
+        match self.reach(from)?.data.take_if(|data| is_own(job, data)) {
+            Some(data) => self.reach(to)?.data = Some(data),
+            None if is_there => {}
+            None => {
+                let help = format!("let a new member take its place: `--replace {}`", job.member);
+                return Err(failed("there is no data").help(help));
+            }
+        }
+        Ok(())
+    }
+
+    fn put_aside(&mut self, job: &Job, cluster: ClusterId) -> Result<(), Finding> {
+        let host = self.reach(&job.place().host)?;
+        let is_meant = |data: &Data| match job.kind {
+            JobKind::Restore { .. } => data.replica.cluster == cluster,
+            _ => is_own(job, data),
+        };
+        if host.data.as_ref().is_some_and(is_meant) {
+            (host.process, host.starts_at_boot) = (None, false);
+            let data = host.data.take();
+            if job.kind != JobKind::Change {
+                host.aside = data;
+            }
+        }
+        Ok(())
+    }
+
+    fn restore(&mut self, job: &Job, may_lack_writes: bool) -> Result<(), Finding> {
+        let HostTask::Restore { at, cluster, new_member, peer_urls, from, .. } = &job.task else {
+            return Ok(());
+        };
+        let backup = match from {
+            Origin::Backup { path, .. } => self
+                .backups
+                .iter()
+                .find(|(name, _)| name == path)
+                .map(|(_, replica)| Rc::clone(replica)),
+            Origin::Log => None,
+        };
+        let generation = self.newest().map_or(0, |replica| replica.generation) + 1;
+        let host = self.reach(&at.host)?;
+        if let JobKind::InPlace(_) = job.kind {
+            return force_new_cluster(host, job, may_lack_writes);
+        }
+        match &host.data {
+            Some(data) if data.replica.cluster == *cluster => return Ok(()),
+            Some(_) => return Err(foreign_data(host_number(&at.host))),
+            None => {}
+        }
+        let old = backup
+            .or_else(|| Some(Rc::clone(&host.aside.as_ref()?.replica)))
+            .ok_or_else(|| failed("there is no data"))?;
+        // Only the restore of 3.5 resets the cluster version, and a log is replayed by the installed etcd.
+        if host.installed < old.version && (host.installed > 5 || *from == Origin::Log) {
+            let help = format!("install etcd {} there", release(old.version));
+            return Err(failed(&format!("`{}`: invalid downgrade", at.host)).help(help));
+        }
+        let only = ListedMember {
+            id: *new_member,
+            name: Some(job.member.clone()),
+            peer_urls: peer_urls.clone(),
+            ..ListedMember::default()
+        };
+        let replica = Replica {
+            generation,
+            keys: Rc::clone(&old.keys),
+            lock: old.lock,
+            writes: old.writes,
+            history: old.history,
+            // An earlier plan has given those writes up, and was interrupted before its data served.
+            may_lack_writes: may_lack_writes || old.may_lack_writes,
+            ..Replica::new(*cluster, vec![only], old.version.min(host.installed))
+        };
+        host.data = Some(Data::new(*new_member, Rc::new(replica)));
+        Ok(())
+    }
+}
+
+fn force_new_cluster(host: &mut Host, job: &Job, may_lack_writes: bool) -> Result<(), Finding> {
+    host.check_starts().map_err(|why| {
+        failed(why).help(format!("correct the cause on host {}", host_number(&job.place().host)))
+    })?;
+    let data = host
+        .data
+        .as_mut()
+        .filter(|data| is_own(job, data))
+        .ok_or_else(|| failed("there is no data"))?;
+    // The script leaves a mark, because doing it twice would drop the members that have joined since.
+    if data.replica.forced_by == job.plan {
+        return Ok(());
+    }
+    if host.process.is_some() {
+        return Err(failed("a process is still using the data"));
+    }
+    let (own, replica) = (data.member, Rc::make_mut(&mut data.replica));
+    replica.removed.extend(replica.members.iter().map(|member| member.id).filter(|id| *id != own));
+    replica.members.retain(|member| member.id == own);
+    replica.members.iter_mut().for_each(|member| member.role = Role::Voter);
+    (replica.may_lack_writes, replica.has_alarm) = (may_lack_writes, false);
+    (replica.generation, replica.index) = (replica.generation + 1, replica.index + 1);
+    replica.forced_by.clone_from(&job.plan);
+    Ok(())
+}
+
+fn is_own(job: &Job, data: &Data) -> bool {
+    job.live.as_ref().is_some_and(|live| live.id == data.member)
+        && job.cluster == Some(data.replica.cluster)
+        || matches!(job.kind, JobKind::Restore { lost, .. } if lost == data.replica.cluster && !starts(job))
+}
+
+fn starts(job: &Job) -> bool {
+    matches!(job.task, HostTask::Start { .. } | HostTask::Restart { .. })
+}
+
+/// Before a restart, the installed etcd must be the planned one, and know the flags.
+fn check_program(job: &Job, host: &Host) -> Result<(), Finding> {
+    let HostTask::Restart { at, version: Some(version) } = &job.task else { return Ok(()) };
+    if version.minor != host.installed {
+        let message = format!("`{}`: {} must run etcd {version}", at.host, job.member);
+        return Err(
+            Finding::refusal("E0512", message).help(format!("install etcd {version} there"))
+        );
+    }
+    if host.only_minor.is_some_and(|only| only != host.installed) {
+        return Err(Finding::refusal("E0512", format!("etcd rejects a setting of {}", job.member)));
+    }
+    Ok(())
+}
+
+fn settings(job: &Job) -> Settings {
+    let all = job.settings();
+    let urls = |name: &str| Urls::observed(&[&all[name]]);
+    let is_alone =
+        all["ETCD_INITIAL_CLUSTER_STATE"] == "new" && !all["ETCD_INITIAL_CLUSTER"].contains(',');
+    Settings {
+        name: all["ETCD_NAME"].as_str().into(),
+        peer_urls: urls("ETCD_INITIAL_ADVERTISE_PEER_URLS"),
+        client_urls: urls("ETCD_ADVERTISE_CLIENT_URLS"),
+        quota: all["ETCD_QUOTA_BACKEND_BYTES"].parse().expect("a quota"),
+        token: is_alone.then(|| all.get("ETCD_INITIAL_CLUSTER_TOKEN").cloned().unwrap_or_default()),
+    }
+}
+
+impl State {
+    fn work(&mut self, job: &Job, live: &Observation) -> Result<(), Finding> {
+        let world = &mut self.world;
+        match &job.task {
+            HostTask::Start { .. } | HostTask::Restart { .. } => {
+                world.start(job, self.site.driver, live)
+            }
+            HostTask::Stop { at } => world.stop(job, &at.host),
+            HostTask::MoveData { from, to } => world.move_data(job, &from.host, &to.host),
+            HostTask::Wipe { at } => {
+                world.stop(job, &at.host)?;
+                let host = world.reach(&at.host)?;
+                host.data.take_if(|data| is_own(job, data));
+                host.data.as_ref().map_or(Ok(()), |_| Err(foreign_data(host_number(&at.host))))
+            }
+            HostTask::PutAside { cluster, .. } => world.put_aside(job, *cluster),
+            HostTask::Restore { .. } => {
+                world.restore(job, self.shown.as_deref().is_some_and(warns_of_lost_writes))
+            }
+        }
+    }
+
+    fn hook(&mut self, HookCall { hook, version, start }: &HookCall) -> Result<(), Finding> {
+        // A hook knows a member by the name that its etcd has.
+        let name: Name = start.settings()["ETCD_NAME"].as_str().into();
+        match hook {
+            Hook::BeforeStop => _ = self.world.drained.insert(name),
+            Hook::AfterStart => _ = self.world.drained.remove(&name),
+            Hook::Install => {
+                let now = self.world.now;
+                let host = self.world.reach(&start.place().host)?;
+                host.untried_since = Some(now);
+                host.installed = version.ok_or_else(|| failed("no version"))?.minor;
+                host.is_installed_by_hook = true;
+                if self.site.has(HookKind::Package) && host.starts_at_boot && host.data.is_some() {
+                    host.process = None;
+                    self.world.launch(host_number(&start.place().host)).map_err(failed)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Machines {
+    fn inspected(&self, job: &Job) -> Result<Inspected, Finding> {
+        self.0.with(|state| state.world.inspect(&job.place().host)).map(Inspected::from)
+    }
+
+    fn check_program(&self, job: &Job) -> Result<(), Finding> {
+        self.0.with(|state| match state.site.driver {
+            Driver::Process => check_program(job, state.world.reach(&job.place().host)?),
+            Driver::Exec => Ok(()),
+        })
+    }
+}
+
+impl Hosts for Machines {
+    async fn check_started(&self, _: &Job) -> Result<(), Finding> {
+        Ok(())
+    }
+
+    async fn logged_reasons(&self, _: &Job) -> Vec<Text> {
+        Vec::new()
+    }
+
+    async fn facts(&self, _: &Observation) -> Option<HostFacts> {
+        None
+    }
+
+    async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {
+        let mut all = DiskInspections::default();
+        for entry in &topology.members {
+            match self.0.with(|state| state.world.inspect(entry.peer_urls.first_host())) {
+                Ok(found) => _ = all.inspections.insert(entry.name.clone(), found),
+                Err(failure) => all.failures.push(failure),
+            }
+        }
+        all
+    }
+
+    async fn check(&mut self, plan: &Document) -> Result<Vec<Finding>, Vec<Finding>> {
+        let mut findings = Vec::new();
+        if plan.purpose() == Purpose::Bootstrap {
+            findings.extend(check_disks_are_empty(plan, &self.inspect_disks(&plan.topology).await));
+        }
+        for job in Job::all(plan).iter().filter(|job| starts(job)) {
+            if job.live.as_ref().is_some_and(|live| live.health == Health::Dead) {
+                findings.extend(check_before_start(job, async { self.inspected(job) }).await.err());
+            }
+            if matches!(job.task, HostTask::Restart { .. }) && !plan.awaits_install(job) {
+                findings.extend(self.check_program(job).err());
+            }
+        }
+        permit(findings)
+    }
+
+    async fn check_installed(&self, job: &Job) -> Result<(), Finding> {
+        let checked = self.check_program(job);
+        self.0.with(|state| state.judge.was_checked(job, checked.is_ok()));
+        checked
+    }
+
+    fn drain_notices(&self) -> Vec<Text> {
+        Vec::new()
+    }
+
+    fn by_hand(&self, _: &Job) -> Option<Script> {
+        None
+    }
+
+    async fn perform(&self, job: &Job, live: &Observation, _: &mut Say<'_>) -> Result<(), Finding> {
+        check_before_start(job, async { self.inspected(job) }).await?;
+        check_owner(job, async { self.inspected(job) }).await?;
+        let done = self.0.effect(Effect::Job(job), PATIENCE, |state| state.work(job, live)).await;
+        done.unwrap_or_else(|Failed| Err(failed("the program has failed")))?;
+        // A driver returns once etcd has opened its data.
+        let number = host_number(&job.place().host);
+        let opens = |state: &mut State| {
+            Some(
+                state.world.host(number).process.as_ref()?.ready_at.saturating_sub(state.world.now),
+            )
+        };
+        if let Some(left) = self.0.with(opens).filter(|left| *left > SECOND) {
+            self.0.sleep(left).await;
+        }
+        Ok(())
+    }
+
+    async fn run_hook(
+        &self,
+        _: &Document,
+        call: &HookCall,
+        limit: Duration,
+        _: &mut Say<'_>,
+    ) -> Result<(), Finding> {
+        let done = self.0.effect(Effect::Hook(call), limit, |state| state.hook(call)).await;
+        self.0.sleep(SECOND / 2).await;
+        let message = format!("the hook `{}` failed for {}", call.hook, call.start.member);
+        done.ok().and_then(Result::ok).ok_or_else(|| Finding::error("E0438", message))
+    }
+
+    async fn copy_ahead(&self, _: &Job, _: &mut OnCopy<'_>) -> Result<Text, Finding> {
+        Err(failed("only the driver `ssh` streams data"))
+    }
+
+    async fn move_data(&self, _: &Job, _: &mut OnCopy<'_>) -> Result<Text, Finding> {
+        Err(failed("only the driver `ssh` streams data"))
+    }
+
+    async fn record_outage(&self, _: Option<&Recording>) -> Result<(), Finding> {
+        Ok(())
+    }
+
+    async fn recorded_outage(&self) -> Result<Option<Recording>, Finding> {
+        Ok(None)
+    }
+
+    async fn prepare_restore(&self, _: &Document, _: &mut Say<'_>) -> Result<(), Finding> {
+        Ok(())
+    }
+
+    async fn delete_uploaded_backup(&self, _: &Document) -> Result<(), Finding> {
+        Ok(())
+    }
+}
