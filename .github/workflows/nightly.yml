@@ -1,0 +1,34 @@
+name: nightly
+on:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+concurrency:
+  group: nightly
+
+jobs:
+  everything:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    # The tests fetch etcd from Debian's mirror, and boot machines in namespaces as root.
+    container:
+      image: rust:1.95-bookworm # zizmor: ignore[unpinned-images] the tag follows Debian's security updates
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0 # earlier releases are built from the history
+          persist-credentials: false
+      - uses: actions/setup-go@44694675825211faa026b3c33043df3e48a5fa00 # v6.0.0
+        with:
+          go-version-file: tests/servers/3.7/go.mod
+          cache: false
+      - name: Prepare the container
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          rustup component add clippy rustfmt
+          apt-get update
+      - run: tests/run --everything
