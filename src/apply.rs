@@ -11,6 +11,7 @@
 
 pub(crate) mod ending;
 pub(crate) mod environment;
+pub(crate) mod expectation;
 pub mod live;
 pub(crate) mod operator;
 pub(crate) mod preflight;

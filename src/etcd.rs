@@ -71,6 +71,7 @@ pub(crate) use examine::with_needed_role;
 pub(crate) use lock::LockAttempt;
 pub use lock::{Lock, lock_holder, lock_machine};
 pub(crate) use lock::{check_lock_age, key_unavailable};
+pub(crate) use login::is_auth_error;
 pub(crate) use snapshot_room::with_warning;
 
 /// A client for all members of a cluster. It does not connect until the first request.
@@ -218,9 +219,7 @@ impl Cluster {
 
     /// Whether this error shows that the user lacks a right, and not merely that no login has succeeded in time.
     fn is_denied(&self, endpoint: &Url, message: &str) -> bool {
-        login::is_auth_error(message)
-            && !message.contains("auth token")
-            && !self.is_logged_out(endpoint)
+        is_auth_error(message) && !message.contains("auth token") && !self.is_logged_out(endpoint)
     }
 
     /// Sends a call to one member after the other until it succeeds. If all fail, an error from etcd itself is

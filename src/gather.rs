@@ -50,11 +50,12 @@ pub(crate) async fn recording(
     let unprobed = wanted.filter(|wanted| !wanted.topology.driver.capabilities().probes_hosts);
     let listening =
         OptionFuture::from(unprobed.map(|wanted| listening(wanted.topology, &live, cluster)));
-    let (certificates, data, listening, installs) = tokio::join!(
+    let (certificates, data, listening, installs, settings) = tokio::join!(
         certificates,
         cluster.compare(&live),
         listening,
-        installs::read(cluster, &live)
+        installs::read(cluster, &live),
+        last_apply::settings(cluster, &live)
     );
     let has_hook = |hook| wanted.is_some_and(|wanted| wanted.hooks.program(hook).is_some());
     let unread = installs.as_ref().err().filter(|_| has_hook(Hook::Install));
@@ -68,6 +69,8 @@ pub(crate) async fn recording(
         listening: listening.unwrap_or_default(),
         removed_corrupt: cluster.removed_corrupt(&live).await,
         intent: last_apply::intent(cluster, &live).await?,
+        unread_keys: settings.as_ref().err().cloned(),
+        settings: settings.unwrap_or_default(),
         out_of_service: if has_hook(Hook::AfterStart) {
             out_of_service::read(cluster, &live).await
         } else {

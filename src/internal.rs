@@ -23,6 +23,7 @@ pub use crate::report::plan::of_plan as report_of_plan;
 // The boundary, and the phases of the commands above it.
 pub use crate::apply::ending::{Ending, Outcome, Shortfall, end_without_run};
 pub use crate::apply::environment::Readiness;
+pub use crate::apply::expectation::check_is_expected;
 pub use crate::apply::preflight::{
     Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
 };

@@ -99,6 +99,8 @@
 //! | | When are hashes compared, and data copied ahead? | `plan/preparation.rs` |
 //! | | When is a member that does not answer dead? | `etcd/interpret/health.rs`, `etcd/traffic.rs` |
 //! | | When is a member given another health than it has? | `plan/assumed_health.rs` |
+//! | | What does a `changeID` cover? | `plan/change_id.rs`; `apply/expectation.rs` checks it |
+//! | | Which members restart for their settings? | `plan/host_settings/sync.rs`, `plan/host_settings/recorded.rs` |
 //! | safety | How many voters may fail during a step? | `safety/quorum.rs` |
 //! | | What does a defragmentation do to the quorum? | `safety/defragmentation.rs` |
 //! | | Which certificates block a restart? | `safety/certificates.rs` |

@@ -8,6 +8,7 @@
 pub(crate) mod assumed_health;
 mod bootstrap;
 mod change;
+mod change_id;
 mod destroy;
 pub(crate) mod diff;
 mod divergence;

@@ -22,6 +22,7 @@ mod integrations;
 mod markdown;
 mod members;
 pub(crate) mod plan;
+mod recorded_settings;
 mod repeats;
 mod settings;
 mod status;

@@ -22,6 +22,7 @@ use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 use crate::plan::request::Task;
 use crate::report::status;
+use crate::safety::unfinished_apply;
 
 /// The end of an apply that has had a run.
 #[derive(Debug)]
@@ -56,7 +57,7 @@ pub enum Shortfall {
     DifferentData,
     /// A member runs another minor version than the file's.
     OtherVersion,
-    /// The cluster has no leader, or does not answer. Or the plan had nothing to do but a hook, and the cluster is not healthy.
+    /// The cluster has no leader, does not answer, or still disagrees on its members. Or the plan had nothing to do but a hook, and the cluster is not healthy.
     Unhealthy,
 }
 
@@ -130,6 +131,7 @@ impl Outcome {
             outcome.shortfall = Some(Shortfall::Unhealthy);
         }
         outcome.check_versions(plan, &live);
+        outcome.check_lists(plan, &live);
         let alarms = [Disturbance::NoSpace, Disturbance::Corrupt, Disturbance::Inconsistent];
         outcome
             .alarms
@@ -159,6 +161,16 @@ impl Outcome {
             }
         }
         outcome
+    }
+
+    /// Going back from 3.6 does not repair the member list of a member that has written a raft snapshot with that version.
+    fn check_lists(&mut self, plan: &Document, live: &Observation) {
+        if plan.base.disturbances.contains_key(&Disturbance::ListsDiffer)
+            && let Some(lasting) = live.disturbance(Disturbance::ListsDiffer)
+        {
+            self.findings.push(Finding { severity: Severity::Warning, ..lasting });
+            self.shortfall = Some(Shortfall::Unhealthy);
+        }
     }
 
     /// A `start` runs whatever its host has installed, and a supervisor may have started a member since the plan was made.
@@ -191,18 +203,24 @@ pub async fn end_without_run(
     if !plan.applyable {
         return Some(Exit::after(&plan.findings));
     }
-    // A plan without steps has hooks only if a member is still out of service.
-    if !plan.steps.is_empty() || plan.hooks().programs().next().is_some() {
+    if plan.needs_run() {
         return None;
     }
     if !is_healthy(plan, &plan.base) {
         return Some(Exit::Refused);
     }
-    if matches!(task, Some(Task::Change(_)))
-        && let Err(why) = supersede_unfinished_apply(plan, cluster).await
+    let supersedes =
+        matches!(task, Some(Task::Change(_))) && unfinished_apply(&plan.base).is_some();
+    let has_found_settings = plan.settings_base().is_some_and(|base| !base.found.is_empty());
+    if (supersedes || has_found_settings)
+        && let Err(why) = record_as_finished(plan, cluster).await
     {
-        let why = why.message.as_str();
-        say(format!("The earlier apply still counts as unfinished: {why}").into());
+        let result = if supersedes {
+            "The earlier apply still counts as unfinished"
+        } else {
+            "The settings were not recorded"
+        };
+        say(format!("{result}: {}", why.message.as_str()).into());
     }
     Some(Exit::Done)
 }
@@ -212,22 +230,39 @@ fn is_healthy(plan: &Document, live: &Observation) -> bool {
     status(live, "").findings.is_empty() && plan.requires().divergence.is_none()
 }
 
-/// If nothing is left to do, this plan supersedes an unfinished earlier apply.
-async fn supersede_unfinished_apply(
-    plan: &Document,
-    cluster: &Arc<impl Etcd>,
-) -> Result<(), Finding> {
-    if plan.base.last_apply.as_ref().is_none_or(|last| last.finished) {
-        return Ok(());
-    }
+/// Records a plan that has nothing to do. It supersedes an unfinished earlier apply.
+async fn record_as_finished(plan: &Document, cluster: &Arc<impl Etcd>) -> Result<(), Finding> {
     let lock = match cluster.try_lock().await? {
         LockAttempt::Taken(lock) => lock,
         LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
     };
-    let (holder, state) = (cluster.holder(), ApplyState::Finished);
-    let written = last_apply::write(&**cluster, &holder, &plan.plan_id, &plan.base, state).await;
+    let written = write_unless_stale(plan, &**cluster).await;
     lock.release().await;
     written
+}
+
+async fn write_unless_stale(plan: &Document, cluster: &impl Etcd) -> Result<(), Finding> {
+    let now = cluster.look().await.ok();
+    let is_current = |now: &Observation| {
+        now.cluster_id == plan.base.cluster_id && now.last_apply == plan.base.last_apply
+    };
+    let Some(now) = now.filter(is_current) else {
+        return Err(Finding::refusal(
+            code::STALE_PLAN,
+            "the cluster has changed since this plan was made",
+        ));
+    };
+    let mut settings = last_apply::settings(cluster, &now).await.unwrap_or_default();
+    plan.add_found_settings(&mut settings);
+    last_apply::write(
+        cluster,
+        &cluster.holder(),
+        &plan.plan_id,
+        &plan.base,
+        ApplyState::Finished,
+        &settings,
+    )
+    .await
 }
 
 impl Document {

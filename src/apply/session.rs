@@ -12,6 +12,7 @@ mod lock;
 mod moves;
 mod preparations;
 mod record;
+mod settings;
 mod upkeep;
 
 use std::collections::BTreeSet;
@@ -33,6 +34,7 @@ use crate::cluster::member::Name;
 use crate::cluster::model::{self, ClusterModel};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{Channel, Op};
+use crate::evidence::scope::Scope;
 use crate::plan::assumed_health;
 use crate::plan::document::Document;
 use crate::plan::job::Job;
@@ -47,6 +49,7 @@ use hooks::HookState;
 use install::InstallState;
 use lock::RunLock;
 use record::Record;
+use settings::SettingsState;
 
 /// What the command knows besides the plan.
 #[derive(Clone, Debug, Default)]
@@ -97,6 +100,8 @@ pub async fn run_session<B: Backend>(
         step_timeout: options.step_timeout,
         deadline: Deadline::default(),
         record: Record::Unread,
+        scopes: vec![plan.scope()],
+        settings: SettingsState::default(),
         progress: Progress { finished_at, ..Progress::new(plan, seen) },
         evidence: GatheredEvidence::default(),
         prepared: Prepared::new(flags.skips_hashes),
@@ -126,6 +131,9 @@ struct Session<'a, B: Backend, O> {
     deadline: Deadline,
     lock: RunLock<B::Etcd>,
     record: Record,
+    /// The plan's change, and the interrupted changes of which it is the rest.
+    scopes: Vec<Scope>,
+    settings: SettingsState,
     progress: Progress<'a>,
     evidence: GatheredEvidence,
     prepared: Prepared,
@@ -174,6 +182,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
         self.evidence.forget_start();
+        self.begin_start(action);
         self.record_intent().await?;
         // Taking the lock has proved that no other apply is running. The lock cannot be kept while its cluster is
         // stopped.

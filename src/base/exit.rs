@@ -14,7 +14,7 @@ pub enum Exit {
     Changes = 2,
     /// Refused by a rule, or not healthy.
     Refused = 3,
-    /// The saved plan is stale; nothing was changed.
+    /// The saved plan is stale, or the change is not the expected one; nothing was changed.
     Stale = 4,
     /// Stopped part-way: run again to continue.
     Partial = 5,
@@ -31,6 +31,7 @@ impl Exit {
             (code::USAGE, Self::Usage),
             (code::CANNOT_ASK, Self::Usage),
             (code::STALE_PLAN, Self::Stale),
+            (code::OTHER_CHANGE, Self::Stale),
             (code::INTERRUPTED, Self::Interrupted),
             (code::STOPPED_AS_ASKED, Self::Done),
         ];

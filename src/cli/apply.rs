@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use crate::apply::RunOptions;
 use crate::apply::ending::{Ending, end_without_run};
+use crate::apply::expectation::check_is_expected;
 use crate::apply::live::Access;
 use crate::apply::preflight::{
     Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
@@ -50,6 +51,9 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         let (plan, age) =
             show_plan(&input, &wanted, (&cluster, &mut machines), args, console).await?;
         let cluster = Arc::new(client_for(&plan, cluster)?);
+        if let Some(id) = &args.expect {
+            check_is_expected(&plan, id, &*cluster).await?;
+        }
         let say = &mut |line| console.note(line);
         if let Some(exit) = end_without_run(&plan, input.task(), &cluster, say).await {
             if plan.applyable {

@@ -57,6 +57,7 @@ impl Wanted {
             warnings: self.warnings.clone(),
             allow_outage: false,
             removes_failed_joins: self.extra_policy.removes_failed_joins,
+            syncs_settings: self.extra_policy.syncs_settings,
             hooks: self.hooks.clone(),
         }
     }

@@ -22,6 +22,7 @@ use crate::plan::document::Document;
 use crate::plan::make::make;
 use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::report::{PlanView, failure, github, html, markdown, outage};
+use crate::safety::unfinished_apply;
 
 /// How many clusters are planned concurrently.
 const AT_ONCE: usize = 16;
@@ -139,7 +140,12 @@ impl OneFile<'_> {
             if let Some(words) = outage(plan).filter(|_| is_data) {
                 console.note(words);
             }
-            return Ok(Exit::Done);
+            let is_unfinished = plan.needs_run() || unfinished_apply(&plan.base).is_some();
+            return Ok(if args.detailed_exitcode && is_unfinished {
+                Exit::Changes
+            } else {
+                Exit::Done
+            });
         }
         if args.output.format == Format::Text {
             let command = match &saved {

@@ -365,7 +365,8 @@ impl Disturbance {
                 .help("if the election does not end, check the members' network, clocks and certificates"),
             Self::ListsDiffer => Finding::not_yet("E0335", "members disagree on the member list")
                 .help("wait until they agree")
-                .help("if they keep disagreeing during an upgrade to 3.6: set `cluster.version` back, and apply the file"),
+                .help("if they keep disagreeing during an upgrade to 3.6: set `cluster.version` back, and apply the file")
+.help("if a member still lists removed members after that: stop its etcd, and replace it with `--replace NAME`"),
             Self::SecondCluster => Finding::refusal("E0337", "two clusters have the same id")
                 .detail("one of the clusters was split off by `--force-new-cluster`, or was restarted on old data")
                 .help(

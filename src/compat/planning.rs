@@ -63,14 +63,12 @@ pub fn recover(topology: &Topology, survey: &Survey, source: &Source) -> Plan {
     ))
 }
 
-/// Only a topology with the text `(withheld)` gives these plans a requirement, and a `Plan` cannot hold one.
+/// A `Plan` can hold neither a change id nor a requirement. Only a topology with the text `(withheld)` gives these plans
+/// a requirement.
 fn in_format_2(document: Document) -> Plan {
-    let mut plan = document.into_plan();
-    if plan.format_version != json::FORMAT_VERSION {
-        json::FORMAT_VERSION.clone_into(&mut plan.format_version);
-        plan.plan_id = digest(&plan);
-    }
-    plan
+    let format_version = json::FORMAT_VERSION.to_owned();
+    let plan = Plan { format_version, plan_id: String::new(), ..document.into_plan() };
+    Plan { plan_id: json::digest(&plan), ..plan }
 }
 
 impl From<PlanOptions> for Request {
@@ -83,6 +81,7 @@ impl From<PlanOptions> for Request {
             warnings,
             allow_outage,
             removes_failed_joins: false,
+            syncs_settings: false,
             hooks: Hooks::default(),
         }
     }
@@ -115,6 +114,9 @@ pub fn assess(cluster: &ClusterModel, action: &Action, limits: &Limits) -> Vec<F
 
 /// A digest of the whole plan except its id.
 pub fn digest(plan: &Plan) -> String {
+    if Document::from(plan.clone()).has_lost_change_id() {
+        return plan.plan_id.clone();
+    }
     json::digest(&Plan { plan_id: String::new(), ..plan.clone() })
 }
 

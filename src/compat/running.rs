@@ -19,6 +19,7 @@ use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
 use crate::cluster::survey::Disk;
 use crate::etcd::Cluster;
+use crate::evidence::given_settings::GivenSettings;
 use crate::plan::Plan;
 use crate::plan::progress::{Progress, stale};
 
@@ -110,7 +111,8 @@ impl Cluster {
             return Ok(());
         }
         let state = if finished { ApplyState::Finished } else { ApplyState::Begun(None) };
-        last_apply::write(self, holder, plan_id, seen, state).await
+        // The caller may start members with any settings, so their record is dropped.
+        last_apply::write(self, holder, plan_id, seen, state, &GivenSettings::default()).await
     }
 }
 

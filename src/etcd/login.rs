@@ -133,7 +133,7 @@ pub(super) fn has_expired(error: &Error) -> bool {
 }
 
 /// Whether etcd refused a call because of the user or its rights.
-pub(super) fn is_auth_error(message: &str) -> bool {
+pub(crate) fn is_auth_error(message: &str) -> bool {
     lacks_rights(message) || ["user name", "auth token"].iter().any(|about| message.contains(about))
 }
 

@@ -8,11 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::json;
 use crate::cluster::action::Action;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
+use crate::evidence::given_settings::GivenSettings;
+use crate::evidence::scope::Scope;
 
 /// The key that records the last apply. Every observation reads it.
 pub const LAST_APPLY_KEY: &str = "etcdplan/last-apply";
@@ -44,6 +47,12 @@ pub struct Intent {
     /// The members whose hash has matched another member's, so that their data may be wiped.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) hashed: BTreeSet<MemberId>,
+    /// With `policy.syncSettings`: the recorded settings then.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) settings: GivenSettings,
+    /// The changes that this apply finishes: its own, and those of the interrupted applies that it continues.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) scopes: Vec<Scope>,
 }
 
 /// Whether there are steps, and these change neither a member nor the cluster version.

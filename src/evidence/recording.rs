@@ -15,11 +15,13 @@ use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::Comparison;
 use crate::evidence::databases::Databases;
 use crate::evidence::features::Features;
+use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::Hosts;
 use crate::evidence::installs::Installs;
 use crate::evidence::intent::Intent;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::remains::Remains;
+use crate::evidence::unread_keys::UnreadKeys;
 
 /// One look at a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
@@ -55,6 +57,12 @@ pub struct Evidence {
     /// What the last apply set out to do, unless it has finished.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub intent: Option<Intent>,
+    /// The settings that each member was last given.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) settings: GivenSettings,
+    /// Why the record of the last apply and of the settings is missing, if it could not be read.
+    #[serde(rename = "unreadKeys", skip_serializing_if = "Option::is_none")]
+    pub(crate) unread_keys: Option<UnreadKeys>,
     /// The members for which an apply has yet to run the hook `afterStart`.
     #[serde(rename = "outOfService", skip_serializing_if = "BTreeSet::is_empty")]
     pub out_of_service: BTreeSet<MemberId>,

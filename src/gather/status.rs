@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use futures_util::future::join3;
+use futures_util::future::join4;
 
 use crate::backend::Etcd;
-use crate::backend::keys::installs;
+use crate::backend::keys::{installs, last_apply};
 use crate::base::finding::Finding;
 use crate::cluster::observation::Observation;
 use crate::gather::look::look;
@@ -42,8 +42,14 @@ pub(crate) async fn assess(
             status.compared(cluster.compare(live).await)
         }
     };
-    let (certificates, installs, mut status) =
-        join3(certificates, installs::read(cluster, live), compared).await;
+    let (certificates, installs, record, mut status) = join4(
+        certificates,
+        installs::read(cluster, live),
+        last_apply::settings(cluster, live),
+        compared,
+    )
+    .await;
+    status.warnings.extend(record.err().and_then(|unread| unread.warning()));
     // Most clusters have no hook `install`, so only a plan with that hook warns of records that cannot be read.
     status.warnings.extend(installs.unwrap_or_default().unproven(live).warnings(&live.members));
     status.with_certificates(certificates)

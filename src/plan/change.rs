@@ -22,7 +22,7 @@ use crate::safety::NamedEvidence;
 /// The reasons for a restart that neither the file nor a flag names.
 #[derive(Clone, Copy)]
 pub(super) struct Restarts<'a> {
-    /// The members that `--sync-settings` restarts.
+    /// The members whose settings differ from the file.
     pub drifted: &'a BTreeSet<Name>,
     /// Where the hook `install` must run again.
     pub untried: &'a Installs,

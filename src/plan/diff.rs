@@ -80,7 +80,7 @@ pub struct Requests {
 }
 
 /// Compares what is wanted with what is live: a change for every member, in the order of names. `drifted` are the
-/// members that `--sync-settings` restarts.
+/// members whose settings differ from the file.
 ///
 /// `Err` has every change that is refused, and every entry that cannot be matched unambiguously.
 pub(crate) fn between(

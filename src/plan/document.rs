@@ -10,6 +10,7 @@ use crate::base::finding::Severity;
 use crate::base::json;
 use crate::cluster::member::Name;
 use crate::evidence::comparison::Divergence;
+use crate::evidence::given_settings::SettingsBase;
 use crate::evidence::hosts::{HostSection, MemberChanges};
 use crate::evidence::intent::{Intent, Restarted, is_upkeep};
 use crate::evidence::silence::Silence;
@@ -23,6 +24,12 @@ use crate::topology::Hooks;
 pub struct Document {
     #[serde(flatten)]
     pub(super) plan: Plan,
+    /// The id for `apply --expect`, which is the same in all plans of one change. A refused plan has none.
+    #[serde(rename = "changeID", default, skip_serializing_if = "Option::is_none")]
+    pub(super) change_id: Option<String>,
+    /// A digest of the hooks and the policies of the file that `topology` has no field for.
+    #[serde(rename = "extrasDigest", default, skip_serializing_if = "Option::is_none")]
+    pub(super) extras_digest: Option<String>,
     /// What `apply` must do besides the steps. A plan that has this section has `formatVersion` 3.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(super) requires: Requirements,
@@ -79,6 +86,9 @@ pub(crate) struct Requirements {
     /// their hosts.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) reinstall: BTreeSet<Name>,
+    /// `policy.syncSettings`: record what each start gives its member, and remove the settings that the file has dropped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sync_settings: Option<SettingsBase>,
 }
 
 impl Document {
@@ -87,6 +97,8 @@ impl Document {
         Self {
             purpose: requires.purpose(&plan),
             plan,
+            change_id: None,
+            extras_digest: None,
             requires,
             hosts,
             silence: Silence::default(),
@@ -111,6 +123,12 @@ impl Document {
     /// Whether a finding blocks `apply`. Unlike `applyable`, this is also correct for a draft.
     pub(crate) fn is_refused(&self) -> bool {
         self.findings.iter().any(|finding| finding.severity > Severity::Warning)
+    }
+
+    /// Whether `apply` has steps to perform or hooks to run. A plan without steps has hooks only if a member is still out
+    /// of service.
+    pub(crate) fn needs_run(&self) -> bool {
+        !self.steps.is_empty() || self.hooks().programs().next().is_some()
     }
 
     /// Sets the document's format version, and sets its id to the digest of all other fields.
@@ -145,6 +163,8 @@ impl Document {
             steps: self.steps.iter().map(|step| step.action.clone()).collect(),
             restarted,
             hashed: BTreeSet::new(),
+            settings: self.settings_base().map(|base| base.given.clone()).unwrap_or_default(),
+            scopes: Vec::new(),
         }
     }
 }

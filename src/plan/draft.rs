@@ -38,7 +38,11 @@ impl Draft {
             ..Plan::default()
         };
         let bootstrap = matches!(request.task, Task::Bootstrap);
-        Self(Document::new(plan, Requirements { bootstrap, ..Requirements::default() }, None))
+        let requires = Requirements { bootstrap, ..Requirements::default() };
+        Self(Document {
+            extras_digest: request.extras_digest(),
+            ..Document::new(plan, requires, None)
+        })
     }
 
     /// A saved plan without its findings, so that it can be judged again.
@@ -101,7 +105,7 @@ impl Draft {
             withheld_values: secret::first_withheld(&self.topology).is_some(),
             ..self.requires.clone()
         };
-        self.0.with_id()
+        self.0.with_change_id().with_id()
     }
 
     /// Empties the list of steps. The first stage depends on the purpose.

@@ -5,6 +5,7 @@
 
 mod inheritance;
 mod listeners;
+pub(crate) mod recorded;
 mod renaming;
 pub(crate) mod sync;
 

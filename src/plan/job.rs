@@ -80,8 +80,8 @@ impl Job {
             member: member.clone(),
             task: task.clone(),
             live: listed.cloned(),
-            entry: entry
-                .cloned()
+            entry: plan
+                .entry_for(step)
                 .map(|entry| with_token(with_listeners(entry, plan, step.member_id), plan, step)),
             members: listed_members(plan, live),
             cluster: Some(live.cluster_id),

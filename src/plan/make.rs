@@ -6,9 +6,11 @@
 use crate::base::finding::Finding;
 use crate::evidence::installs::Installs;
 use crate::evidence::recording::Recording;
+use crate::evidence::unread_keys::UnreadKeys;
 use crate::plan::change::Restarts;
 use crate::plan::document::Document;
 use crate::plan::draft::{Draft, Proposal};
+use crate::plan::host_settings::recorded;
 use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::progress::resume::{self, Resumption};
 use crate::plan::request::{Request, Task};
@@ -34,6 +36,11 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
     hooks::require(&mut draft, &request.hooks, &seen.evidence);
     installs::require(&mut draft, &seen.evidence.installs);
     draft.add(notice);
+    draft.add(recorded::left_out(&draft));
+    // With `policy.syncSettings`, a refusal has said so.
+    if !request.syncs_settings || request.change().is_none() {
+        draft.add(seen.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));
+    }
     draft.add(seen.evidence.certificates.warnings(&seen.live));
     draft.add(draft.judge_remaining_steps(seen));
     draft.add(upgrade::findings(&draft, seen.evidence.features));
@@ -55,12 +62,13 @@ fn find_steps(
         divergence::choose_trusted_data(draft, &seen.evidence.data, request)?;
     }
     target::check(draft, &request.task)?;
+    let drifted = &(&sync.restarts | &recorded::compare(draft, seen, request, sync)?);
     let Proposal { purpose, steps, warnings } = match &request.task {
         Task::Change(asked) => {
             let has_hook = request.hooks.program(Hook::Install).is_some();
             let none = Installs::default();
             let untried = if has_hook { &seen.evidence.installs } else { &none };
-            change::propose(draft, seen, asked, Restarts { drifted: &sync.restarts, untried })?
+            change::propose(draft, seen, asked, Restarts { drifted, untried })?
         }
         Task::Upkeep(asked) => upkeep::propose(draft, &seen.evidence, asked)?,
         Task::Bootstrap => bootstrap::propose(draft)?,

@@ -1,6 +1,8 @@
 //! What the operator asks of the planner, besides the topology file.
 
 use crate::base::finding::Finding;
+use crate::base::json;
+use crate::base::text::sha256;
 use crate::cluster::member::Name;
 use crate::evidence::databases::LeastFree;
 use crate::plan::Source;
@@ -20,7 +22,9 @@ pub struct Request {
     pub allow_outage: bool,
     /// `policy.onFailedJoin: remove`, for which a topology has no field.
     pub removes_failed_joins: bool,
-    /// `hooks`, for which it has none either.
+    /// `policy.syncSettings`, likewise.
+    pub syncs_settings: bool,
+    /// `hooks`, likewise.
     pub hooks: Hooks,
 }
 
@@ -81,6 +85,12 @@ impl Default for Task {
 }
 
 impl Request {
+    /// A digest of what the file says beyond its topology, if it says anything.
+    pub(super) fn extras_digest(&self) -> Option<String> {
+        let extras = (self.hooks.clone(), self.removes_failed_joins, self.syncs_settings);
+        (!json::is_default(&extras)).then(|| sha256(json::write(&extras).as_bytes()))
+    }
+
     /// The flags of a change of members, if that is the task.
     pub(crate) const fn change(&self) -> Option<&ChangeRequest> {
         if let Task::Change(change) = &self.task { Some(change) } else { None }

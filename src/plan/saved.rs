@@ -38,7 +38,11 @@ struct Header {
 
 /// The sections beside the plan itself.
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Sections {
+    #[serde(rename = "changeID")]
+    change_id: Option<String>,
+    extras_digest: Option<String>,
     hosts: Option<HostSection>,
     #[serde(default)]
     silence: Silence,
@@ -48,9 +52,10 @@ impl Document {
     /// Reads a saved plan that is intact and consistent.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
         let requires = json::read::<Header>(text).map_err(unreadable)?.requirements()?;
-        let Sections { hosts, silence } = json::read(text).map_err(unreadable)?;
+        let Sections { change_id, extras_digest, hosts, silence } =
+            json::read(text).map_err(unreadable)?;
         let plan = serde_json::from_str(text).map_err(unreadable)?;
-        let saved = Self { silence, ..Self::new(plan, requires, hosts) };
+        let saved = Self { change_id, extras_digest, silence, ..Self::new(plan, requires, hosts) };
         if !saved.is_intact(text) {
             return Err(edited().into());
         }
@@ -64,7 +69,9 @@ impl Document {
         // Unlike `serde_json::Map`, this keeps the order of the text.
         let Ok(mut fields) = json::read::<serde_yaml::Mapping>(text) else { return false };
         fields.insert("planID".into(), "".into());
-        json::digest(&fields) == self.plan_id || json::is_same(text, &self.clone().with_id())
+        json::digest(&fields) == self.plan_id
+            || json::is_same(text, &self.clone().with_id())
+            || (self.has_lost_change_id() && json::is_same(text, self))
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 
-use crate::base::finding::code::{OTHER_QUOTA, OTHER_SETTINGS};
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::action::Origin;
@@ -10,6 +9,7 @@ use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::evidence::features::WITHOUT_V2_REQUESTS;
+use crate::evidence::given_settings::settings_of;
 use crate::plan::document::Document;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::Purpose;
@@ -29,6 +29,7 @@ pub fn of_plan(plan: &Document) -> Report {
         ("file", (&plan.source.file).into()),
         ("seen", (&plan.created_at).into()),
     ];
+    let change = plan.change_id().map(|id| ("change", id.into()));
     let state = outage(plan).map(|words| (STATE, words.into()));
     let is_settled = plan.applyable && plan.steps.is_empty();
     let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
@@ -41,7 +42,7 @@ pub fn of_plan(plan: &Document) -> Report {
     let notes = notes(plan, problems.first());
     Report {
         subject: subject(&plan.topology.cluster.name, &problems),
-        facts: facts.into_iter().chain(state).collect(),
+        facts: facts.into_iter().chain(change).chain(state).collect(),
         headline: headline(plan.summary, plan.applyable),
         notes: notes.into_iter().chain(outage(plan).map(Text::from)).collect(),
         findings,
@@ -107,14 +108,7 @@ fn notes(plan: &Document, worst_problem: Option<&Finding>) -> Vec<Text> {
         return Vec::new();
     }
     if plan.steps.is_empty() {
-        let state = match worst_problem {
-            Some(problem) => format!(", but it is not healthy: {}", problem.message.as_str()),
-            None => format!(", and can lose {}", counted(plan.summary.min_can_lose, "voter")),
-        };
-        let file = code(&plan.source.file);
-        let differs = |finding: &Finding| [OTHER_QUOTA, OTHER_SETTINGS].contains(&&*finding.code);
-        let but = if plan.findings.iter().any(differs) { " except for its settings" } else { "" };
-        return vec![format!("The cluster matches {file}{but}{state}.").into()];
+        return vec![what_matches(plan, worst_problem).into()];
     }
     let outlook = match plan.purpose() {
         Purpose::Bootstrap => {
@@ -140,6 +134,20 @@ fn notes(plan: &Document, worst_problem: Option<&Finding>) -> Vec<Text> {
         .chain(departure(plan))
         .chain(unconfirmed_losses(plan));
     notes.map(Text::from).collect()
+}
+
+/// If the file has settings, other notes and warnings say how far those were compared.
+fn what_matches(plan: &Document, worst_problem: Option<&Finding>) -> String {
+    let has_settings = plan.topology.members.iter().any(|entry| !settings_of(entry).is_empty());
+    let (file, spare) = (code(&plan.source.file), counted(plan.summary.min_can_lose, "voter"));
+    match (has_settings, worst_problem.map(|problem| problem.message.as_str())) {
+        (false, None) => format!("The cluster matches {file}, and can lose {spare}."),
+        (false, Some(why)) => format!("The cluster matches {file}, but it is not healthy: {why}."),
+        (true, None) => format!("The cluster has the members of {file}, and can lose {spare}."),
+        (true, Some(why)) => {
+            format!("The cluster has the members of {file}, but it is not healthy: {why}.")
+        }
+    }
 }
 
 /// The number of steps, and how many voters may fail while they run.

@@ -9,14 +9,14 @@ use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 use crate::report::steps::listed;
-use crate::report::{Column, Depth, Row, Section, Sign, code};
+use crate::report::{Column, Depth, Row, Section, Sign, code, recorded_settings};
 use crate::topology::{DriverKind, SettingsPolicy};
 
 pub(super) const TITLE: &str = "Settings";
 
 pub(super) fn section(plan: &Document) -> Option<Section> {
     let mut rows = Vec::new();
-    for MemberChanges { member, host, data_dir, changes } in plan.settings()? {
+    for MemberChanges { member, host, data_dir, changes } in plan.settings().unwrap_or_default() {
         for (file, changes) in SettingChange::by_file(changes) {
             rows.push(Row::new(
                 Sign::Same,
@@ -30,6 +30,9 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
         let volume =
             data_dir.iter().map(|path| format!("with its data in {} on the host", code(path)));
         rows.extend(volume.map(|words| Row::new(Sign::Same, [words])));
+    }
+    if rows.is_empty() {
+        rows = recorded_settings::rows(plan);
     }
     let columns = vec![Column::Text("")];
     (!rows.is_empty()).then_some(Section { title: TITLE, depth: Depth::Normal, columns, rows })
@@ -60,7 +63,10 @@ pub(super) fn notes(plan: &Document) -> Vec<String> {
 /// no value, because nothing can tell for sure which values are secret.
 fn possible_change(plan: &Document, step: &Step) -> Option<String> {
     let topology = &plan.topology;
-    let entry = topology.member(&step.action.member).filter(|_| step.op().starts())?;
+    if !step.op().starts() {
+        return None;
+    }
+    let entry = plan.entry_for(step)?;
     let is_applied = match topology.driver.kind {
         DriverKind::Ssh if plan.settings().is_some() => false,
         DriverKind::Ssh | DriverKind::Manual => topology.host.settings == SettingsPolicy::Write,
@@ -116,6 +122,7 @@ pub(super) fn not_compared(plan: &Document) -> Option<Text> {
     let settings = if has_quota { "Other settings" } else { "Settings" };
     match topology.driver.capabilities().probes_hosts {
         _ if !plan.applyable || !plan.steps.is_empty() || plan.settings().is_some() => None,
+        _ if plan.settings_base().is_some() => has_settings.then(|| "The settings were compared with what the members were last given, and not with the hosts.".into()),
         true => Some(format!("{settings} were not compared: `--check-hosts` does that.").into()),
         false => has_settings
             .then(|| format!("{settings} were not compared: that needs the driver `ssh`.").into()),

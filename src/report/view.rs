@@ -4,7 +4,7 @@ use crate::base::json;
 use crate::base::text::Text;
 use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
-use crate::report::{Report, alternatives, of_plan, settings, title};
+use crate::report::{Report, alternatives, of_plan, recorded_settings, settings, title};
 
 /// A plan, ready for every format.
 #[derive(Clone, Debug)]
@@ -32,8 +32,10 @@ impl From<&Document> for PlanView {
         let mut report = of_plan(plan);
         report.sections.extend(settings::section(plan));
         // In an outage, nothing must follow the note that says so.
-        let is_up = report.outage().is_none();
-        report.notes.extend(settings::not_compared(plan).filter(|_| is_up));
+        if report.outage().is_none() {
+            report.notes.extend(settings::not_compared(plan));
+            report.notes.extend(recorded_settings::notes(plan));
+        }
         let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| {
             let title = settings::titled(plan, step, &shown.title);
             let title = title.as_str().to_owned() + &alternatives::suffix(plan, step);

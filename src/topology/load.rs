@@ -46,6 +46,11 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
             "`policy.onFailedJoin` takes effect only in plans that the command line makes";
         warnings.push(Finding::warning("W0205", message));
     }
+    if extra_policy.syncs_settings {
+        let message =
+            "`policy.syncSettings` takes effect only in plans that the command line makes";
+        warnings.push(Finding::warning("W0205", message));
+    }
     if hooks.programs().next().is_some() {
         warnings.push(Finding::warning(
             "W0205",

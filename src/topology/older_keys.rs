@@ -1,11 +1,12 @@
-//! Keys that the first release accepted in a topology file, and for which [`Topology`](super::Topology) has no
-//! field.
+//! Keys of a topology file for which the released [`Topology`](super::Topology) has no field: those that only the first
+//! release had, and `policy.syncSettings`.
 //!
 //! These keys are taken out of the file's values, or rewritten, before serde reads the rest.
 
 use schemars::Schema;
 use serde_json::{Value, json};
 
+use crate::base::spelling::nearest;
 use crate::topology::findings::Findings;
 use crate::topology::identity;
 use crate::topology::yaml_positions::escaped;
@@ -36,6 +37,8 @@ const ALWAYS_RESERVED: [&str; 11] = [
 pub(crate) struct ExtraPolicy {
     /// `onFailedJoin: remove`.
     pub(crate) removes_failed_joins: bool,
+    /// `syncSettings`.
+    pub(crate) syncs_settings: bool,
     /// `backupDir`, even if `backup: none` prevents plans from using it.
     pub(crate) backup_dir: Option<String>,
 }
@@ -56,8 +59,33 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
     let on_failed_join = policy_word(file, "onFailedJoin", ON_FAILED_JOIN, out);
     ExtraPolicy {
         removes_failed_joins: on_failed_join == Some("remove"),
+        syncs_settings: sync_settings(file, out),
         backup_dir: backup_dir(file, out),
     }
+}
+
+fn sync_settings(file: &mut Value, out: &mut Findings) -> bool {
+    let value = remove(file, "/policy", "syncSettings").unwrap_or(Value::Bool(false));
+    if !value.is_boolean() {
+        let help = "write `true` or `false`, without quotes";
+        out.report("E0104", ["/policy/syncSettings"], "invalid value of `syncSettings`", help);
+    }
+    if let Some(policy) = file.get_mut("policy").and_then(Value::as_object_mut) {
+        policy.retain(|key, _| {
+            let is_misspelt = nearest(key, ["syncSettings"]).is_some();
+            if is_misspelt {
+                let at = format!("/policy/{}#", escaped(key));
+                out.report(
+                    "E0102",
+                    [&at],
+                    format!("unknown field `{key}`"),
+                    "did you mean `syncSettings`?",
+                );
+            }
+            !is_misspelt
+        });
+    }
+    value == true
 }
 
 fn unused_programs(file: &mut Value, out: &mut Findings) {
@@ -123,6 +151,8 @@ pub(super) fn policy_schema(schema: &mut Schema) {
     let about =
         "What happens to a learner that does not join in time. A plan has it in `requires`.";
     add_property(schema, "onFailedJoin", json!({ "description": about, "enum": ON_FAILED_JOIN }));
+    let about = "Restart each member whose `host.env` has changed since it was last applied. A plan has it in `requires`.";
+    add_property(schema, "syncSettings", json!({ "description": about, "type": "boolean" }));
 }
 
 /// Adds the older keys to the schema of `driver.exec`.

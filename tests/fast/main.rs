@@ -16,6 +16,7 @@
 
 mod advice;
 mod certificates;
+mod change_ids;
 mod codes;
 mod data;
 mod doctor;
@@ -36,6 +37,7 @@ mod parsers;
 mod plans;
 mod raft;
 mod read_back;
+mod recorded_settings;
 mod recovery;
 mod released;
 mod report;

@@ -11,7 +11,7 @@ use crate::sessions;
 const THREE: &str = "voters=(m1* m2 m3)";
 
 /// What `show` prints of the saved plan in each format that has words, the text first.
-fn shown(inputs: &Inputs) -> [String; 5] {
+pub(crate) fn shown(inputs: &Inputs) -> [String; 5] {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("plan.json"), json::write(&inputs.document())).unwrap();
     ["text", "markdown", "html", "github", "mermaid"].map(|format| {
@@ -25,7 +25,7 @@ fn shown(inputs: &Inputs) -> [String; 5] {
 }
 
 /// Whether the output has these words, wherever its lines break.
-fn says(output: &str, words: &str) -> bool {
+pub(crate) fn says(output: &str, words: &str) -> bool {
     output.replace('\n', " ").contains(words)
 }
 

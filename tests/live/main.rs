@@ -38,6 +38,7 @@ mod new_clusters;
 mod recovery;
 mod refusals;
 mod released;
+mod reviews;
 mod runs;
 mod soak;
 mod status;

@@ -96,11 +96,10 @@ fn a_cluster_that_grew_under_3_5_16_reaches_3_6() {
 }
 
 /// etcd 3.5.16 leaves the lost members in the database when it is rescued with `--force-new-cluster`.
-#[test]
-#[ignore = "mixed: needs 3.5.16, a later 3.5, and 3.6"]
-fn removed_members_do_not_come_back_with_3_6() {
-    let [old, patched, new] = ["3.5.16", "3.5.", "3.6."].map(Program::release);
-    let sandbox = Sandbox::up(&old, 66);
+/// In this sandbox, `infra1` lists such a member, because it was upgraded by hand. It has this `--snapshot-count`.
+fn with_removed_member_back(network: u8, snapshot_count: u32) -> Sandbox {
+    let [old, new] = ["3.5.16", "3.6."].map(Program::release);
+    let sandbox = Sandbox::up(&old, network);
     sandbox.set("ETCD_SNAPSHOT_COUNT", "10");
     sandbox.apply("--restart all", 0);
     let write = || (0..15).for_each(|_| drop(sandbox.etcdctl("3", 0, "put key value")));
@@ -130,19 +129,51 @@ fn removed_members_do_not_come_back_with_3_6() {
 
     sandbox.choose(&new);
     assert!(sandbox.apply("", 3).contains("E0372"));
-    // A member that was upgraded by hand can be taken back.
     let restart = r#"cd sandbox/members/infra1/*; pid=$(cat etcd.pid); xargs -0 -n 1 </proc/$pid/environ | grep ^ETCD_ >env
         kill $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done
-        env $(cat env) "$0" >>etcd.log 2>&1 & echo $! >etcd.pid"#;
+        env $(cat env) ETCD_SNAPSHOT_COUNT=$1 "$0" >>etcd.log 2>&1 & echo $! >etcd.pid"#;
     let mut by_hand = Command::new("sh");
-    by_hand.args(["-c", restart]).arg(new.path("etcd")).current_dir(sandbox.desk.folder.path());
+    by_hand.args(["-c", restart]).arg(new.path("etcd")).arg(snapshot_count.to_string());
+    by_hand.current_dir(sandbox.desk.folder.path());
     assert!(by_hand.status().unwrap().success());
     sandbox.etcdctl("3", 1, "--command-timeout 60s --dial-timeout 60s get key");
     assert!(sandbox.desk.run(&format!("status -f {FILE}"), 3).contains("E0335"));
-    for etcd in [old, patched, new] {
+    write();
+    sandbox
+}
+
+#[test]
+#[ignore = "mixed: needs 3.5.16, a later 3.5, and 3.6"]
+fn removed_members_do_not_come_back_with_3_6() {
+    let sandbox = with_removed_member_back(66, 100_000);
+    for etcd in ["3.5.16", "3.5.", "3.6."].map(Program::release) {
         sandbox.choose(&etcd);
         sandbox.finish(&etcd);
     }
+}
+
+/// 3.6 writes its member list into each raft snapshot, and 3.5 reads the list from there.
+#[test]
+#[ignore = "upgrades: needs 3.5.16 and 3.6"]
+fn a_member_that_keeps_a_removed_one_is_replaced() {
+    let (sandbox, old) = (with_removed_member_back(68, 10), Program::release("3.5.16"));
+    sandbox.choose(&old);
+    let told = sandbox.apply("", 3);
+    assert!(
+        told.contains("But the cluster is not healthy") && told.contains("--replace NAME"),
+        "{told}"
+    );
+    let script = "pid=$(cat sandbox/members/infra1/*/etcd.pid); kill $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done";
+    let mut stop = Command::new("sh");
+    assert!(
+        stop.args(["-c", script])
+            .current_dir(sandbox.desk.folder.path())
+            .status()
+            .unwrap()
+            .success()
+    );
+    sandbox.apply("--replace infra1", 0);
+    sandbox.finish(&old);
 }
 
 #[test]

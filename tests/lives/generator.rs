@@ -83,7 +83,13 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     let site = Site {
         driver: pick(&mut rng, &[Driver::Process, Driver::Exec]),
         hooks: install.into_iter().chain(rng.bool().then_some(HookKind::Drain)).collect(),
-        policies: Policy::iter().filter(|_| rng.u8(..4) == 0).collect(),
+        policies: Policy::iter()
+            .filter(|policy| match policy {
+                // It draws no number, so that the other seeds keep their stories.
+                Policy::SyncSettings => seed % 4 == 2,
+                _ => rng.u8(..4) == 0,
+            })
+            .collect(),
     };
     // Each life keeps to some errands, and has its own share of bad luck. Rare combinations then occur far more often
     // than if all lives were alike.
@@ -177,7 +183,9 @@ impl Operator {
             Errand::Restart => flags.restart = one_or_all,
             Errand::Settings => {
                 self.file.quota = self.file.quota % 3 + 1;
-                flags.restart = vec!["all".to_owned()];
+                if !self.story.site.syncs_settings() {
+                    flags.restart = vec!["all".to_owned()];
+                }
             }
             Errand::Upgrade => self.set_minor(self.file.minor + 1),
             Errand::Downgrade => {

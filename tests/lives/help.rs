@@ -212,6 +212,7 @@ impl Life {
                 replica.downgrade.is_some(),
                 &replica.members,
                 replica.keys.len(),
+                self.world.last_apply().map(|last| last["settings"].to_string()),
             )
         });
         format!(
@@ -254,7 +255,7 @@ impl Search {
 }
 
 /// The command that a run prints after "To continue".
-fn continuation(command: &Command, output: &Output) -> Command {
+pub fn continuation(command: &Command, output: &Output) -> Command {
     match command {
         Command::Apply(flags) if !output.needs_replace && output.exit.is_some() => {
             Command::Apply(Flags { replace: Vec::new(), ..flags.clone() })

@@ -2,6 +2,7 @@
 
 mod effects;
 mod endings;
+mod settings;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -66,6 +67,8 @@ pub struct Judge {
     finished_plans: BTreeSet<String>,
     /// The plan that has last changed members while the cluster took writes, and when.
     last_change: Option<(String, Duration)>,
+    /// A job has run while the cluster could record nothing.
+    pub has_unrecorded_job: bool,
     command: CommandRecord,
 }
 

@@ -2,6 +2,7 @@
 
 mod inputs;
 mod output;
+mod review;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -113,12 +114,17 @@ impl Life {
 
     pub fn run(&mut self, command: &Command, mishap: Option<Mishap>) {
         self.judge.begin_command();
+        let could_record = self.world.takes_writes();
         let (shown, output) = self.play(command, mishap);
         self.tell(|| output.describe(shown.as_deref()));
         if let Some(plan) = shown {
             let mut judge = std::mem::take(&mut self.judge);
+            judge.check_settings(&plan, &output, &self.world, &self.site);
             judge.after_apply(&plan, &output, || self.clone().status(), &self.world);
             self.judge = judge;
+            if could_record && self.world.takes_writes() {
+                self.check_id_continues(command, mishap, &plan, &output);
+            }
         }
         self.do_what_was_left_to_the_operator(&output);
         if output.has_acted || output.exit.is_none() {
@@ -359,6 +365,7 @@ impl Life {
             task,
             allow_outage: flags.has(Switch::AllowOutage),
             removes_failed_joins: self.site.policies.contains(&Policy::RemoveFailedJoins),
+            syncs_settings: self.site.syncs_settings(),
             hooks: serde_json::from_value(
                 json!({ "install": install, "beforeStop": drain, "afterStart": drain }),
             )

@@ -113,6 +113,8 @@ impl Scene {
         self.strike(blow_at(Moment::Before), limit).await?;
         let answer = self.with(|state| {
             state.judge.before_effect(effect, state.shown.as_deref(), &state.world, &state.site);
+            state.judge.has_unrecorded_job |=
+                effect.target() == Target::Job && !state.world.takes_writes();
             let answer = work(state);
             state.world.settle();
             answer

@@ -64,6 +64,7 @@ pub enum Policy {
     Backup,
     WipeRemoved,
     RemoveFailedJoins,
+    SyncSettings,
 }
 
 /// What the topology file asks for.
@@ -217,6 +218,10 @@ pub enum FaultKind {
 impl Site {
     pub fn has(&self, hook: HookKind) -> bool {
         self.hooks.contains(&hook)
+    }
+
+    pub fn syncs_settings(&self) -> bool {
+        self.policies.contains(&Policy::SyncSettings)
     }
 
     pub fn installs(&self) -> bool {

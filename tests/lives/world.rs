@@ -116,6 +116,15 @@ pub struct Data {
 }
 
 impl World {
+    pub fn takes_writes(&self) -> bool {
+        self.leading().is_some_and(|replica| !replica.has_alarm)
+    }
+
+    /// The record of the last apply, as the leader has it.
+    pub fn last_apply(&self) -> Option<serde_json::Value> {
+        serde_json::from_str(self.leading()?.keys.get(etcdplan::internal::LAST_APPLY_KEY)?).ok()
+    }
+
     /// A healthy cluster that has run for a minute.
     pub fn new(file: &File) -> Self {
         let mut world = Self { usual_minor: file.minor, last_id: 0x100, ..Self::default() };

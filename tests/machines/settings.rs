@@ -1,5 +1,6 @@
-//! Saved plans that change settings: what makes them stale, and what they keep secret.
+//! Saved plans that change settings: what makes them stale, what they keep secret, and what they record.
 
+use std::fs;
 use std::process::Command;
 
 use crate::bed::{self, wait_for};
@@ -14,6 +15,7 @@ pub(crate) fn run(layout: &Layout) {
     let writers = Writers::start();
     operator::adopt();
     a_secret_reaches_only_the_hosts();
+    a_dropped_setting_is_removed();
     an_edit_on_a_host_makes_a_plan_stale(layout);
     writers.verify(&[1, 2, 3]);
 }
@@ -42,6 +44,33 @@ fn a_secret_reaches_only_the_hosts() {
         assert!(variables.split('\0').any(|it| it == format!("BACKUP_PASSWORD={SECRET}")));
         // sudo logs its command line.
         assert!(!bed::run(host, "journalctl -q -t sudo; ps -eww -o args").contains(SECRET));
+    }
+}
+
+/// With `policy.syncSettings`, the plan needs no ssh once `--sync-settings` has found the settings on the hosts.
+fn a_dropped_setting_is_removed() {
+    let read = |name: &str| -> serde_json::Value {
+        serde_yaml::from_slice(&fs::read(desk().join(name)).unwrap()).unwrap()
+    };
+    let mut file = read(TOPOLOGY);
+    file["policy"]["syncSettings"] = true.into();
+    fs::write(desk().join("synced.yaml"), file.to_string()).unwrap();
+    etcdplan("plan -f synced.yaml --detailed-exitcode", 2);
+    etcdplan("apply -f synced.yaml --sync-settings --yes", 0).mentions(&["No changes."]);
+    etcdplan("plan -f synced.yaml --detailed-exitcode", 0);
+
+    file["host"]["env"].as_object_mut().unwrap().remove("BACKUP_PASSWORD").unwrap();
+    fs::write(desk().join("synced.yaml"), file.to_string()).unwrap();
+    etcdplan("plan -f synced.yaml --check-hosts -o synced.json", 0).mentions(&["BACKUP_PASSWORD"]);
+    let apply = format!(
+        "apply -f synced.yaml --yes --expect {}",
+        read("synced.json")["changeID"].as_str().unwrap()
+    );
+    etcdplan(&format!("{apply} --until 1"), 0);
+    etcdplan(&apply, 0).mentions(&["2 changed"]);
+    etcdplan("plan -f synced.yaml --detailed-exitcode", 0);
+    for host in 1..=3 {
+        assert!(!bed::run(host, &format!("cat /proc/{}/environ", process(host))).contains(SECRET));
     }
 }
 

@@ -9,6 +9,7 @@ use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Finding, code};
 use crate::cluster::observation::Observation;
 use crate::evidence::intent::{Intent, Restarted};
+use crate::plan::purpose::Purpose;
 use crate::topology::Hook;
 
 /// What the cluster's record of the last apply says about this run's change.
@@ -41,6 +42,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.progress.inherit(earlier, seen);
             self.prepared.hashed.clone_from(&earlier.hashed);
         }
+        let scope = self.plan.scope();
+        let begun = earlier.iter().flat_map(|intent| &intent.scopes);
+        self.scopes =
+            begun.filter(|begun| **begun != scope && begun.covers(&scope)).cloned().collect();
+        self.scopes.push(scope);
+        self.read_settings(seen).await;
         if own.is_upkeep() && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
             self.record = Record::Kept;
             return Ok(());
@@ -56,10 +63,15 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     /// Records this change before it is acted on. Without a leader, the write would fail.
     pub(super) async fn record_intent(&mut self) -> Result<(), Finding> {
+        self.confirm_starts();
         let hashed = self.prepared.hashed.clone();
-        let intent = Intent { hashed, ..self.plan.intent(self.progress.restarts.done()) };
+        let intent = Intent {
+            hashed,
+            scopes: self.scopes.clone(),
+            ..self.plan.intent(self.progress.restarts.done())
+        };
         let written = Record::Written(intent.clone().into());
-        if self.record == written
+        if (self.record == written && self.settings.is_stored())
             || self.record == Record::Kept
             || self.progress.seen.leader.is_none()
             || self.sees_ending_cluster()
@@ -91,7 +103,16 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     pub(super) async fn record_end(&mut self, is_finished: bool) {
         // If this run has lost the lock, the record may now belong to another apply.
         let has_lock = !self.lock.may_be_lost();
+        self.confirm_starts();
+        // The run has acted only while there was no leader, so it has recorded nothing yet.
+        let is_overdue = self.has_acted
+            && self.progress.seen.leader.is_some()
+            && (self.plan.purpose() == Purpose::Bootstrap || !self.settings.is_stored());
         let written = match self.record {
+            Record::Other if is_overdue && is_finished => {
+                self.write_record(ApplyState::Finished).await
+            }
+            Record::Other if is_overdue && has_lock => self.record_intent().await,
             Record::Inherited | Record::Written(_) if is_finished => {
                 self.write_record(ApplyState::Finished).await
             }
@@ -115,8 +136,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             &self.plan.plan_id,
             &self.progress.seen,
             state,
+            &self.settings.current,
         )
-        .await
+        .await?;
+        self.settings.stored = self.settings.current.clone();
+        Ok(())
     }
 
     fn say_unrecorded(&mut self, what: &str, why: &Finding) {

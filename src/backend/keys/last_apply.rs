@@ -1,21 +1,45 @@
-//! The permanent key that records the last apply, and its intent until it has finished.
+//! The permanent key that records the last apply, its intent until it has finished, and the members' settings.
 
 use serde::{Deserialize, Serialize};
 
 use crate::backend::{Etcd, Keys};
 use crate::base::finding::Finding;
+use crate::base::json;
+use crate::cluster::member::ClusterId;
 use crate::cluster::observation::{LastApply, Observation};
-use crate::etcd::key_unavailable;
+use crate::etcd::{is_auth_error, key_unavailable};
+use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::intent::{Intent, LAST_APPLY_KEY};
+use crate::evidence::unread_keys::UnreadKeys;
 
-/// The apply and its intent share one value. An earlier release that knows no intents therefore drops the
-/// intent with its first write, and never leaves a stale one.
-#[derive(Serialize, Deserialize)]
-struct Record {
+/// All parts share one value. An earlier release therefore drops those that it does not know with its first write, and
+/// never leaves a stale one.
+#[derive(Serialize)]
+struct Record<'a> {
     #[serde(flatten)]
     apply: LastApply,
     #[serde(skip_serializing_if = "Option::is_none")]
+    intent: Option<&'a Intent>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    settings: Option<Settings>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Settings {
+    #[serde(rename = "clusterID")]
+    cluster: ClusterId,
+    members: GivenSettings,
+}
+
+/// Each part is read alone, so that an unknown format of one does not hide the other.
+#[derive(Deserialize)]
+struct IntentPart {
     intent: Option<Intent>,
+}
+
+#[derive(Deserialize)]
+struct SettingsPart {
+    settings: Option<Settings>,
 }
 
 /// How far an apply has come.
@@ -32,15 +56,20 @@ pub(crate) async fn write(
     plan_id: &str,
     seen: &Observation,
     state: ApplyState<'_>,
+    settings: &GivenSettings,
 ) -> Result<(), Finding> {
     let (finished, intent) = match state {
-        ApplyState::Begun(intent) => (false, intent.cloned()),
+        ApplyState::Begun(intent) => (false, intent),
         ApplyState::Finished => (true, None),
     };
     let raft_index = seen.raft_index.unwrap_or_default();
     let apply = LastApply { plan_id: plan_id.into(), by: holder.into(), raft_index, finished };
+    let mut members = settings.clone();
+    members.0.retain(|id, _| seen.member(*id).is_some());
+    let settings =
+        (!members.0.is_empty()).then_some(Settings { cluster: seen.cluster_id, members });
     // Serializing strings and numbers cannot fail.
-    let record = serde_json::to_string(&Record { apply, intent }).unwrap_or_default();
+    let record = serde_json::to_string(&Record { apply, intent, settings }).unwrap_or_default();
     etcd.write_key(LAST_APPLY_KEY, &record).await.map_err(key_unavailable)
 }
 
@@ -58,9 +87,39 @@ pub(crate) async fn intent(
             .detail(message)
             .help("run the same command again")
     })?;
-    let record = found.values().find_map(|value| serde_json::from_slice::<Record>(value).ok());
+    let record = found.values().find_map(|value| serde_json::from_slice::<IntentPart>(value).ok());
     // A restored cluster still has the record of the cluster that was backed up, so compare the cluster ids.
     Ok(record
         .and_then(|record| record.intent)
         .filter(|intent| intent.base.cluster_id == seen.cluster_id))
+}
+
+/// The settings that the members were last given. None are known if the record has come with a backup.
+pub(crate) async fn settings(
+    etcd: &impl Etcd,
+    seen: &Observation,
+) -> Result<GivenSettings, UnreadKeys> {
+    // An outage is not made longer by a request for a key that the observation did not find.
+    if seen.leader.is_none() && seen.last_apply.is_none() {
+        return Ok(GivenSettings::default());
+    }
+    let found = match etcd.read_keys(Keys::One(LAST_APPLY_KEY), seen.standing().has_quorum()).await
+    {
+        Ok(found) => found,
+        Err(why) if is_auth_error(&why) => return Err(UnreadKeys::Denied(why.into())),
+        Err(why) => return Err(UnreadKeys::Failed(why.into())),
+    };
+    let Some(value) = found.get(LAST_APPLY_KEY) else { return Ok(GivenSettings::default()) };
+    let SettingsPart { settings } = json::read(&String::from_utf8_lossy(value)).map_err(|why| {
+        UnreadKeys::Failed(format!("`{LAST_APPLY_KEY}` is damaged: {why}").into())
+    })?;
+    let settings =
+        settings.filter(|settings| settings.cluster == seen.cluster_id && !has_new_log(seen));
+    Ok(settings.map(|settings| settings.members).unwrap_or_default())
+}
+
+/// A restore by hand can bring back the old ids, but its raft log begins anew.
+fn has_new_log(seen: &Observation) -> bool {
+    let indexes = seen.leader.and(seen.raft_index).zip(seen.last_apply.as_ref());
+    indexes.is_some_and(|(now, last)| now < last.raft_index)
 }

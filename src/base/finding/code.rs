@@ -20,6 +20,8 @@ pub(crate) const INTERRUPTED: &str = "E0430";
 pub(crate) const STOPPED_AS_ASKED: &str = "E0431";
 /// A hook has failed, or cannot be run.
 pub(crate) const HOOK_FAILED: &str = "E0438";
+/// The plan is not the change that `--expect` names.
+pub(crate) const OTHER_CHANGE: &str = "E0447";
 /// Members may still have a quorum, so the cluster must not be treated as lost.
 pub(crate) const MAY_HAVE_QUORUM: &str = "E0480";
 /// A member was started, and its host shows no process of it.
@@ -32,8 +34,9 @@ pub(crate) const NOT_DESTROYED: &str = "E0547";
 pub(crate) const OTHER_QUOTA: &str = "W0344";
 /// The hook `afterStart` has yet to run for a member.
 pub(crate) const OUT_OF_SERVICE: &str = "W0424";
-/// A member's host shows other settings than the file has.
+/// The hook `install` may have left an etcd that has not run yet.
 pub(crate) const UNTRIED_INSTALL: &str = "W0425";
+/// A member has other settings than the file.
 pub(crate) const OTHER_SETTINGS: &str = "W0515";
 /// An alarm keeps etcd from writing one of etcdplan's keys.
 pub(crate) const ALARM_BLOCKS_WRITE: &str = "W0441";

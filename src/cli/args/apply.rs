@@ -8,6 +8,7 @@ use color_print::cstr;
 use crate::base::amount::TimeSpan;
 use crate::cli::args::{HostFlags, Requests, recovery};
 use crate::cli::connection::Connection;
+use crate::evidence::scope::CHANGE_ID_LENGTH;
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("what").required(true)))]
@@ -18,7 +19,7 @@ use crate::cli::connection::Connection;
   etcdplan apply -f prod.yaml --until s3     stop after the third step
 
 Ctrl-C stops after the current step. Run the same command again to continue.
-Exit codes: 0 done, 1 error, 3 refused, 4 stale plan, 5 stopped before the end"))]
+Exit codes: 0 done, 1 error, 3 refused, 4 stale or unexpected plan, 5 stopped before the end"))]
 pub(in crate::cli) struct Apply {
     /// Saved plan to apply, as written by `plan -o`
     #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
@@ -28,6 +29,9 @@ pub(in crate::cli) struct Apply {
     /// Create a plan from this topology file, and apply it
     #[arg(short, long, group = "what")]
     pub file: Option<PathBuf>,
+    /// Apply only the change with this id, which is the `changeID` of the reviewed plan. Exits with 4 for any other change
+    #[arg(long, value_name = "ID", value_parser = change_id, conflicts_with = "no_verify")]
+    pub expect: Option<String>,
     /// Explain each step in detail
     #[arg(short, long)]
     pub verbose: bool,
@@ -86,4 +90,12 @@ pub(in crate::cli) enum Lock {
 fn step_number(text: &str) -> Result<usize, String> {
     let number = text.strip_prefix('s').unwrap_or(text).parse();
     number.ok().filter(|number| *number > 0).ok_or("expected a step like s3".to_owned())
+}
+
+/// An empty variable in a script must not turn the check off, and a plan's own id is easily taken for this one.
+fn change_id(text: &str) -> Result<String, String> {
+    if text.len() == CHANGE_ID_LENGTH && text.chars().all(|digit| digit.is_ascii_hexdigit()) {
+        return Ok(text.to_ascii_lowercase());
+    }
+    Err(format!("expected the {CHANGE_ID_LENGTH} hex digits of a plan's `changeID`"))
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::base::finding::Finding;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Machine};
+use crate::evidence::given_settings::settings_of;
 use crate::plan::diff::{ChangeKind, Requests};
 use crate::topology::{DataPolicy, MemberSpec, Topology};
 
@@ -52,7 +53,12 @@ pub(super) fn difference(
         (!votes && wanted.role == Role::Voter, Finish, "still a learner"),
     ];
     let found = differences.into_iter().find(|(differs, ..)| *differs);
-    found.map_or((Keep, "it matches the file"), |(_, kind, reason)| (kind, reason))
+    let same = if settings_of(wanted).is_empty() {
+        "it matches the file"
+    } else {
+        "its name, URLs and role match the file"
+    };
+    found.map_or((Keep, same), |(_, kind, reason)| (kind, reason))
 }
 
 /// Why the requested change to a live member is refused, if it is.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
 use crate::base::json;
-use crate::cluster::member::Name;
+use crate::cluster::member::{MemberId, Name};
 use crate::evidence::hosts::Drift;
 use crate::evidence::recording::Recording;
 use crate::plan::request::Request;
@@ -13,9 +13,11 @@ use crate::topology::Topology;
 /// What `--sync-settings` asks for. A change of settings is a restart whose diff is in the section `hosts`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SettingsSync {
-    /// Without the flag, both lists are empty.
+    /// Without the flag, all lists are empty.
     pub is_asked: bool,
     pub restarts: BTreeSet<Name>,
+    /// The members that run with the settings of the file.
+    pub matching: BTreeSet<MemberId>,
     /// Refusals for the running members whose settings could not be read, and so cannot be compared.
     pub refusals: Vec<Finding>,
 }
@@ -55,7 +57,9 @@ impl SettingsSync {
                             .help("change the settings manually, then restart the members: `--restart all`"),
                     );
                 }
-                Ok(facts) if Drift::between(entry, facts).from_file.is_empty() => {}
+                Ok(facts) if Drift::between(entry, facts).from_file.is_empty() => {
+                    sync.matching.extend(facts.running().map(|_| live.id));
+                }
                 Ok(_) => drop(sync.restarts.insert(entry.name.clone())),
                 Err(why) => sync.refusals.push(why.clone()),
             }

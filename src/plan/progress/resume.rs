@@ -42,8 +42,11 @@ pub(crate) fn interrupted_or_new(
     let Some(replace) = request.change().map(|change| &change.members.replace) else {
         return Resumption { draft: fresh, notice: None };
     };
-    let implied = before_removal(now, &fresh, replace)
-        .map(|then| find_steps(&then.into(), request).intent(Restarted::default()));
+    let implied = before_removal(now, &fresh, replace).map(|then| {
+        let mut then = Recording::from(then);
+        then.evidence.settings = now.evidence.settings.clone();
+        find_steps(&then, request).intent(Restarted::default())
+    });
     let Some(intent) = implied.as_ref().or(now.evidence.intent.as_ref()) else {
         return Resumption { draft: fresh, notice: None };
     };
@@ -63,6 +66,9 @@ pub(crate) fn interrupted_or_new(
         }
         if interrupted.has_other_health() {
             return instead(find_steps(now, &interrupted.with_restarts_left(request)));
+        }
+        if interrupted.has_unrecorded_start(&fresh) {
+            return instead(fresh);
         }
         // The alarm would keep the interrupted plan from ever being recorded as finished.
         if !fresh.is_refused() && fresh.disarms_corruption() {
@@ -104,6 +110,7 @@ fn before_removal(
 fn recording_then(intent: &Intent, now: &Observation) -> Recording {
     let live = Observation { raft_index: now.raft_index, last_apply: None, ..intent.base.clone() };
     let mut recording = Recording::from(live);
+    recording.evidence.settings = intent.settings.clone();
     recording
         .evidence
         .data
@@ -244,6 +251,17 @@ impl Interrupted {
             change.members.restart.extend(restarts.map(|step| step.action.member.clone()));
         }
         request
+    }
+
+    /// Whether the run has ended between a start and the record of its settings. Only the `fresh` plan has the restart
+    /// that makes those settings known.
+    fn has_unrecorded_start(&self, fresh: &Document) -> bool {
+        let done = self.plan.steps.iter().take(self.done);
+        done.filter(|step| matches!(step.op(), Op::Start { .. })).any(|start| {
+            fresh
+                .steps_of(&start.action.member)
+                .any(|step| !fresh.changed_settings(step).is_empty())
+        })
     }
 
     /// Whether a member has died or come back meanwhile, so that another order may be needed.

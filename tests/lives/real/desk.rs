@@ -221,6 +221,7 @@ impl Desk {
         let policies = site.policies.iter().map(|policy| match policy {
             Policy::Backup => ", backupDir: backups",
             Policy::WipeRemoved => ", wipeRemoved: true",
+            Policy::SyncSettings => ", syncSettings: true",
             Policy::RemoveFailedJoins => ", onFailedJoin: remove",
         });
         format!(

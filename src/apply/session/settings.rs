@@ -1,0 +1,66 @@
+//! How a run keeps the record of the members' settings true. `record.rs` writes it.
+
+use crate::apply::operator::Operator;
+use crate::apply::session::Session;
+use crate::backend::Backend;
+use crate::backend::keys::last_apply;
+use crate::cluster::action::Action;
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::Observation;
+use crate::evidence::given_settings::GivenSettings;
+
+/// The record, as the cluster has it and as it should be.
+#[derive(Default)]
+pub(super) struct SettingsState {
+    pub stored: GivenSettings,
+    pub current: GivenSettings,
+}
+
+impl SettingsState {
+    pub(super) fn is_stored(&self) -> bool {
+        self.stored == self.current
+    }
+}
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// If the record cannot be read, the run goes on with the plan's copy or with none. That costs restarts at worst.
+    pub(super) async fn read_settings(&mut self, seen: &Observation) {
+        let planned =
+            || self.plan.settings_base().map(|base| base.given.clone()).unwrap_or_default();
+        let stored = last_apply::settings(&*self.etcd, seen).await.unwrap_or_else(|_| planned());
+        // The survivor of a recovery in place keeps its ids, but may have missed the last writes of the record.
+        let is_void = self.plan.steps.iter().any(|step| step.op().replaces_cluster());
+        let mut current = if is_void { GivenSettings::default() } else { stored.clone() };
+        self.plan.add_found_settings(&mut current);
+        self.settings = SettingsState { stored, current };
+    }
+
+    /// Marks the settings that an action is about to change as unknown.
+    pub(super) fn begin_start(&mut self, action: &Action) {
+        if let Some(id) = self.recorded_member_started_by(action)
+            && let Some(entry) = self.plan.topology.member(&action.member)
+        {
+            self.settings.current.begin_start(id, entry);
+        }
+    }
+
+    /// Takes in the settings of each start that was performed, and then seen.
+    pub(super) fn confirm_starts(&mut self) {
+        for step in self.plan.steps.iter().take(self.steps_done) {
+            if self.progress.done.contains(&step.action)
+                && let Some(id) = self.recorded_member_started_by(&step.action)
+                && let Some(entry) = self.plan.entry_for(step)
+            {
+                self.settings.current.confirm(id, &entry);
+            }
+        }
+    }
+
+    /// A file without the policy begins no record, but its starts must not leave a wrong one.
+    fn recorded_member_started_by(&self, action: &Action) -> Option<MemberId> {
+        let id = self.progress.member(action)?.id;
+        let is_recorded =
+            self.plan.settings_base().is_some() || self.settings.current.0.contains_key(&id);
+        (is_recorded && action.op().starts()).then_some(id)
+    }
+}

@@ -1,0 +1,89 @@
+//! The settings that each member was last given, as the cluster records them for `policy.syncSettings`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::json;
+use crate::cluster::member::MemberId;
+use crate::config::{Key, Values};
+use crate::evidence::hosts::variables;
+use crate::evidence::secret;
+use crate::topology::{MemberSpec, identity};
+
+/// The settings by member id. A value is `null` if it is unknown, because a start that changes it was not seen to succeed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct GivenSettings(pub BTreeMap<MemberId, BTreeMap<Key, Option<String>>>);
+
+/// What the settings of the file are compared with.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SettingsBase {
+    /// What each member was last given. A start removes each of these settings that the file lacks.
+    pub(crate) given: GivenSettings,
+    /// The members on whose hosts `--sync-settings` has found settings that the cluster has yet to record.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) found: BTreeSet<MemberId>,
+}
+
+/// A setting that differs between the record and the file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ChangedSetting {
+    pub key: Key,
+    /// `None`: it is not recorded.
+    pub from: Option<String>,
+    /// An empty value removes the setting, as it does in `host.env`.
+    pub to: String,
+}
+
+/// The settings of an entry, without the values of its secrets.
+pub(crate) fn settings_of(entry: &MemberSpec) -> Values {
+    let mut values = variables(entry);
+    values.extend(entry.own_listeners().map(|(name, urls)| (Key::named(name), urls.to_string())));
+    secret::withhold(&mut values);
+    values
+}
+
+impl GivenSettings {
+    /// What must change for a member to match its entry. A member without an id is new.
+    pub(crate) fn changes(&self, id: Option<MemberId>, entry: &MemberSpec) -> Vec<ChangedSetting> {
+        let given = id.and_then(|id| self.0.get(&id));
+        let mut wanted = settings_of(entry);
+        for key in given.into_iter().flat_map(BTreeMap::keys).filter(|key| may_be_removed(key)) {
+            wanted.entry(key.clone()).or_default();
+        }
+        let changes = wanted.into_iter().filter_map(|(key, to)| {
+            let from = given.and_then(|given| given.get(&key)).cloned().flatten();
+            let is_same = from.is_some() && key.is_same(from.as_deref(), Some(&to));
+            (!is_same).then_some(ChangedSetting { key, from, to })
+        });
+        changes.collect()
+    }
+
+    /// A member is about to be started with its entry. Until that is seen, it may have the old values or the new ones.
+    pub(crate) fn begin_start(&mut self, id: MemberId, entry: &MemberSpec) {
+        let unknown = self.changes(Some(id), entry).into_iter().map(|change| (change.key, None));
+        let (given, wanted) = (self.0.entry(id).or_default(), settings_of(entry));
+        given.retain(|key, _| wanted.contains_key(key) || may_be_removed(key));
+        given.extend(unknown);
+    }
+
+    /// A member was seen to run with its entry.
+    pub(crate) fn confirm(&mut self, id: MemberId, entry: &MemberSpec) {
+        let values = settings_of(entry).into_iter().map(|(key, value)| (key, Some(value)));
+        self.0.entry(id).or_default().extend(values);
+    }
+
+    pub(crate) fn has_unfinished_start(&self, id: MemberId) -> bool {
+        self.0.get(&id).is_some_and(|given| given.values().any(Option::is_none))
+    }
+}
+
+/// Others can write the record, so only a name that `host.env` could have is taken from it.
+fn may_be_removed(key: &Key) -> bool {
+    let name = key.as_str();
+    name.starts_with(|first: char| !first.is_ascii_digit())
+        && name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
+        && identity(name).is_none()
+}

@@ -1,0 +1,42 @@
+//! What a reviewer approves with a plan. Its digest is the plan's `changeID`.
+
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::json;
+use crate::base::text::sha256;
+use crate::cluster::member::ClusterId;
+
+/// The hex digits of a change id. With half as many, the author of a file could find two changes with one id.
+pub(crate) const CHANGE_ID_LENGTH: usize = 32;
+
+/// A change, without the time, the leader, and the order of its steps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Scope {
+    /// Absent for a new cluster, whose id depends on the time.
+    #[serde(rename = "clusterID")]
+    pub(crate) cluster: Option<ClusterId>,
+    /// A digest of all that the topology file says, except the values of its secrets.
+    pub(crate) file: String,
+    /// What is done, and which guards are overridden.
+    pub(crate) effects: BTreeSet<String>,
+    /// How many voters can be lost at the worst moment.
+    pub(crate) min_can_lose: i64,
+}
+
+impl Scope {
+    pub(crate) fn id(&self) -> String {
+        sha256(json::write(self).as_bytes()).chars().take(CHANGE_ID_LENGTH).collect()
+    }
+
+    /// Whether `rest` does nothing that this change does not do, and is no less safe.
+    pub(crate) fn covers(&self, rest: &Self) -> bool {
+        (self.cluster.is_none() || self.cluster == rest.cluster)
+            && self.file == rest.file
+            && self.effects.is_superset(&rest.effects)
+            && self.min_can_lose <= rest.min_can_lose
+    }
+}

@@ -1,0 +1,41 @@
+//! Why etcdplan's keys could not be read.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+
+const GRANT: &str = "let one of the user's roles read them: `etcdctl role grant-permission ROLE read etcdplan/ --prefix`";
+const ADD_ROLE: &str = "if the user has no role, add one first: `etcdctl role add ROLE`, then `etcdctl user grant-role USER ROLE`";
+
+/// Why the keys below `etcdplan/` could not be read.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum UnreadKeys {
+    /// The user lacks the right, as this message of etcd says.
+    Denied(Text),
+    /// Any other reason.
+    Failed(Text),
+}
+
+impl UnreadKeys {
+    /// Tells a user what stays hidden. Other failures pass, or show in the health of the members.
+    pub(crate) fn warning(&self) -> Option<Finding> {
+        let Self::Denied(why) = self else { return None };
+        let message = "this user may not read the keys below `etcdplan/`, so an unfinished apply goes unnoticed";
+        Some(Finding::warning("W0430", message).detail(why.as_str()).help(GRANT).help(ADD_ROLE))
+    }
+
+    /// Refuses a plan that needs the record of the members' settings.
+    pub(crate) fn refusal(&self) -> Finding {
+        let message =
+            "`policy.syncSettings` needs the keys below `etcdplan/`, and they cannot be read";
+        let refusal = Finding::refusal("E0448", message);
+        let refusal = match self {
+            Self::Denied(why) => refusal.detail(why.as_str()).help(GRANT).help(ADD_ROLE),
+            Self::Failed(why) => refusal.detail(why.as_str()),
+        };
+        refusal.help("to plan without comparing the settings: set `policy.syncSettings` to `false`")
+    }
+}

@@ -1,0 +1,116 @@
+//! What a `changeID` covers. Two plans of the same change have the same id, whenever and by whomever they are made.
+//!
+//! The texts of the effects are hashed. If one is reworded, all open pull requests must be planned again.
+
+use serde_json::json;
+
+use crate::base::json;
+use crate::base::text::sha256;
+use crate::cluster::op::Op;
+use crate::evidence::scope::Scope;
+use crate::plan::Step;
+use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+
+impl Document {
+    /// The id for `apply --expect`. A refused plan has none, and neither has a plan of an earlier release.
+    pub fn change_id(&self) -> Option<&str> {
+        self.change_id.as_deref()
+    }
+
+    pub(super) fn with_change_id(mut self) -> Self {
+        self.change_id = self.applyable.then(|| self.scope().id());
+        self
+    }
+
+    /// Whether the plan's id is the digest of a text that also had a change id. The released `Plan` has no field for
+    /// that id, so a program that reads a plan and writes it again drops it.
+    pub(crate) fn has_lost_change_id(&self) -> bool {
+        self.change_id.is_none() && self.clone().with_change_id().with_id().plan_id == self.plan_id
+    }
+
+    pub(crate) fn scope(&self) -> Scope {
+        let steps = self.steps.iter().filter_map(effect);
+        Scope {
+            cluster: (self.purpose() != Purpose::Bootstrap).then_some(self.base.cluster_id),
+            file: sha256(json::write(&(&self.topology, &self.extras_digest)).as_bytes()),
+            effects: steps.chain(self.effects_of_starts()).chain(self.permissions()).collect(),
+            min_can_lose: self.summary.min_can_lose,
+        }
+    }
+
+    /// What each start changes about its member. The topology has the new values.
+    fn effects_of_starts(&self) -> Vec<String> {
+        let mut effects = Vec::new();
+        for step in self.steps.iter().filter(|step| step.op().starts()) {
+            let member = &step.action.member;
+            for setting in self.changed_settings(step) {
+                effects.push(format!("change {} of {member}", setting.key));
+            }
+            let live = step.member_id.and_then(|id| self.base.member(id));
+            let started = live.filter(|live| live.name.is_some());
+            let Some((live, entry)) = started.zip(self.topology.member(member)) else { continue };
+            if live.name.as_ref() != Some(member) {
+                effects.push(format!("rename {} to {member}", live.id));
+            }
+            if live.client_urls != entry.client_urls {
+                effects.push(format!("change the client URLs {} of {member}", live.client_urls));
+            }
+            if let Some((runs, wanted)) = live.version.zip(self.topology.cluster.version)
+                && runs != wanted
+            {
+                effects.push(format!("change the version {runs} of {member}"));
+            }
+        }
+        effects
+    }
+
+    /// The overrides, and what `apply` may do besides the steps.
+    fn permissions(&self) -> Vec<String> {
+        let requires = self.requires();
+        let mut all = Vec::new();
+        if self.limits.allow_outage {
+            all.push("allow an outage".to_owned());
+        }
+        if requires.remove_failed_joins {
+            all.push("remove failed joins".to_owned());
+        }
+        if let Some(divergence) = &requires.divergence {
+            all.push(format!("trust the data of {}", json!(divergence.trust)));
+        }
+        // The scope is stored in the cluster, where the arguments of a hook do not belong.
+        if !json::is_default(&requires.hooks) {
+            all.push(format!("run the hooks {}", sha256(json::write(&requires.hooks).as_bytes())));
+        }
+        all.extend(self.confirm_lost.iter().map(|member| format!("give up {member}")));
+        all
+    }
+}
+
+/// A member that loses something is named by its id, because a new member may take its name. A step for the whole
+/// cluster names no member, because its member is the leader.
+fn effect(step: &Step) -> Option<String> {
+    let name = &step.action.member;
+    let id = step.member_id.map_or_else(|| name.to_string(), |id| id.to_string());
+    Some(match step.op() {
+        Op::MoveLeader { .. } => return None,
+        Op::AddLearner { peer_urls } => format!("add {name} at {peer_urls}"),
+        Op::Promote => format!("promote {name}"),
+        Op::UpdatePeerUrls { peer_urls } => format!("readdress {id} to {peer_urls}"),
+        Op::Remove => format!("remove {id}"),
+        // A restart that is interrupted may leave only a start to do, and a start may have to be repeated.
+        Op::Start { at } | Op::Restart { at, .. } => format!("start {name} at {}", json!(at)),
+        Op::Stop { at } => format!("stop {id} at {}", json!(at)),
+        Op::MoveData { from, to } => format!("move {id} from {} to {}", json!(from), json!(to)),
+        Op::Wipe { at } => format!("delete the data of {id} at {}", json!(at)),
+        Op::PutAside { at, .. } => format!("rename the data of {id} at {}", json!(at)),
+        Op::Restore { at, from, .. } => format!("restore {} at {}", json!(from), json!(at)),
+        Op::ForceNewCluster { survivor, .. } => format!("keep only {survivor}"),
+        Op::Backup { dir } => format!("back up to {dir}"),
+        Op::Compact { .. } => "compact".to_owned(),
+        Op::Defragment { .. } => format!("defragment {id}"),
+        Op::Disarm { alarm } => format!("disarm {alarm}"),
+        Op::EnableDowngrade { to } => format!("enable a downgrade to {to}"),
+        Op::CancelDowngrade => "cancel the downgrade".to_owned(),
+    })
+}

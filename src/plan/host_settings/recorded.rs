@@ -1,0 +1,112 @@
+//! `policy.syncSettings`: the members are restarted whose recorded settings differ from the file.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::{Finding, code};
+use crate::cluster::member::Name;
+use crate::cluster::observation::LiveMember;
+use crate::config::Key;
+use crate::evidence::databases::QUOTA;
+use crate::evidence::given_settings::{ChangedSetting, GivenSettings, SettingsBase};
+use crate::evidence::recording::Recording;
+use crate::plan::Step;
+use crate::plan::diff::ChangeKind;
+use crate::plan::diff::pair::pair;
+use crate::plan::document::Document;
+use crate::plan::draft::Draft;
+use crate::plan::host_settings::sync::SettingsSync;
+use crate::plan::request::{Request, Task};
+use crate::topology::MemberSpec;
+
+/// Puts the record into the plan if its file has the policy. Returns the members to restart.
+pub(crate) fn compare(
+    draft: &mut Draft,
+    seen: &Recording,
+    request: &Request,
+    on_hosts: &SettingsSync,
+) -> Result<BTreeSet<Name>, Vec<Finding>> {
+    let mut restarts = BTreeSet::new();
+    if !request.syncs_settings || !matches!(request.task, Task::Change(_) | Task::Bootstrap) {
+        return Ok(restarts);
+    }
+    if let Some(unread) = &seen.evidence.unread_keys {
+        return Err(unread.refusal().into());
+    }
+    let mut base = SettingsBase { given: seen.evidence.settings.clone(), found: BTreeSet::new() };
+    for (entry, live) in pair(&draft.topology, &seen.live)?.kept {
+        let differs = |given: &GivenSettings| !given.changes(Some(live.id), entry).is_empty();
+        correct_quota(&mut base.given, live);
+        if on_hosts.matching.contains(&live.id) && differs(&base.given) {
+            base.given.confirm(live.id, entry);
+            base.found.insert(live.id);
+        }
+        // The new settings of an unfinished apply may be why a member is down.
+        let was_restarted =
+            seen.evidence.intent.is_some() && base.given.has_unfinished_start(live.id);
+        if differs(&base.given) && (live.health.may_run() || was_restarted) {
+            restarts.insert(entry.name.clone());
+        }
+    }
+    draft.requires.sync_settings = Some(base);
+    Ok(restarts)
+}
+
+/// etcd shows its quota, and what it shows counts. A quota is often raised during an alarm, when nothing can be recorded.
+fn correct_quota(given: &mut GivenSettings, live: &LiveMember) {
+    let recorded = given.0.get_mut(&live.id).and_then(|given| given.get_mut(&Key::named(QUOTA)));
+    if let (Some(Some(recorded)), Some(quota)) = (recorded, live.quota)
+        && recorded.parse::<u64>().is_ok_and(|bytes| bytes != 0)
+    {
+        *recorded = quota.0.to_string();
+    }
+}
+
+/// A warning for each member that keeps other settings because it is down.
+pub(crate) fn left_out(plan: &Document) -> Vec<Finding> {
+    let Some(base) = plan.settings_base() else { return Vec::new() };
+    let kept = plan.changes.iter().filter(|change| change.kind == ChangeKind::Keep);
+    let warnings = kept.filter_map(|change| {
+        let (name, changes) =
+            (&change.member, base.given.changes(change.member_id, plan.wanted(change)?));
+        let message = format!("{name} is down, so this plan does not give it the file's settings");
+        let warning = Finding::warning(code::OTHER_SETTINGS, message)
+            .details(changes.iter().map(|setting| format!("`{}` may differ", setting.key)))
+            .help("apply the file again once the member is back");
+        (!changes.is_empty()).then_some(warning)
+    });
+    warnings.collect()
+}
+
+impl Document {
+    /// `None`: the plan does not compare settings with the record.
+    pub(crate) const fn settings_base(&self) -> Option<&SettingsBase> {
+        self.requires.sync_settings.as_ref()
+    }
+
+    /// The recorded settings that a step changes.
+    pub(crate) fn changed_settings(&self, step: &Step) -> Vec<ChangedSetting> {
+        match (self.settings_base(), self.topology.member(&step.action.member)) {
+            (Some(base), Some(entry)) if step.op().starts() => {
+                base.given.changes(step.member_id, entry)
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// The entry of a step's member, with an empty value for each setting that the step removes.
+    pub(crate) fn entry_for(&self, step: &Step) -> Option<MemberSpec> {
+        let mut entry = self.topology.member(&step.action.member)?.clone();
+        for removed in
+            self.changed_settings(step).into_iter().filter(|setting| setting.to.is_empty())
+        {
+            entry.host.env.insert(removed.key.to_string(), removed.to);
+        }
+        Some(entry)
+    }
+
+    /// Adds to a record what `--sync-settings` has found on the hosts.
+    pub(crate) fn add_found_settings(&self, record: &mut GivenSettings) {
+        let Some(SettingsBase { given, found }) = self.settings_base() else { return };
+        record.0.extend(found.iter().filter_map(|id| Some((*id, given.0.get(id)?.clone()))));
+    }
+}

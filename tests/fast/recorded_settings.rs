@@ -1,0 +1,100 @@
+//! `policy.syncSettings`, planned from a recording.
+
+use etcdplan::internal::{Document, Job, StepKind};
+use etcdplan::topology::DriverKind;
+use serde_json::{Value, json};
+
+use crate::plans::{Inputs, inputs};
+use crate::whole_truth::{says, shown};
+
+const THREE: &str = "voters=(m1* m2 m3)";
+
+/// Every entry has the settings `wanted`, and every member the record `given`.
+fn synced(live: &str, given: &Value, wanted: &Value) -> Inputs {
+    let mut inputs = inputs(live, "m1 m2 m3");
+    inputs.request.syncs_settings = true;
+    for entry in &mut inputs.topology.members {
+        entry.host.env = serde_json::from_value(wanted.clone()).unwrap();
+    }
+    if !given.is_null() {
+        let evidence = json!({ "settings": { "1": given, "2": given, "3": given } });
+        inputs.recording.evidence = serde_json::from_value(evidence).unwrap();
+    }
+    inputs
+}
+
+fn restarts(plan: &Document) -> usize {
+    assert!(plan.applyable, "{:?}", plan.findings);
+    plan.steps.iter().filter(|step| StepKind::of(&step.action) == StepKind::Restart).count()
+}
+
+#[test]
+fn members_restart_unless_the_record_has_their_settings() {
+    for (given, wanted, expected) in [
+        (json!({ "A": "1" }), json!({ "A": "1" }), 0),
+        (json!({ "A": "1" }), json!({ "A": "2" }), 3),
+        (json!({ "A": "1" }), json!({}), 3),
+        (json!({ "A": null }), json!({ "A": "1" }), 3),
+        (json!({ "A": "" }), json!({}), 0),
+        (json!({ "A": "m1" }), json!({ "A": "${name}" }), 2),
+        (json!({ "A; reboot": "1", "ETCD_DATA_DIR": "/" }), json!({}), 0),
+        (json!(null), json!({ "A": "" }), 3),
+        (json!(null), json!({}), 0),
+    ] {
+        let mut inputs = synced(THREE, &given, &wanted);
+        assert_eq!(restarts(&inputs.document()), expected, "{given} -> {wanted}");
+        inputs.request.syncs_settings = false;
+        assert_eq!(restarts(&inputs.document()), 0);
+    }
+}
+
+#[test]
+fn every_driver_shows_the_diff_and_removes_a_dropped_setting() {
+    for driver in [DriverKind::Manual, DriverKind::Exec, DriverKind::Process, DriverKind::Ssh] {
+        let mut inputs =
+            synced(THREE, &json!({ "GOGC": "50", "TZ": "UTC" }), &json!({ "GOGC": "80" }));
+        inputs.topology.driver.kind = driver;
+        for output in &shown(&inputs)[..3] {
+            assert!(
+                ["GOGC=50", "GOGC=80", "TZ=UTC"].iter().all(|line| output.contains(line)),
+                "{output}"
+            );
+        }
+        let jobs = Job::all(&inputs.document());
+        let values: Vec<_> =
+            jobs.iter().map(|job| &job.entry.as_ref().unwrap().host.env["TZ"]).collect();
+        assert_eq!(values, [""; 3]);
+    }
+}
+
+#[test]
+fn the_quota_that_etcd_shows_counts() {
+    let quota = json!({ "ETCD_QUOTA_BACKEND_BYTES": "4294967296" });
+    let mut inputs = synced(THREE, &quota, &quota);
+    for (member, has) in inputs.recording.live.members.iter_mut().zip(["4GiB", "8GiB", "4GiB"]) {
+        member.quota = Some(has.parse().unwrap());
+    }
+    assert_eq!(restarts(&inputs.document()), 1);
+}
+
+#[test]
+fn a_member_that_is_down_is_named_and_left_alone() {
+    let mut inputs = synced("voters=(m1* m2 m3!)", &json!({}), &json!({}));
+    inputs.topology.members[2].host.env.insert("GOGC".into(), "80".into());
+    let plan = inputs.document();
+    assert_eq!(restarts(&plan), 0);
+    assert!(plan.findings.iter().any(|finding| finding.code == "W0515"));
+    inputs.recording.live = THREE.parse().unwrap();
+    assert_eq!(restarts(&inputs.document()), 1);
+}
+
+#[test]
+fn no_changes_says_what_was_not_compared() {
+    let secret = json!({ "S3_PASSWORD": "(withheld)" });
+    let mut inputs = synced(THREE, &secret, &secret);
+    let [text, ..] = shown(&inputs);
+    assert!(says(&text, "No changes.") && says(&text, "cannot notice a changed secret"), "{text}");
+    inputs.request.syncs_settings = false;
+    let [text, ..] = shown(&inputs);
+    assert!(says(&text, "Settings were not compared") && !text.contains("matches"), "{text}");
+}

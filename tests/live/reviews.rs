@@ -1,0 +1,129 @@
+//! What a pull request relies on: the id of a change, the record of the settings, and the rights of a reader.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::Value;
+use support::{PASSWORD, Program, Servers};
+
+use crate::commands::Desk;
+
+fn desk(program: &Program) -> Desk {
+    Desk { folder: tempfile::tempdir().unwrap(), etcd: program.path("etcd") }
+}
+
+fn change_id(desk: &Desk, arguments: &str) -> String {
+    desk.run(&format!("plan {arguments} -o plan.json"), 0);
+    let plan = fs::read(desk.folder.path().join("plan.json")).unwrap();
+    serde_json::from_slice::<Value>(&plan).unwrap()["changeID"].as_str().unwrap().to_owned()
+}
+
+#[test]
+fn only_the_reviewed_change_is_applied() {
+    let desk = desk(&Program::all().pop().unwrap());
+    desk.run(&format!("sandbox up --first-address 127.0.55.11 --etcd {}", desk.etcd.display()), 0);
+    desk.replace("next.yaml", "infra3");
+    let [before, next] = ["topology", "next"].map(|name| {
+        let file = format!("-f sandbox/{name}.yaml");
+        format!("apply {file} --yes --expect {}", change_id(&desk, &file))
+    });
+    // Each run plans only the rest, and the id holds for all of them.
+    desk.run(&format!("{next} --until 1"), 0);
+    desk.run(&format!("{next} --restart infra0"), 4);
+    desk.run(&format!("{next} --until 1"), 0);
+    assert!(desk.run(&next, 0).contains("Apply complete!"));
+
+    // This review has shown no changes, and its file would now remove a member.
+    let refused = desk.run(&before, 4);
+    assert!(refused.contains("[E0447]") && refused.contains("1 to destroy"), "{refused}");
+    assert!(desk.run(&next, 0).contains("No changes."));
+    let advised = refused.rsplit_once("--expect").unwrap().1.split_whitespace().next().unwrap();
+    desk.run(&format!("apply -f sandbox/topology.yaml --yes --until 1 --expect {advised}"), 0);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_change_of_settings_is_a_change() {
+    let desk = desk(&Program::all().pop().unwrap());
+    desk.run(&format!("sandbox up --first-address 127.0.56.11 --etcd {}", desk.etcd.display()), 0);
+    let set = |value: &str| {
+        let text = fs::read_to_string(desk.folder.path().join("sandbox/topology.yaml")).unwrap();
+        let mut file: Value = serde_yaml::from_str(&text).unwrap();
+        file["policy"]["syncSettings"] = true.into();
+        file["host"]["env"]["S3_PASSWORD"] = "hunter2".into();
+        file["host"]["env"]["GOGC"] = value.into();
+        fs::write(desk.folder.path().join("sandbox/t.yaml"), file.to_string()).unwrap();
+    };
+    let etcdctl = |arguments: &[&str]| {
+        let mut etcdctl = Command::new(desk.etcd.with_file_name("etcdctl"));
+        let ran =
+            etcdctl.args(["--endpoints", "127.0.56.11:2379"]).args(arguments).output().unwrap();
+        assert!(ran.status.success(), "{ran:?}");
+        String::from_utf8(ran.stdout).unwrap()
+    };
+    let plan = |code| desk.run("plan -f sandbox/t.yaml --detailed-exitcode", code);
+
+    set("50");
+    assert!(plan(2).contains("3 to change"));
+    let apply =
+        format!("apply -f sandbox/t.yaml --yes --expect {}", change_id(&desk, "-f sandbox/t.yaml"));
+    desk.run(&format!("{apply} --until 1"), 0);
+    assert!(plan(2).contains("2 to change"));
+    desk.run(&apply, 0);
+    plan(0);
+
+    // A change that is called off is undone on the one member that has it.
+    set("80");
+    desk.run("apply -f sandbox/t.yaml --yes --until 1", 0);
+    desk.run("plan -f sandbox/topology.yaml --detailed-exitcode", 2);
+    set("50");
+    let back = desk.run("apply -f sandbox/t.yaml --yes", 0);
+    assert!(back.contains("GOGC=80") && back.contains("0 added, 1 changed"), "{back}");
+    plan(0);
+
+    let record = etcdctl(&["get", "etcdplan/last-apply", "--print-value-only"]);
+    assert!(record.contains("S3_PASSWORD") && !record.contains("hunter2"), "{record}");
+    // A restore by hand leaves the record of another cluster, or of a longer log.
+    for (field, value, code) in [
+        ("/settings/clusterID", Value::from("00000000000000ab"), 2),
+        ("/raftIndex", 1_000_000.into(), 2),
+        ("/settings/members", "damaged".into(), 3),
+    ] {
+        let mut other: Value = serde_json::from_str(&record).unwrap();
+        *other.pointer_mut(field).unwrap() = value;
+        etcdctl(&["put", "etcdplan/last-apply", &other.to_string()]);
+        plan(code);
+    }
+}
+
+#[test]
+fn a_reader_is_told_what_it_may_not_read() {
+    for program in Program::all() {
+        let (mut servers, desk) = (Servers::start(&program, 1, None, &[]), desk(&program));
+        let file = desk.run(&format!("adopt --endpoints {} -q", servers.client_url(1)), 0);
+        let synced = format!("{file}\npolicy: {{ syncSettings: true }}\n");
+        for (name, text) in [("plain.yaml", file), ("synced.yaml", synced)] {
+            fs::write(desk.folder.path().join(name), text).unwrap();
+        }
+        servers.enable_users();
+        let run = |line: &str, code| desk.run(&format!("{line} --user plain:{PASSWORD}"), code);
+        let grant = "role grant-permission ROLE read etcdplan/ --prefix";
+        for (line, code) in
+            [("plan -f plain.yaml", 0), ("status -f plain.yaml", 0), ("plan -f synced.yaml", 3)]
+        {
+            let told = run(line, code);
+            assert!(told.contains(grant), "{told}");
+        }
+        for line in ["role add ROLE", "user grant-role plain ROLE", grant] {
+            servers.etcdctl(&line.split(' ').collect::<Vec<_>>());
+        }
+        assert!(!run("plan -f synced.yaml", 0).contains("W0430"));
+        let [reader, root] = ["plain", "root"].map(|user| {
+            change_id(
+                &desk,
+                &format!("-f synced.yaml --restart all --allow-outage --user {user}:{PASSWORD}"),
+            )
+        });
+        assert_eq!(reader, root);
+    }
+}
