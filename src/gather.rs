@@ -55,7 +55,7 @@ pub(crate) async fn recording(
         cluster.compare(&live),
         listening,
         installs::read(cluster, &live),
-        last_apply::settings(cluster, &live)
+        Box::pin(last_apply::settings(cluster, &live))
     );
     let has_hook = |hook| wanted.is_some_and(|wanted| wanted.hooks.program(hook).is_some());
     let unread = installs.as_ref().err().filter(|_| has_hook(Hook::Install));

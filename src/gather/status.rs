@@ -45,7 +45,7 @@ pub(crate) async fn assess(
     let (certificates, installs, record, mut status) = join4(
         certificates,
         installs::read(cluster, live),
-        last_apply::settings(cluster, live),
+        Box::pin(last_apply::settings(cluster, live)),
         compared,
     )
     .await;
