@@ -12,6 +12,7 @@ mod diagnostic;
 mod doctor;
 mod explain;
 mod file;
+mod fleet;
 mod hosts;
 mod live;
 mod output;
@@ -36,7 +37,7 @@ use crate::base::finding::{Finding, code};
 use crate::base::json;
 use crate::evidence::recording::Recording;
 use crate::plan as plans;
-use crate::topology::Topology;
+use crate::topology::schema::file_schema;
 
 use crate::base::exit::Exit;
 use args::{Cli, Command, Schema};
@@ -116,7 +117,7 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
 
 fn schema(name: Schema) -> String {
     json::write(&match name {
-        Schema::Topology => schema_for!(Topology),
+        Schema::Topology => file_schema(),
         Schema::Plan => schema_for!(plans::document::Document),
         Schema::Observation => schema_for!(Recording),
     })

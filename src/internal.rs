@@ -19,6 +19,7 @@ pub use crate::plan::purpose::Purpose;
 pub use crate::plan::request::{ChangeRequest, Request, Task, UpkeepRequest};
 pub use crate::report::doctor::checkup_page;
 pub use crate::report::plan::of_plan as report_of_plan;
+pub use crate::topology::schema::file_schema;
 
 // The boundary, and the phases of the commands above it.
 pub use crate::apply::ending::{Ending, Outcome, Shortfall, end_without_run};

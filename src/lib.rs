@@ -91,6 +91,8 @@
 //!
 //! | topic | question | where |
 //! |---|---|---|
+//! | files | How are files merged, and their paths rewritten? | `topology/extends.rs`, `topology/paths.rs` |
+//! | | Which files does a command take, and are two for one cluster? | `cli/fleet.rs`, `plan/duplicates.rs` |
 //! | planning | How does evidence get into a plan? | `gather.rs` collects it, `plan/make.rs` uses it |
 //! | | Is this the cluster that the file means? | `plan/target.rs` |
 //! | | Which live member is an entry of the file? | `plan/diff/pair.rs` |
@@ -143,7 +145,7 @@
 //!
 //! | to add | edit |
 //! |---|---|
-//! | a field of the topology file | its section in `topology/`, and `topology/validate.rs` |
+//! | a field of the topology file | its section in `topology/`, and `topology/validate.rs`; for a local path, `topology/paths.rs` |
 //! | a rule | one function in `safety/`, listed in `safety.rs` |
 //! | evidence for a rule | `evidence/recording.rs`, `safety/evidence.rs`; `gather.rs` and `apply/session/evidence.rs` collect it |
 //! | a kind of step | `cluster/op.rs`; the compiler then points to the model, the rule book, the report, the run and the simulation |

@@ -14,6 +14,7 @@ pub(crate) mod diff;
 mod divergence;
 pub(crate) mod document;
 mod draft;
+pub(crate) mod duplicates;
 mod failed_joins;
 pub(crate) mod hooks;
 mod host_names;

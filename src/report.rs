@@ -48,7 +48,7 @@ pub use plan::failure;
 pub(crate) use plan::{headline, of_plan, outage, outlook};
 pub(crate) use repeats::without_repeats;
 pub use status::status;
-pub(crate) use status::{HostStatus, Status};
+pub(crate) use status::{FileStatus, HostStatus, Status};
 pub use steps::title;
 pub use text::text;
 pub(crate) use view::{GraphStep, PlanView};

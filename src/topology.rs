@@ -5,14 +5,18 @@
 
 mod deserialize;
 mod driver;
+mod extends;
 mod findings;
 pub(crate) mod hooks;
 mod load;
 mod members;
 mod older_keys;
+mod parse;
 mod paste_errors;
+mod paths;
 mod policy;
 mod reserved_variables;
+pub(crate) mod schema;
 mod source;
 mod validate;
 mod yaml_positions;
@@ -31,10 +35,11 @@ use crate::cluster::observation::{LiveMember, Observation};
 
 pub use driver::{Driver, DriverKind, Exec, Process, Ssh};
 pub(crate) use hooks::{Hook, Hooks};
+pub(crate) use load::{Contents, TopologyFile, load_file, load_values, not_a_cluster};
 pub use load::{Loaded, load};
-pub(crate) use load::{TopologyFile, load_file, load_values};
 pub use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPolicy};
 pub(crate) use older_keys::ExtraPolicy;
+pub(crate) use paths::{SharedFiles, is_yaml};
 pub use policy::{MinCanLose, Policy, ZoneSpread};
 pub use reserved_variables::identity;
 

@@ -194,6 +194,9 @@ pub(super) struct Validate {
     /// Topology files, directories that contain them, or `-` for standard input
     #[arg(required = true, value_name = "FILE")]
     pub(super) files: Vec<PathBuf>,
+    /// Include subdirectories, and refuse two files for one cluster
+    #[arg(long)]
+    pub(super) recursive: bool,
     /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub(super) format: ValidateFormat,

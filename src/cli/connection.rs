@@ -78,6 +78,11 @@ impl Connection {
         Ok(Settings { endpoints, gave_https, ca_file, cert_file, key_file, user, password, ..file })
     }
 
+    /// Whether `--endpoints` or its variable overrides the file. An empty value counts as unset.
+    pub(super) fn has_endpoints(&self) -> bool {
+        self.endpoints.iter().any(|endpoint| !endpoint.trim().is_empty())
+    }
+
     /// The flags and variables as the `connect` section of a topology file, without the password.
     pub(super) fn connect(&self) -> Result<Connect, Finding> {
         self.clone().or(Self::etcdctl()).references()

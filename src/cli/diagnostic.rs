@@ -29,6 +29,9 @@ const LONGEST_LINE: usize = 400;
 /// A placeholder for a non-breaking space. It is one column wide, and is a private-use character that no text contains.
 const FIXED: &str = "\u{f8fe}";
 
+/// How the names of secret fields and variables end.
+const SECRET_ENDINGS: [&str; 6] = ["password", "pass", "secret", "token", "_key", "credentials"];
+
 /// Draws a finding, for a terminal of this width.
 pub(super) fn draw(finding: &Finding, width: usize) -> String {
     let mut characters =
@@ -83,14 +86,21 @@ struct Drawn<'f> {
     source: Option<NamedSource<String>>,
 }
 
+impl Drawn<'_> {
+    /// Whether a place is in the excerpt. With `extends`, a finding may also point into a second file.
+    fn shows(&self, at: &Location) -> bool {
+        self.source.is_some() && self.finding.at.first().is_some_and(|first| first.file == at.file)
+    }
+}
+
 /// The message and its evidence. miette draws a line beside the evidence.
 impl Display for Drawn<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Finding { code, message, details, at, .. } = self.finding;
         write!(f, "{}  [{code}]", message.as_str())?;
-        if self.source.is_none() {
-            let place = |at: &Location| format!("{}:{}:{}", at.file, at.line, at.column);
-            at.iter().try_for_each(|at| write!(f, "\n{}", Text::from(place(at)).as_str()))?;
+        for at in at.iter().filter(|at| !self.shows(at)) {
+            let place = Text::from(format!("{}:{}:{}", at.file, at.line, at.column));
+            write!(f, "\n{}", place.as_str())?;
         }
         details.iter().try_for_each(|line| {
             let is_diff = ["+ ", "- "].iter().any(|sign| line.as_str().starts_with(sign));
@@ -116,7 +126,7 @@ impl Diagnostic for Drawn<'_> {
     }
 
     fn labels(&self) -> Option<Box<dyn Iterator<Item = LabeledSpan> + '_>> {
-        let places = self.finding.at.iter();
+        let places = self.finding.at.iter().filter(|at| self.shows(at));
         Some(Box::new(places.map(|at| LabeledSpan::underline(at.bytes.clone()))))
     }
 }
@@ -144,7 +154,8 @@ fn has_secret(line: &str) -> bool {
     let mut fields = bare.split([',', '{', '}']).filter_map(|field| field.split_once(':'));
     fields.any(|(name, value)| {
         // With `>` or `|`, the value is in the next line.
-        name.ends_with("password") || (name.ends_with("user") && value.contains([':', '>', '|']))
+        SECRET_ENDINGS.iter().any(|end| name.ends_with(end))
+            || (name.ends_with("user") && value.contains([':', '>', '|']))
     }) || without_userinfo(line) != line
 }
 

@@ -21,7 +21,7 @@ use crate::plan::Source;
 use crate::plan::document::Document;
 use crate::plan::request::{Request, Task};
 use crate::report::PlanView;
-use crate::topology::{self, ExtraPolicy, Hooks, Topology, TopologyFile};
+use crate::topology::{self, Contents, ExtraPolicy, Hooks, SharedFiles, Topology, TopologyFile};
 
 /// The size limit for input files. It is generous: a member or a step takes a few kilobytes.
 const LARGEST: u64 = 64 << 20;
@@ -73,12 +73,17 @@ impl Wanted {
     pub(super) fn of_plan(plan: &Document) -> Result<Self, Finding> {
         let (source, topology) = (plan.source.clone(), plan.topology.clone());
         let path = Path::new(&source.file);
-        let now = (path.is_file() && !is_descriptor(path)).then(|| self::topology(path));
+        let mut extended = ExtendedFiles::default();
+        let now: Option<Result<Self, Vec<Finding>>> = (path.is_file() && !is_descriptor(path))
+            .then(|| Ok(contents(path, &mut extended)?.cluster(&source.file)?));
+        let shared = extended.paths.iter();
+        let shared =
+            shared.map(|path| format!("this includes what it inherits from `{}`", path.display()));
         // The file was valid when the plan was made, so an error is a change too.
         let is_same = |now: &Self| [&now.source.sha256, &now.text_digest].contains(&&source.sha256);
         let changed = now.as_ref().filter(|now| !now.as_ref().is_ok_and(is_same)).map(|_| {
             let message = format!("`{}` has changed since this plan was made", source.file);
-            let changed = Finding::warning("W0422", message);
+            let changed = Finding::warning("W0422", message).details(shared.clone());
             if plan.is_recovery() {
                 return changed.help("plan the recovery again: `etcdplan recover`");
             }
@@ -90,6 +95,7 @@ impl Wanted {
             let message =
                 format!("this plan withholds `{name}`, and `{}` does not have it", source.file);
             return Err(Finding::error("E0416", message)
+                .details(shared)
                 .help("put the plan's topology file at that path: only its secrets are read"));
         }
         // A saved plan has these among its requirements.
@@ -107,34 +113,80 @@ pub(super) struct Journal {
     pub(super) unreadable: Vec<usize>,
 }
 
-/// Reads a topology file.
-pub(super) fn topology(path: &Path) -> Result<Wanted, Vec<Finding>> {
-    parse_topology(path.display().to_string(), &read(path)?)
+/// Reads the files that one topology file extends.
+#[derive(Default)]
+pub(super) struct ExtendedFiles {
+    /// The files that were asked for, even if they could not be read.
+    pub(super) paths: Vec<PathBuf>,
 }
 
-pub(super) fn parse_topology(file: String, bytes: &[u8]) -> Result<Wanted, Vec<Finding>> {
+impl SharedFiles for ExtendedFiles {
+    /// The name comes from an untrusted file, so it never means standard input or another descriptor.
+    fn read(&mut self, path: &Path, limit: usize) -> Result<Vec<u8>, Finding> {
+        self.paths.push(path.to_owned());
+        let help = "name a regular file, by its path from the file that has `extends`";
+        let file = open(path).map_err(|error| Finding { help: vec![help.into()], ..error })?;
+        let mut bytes = Vec::new();
+        let read = file.take(limit.try_into().unwrap_or(LARGEST)).read_to_end(&mut bytes);
+        read.map(|_| bytes).map_err(|error| unreadable(path, &error))
+    }
+
+    fn is_link(&self, folder: &Path) -> bool {
+        folder.is_symlink()
+    }
+}
+
+/// Reads the topology file of a cluster.
+pub(super) fn topology(path: &Path) -> Result<Wanted, Vec<Finding>> {
+    parse_topology(&path.to_string_lossy(), &read(path)?)
+}
+
+pub(super) fn parse_topology(file: &str, bytes: &[u8]) -> Result<Wanted, Vec<Finding>> {
+    Ok(parse_contents(file, bytes, &mut ExtendedFiles::default())?.cluster(file)?)
+}
+
+/// Reads a topology file that may be a shared one.
+pub(super) fn contents(
+    path: &Path,
+    extended: &mut ExtendedFiles,
+) -> Result<Contents<Wanted>, Vec<Finding>> {
+    parse_contents(&path.to_string_lossy(), &read(path)?, extended)
+}
+
+fn parse_contents(
+    file: &str,
+    bytes: &[u8],
+    extended: &mut ExtendedFiles,
+) -> Result<Contents<Wanted>, Vec<Finding>> {
     if is_plan(bytes) {
         return Err(Finding::error("E0109", format!("`{file}` is a saved plan"))
             .help("show it, or apply it: `etcdplan show PLAN`, `etcdplan apply PLAN`")
             .into());
     }
     let TopologyFile { mut topology, extra_policy, hooks, warnings } =
-        topology::load_file(&file, bytes)?;
+        match topology::load_file(file, bytes, extended)? {
+            Contents::Cluster(cluster) => cluster,
+            Contents::Shared { warnings } => return Ok(Contents::Shared { warnings }),
+        };
     let (secrets, text_digest) = (Secrets::withhold(&mut topology), sha256(bytes));
     // The digest of a file with secrets could be used to verify guesses of those secrets.
     let sha256 = match secret::first_withheld(&topology) {
+        // Several files count by their result, which also leaves out a secret that is overridden.
+        _ if !extended.paths.is_empty() => {
+            sha256(json::write(&(&topology, &extra_policy, &hooks)).as_bytes())
+        }
         Some(_) => sha256(json::write(&topology).as_bytes()),
         None => text_digest.clone(),
     };
-    Ok(Wanted {
-        source: Source { file, sha256 },
+    Ok(Contents::Cluster(Wanted {
+        source: Source { file: file.to_owned(), sha256 },
         text_digest,
         topology,
         secrets,
         extra_policy,
         hooks,
         warnings,
-    })
+    }))
 }
 
 /// Reads a recorded observation.
@@ -191,32 +243,6 @@ pub(super) fn journal(path: &Path) -> Result<Journal, Finding> {
         return Err(unreadable(path, &"it has no journal entry"));
     }
     Ok(journal)
-}
-
-/// Expands each folder in `paths` to the topology files in it.
-pub(super) fn topologies(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Finding> {
-    let mut files = Vec::new();
-    for path in paths {
-        if !path.is_dir() {
-            files.push(path.clone());
-            continue;
-        }
-        let entries = fs::read_dir(path).map_err(|error| unreadable(path, &error))?;
-        let mut found: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
-        found.retain(|file| is_topology(file));
-        if found.is_empty() {
-            return Err(unreadable(path, &"it has no .yaml file"));
-        }
-        found.sort();
-        files.extend(found);
-    }
-    Ok(files)
-}
-
-fn is_topology(file: &Path) -> bool {
-    let is_yaml = file.extension().is_some_and(|end| end == "yaml" || end == "yml");
-    let name = file.file_name().unwrap_or_default().as_encoded_bytes();
-    is_yaml && !name.starts_with(b".") && file.is_file()
 }
 
 /// Saves a plan atomically, readable only by its owner.

@@ -115,7 +115,7 @@ async fn hosts_to_adopt(
     console: Console,
 ) -> Result<Hosts, Vec<Finding>> {
     let (text, _) = adopt::topology_file(live, None, &Connect::default(), None);
-    let wanted = file::parse_topology("-".to_owned(), text.as_bytes()).ok();
+    let wanted = file::parse_topology("-", text.as_bytes()).ok();
     let hosts = hosts::of_members(login, wanted.as_ref(), live, console).await?;
     let failures: Vec<_> = hosts.0.iter().filter_map(|site| site.facts().err()).cloned().collect();
     if failures.len() == hosts.0.len() { Err(failures) } else { Ok(hosts) }

@@ -1,17 +1,13 @@
 //! `etcdplan plan`: what would change, and how. Nothing is changed.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::pin::pin;
+use std::path::Path;
 use std::time::Duration;
-
-use futures_util::StreamExt as _;
-use futures_util::stream::iter;
 
 use crate::base::finding::Finding;
 use crate::cli::args::{self, Format, HostFlags, Requests, command_line};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
+use crate::cli::fleet::{self, ChangedPaths, FileNames, Fleet, FleetFile};
 use crate::cli::output::Results;
 use crate::cli::{Exit, block_on};
 use crate::etcd::Cluster;
@@ -21,69 +17,125 @@ use crate::plan::diff;
 use crate::plan::document::Document;
 use crate::plan::make::make;
 use crate::plan::request::{ChangeRequest, Request, Task};
-use crate::report::{PlanView, failure, github, html, markdown, outage};
+use crate::plan::target::offer_bootstrap;
+use crate::report::{self, PlanView, failure, github, html, markdown, outage};
 use crate::safety::unfinished_apply;
 
-/// How many clusters are planned concurrently.
-const AT_ONCE: usize = 16;
-
 pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Finding>> {
-    let is_one = matches!(args.file.as_slice(), [file] if !file.is_dir());
-    let files = if is_one { Ok(args.file.clone()) } else { several_files(args) };
-    let files = match files {
-        Ok(files) => files,
-        Err(finding) => {
-            let file = args.file.first().cloned().unwrap_or_default();
-            return fail(&file, &[finding], args.output.format, console);
-        }
+    let fleet = match Fleet::read(&args.file, args.recursive) {
+        Ok(fleet) => fleet,
+        Err(finding) => return fail_as_a_whole(finding, args, console),
     };
-    let tasks = files.iter().map(|file| OneFile { file, args, is_one });
-    block_on(async {
-        let plans =
-            iter(tasks).map(|task| async move { (task, Box::pin(task.plan(console)).await) });
-        let (mut plans, mut exits) = (pin!(plans.buffered(AT_ONCE)), Vec::new());
-        let mut results = Results::default();
-        while let Some((task, made)) = plans.next().await {
-            if args.output.format == Format::Text && !exits.is_empty() {
-                console.print("\n")?;
+    fleet.name_skipped(console);
+    let files = match files_to_plan(&fleet, args, console) {
+        Ok(files) => files,
+        Err(finding) => return fail_as_a_whole(finding, args, console),
+    };
+    if files.is_empty() {
+        console.note("The changed files touch no cluster.");
+        // The files of an earlier run must not pass for the result of this one.
+        Results::default().write(&args.output)?;
+        return Ok(Exit::Done);
+    }
+    let is_one = !fleet::is_many(&args.file, args.recursive);
+    let names = &FileNames::new(&fleet, &args.file);
+    let tasks = files.iter().map(|file| OneFile { file, names, args, is_one });
+    let planning = tasks.clone().map(|task| Box::pin(task.plan(console)));
+    let plans = block_on(async { Ok(fleet::concurrently(planning).await) })?;
+
+    let (mut results, mut exits) = (Results::default(), Vec::new());
+    for (task, made) in tasks.zip(with_duplicates(plans, &files, &fleet)) {
+        if args.output.format == Format::Text && !exits.is_empty() {
+            console.print("\n")?;
+        }
+        exits.push(match made {
+            Ok(plan) => {
+                results.add_plan(&plan);
+                task.finish(&plan, console)?
             }
-            let ended = match made {
-                Ok(plan) => {
-                    results.add_plan(&plan);
-                    task.finish(&plan, console)
-                }
-                Err(findings) => {
-                    if !is_one {
-                        console.note(format!("`{}`:", task.file.display()));
-                    }
-                    results.add_failure(&task.file.to_string_lossy(), &findings);
-                    let format = if is_joined(args.output.format, is_one) {
-                        Format::Text
-                    } else {
-                        args.output.format
-                    };
-                    fail(task.file, &findings, format, console)
-                }
-            };
-            exits.push(ended?);
-        }
-        if is_joined(args.output.format, is_one) {
-            console.print(&results.render(args.output.format, args.output.verbose))?;
-        }
-        results.write(&args.output)?;
-        Ok(Exit::worst(&exits))
-    })
+            Err(findings) => {
+                results.add_failure(&task.file.path.to_string_lossy(), &findings);
+                task.fail(&findings, console)?
+            }
+        });
+    }
+    if is_joined(args.output.format, is_one) {
+        console.print(&results.render(args.output.format, args.output.verbose))?;
+    }
+    results.write(&args.output)?;
+    Ok(Exit::worst(&exits))
 }
 
-/// Whether plans are printed together at the end: one page or chart after another would not be valid.
+/// Reports an error that keeps all files from being planned.
+fn fail_as_a_whole(
+    finding: Finding,
+    args: &args::Plan,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
+    let (file, findings) = (args.file.first().cloned().unwrap_or_default(), [finding]);
+    let exit = fail(&file, &findings, args.output.format, console)?;
+    let mut results = Results::default();
+    results.add_failure(&file.to_string_lossy(), &findings);
+    results.write(&args.output)?;
+    Ok(exit)
+}
+
+/// The files of all clusters, or of those that `--changed` touches.
+fn files_to_plan<'f>(
+    fleet: &'f Fleet,
+    args: &args::Plan,
+    console: Console,
+) -> Result<Vec<&'f FleetFile>, Finding> {
+    let mut files = fleet.at_least_one_cluster()?;
+    if let Some(list) = &args.changed {
+        if list == Path::new("-") && args.file.contains(list) {
+            let message = "`--file` and `--changed` cannot both read standard input";
+            return Err(Finding::error("E0001", message));
+        }
+        let changed = ChangedPaths::read(list)?;
+        // A misspelt argument must fail, or no change would ever touch its clusters.
+        let untouched = files.extract_if(.., |file| !changed.touches(file) && file.path.exists());
+        for invalid in untouched.filter(|file| file.contents.is_err()) {
+            console.note(format!(
+                "Skipped {}, which is unchanged and invalid.",
+                report::code(invalid.path.display())
+            ));
+        }
+    }
+    if files.len() > 1 {
+        refuse_flags_for_one(args)?;
+    }
+    Ok(files)
+}
+
+/// Adds a finding to each result whose cluster has another file, even one that is not planned.
+fn with_duplicates(
+    plans: Vec<Result<Document, Vec<Finding>>>,
+    files: &[&FleetFile],
+    fleet: &Fleet,
+) -> Vec<Result<Document, Vec<Finding>>> {
+    let observed = files.iter().zip(&plans);
+    let observed = observed.filter_map(|(file, made)| Some((*file, &made.as_ref().ok()?.base)));
+    let duplicates = fleet.duplicates(&observed.collect::<Vec<_>>());
+    let marked =
+        files.iter().zip(plans).map(|(file, made)| match (made, duplicates.finding(file)) {
+            (made, None) => made,
+            (Ok(plan), Some(finding)) => Ok(plan.with_finding(finding)),
+            (Err(findings), Some(finding)) => Err([findings, vec![finding]].concat()),
+        });
+    marked.collect()
+}
+
+/// Whether plans are printed together at the end, as one comment, page or chart.
 fn is_joined(format: Format, is_one: bool) -> bool {
-    !is_one && matches!(format, Format::Html | Format::Mermaid)
+    !is_one && matches!(format, Format::Markdown | Format::Html | Format::Mermaid)
 }
 
 /// The plan of one file.
 #[derive(Clone, Copy)]
 struct OneFile<'a> {
-    file: &'a Path,
+    file: &'a FleetFile,
+    names: &'a FileNames<'a>,
     args: &'a args::Plan,
     is_one: bool,
 }
@@ -91,17 +143,21 @@ struct OneFile<'a> {
 impl OneFile<'_> {
     async fn plan(self, console: Console) -> Result<Document, Vec<Finding>> {
         let args = self.args;
-        let wanted = file::topology(self.file)?;
-        let request = request(&wanted, &args.requests, args.hosts);
+        let wanted = self.file.wanted()?;
+        let request = request(wanted, &args.requests, args.hosts);
         let Some(recording) = &args.live else {
-            let cluster = args.connection.cluster(Some(&wanted))?;
+            let cluster = args.connection.cluster(Some(wanted))?;
             let flags = EvidenceFlags { checks_hosts: args.hosts.check_hosts, skips_hashes: false };
             let patience = wanted.topology.policy.step_timeout.0;
             let machines = &mut wanted.machines(console)?;
-            return plan_file(&wanted, &request, flags, patience, (&cluster, machines), console)
+            return plan_file(wanted, &request, flags, patience, (&cluster, machines), console)
                 .await;
         };
-        let recording = self.own(recording, "json");
+        let recording = if self.is_folder(recording) {
+            self.names.recording(recording, self.file)
+        } else {
+            recording.clone()
+        };
         let live = file::observation(&recording)?;
         if args.hosts.need_hosts() && live.evidence.hosts.is_none() {
             let message = format!("`{}` contains no recording of the hosts", recording.display());
@@ -123,7 +179,9 @@ impl OneFile<'_> {
         } else if !is_joined(args.output.format, self.is_one) {
             print(plan, args.output.format, args.output.verbose, console)?;
         }
-        let saved = args.out.as_ref().map(|out| self.own(out, "plan.json"));
+        let saved = args.out.as_ref().map(|out| {
+            if self.is_folder(out) { self.names.plan(out, self.file) } else { out.clone() }
+        });
         if let Some(path) = &saved {
             file::save(plan, path)?;
         }
@@ -167,20 +225,27 @@ impl OneFile<'_> {
                     ];
                     command_line(&["apply", &path.to_string_lossy()], &of_plan)
                 }
-                None => command_line(&["apply", "-f", &self.file.to_string_lossy()], &["file"]),
+                None => {
+                    command_line(&["apply", "-f", &self.file.path.to_string_lossy()], &["file"])
+                }
             };
             console.note(format!("To perform it: `{command}`"));
         }
         Ok(if args.detailed_exitcode { Exit::Changes } else { Exit::Done })
     }
 
-    /// The `--out` or `--live` path for this file. With several files, `path` is a folder with one for each.
-    fn own(self, path: &Path, extension: &str) -> PathBuf {
-        if self.is_one {
-            return path.to_owned();
+    fn fail(self, findings: &[Finding], console: Console) -> Result<Exit, Vec<Finding>> {
+        if !self.is_one {
+            console.note(format!("`{}`:", self.file.path.display()));
         }
-        let name = self.file.file_stem().unwrap_or_default().to_string_lossy();
-        path.join(format!("{name}.{extension}"))
+        let format = self.args.output.format;
+        let format = if is_joined(format, self.is_one) { Format::Text } else { format };
+        fail(&self.file.path, findings, format, console)
+    }
+
+    /// Whether the value of `--out` or `--live` is a folder, with a file for each cluster.
+    fn is_folder(self, path: &Path) -> bool {
+        !self.is_one || path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/")
     }
 }
 
@@ -195,7 +260,8 @@ pub(super) async fn plan_file(
 ) -> Result<Document, Vec<Finding>> {
     let on_wait = || console.note("Waiting for a member that is still defragmenting.");
     wait_for_defragmentation(request, patience, cluster, on_wait).await;
-    Box::pin(plan_live(&wanted.topology, request, flags, cluster, machines)).await
+    let made = Box::pin(plan_live(&wanted.topology, request, flags, cluster, machines)).await;
+    made.map_err(|why| offer_bootstrap(why, &wanted.topology, &wanted.source.file))
 }
 
 /// What the flags of `plan` or `apply -f` ask of the planner.
@@ -253,11 +319,9 @@ pub(super) fn print(
     if format == Format::Json { console.print_json(&text) } else { console.print(&text) }
 }
 
-/// Lists the files of several clusters. Rejects single-cluster flags, and file names that would collide.
-fn several_files(args: &args::Plan) -> Result<Vec<PathBuf>, Finding> {
-    let files = file::topologies(&args.file)?;
-    let for_one = [
-        (!args.connection.endpoints.is_empty(), "--endpoints"),
+fn refuse_flags_for_one(args: &args::Plan) -> Result<(), Finding> {
+    fleet::refuse_flags(&[
+        (args.connection.has_endpoints(), "--endpoints"),
         (!args.requests.replace.is_empty(), "--replace"),
         (!args.requests.restart.is_empty(), "--restart"),
         (!args.requests.defragment.is_empty(), "--defragment"),
@@ -267,22 +331,5 @@ fn several_files(args: &args::Plan) -> Result<Vec<PathBuf>, Finding> {
         (args.requests.bootstrap, "--bootstrap"),
         (args.requests.downgrade, "--downgrade"),
         (args.requests.destroy, "--destroy"),
-    ];
-    if let Some((_, flag)) = for_one.iter().find(|(is_given, _)| *is_given) {
-        let message = format!("`{flag}` is for one cluster, and there are several files");
-        return Err(Finding::error("E0001", message));
-    }
-    let mut names = BTreeMap::new();
-    for file in &files {
-        if let Some(other) = names.insert(file.file_stem(), file)
-            && (args.out.is_some() || args.live.is_some())
-        {
-            let (file, other) = (file.display(), other.display());
-            let message = format!("`{other}` and `{file}` have the same name");
-            return Err(
-                Finding::error("E0001", message).help("plan each file with its own command")
-            );
-        }
-    }
-    Ok(files)
+    ])
 }

@@ -8,14 +8,15 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::base::amount::now;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::json;
 use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
+use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::{Exit, block_on, file, hosts, until_interrupted};
 use crate::etcd::Cluster;
 use crate::gather::status::examine;
-use crate::report::{Depth, HostStatus, OUTPUT_VERSION, Status, diagnostics, text};
+use crate::report::{Depth, FileStatus, HostStatus, OUTPUT_VERSION, Status, diagnostics, text};
 use crate::topology;
 
 pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -23,8 +24,11 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         let message = "`--watch` prints text or JSON: write metrics with a timer instead";
         return Err(Finding::error("E0001", message).into());
     }
-    let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
-    let settings = args.cluster.connection.settings(wanted.as_ref())?;
+    if fleet::is_many(&args.file, args.recursive) {
+        return run_for_many(args, console);
+    }
+    let wanted = args.file.first().map(|path| file::topology(path)).transpose()?;
+    let settings = args.connection.settings(wanted.as_ref())?;
     let (endpoints, cluster) = (settings.endpoints.clone(), Cluster::new(settings)?);
     let named = wanted.as_ref().map(|wanted| &wanted.topology.cluster);
     block_on(async {
@@ -59,14 +63,81 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                 return console.print(&status.metrics(&cluster.alarms(&status.live).await));
             }
         };
-        if !status.findings.is_empty() {
-            return Ok(Exit::Refused);
-        }
-        // A single voter has no other member to be compared with.
-        let is_unproven =
-            status.verification.is_some_and(|verification| verification.agreement.is_none());
-        Ok(if is_unproven && status.live.standing().voters > 1 { Exit::Error } else { Exit::Done })
+        Ok(exit(&status))
     })
+}
+
+/// One line for each cluster.
+fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Finding>> {
+    let fleet = Fleet::read(&args.file, args.recursive)?;
+    fleet.name_skipped(console);
+    let files = fleet.at_least_one_cluster()?;
+    fleet::refuse_flags(&[
+        (args.connection.has_endpoints() && files.len() > 1, "--endpoints"),
+        (args.watch.is_some(), "--watch"),
+        (args.login.hosts, "--hosts"),
+    ])?;
+    let examining = files.iter().map(|file| Box::pin(examine_file(file, args)));
+    let mut all = block_on(async { Ok(fleet::concurrently(examining).await) })?;
+    add_duplicates(&mut all, &files, &fleet);
+
+    let exits = all.iter().map(|file| file.status.as_ref().map_or(Exit::Error, exit));
+    let worst = Exit::worst(&exits.collect::<Vec<_>>());
+    match args.format {
+        StatusFormat::Text => {
+            console.print(&FileStatus::table(&all))?;
+            if worst != Exit::Done {
+                console.note("For the details of a cluster: `etcdplan status -f FILE`");
+            }
+        }
+        StatusFormat::Json => {
+            for file in &all {
+                console.print_json(&format!("{}\n", file.document(&now())))?;
+            }
+        }
+        StatusFormat::Prometheus => return console.print(&FileStatus::metrics(&all)),
+    }
+    Ok(worst)
+}
+
+async fn examine_file(file: &FleetFile, args: &args::Status) -> FileStatus {
+    let mut alarms = Vec::new();
+    let examining = async {
+        let wanted = file.wanted()?;
+        let cluster = args.connection.cluster(Some(wanted))?;
+        let status = examine(&cluster, Some(&wanted.topology.cluster), args.check_data).await?;
+        if args.format == StatusFormat::Prometheus {
+            alarms = cluster.alarms(&status.live).await;
+        }
+        Ok(status)
+    };
+    let status = examining.await;
+    let name = file.wanted().ok().map(|wanted| wanted.topology.cluster.name.clone());
+    FileStatus { file: file.path.display().to_string(), name, status, alarms }
+}
+
+fn add_duplicates(all: &mut [FileStatus], files: &[&FleetFile], fleet: &Fleet) {
+    let observed = files.iter().zip(&*all);
+    let observed =
+        observed.filter_map(|(file, seen)| Some((*file, &seen.status.as_ref().ok()?.live)));
+    let duplicates = fleet.duplicates(&observed.collect::<Vec<_>>());
+    for (file, seen) in files.iter().zip(all) {
+        let Some(finding) = duplicates.finding(file) else { continue };
+        match &mut seen.status {
+            Ok(status) if finding.severity == Severity::Warning => status.warnings.push(finding),
+            Ok(Status { findings, .. }) | Err(findings) => findings.push(finding),
+        }
+    }
+}
+
+fn exit(status: &Status) -> Exit {
+    if !status.findings.is_empty() {
+        return Exit::Refused;
+    }
+    // A single voter has no other member to be compared with.
+    let is_unproven =
+        status.verification.as_ref().is_some_and(|verification| verification.agreement.is_none());
+    if is_unproven && status.live.standing().voters > 1 { Exit::Error } else { Exit::Done }
 }
 
 fn is_silence(why: &Finding) -> bool {

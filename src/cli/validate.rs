@@ -4,19 +4,34 @@ use serde_json::json;
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
+use crate::cli::Exit;
 use crate::cli::args::{Validate, ValidateFormat};
 use crate::cli::console::Console;
-use crate::cli::{Exit, file};
+use crate::cli::fleet::Fleet;
 use crate::report::{Report, diagnostics, failure, github};
+use crate::topology::Contents;
 
 pub(super) fn run(args: &Validate, console: Console) -> Result<Exit, Vec<Finding>> {
-    let mut all = Vec::new();
-    for path in file::topologies(&args.files)? {
-        let file = Text::from(path.display());
-        let (verdict, findings) = match file::topology(&path) {
-            Ok(wanted) => ("valid", wanted.warnings),
-            Err(findings) => ("invalid", findings),
+    let fleet = Fleet::read(&args.files, args.recursive)?;
+    // Without `--recursive`, the files may be alternatives for one cluster.
+    let duplicates = args.recursive.then(|| fleet.duplicates(&[]));
+    let mut all = Vec::from_iter(fleet.skipped_folders.clone());
+    if args.format != ValidateFormat::Json {
+        console.report(&all);
+    }
+    for read in &fleet.files {
+        let file = Text::from(read.path.display());
+        let (mut verdict, mut findings) = match &read.contents {
+            Ok(Contents::Cluster(wanted)) => ("valid", wanted.warnings.clone()),
+            Ok(Contents::Shared { warnings }) => ("valid as a shared file", warnings.clone()),
+            Err(findings) => ("invalid", findings.clone()),
         };
+        if let Some(refusal) = duplicates.as_ref().and_then(|all| all.finding(read)) {
+            verdict = "refused";
+            findings.push(refusal);
+        }
+        // Every file that extends a shared file has the findings of that file.
+        findings.retain(|finding| finding.at.is_empty() || !all.contains(finding));
         match args.format {
             ValidateFormat::Text => {
                 console.report(&findings);

@@ -116,6 +116,15 @@ impl Draft {
     }
 }
 
+impl Document {
+    /// A new plan, with a finding that is known only once the other clusters are planned too.
+    pub(crate) fn with_finding(self, finding: Finding) -> Self {
+        let mut draft = Draft(self);
+        draft.add([finding]);
+        draft.seal()
+    }
+}
+
 impl Deref for Draft {
     type Target = Document;
 

@@ -1,6 +1,6 @@
 //! Whether the cluster that answers is the one that the topology file means, and the addresses are its own.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -100,6 +100,22 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
         }
     }
     topology.cluster.check_id(live)
+}
+
+/// If nothing answers and the file has no ids, the cluster may not exist yet.
+pub(crate) fn offer_bootstrap(
+    mut why: Vec<Finding>,
+    topology: &Topology,
+    file: &str,
+) -> Vec<Finding> {
+    let silence = why.iter_mut().find(|finding| finding.code == code::NO_ANSWER);
+    if let Some(silence) = silence.filter(|_| is_not_pinned(topology).is_ok()) {
+        let file = shell_words::quote(file);
+        let help =
+            format!("if this is a new cluster, create it: `etcdplan apply -f {file} --bootstrap`");
+        silence.help.push(help.into());
+    }
+    why
 }
 
 /// Whether the file has the cluster's id, or a peer URL of it. A shared name proves nothing.

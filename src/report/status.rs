@@ -3,6 +3,7 @@
 mod certificates;
 mod databases;
 mod document;
+mod fleet;
 mod hosts;
 mod metrics;
 
@@ -18,6 +19,7 @@ use crate::report::members::{condition, state};
 use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
 
+pub(crate) use fleet::FileStatus;
 pub(crate) use hosts::HostStatus;
 
 /// The status report of a live cluster. `cluster` is its name, or else its id. The cluster is healthy if the

@@ -1,6 +1,6 @@
 //! Collects the errors and warnings about a topology file, each with its position.
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Location, Severity};
 use crate::base::text::Text;
 use crate::topology::source::SourceText;
 use crate::topology::yaml_positions::PositionTree;
@@ -10,7 +10,7 @@ use crate::topology::yaml_positions::PositionTree;
 pub(super) struct Findings {
     /// In the order of the text.
     pub(super) list: Vec<Finding>,
-    source: SourceText,
+    pub(super) source: SourceText,
     pub(super) positions: PositionTree,
 }
 
@@ -28,11 +28,15 @@ impl Findings {
         message: impl Into<Text>,
         help: impl AsRef<str>,
     ) {
-        let ranges = at.map(|at| self.positions.range(at));
-        if ranges.iter().all(Option::is_some) {
-            let ranges = ranges.map(Option::unwrap_or_default);
-            self.list.push(self.source.finding(code, ranges, message, help.as_ref()));
+        if let Some(at) = at.into_iter().map(|at| self.location(at)).collect() {
+            let finding = self.source.finding(code, None, message, help.as_ref());
+            self.list.push(Finding { at, ..finding });
         }
+    }
+
+    /// Where a value is written, in this file or one that it extends. A refused value has no location.
+    pub(super) fn location(&self, at: &str) -> Option<Location> {
+        self.positions.location(at, &self.source)
     }
 
     /// Whether all findings so far are warnings, so that the file is still valid.

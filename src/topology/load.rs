@@ -1,17 +1,19 @@
-//! Parses and validates a topology file.
+//! Loads a topology file: parses it, adds what it inherits, and validates the result.
+
+use std::path::Path;
 
 use serde_json::Value;
 
 use crate::base::finding::{Finding, Severity};
+use crate::topology::extends::{self, Chain};
 use crate::topology::findings::Findings;
+use crate::topology::parse::{self, ParsedFile};
+use crate::topology::paths::SharedFiles;
 use crate::topology::source::SourceText;
 use crate::topology::yaml_positions::PositionTree;
 use crate::topology::{
     ExtraPolicy, Hooks, Topology, deserialize, hooks, older_keys, paste_errors, validate,
 };
-
-/// The maximum size of a topology file.
-const SIZE_LIMIT: usize = 1 << 20;
 
 /// The maximum number of findings that are reported.
 const MAX_FINDINGS: usize = 100;
@@ -34,13 +36,47 @@ pub(crate) struct TopologyFile {
     pub(crate) warnings: Vec<Finding>,
 }
 
-/// Reads a topology file.
+/// What a valid file describes.
+#[derive(Debug)]
+pub(crate) enum Contents<C> {
+    Cluster(C),
+    /// Only settings for the files that extend it.
+    Shared {
+        warnings: Vec<Finding>,
+    },
+}
+
+impl<C> Contents<C> {
+    pub(crate) fn cluster(self, file: &str) -> Result<C, Finding> {
+        match self {
+            Self::Cluster(cluster) => Ok(cluster),
+            Self::Shared { .. } => Err(not_a_cluster(file)),
+        }
+    }
+}
+
+/// Callers of [`load`] may pass untrusted bytes, and rely on it to open no file.
+struct NoFiles;
+
+impl SharedFiles for NoFiles {
+    fn read(&mut self, _path: &Path, _limit: usize) -> Result<Vec<u8>, Finding> {
+        Err(Finding::error("E0130", "only the command line follows `extends`")
+            .help("write the shared settings into this file"))
+    }
+
+    fn is_link(&self, _folder: &Path) -> bool {
+        false
+    }
+}
+
+/// Reads a topology file. It opens no other file, so `extends` is an error.
 ///
 /// # Errors
 ///
 /// Everything that is wrong with it, in the order of the text.
 pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
-    let TopologyFile { topology, extra_policy, hooks, mut warnings } = load_file(file, bytes)?;
+    let TopologyFile { topology, extra_policy, hooks, mut warnings } =
+        load_file(file, bytes, &mut NoFiles)?.cluster(file)?;
     if extra_policy.removes_failed_joins {
         let message =
             "`policy.onFailedJoin` takes effect only in plans that the command line makes";
@@ -60,67 +96,84 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     Ok(Loaded { topology, warnings })
 }
 
-/// Like [`load`], but also returns the keys that [`Topology`] has no field for.
-pub(crate) fn load_file(file: &str, bytes: &[u8]) -> Result<TopologyFile, Vec<Finding>> {
+/// Like [`load`], but follows `extends`, and also returns the keys that [`Topology`] has no field for.
+pub(crate) fn load_file(
+    file: &str,
+    bytes: &[u8],
+    files: &mut dyn SharedFiles,
+) -> Result<Contents<TopologyFile>, Vec<Finding>> {
     // An untrusted symlink may point to a secret, so never quote a file that is not a topology file.
-    if !bytes.windows(10).any(|part| part == b"etcdplan/v") {
-        let help =
-            "begin the file with `apiVersion: etcdplan/v1`, followed by `cluster` and `members`";
-        return Err(SourceText::new(file, "")
-            .finding("E0109", None, format!("`{file}` is not a topology file"), help)
+    let is_mentioned = bytes.windows(10).any(|part| part == b"etcdplan/v");
+    let loaded = is_mentioned.then(|| load_source(&parse::source(file, bytes)?, files));
+    loaded.filter(|loaded| loaded.is_ok() || parse::has_api_version(bytes)).unwrap_or_else(|| {
+        Err(Finding::error("E0109", format!("`{file}` is not a topology file"))
+            .help("begin the file with `apiVersion: etcdplan/v1`, followed by `cluster` and `members`")
             .help("`etcdplan adopt` writes one from a running cluster")
-            .into());
-    }
-    let text = text(file, bytes)?;
-    load_text(file, text).map_err(|findings| {
+            .into())
+    })
+}
+
+/// The error for a shared file where a cluster's file is needed.
+pub(crate) fn not_a_cluster(file: &str) -> Finding {
+    Finding::error("E0141", format!("`{file}` has only shared settings, and no cluster"))
+        .help("name a file that extends it, or add `cluster.name` and `members`")
+}
+
+fn load_source(
+    source: &SourceText,
+    files: &mut dyn SharedFiles,
+) -> Result<Contents<TopologyFile>, Vec<Finding>> {
+    let mut chain = Chain { files, sources: Vec::new(), ignores_paste_errors: false };
+    load_chain(source, &mut chain).map_err(|findings| {
         // A pasted character or code fence is the cause if removing it changes the findings.
-        let Some((pasted, clean)) = paste_errors::find(text, &SourceText::new(file, text)) else {
-            return findings;
-        };
+        let pasted = chain.sources.iter().find_map(|read| paste_errors::find(read.text(), read));
+        let Some((pasted, _)) = pasted else { return findings };
         let messages = |list: &[Finding]| {
             list.iter().map(|finding| finding.message.clone()).collect::<Vec<_>>()
         };
-        let is_unrelated =
-            load_text(file, &clean).is_err_and(|others| messages(&others) == messages(&findings));
+        let mut clean = Chain { sources: Vec::new(), ignores_paste_errors: true, ..chain };
+        let is_unrelated = load_chain(source, &mut clean)
+            .is_err_and(|others| messages(&others) == messages(&findings));
         if is_unrelated { findings } else { pasted.into() }
     })
 }
 
-fn load_text(file: &str, text: &str) -> Result<TopologyFile, Vec<Finding>> {
-    let source = SourceText::new(file, text);
-    let (positions, yaml_findings) = match PositionTree::read(text, &source) {
-        Ok(read) => read,
-        Err(error) => return lenient(file, text).ok_or_else(|| error.into()),
-    };
-    let mut findings = Findings::new(source.clone(), positions, yaml_findings);
-    match values(text, &source, &mut findings) {
-        Some(values) => validated(values, findings),
-        None => Err(in_order(findings.list)),
+fn load_chain(
+    source: &SourceText,
+    chain: &mut Chain<'_>,
+) -> Result<Contents<TopologyFile>, Vec<Finding>> {
+    let ParsedFile { mut values, mut findings, tolerated_error } =
+        chain.merged(source.clone()).map_err(in_order)?;
+    let is_shared = extends::is_shared(&values);
+    if is_shared {
+        extends::add_placeholders(&mut values, &mut findings);
     }
+    let mut read = validated(values, findings);
+    if let Some(error) = tolerated_error {
+        read = without_locations(read).map_err(|_| error.into());
+    }
+    let file = read?;
+    Ok(if is_shared {
+        Contents::Shared { warnings: file.warnings }
+    } else {
+        Contents::Cluster(file)
+    })
 }
 
 /// Validates values that do not come from a file's text. The findings have no location.
 pub(crate) fn load_values(file: &str, values: &Value) -> Result<TopologyFile, Vec<Finding>> {
     let findings = Findings::new(SourceText::new(file, ""), PositionTree::default(), Vec::new());
-    let mut read = validated(values.clone(), findings);
+    without_locations(validated(values.clone(), findings))
+}
+
+fn without_locations(
+    mut read: Result<TopologyFile, Vec<Finding>>,
+) -> Result<TopologyFile, Vec<Finding>> {
     let (Ok(TopologyFile { warnings: list, .. }) | Err(list)) = &mut read;
     for finding in list {
         finding.at.clear();
     }
     read
-}
-
-/// Reads a file that is valid except for syntax that libyaml tolerates, such as `[sh, -]` or `[a]# note`. The
-/// first release parsed only with libyaml, and so accepted such files.
-fn lenient(file: &str, text: &str) -> Option<TopologyFile> {
-    // libyaml's time per token grows with the number of open brackets.
-    if text.len() > 64 << 10 || text.matches(['[', '{']).count() > 1000 {
-        return None;
-    }
-    // Unlike `serde_json::Value`, this type rejects duplicate keys.
-    let values: serde_yaml::Value =
-        serde_yaml::from_str(text.trim_start_matches('\u{feff}')).ok()?;
-    load_values(file, &serde_yaml::from_value(values).ok()?).ok()
 }
 
 fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, Vec<Finding>> {
@@ -137,55 +190,11 @@ fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, 
 
 /// The findings in the order of the text. If there are too many, warnings are left out first.
 fn in_order(mut list: Vec<Finding>) -> Vec<Finding> {
-    let start = |finding: &Finding| finding.at.first().map(|at| at.bytes.start);
+    let start = |finding: &Finding| finding.at.first().map(|at| (at.file.clone(), at.bytes.start));
     list.sort_by_key(|finding| (finding.severity == Severity::Warning, start(finding)));
     list.truncate(MAX_FINDINGS);
     list.sort_by_key(start);
     list
-}
-
-fn text<'t>(file: &str, bytes: &'t [u8]) -> Result<&'t str, Finding> {
-    let source = SourceText::new(file, &String::from_utf8_lossy(bytes));
-    if bytes.len() > SIZE_LIMIT {
-        let (message, help) = (format!("`{file}` is larger than 1 MiB"), "name the topology file");
-        return Err(source.finding("E0110", None, message, help));
-    }
-    let text = str::from_utf8(bytes).map_err(|error| {
-        let at = error.valid_up_to();
-        source.finding("E0128", Some(at..at), "invalid UTF-8", "save it as UTF-8")
-    })?;
-    // These characters are line breaks in YAML 1.1 but not in YAML 1.2, so the two parsers would disagree.
-    match text.find(['\u{85}', '\u{2028}', '\u{2029}']) {
-        Some(at) => {
-            let (message, help) =
-                ("invalid YAML: unusual line break", "replace it with an ordinary newline");
-            Err(source.finding("E0101", Some(at..at), message, help))
-        }
-        None => Ok(text),
-    }
-}
-
-fn values(text: &str, source: &SourceText, findings: &mut Findings) -> Option<Value> {
-    match serde_yaml::from_str(text.trim_start_matches('\u{feff}')) {
-        Ok(values @ Value::Object(_)) => Some(values),
-        Ok(_) => {
-            let help = "begin the file with `apiVersion: etcdplan/v1`, followed by `cluster` and `members`";
-            findings.report("E0104", [""], "expected fields", help);
-            None
-        }
-        // The cause is an unknown YAML tag, which has already been reported.
-        Err(_) if !findings.list.is_empty() => None,
-        Err(error) => {
-            let at = error.location().map_or(0, |location| location.index());
-            let (message, help) = (
-                format!("invalid YAML: {error}"),
-                "use simpler YAML: plain keys, lists and values",
-            );
-            let finding = source.finding("E0101", Some(at..at), message, help);
-            findings.list.push(finding);
-            None
-        }
-    }
 }
 
 /// Validates the values. Returns the topology only if serde accepted them without repairs.

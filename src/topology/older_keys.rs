@@ -4,6 +4,7 @@
 //! These keys are taken out of the file's values, or rewritten, before serde reads the rest.
 
 use schemars::Schema;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::base::spelling::nearest;
@@ -33,7 +34,7 @@ const ALWAYS_RESERVED: [&str; 11] = [
 ];
 
 /// The part of a file's policy that [`Policy`](super::Policy) cannot hold.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct ExtraPolicy {
     /// `onFailedJoin: remove`.
     pub(crate) removes_failed_joins: bool,

@@ -18,6 +18,18 @@ impl SourceText {
         Self { file: file.into(), text: text.into() }
     }
 
+    pub(super) fn file(&self) -> &str {
+        &self.file
+    }
+
+    pub(super) fn text(&self) -> &str {
+        &self.text
+    }
+
+    pub(super) fn location(&self, bytes: Range<usize>) -> Location {
+        Location::new(&self.file, &self.text, bytes)
+    }
+
     /// A finding that points at byte ranges of the text. Codes that begin with `W` are warnings.
     pub(super) fn finding(
         &self,
@@ -29,7 +41,7 @@ impl SourceText {
         let told = if code.starts_with('W') { Finding::warning } else { Finding::error };
         let mut finding = told(code, message.into());
         finding.help.extend(Some(help).filter(|help| !help.is_empty()).map(Text::from));
-        finding.at.extend(at.into_iter().map(|at| Location::new(&self.file, &self.text, at)));
+        finding.at.extend(at.into_iter().map(|at| self.location(at)));
         finding
     }
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use granit_parser::{Event, Parser, StrInput};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Location};
 use crate::topology::source::SourceText;
 
 /// The nesting limit. A topology has six levels, and a YAML parser's time per token grows with the depth.
@@ -16,6 +16,8 @@ const MAX_DEPTH: usize = 64;
 /// A YAML value: its byte range, that of its key, and its children by name or index.
 #[derive(Debug, Default)]
 pub(super) struct PositionTree {
+    /// The file that has the value. `None`: the value comes from no text.
+    source: Option<SourceText>,
     key: Range<usize>,
     value: Range<usize>,
     parts: BTreeMap<String, PositionTree>,
@@ -49,9 +51,9 @@ impl PositionTree {
         }
     }
 
-    /// The byte range of a value (`/members/0/name`) or a key (`/members/0/name#`). A missing value gets the
-    /// range of its nearest ancestor. A refused value has none.
-    pub(super) fn range(&self, pointer: &str) -> Option<Range<usize>> {
+    /// The location of a value (`/members/0/name`) or a key (`/members/0/name#`). A missing value gets the
+    /// location of its nearest ancestor. A refused value has none.
+    pub(super) fn location(&self, pointer: &str, default: &SourceText) -> Option<Location> {
         let path = pointer.strip_suffix('#');
         let mut node = self;
         for name in path.unwrap_or(pointer).split('/').skip(1) {
@@ -61,7 +63,27 @@ impl PositionTree {
             }
         }
         let range = if path.is_some() { &node.key } else { &node.value };
-        (!node.is_refused).then(|| range.clone())
+        (!node.is_refused).then(|| node.source.as_ref().unwrap_or(default).location(range.clone()))
+    }
+
+    /// Removes the node of a key. The keys of an alias have none, and get the position of the alias.
+    pub(super) fn take(&mut self, key: &str) -> Self {
+        self.parts.remove(&escaped(key)).unwrap_or_else(|| Self {
+            source: self.source.clone(),
+            key: self.key.clone(),
+            value: self.value.clone(),
+            ..Self::default()
+        })
+    }
+
+    pub(super) fn insert(&mut self, key: &str, part: Self) {
+        self.parts.insert(escaped(key), part);
+    }
+
+    /// Whether the text spells out a null here, and does not merely leave the value empty.
+    pub(super) fn is_written_null(&self) -> bool {
+        let text = self.source.as_ref().and_then(|source| source.text().get(self.value.clone()));
+        matches!(text, Some("null" | "Null" | "NULL" | "~"))
     }
 
     /// The node at `pointer`, created if it does not exist.
@@ -106,7 +128,8 @@ impl<'t> Reader<'t> {
         at: Range<usize>,
         depth: usize,
     ) -> Result<PositionTree, Finding> {
-        let mut node = PositionTree { value: at.clone(), ..PositionTree::default() };
+        let source = Some(self.source.clone());
+        let mut node = PositionTree { source, value: at.clone(), ..PositionTree::default() };
         if depth > MAX_DEPTH {
             let message = format!("the YAML is nested more than {MAX_DEPTH} levels deep");
             return Err(self.source.finding(

@@ -13,8 +13,11 @@ use tempfile::TempDir;
 
 #[test]
 fn sessions() {
-    let stories = include_str!("sessions.txt");
-    let desk = desk();
+    play("sessions.txt", include_str!("sessions.txt"), &desk());
+}
+
+/// Runs the commands of a file of sessions, and compares what they print with that file.
+pub(crate) fn play(file: &str, stories: &str, desk: &TempDir) {
     let mut told = String::new();
     for line in stories.lines().filter(|line| line.starts_with(['$', '#'])) {
         writeln!(told, "{line}").unwrap();
@@ -22,7 +25,7 @@ fn sessions() {
             told += &run(desk.path(), command);
         }
     }
-    crate::compare("sessions.txt", stories, &told);
+    crate::compare(file, stories, &told);
 }
 
 /// A folder with four topology files and two cluster recordings.

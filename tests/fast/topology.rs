@@ -138,7 +138,7 @@ fn what_a_file_cannot_say_is_made_up_and_told() {
 #[test]
 fn schemas() {
     let schemas = [
-        ("topology.v1", schemars::schema_for!(etcdplan::topology::Topology)),
+        ("topology.v1", etcdplan::internal::file_schema()),
         ("plan.v2", schemars::schema_for!(etcdplan::internal::Document)),
         ("observation.v2", schemars::schema_for!(etcdplan::internal::Recording)),
     ];

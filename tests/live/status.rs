@@ -35,7 +35,7 @@ async fn programs_read_the_status() {
     });
     let expected = json!({
         "formatVersion": "1.0", "clusterID": live.cluster_id, "clusterVersion": live.version,
-        "observedAt": healthy["observedAt"], "leaderID": live.leader,
+        "clusterName": "test", "observedAt": healthy["observedAt"], "leaderID": live.leader,
         "standing": { "voters": 3, "healthy": 3, "quorum": 2, "canLose": 1 },
         "members": members.collect::<Value>(), "disturbances": [],
     });
@@ -59,6 +59,8 @@ async fn programs_read_the_status() {
     ] {
         assert!(metrics.contains(&sample), "{sample}{metrics}");
     }
+
+    two_files_get_a_line_each(&stage);
 
     // Watching outlasts the cluster, and ends with its reader.
     let mut watch = stage.command(&format!("{command} --watch 100ms"));
@@ -93,4 +95,24 @@ fn silence_may_be_a_lost_quorum() {
     stage.servers.restart(1);
     says_so(&stage, "status");
     says_so(&stage, "plan");
+}
+
+/// The cluster has an alarm, and a member is down.
+fn two_files_get_a_line_each(stage: &Stage) {
+    let copy = "apiVersion: etcdplan/v1\nextends: test.yaml\ncluster: { name: copy }";
+    std::fs::write(stage.folder.path().join("copy.yaml"), copy).unwrap();
+    let status = |flags, code| stage.run(&format!("status -f test.yaml copy.yaml {flags}"), code);
+
+    let table = status("--format text", 3);
+    let rows = table.lines().filter(|line| line.contains(" 2/3 ") && line.contains("[E0330]"));
+    assert_eq!(rows.count(), 2, "{table}");
+
+    let documents = status("--format json --recursive", 3);
+    let last: Value = documents.lines().nth(1).unwrap().parse().unwrap();
+    assert_eq!([&last["clusterName"], &last["file"]], ["copy", "copy.yaml"]);
+    assert!(last["findings"].to_string().contains("E0142"), "{last}");
+
+    let metrics = status("--format prometheus", 0);
+    let gauge = metrics.lines().skip_while(|line| !line.contains("etcdplan_voters"));
+    assert_eq!(gauge.take_while(|line| line.contains("etcdplan_voters")).count(), 4, "{metrics}");
 }

@@ -1,18 +1,24 @@
 //! The command line that performs a plan, or continues a run.
 
-use clap::CommandFactory as _;
+use std::sync::LazyLock;
+
 use clap::parser::ValueSource;
+use clap::{ArgMatches, Command, CommandFactory as _};
 
 use crate::cli::args::Cli;
+
+/// Parsed once, because each of many plans has its own follow-up.
+static INVOCATION: LazyLock<(Command, ArgMatches)> =
+    LazyLock::new(|| (Cli::command(), Cli::command().get_matches()));
 
 /// Builds a follow-up command line: `start`, then the arguments of this invocation that the new command also
 /// accepts, except those in `left_out`. The password is omitted.
 pub(in crate::cli) fn command_line(start: &[&str], left_out: &[&str]) -> String {
     let mut words = vec!["etcdplan".to_owned()];
     words.extend(start.iter().map(|word| (*word).to_owned()));
-    let (command, matches) = (Cli::command(), Cli::command().get_matches());
+    let (command, matches) = &*INVOCATION;
     let target = start.first().and_then(|name| command.find_subcommand(name));
-    let arguments = target.into_iter().flat_map(clap::Command::get_arguments);
+    let arguments = target.into_iter().flat_map(Command::get_arguments);
     let Some((_, parsed)) = matches.subcommand() else { return shell_words::join(words) };
     for argument in arguments {
         let id = argument.get_id();

@@ -28,13 +28,23 @@ use crate::cli::connection::Connection;
   Free space when the database is full:
     etcdplan plan -f prod.yaml --free-space
 
+  Plan the clusters that a branch changes:
+    git diff --name-only --relative --no-renames -z main... > changed
+    etcdplan plan -f clusters --recursive --changed changed
+
   Alert when a cluster no longer matches its file (exit code 2):
     etcdplan plan -f prod.yaml --detailed-exitcode"))]
 pub(in crate::cli) struct Plan {
-    /// Topology files, a directory that contains them, or `-` for standard input
+    /// Topology files, directories that contain them, or `-` for standard input
     #[arg(short, long, value_name = "FILE", required = true, num_args = 1..)]
     pub file: Vec<PathBuf>,
-    /// Save the plan to this file, so that `apply` can perform exactly these steps later
+    /// Include subdirectories, and refuse two files for one cluster
+    #[arg(long)]
+    pub recursive: bool,
+    /// Plan only the clusters that use a file in this list of paths, or `-` for standard input
+    #[arg(long, value_name = "LIST")]
+    pub changed: Option<PathBuf>,
+    /// Save the plan to this file or directory, so that `apply` can perform exactly these steps
     #[arg(short, long, value_name = "PLAN")]
     pub out: Option<PathBuf>,
     #[command(flatten)]

@@ -1,11 +1,13 @@
 //! The arguments of `status`.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
 use crate::base::amount::TimeSpan;
-use crate::cli::args::{Cluster, Login};
+use crate::cli::args::Login;
+use crate::cli::connection::Connection;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -22,8 +24,14 @@ pub(in crate::cli) struct Status {
     /// Compare hashes of the members' data. Each member pauses in turn to compute its hash
     #[arg(long, conflicts_with = "watch")]
     pub check_data: bool,
+    /// Topology files, or directories that contain them. Several clusters get one line each
+    #[arg(short, long, num_args = 1..)]
+    pub file: Vec<PathBuf>,
+    /// Include subdirectories, and refuse two files for one cluster
+    #[arg(long, requires = "file")]
+    pub recursive: bool,
     #[command(flatten)]
-    pub cluster: Cluster,
+    pub connection: Connection,
     #[command(flatten)]
     pub login: Login,
 }

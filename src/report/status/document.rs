@@ -21,6 +21,8 @@ struct StatusDocument<'s> {
     format_version: &'static str,
     #[serde(rename = "clusterID")]
     cluster_id: ClusterId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster_name: Option<&'s str>,
     cluster_version: Option<Version>,
     observed_at: &'s str,
     standing: Standing,
@@ -114,6 +116,7 @@ impl Status {
         StatusDocument {
             format_version: OUTPUT_VERSION,
             cluster_id: live.cluster_id,
+            cluster_name: self.name.as_deref(),
             cluster_version: live.version,
             observed_at: &live.observed_at,
             standing: live.standing(),

@@ -1,5 +1,6 @@
 //! A cluster's status in the text format of Prometheus.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::UNIX_EPOCH;
 
@@ -10,21 +11,33 @@ use crate::base::version::Version;
 use crate::cluster::member::Role;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::etcd::Alarm;
-use crate::report::Status;
 use crate::report::status::document::CoarseHealth;
+use crate::report::{FileStatus, Status};
 
 impl Status {
     /// What `status --format prometheus` prints.
     pub(crate) fn metrics(&self, alarms: &[Alarm]) -> String {
-        let mut common = vec![label("cluster_id", self.live.cluster_id)];
-        common.extend(self.name.iter().map(|name| label("cluster", name)));
-        let mut page = Gauges { common, ..Gauges::default() };
-        page.cluster(self);
-        page.members(&self.live);
-        page.databases(self);
-        page.alarms(&self.live, alarms);
-        page.certificates(self);
-        page.lines.join("\n") + "\n"
+        let mut page = Gauges::default();
+        page.common.extend(self.name.iter().map(|name| label("cluster", name)));
+        page.status(self, alarms);
+        page.text()
+    }
+}
+
+impl FileStatus {
+    /// The metrics of many clusters. The label `file` keeps clusters with equal names apart.
+    pub(crate) fn metrics(all: &[Self]) -> String {
+        let mut page = Gauges::default();
+        for Self { file, name, status, alarms } in all {
+            let name = name.iter().map(|name| label("cluster", name));
+            page.common = name.chain([label("file", file)]).collect();
+            page.gauge("up", "Whether the file is valid and its cluster answers.");
+            page.sample(&[], u8::from(status.is_ok()));
+            if let Ok(status) = status {
+                page.status(status, alarms);
+            }
+        }
+        page.text()
     }
 }
 
@@ -34,10 +47,27 @@ struct Gauges {
     common: Vec<String>,
     /// The gauge that samples are added to.
     current: &'static str,
-    lines: Vec<String>,
+    /// The lines of each gauge, which Prometheus requires to be together.
+    lines: BTreeMap<&'static str, Vec<String>>,
+    /// The gauges in the order of the page.
+    order: Vec<&'static str>,
 }
 
 impl Gauges {
+    fn status(&mut self, status: &Status, alarms: &[Alarm]) {
+        self.common.insert(0, label("cluster_id", status.live.cluster_id));
+        self.cluster(status);
+        self.members(&status.live);
+        self.databases(status);
+        self.alarms(&status.live, alarms);
+        self.certificates(status);
+    }
+
+    fn text(&self) -> String {
+        let gauges = self.order.iter().filter_map(|name| self.lines.get(name));
+        gauges.map(|lines| lines.join("\n") + "\n").collect()
+    }
+
     fn cluster(&mut self, status: &Status) {
         let (live, standing) = (&status.live, status.live.standing());
         self.gauge("cluster_info", "The cluster version.").sample(&[version(live.version)], 1);
@@ -129,7 +159,10 @@ impl Gauges {
 
     fn gauge(&mut self, name: &'static str, meaning: &str) -> &mut Self {
         self.current = name;
-        self.lines.push(format!("# HELP etcdplan_{name} {meaning}\n# TYPE etcdplan_{name} gauge"));
+        self.lines.entry(name).or_insert_with(|| {
+            self.order.push(name);
+            vec![format!("# HELP etcdplan_{name} {meaning}\n# TYPE etcdplan_{name} gauge")]
+        });
         self
     }
 
@@ -149,7 +182,8 @@ impl Gauges {
 
     fn sample(&mut self, labels: &[String], value: impl Display) {
         let labels = [&self.common, labels].concat().join(",");
-        self.lines.push(format!("etcdplan_{}{{{labels}}} {value}", self.current));
+        let line = format!("etcdplan_{}{{{labels}}} {value}", self.current);
+        self.lines.entry(self.current).or_default().push(line);
     }
 }
 

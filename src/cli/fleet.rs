@@ -1,0 +1,186 @@
+//! The topology files of a command that takes many: `plan`, `status` and `validate`.
+
+mod changed;
+mod folders;
+mod names;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf, absolute};
+
+use futures_util::StreamExt as _;
+use futures_util::stream::iter;
+
+use crate::base::finding::Finding;
+use crate::cli::console::Console;
+use crate::cli::file::{self, Wanted};
+use crate::cluster::observation::Observation;
+use crate::plan::duplicates::ClusterIdentity;
+use crate::report::code;
+use crate::topology::{self, Contents};
+
+pub(super) use changed::ChangedPaths;
+pub(super) use names::FileNames;
+
+/// How many clusters are contacted concurrently.
+const AT_ONCE: usize = 16;
+
+/// The files in the order given, and by name within a folder.
+pub(super) struct Fleet {
+    pub(super) files: Vec<FleetFile>,
+    /// Names the folders that were not searched.
+    pub(super) skipped_folders: Option<Finding>,
+    is_recursive: bool,
+}
+
+pub(super) struct FleetFile {
+    pub(super) path: PathBuf,
+    pub(super) contents: Result<Contents<Wanted>, Vec<Finding>>,
+    /// The [`resolved`] path.
+    real_path: PathBuf,
+    /// The resolved paths of the files that it inherits from, including one that could not be read.
+    extended: Vec<PathBuf>,
+}
+
+/// Tells which files describe the same cluster.
+pub(super) struct Duplicates<'f> {
+    identities: Vec<(&'f Path, ClusterIdentity)>,
+    refuses: bool,
+}
+
+impl Fleet {
+    /// Reads the files in `paths`, and those in its folders.
+    pub(super) fn read(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
+        let listing = folders::list(paths, is_recursive)?;
+        let files: Vec<_> = listing.files.iter().map(|path| FleetFile::read(path)).collect();
+        let read: BTreeSet<_> = files.iter().flat_map(FleetFile::inputs).collect();
+        Ok(Self { skipped_folders: listing.warning(&read), files, is_recursive })
+    }
+
+    /// The files that are not shared. An invalid file may be a cluster's, so it is among them.
+    pub(super) fn clusters(&self) -> Vec<&FleetFile> {
+        let is_cluster = |file: &&FleetFile| match file.contents {
+            Ok(Contents::Cluster(_)) => true,
+            Ok(Contents::Shared { .. }) => false,
+            Err(_) => !self.fails_through_another(file),
+        };
+        self.files.iter().filter(is_cluster).collect()
+    }
+
+    /// Like [`Self::clusters`], but a command that finds no cluster must not look successful.
+    pub(super) fn at_least_one_cluster(&self) -> Result<Vec<&FleetFile>, Finding> {
+        let clusters = self.clusters();
+        match self.files.first().filter(|_| clusters.is_empty()) {
+            Some(shared) => Err(topology::not_a_cluster(&shared.path.to_string_lossy())),
+            None => Ok(clusters),
+        }
+    }
+
+    /// Says what was left out. A shared file that no file extends may be an unfinished file of a cluster.
+    pub(super) fn name_skipped(&self, console: Console) {
+        console.report(self.skipped_folders.as_slice());
+        for file in &self.files {
+            let is_shared = matches!(file.contents, Ok(Contents::Shared { .. }));
+            let is_extended = || self.files.iter().any(|other| other.extends(file));
+            if is_shared && self.files.len() > 1 && !is_extended() {
+                let file = code(file.path.display());
+                console.note(format!(
+                    "Skipped {file}: it has no cluster, and none of these files extends it."
+                ));
+            }
+        }
+    }
+
+    /// Compares all files, with what was observed for some of them.
+    pub(super) fn duplicates(&self, observed: &[(&FleetFile, &Observation)]) -> Duplicates<'_> {
+        let mut identities = Vec::new();
+        for file in &self.files {
+            let Ok(Contents::Cluster(wanted)) = &file.contents else { continue };
+            let mut identity = ClusterIdentity::new(&wanted.source.file, &wanted.topology);
+            if let Some((_, live)) = observed.iter().find(|(seen, _)| seen.path == file.path) {
+                identity.add_observed(live);
+            }
+            identities.push((file.path.as_path(), identity));
+        }
+        Duplicates { identities, refuses: self.is_recursive }
+    }
+
+    /// Whether a file that extends this one fails too, and so reports the errors. In a cycle, no file does that for
+    /// another.
+    fn fails_through_another(&self, file: &FleetFile) -> bool {
+        let mut invalid = self.files.iter().filter(|other| other.contents.is_err());
+        invalid.any(|other| other.extends(file) && !file.extends(other))
+    }
+}
+
+impl FleetFile {
+    pub(super) fn wanted(&self) -> Result<&Wanted, Vec<Finding>> {
+        match self.contents.as_ref().map_err(Clone::clone)? {
+            Contents::Cluster(wanted) => Ok(wanted),
+            Contents::Shared { .. } => {
+                Err(topology::not_a_cluster(&self.path.to_string_lossy()).into())
+            }
+        }
+    }
+
+    fn read(path: &Path) -> Self {
+        let mut extended = file::ExtendedFiles::default();
+        let contents = file::contents(path, &mut extended);
+        let extended = extended.paths.iter().map(|path| resolved(path)).collect();
+        Self { path: path.to_owned(), contents, real_path: resolved(path), extended }
+    }
+
+    fn inputs(&self) -> impl Iterator<Item = &PathBuf> {
+        self.extended.iter().chain([&self.real_path])
+    }
+
+    fn extends(&self, other: &Self) -> bool {
+        self.extended.contains(&other.real_path)
+    }
+}
+
+impl Duplicates<'_> {
+    /// A refusal with `--recursive`, and a warning without it.
+    pub(super) fn finding(&self, file: &FleetFile) -> Option<Finding> {
+        let (_, own) = self.identities.iter().find(|(path, _)| *path == file.path)?;
+        own.duplicates(self.identities.iter().map(|(_, identity)| identity), self.refuses)
+    }
+}
+
+/// Whether the output has the form for many clusters. The arguments decide, so that a script can rely on the form.
+pub(super) fn is_many(paths: &[PathBuf], is_recursive: bool) -> bool {
+    is_recursive || paths.len() > 1 || paths.iter().any(|path| path.is_dir())
+}
+
+/// Refuses the first of these flags that is given.
+pub(super) fn refuse_flags(for_one_cluster: &[(bool, &str)]) -> Result<(), Finding> {
+    let Some((_, flag)) = for_one_cluster.iter().find(|(is_given, _)| *is_given) else {
+        return Ok(());
+    };
+    Err(Finding::error(
+        "E0001",
+        format!("`{flag}` is for one cluster, and there are several files"),
+    ))
+}
+
+/// The results of all tasks, in their order. A cluster that does not answer holds up no other.
+pub(super) async fn concurrently<T>(tasks: impl Iterator<Item: Future<Output = T>>) -> Vec<T> {
+    let numbered = tasks.enumerate().map(|(index, task)| async move { (index, task.await) });
+    let mut results: Vec<_> = iter(numbered).buffer_unordered(AT_ONCE).collect().await;
+    results.sort_by_key(|(index, _)| *index);
+    results.into_iter().map(|(_, result)| result).collect()
+}
+
+/// One spelling for all paths to a file, even if the file or its folder was deleted.
+fn resolved(path: &Path) -> PathBuf {
+    path.canonicalize().unwrap_or_else(|_| in_resolved_folder(path))
+}
+
+/// Like [`resolved`], but a link to a file keeps its own name.
+fn in_resolved_folder(path: &Path) -> PathBuf {
+    let path = absolute(path).unwrap_or_default();
+    let found = path
+        .ancestors()
+        .skip(1)
+        .find_map(|folder| Some(folder.canonicalize().ok()?.join(path.strip_prefix(folder).ok()?)));
+    found.unwrap_or(path)
+}

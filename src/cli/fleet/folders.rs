@@ -1,0 +1,102 @@
+//! Finds the topology files in folders.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::base::finding::Finding;
+use crate::cli::file::unreadable;
+use crate::cli::fleet::{in_resolved_folder, resolved};
+use crate::report::{code, counted};
+use crate::topology::is_yaml;
+
+#[derive(Default)]
+pub(super) struct Listing {
+    pub(super) files: Vec<PathBuf>,
+    skipped_folders: BTreeSet<PathBuf>,
+}
+
+/// Expands each folder in `paths`. A file that is named twice keeps its first place, so `-f all/staging all` states
+/// an order.
+pub(super) fn list(paths: &[PathBuf], is_recursive: bool) -> Result<Listing, Finding> {
+    let mut listing = Listing::default();
+    for path in paths {
+        if !path.is_dir() {
+            listing.files.push(path.clone());
+            continue;
+        }
+        let mut found = Listing::default();
+        found.search(path, is_recursive)?;
+        if found.files.is_empty() {
+            let mut error = unreadable(path, &"it has no .yaml file");
+            if let Some(skipped) = found.warning(&BTreeSet::new()) {
+                (error.details, error.help) = (skipped.details, skipped.help);
+            }
+            return Err(error);
+        }
+        listing.files.extend(found.files);
+        listing.skipped_folders.extend(found.skipped_folders);
+    }
+    let mut seen = BTreeSet::new();
+    listing.files.retain(|file| seen.insert(in_resolved_folder(file)));
+    Ok(listing)
+}
+
+impl Listing {
+    /// Names the skipped folders that have a YAML file which was not `read` for another reason.
+    pub(super) fn warning(&self, read: &BTreeSet<&PathBuf>) -> Option<Finding> {
+        let skipped = self.skipped_folders.iter().filter(|folder| has_unread_file(folder, read));
+        let (links, folders): (Vec<_>, Vec<_>) = skipped.partition(|folder| folder.is_symlink());
+        let message = format!("skipped {}", counted(links.len() + folders.len(), "folder"));
+        let mut warning = Finding::warning("W0141", message);
+        if !folders.is_empty() {
+            let named = |folder: &&PathBuf| format!("{} was not searched", code(folder.display()));
+            warning = warning
+                .details(folders.iter().map(named))
+                .help("to include subfolders: `--recursive`");
+        }
+        if !links.is_empty() {
+            let named = |link: &&PathBuf| format!("{} is a link", code(link.display()));
+            warning = warning
+                .details(links.iter().map(named))
+                .help("to include a link to a folder, name it in the command");
+        }
+        (!warning.details.is_empty()).then_some(warning)
+    }
+
+    /// A link to a folder is not followed: a pull request can add one to any folder of this machine.
+    fn search(&mut self, folder: &Path, is_recursive: bool) -> Result<(), Finding> {
+        for path in visible_entries(folder)? {
+            if is_yaml(&path) && path.is_file() {
+                self.files.push(path);
+            } else if path.is_dir() && is_recursive && !path.is_symlink() {
+                self.search(&path, is_recursive)?;
+            } else if path.is_dir() {
+                self.skipped_folders.insert(path);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A folder that cannot be searched may have one.
+fn has_unread_file(folder: &Path, read: &BTreeSet<&PathBuf>) -> bool {
+    if folder.is_symlink() {
+        let target = resolved(folder);
+        return !read.iter().any(|file| file.starts_with(&target));
+    }
+    let Ok(entries) = visible_entries(folder) else { return true };
+    entries.iter().any(|path| {
+        if path.is_dir() {
+            return has_unread_file(path, read);
+        }
+        is_yaml(path) && !read.contains(&resolved(path))
+    })
+}
+
+fn visible_entries(folder: &Path) -> Result<BTreeSet<PathBuf>, Finding> {
+    let entries = fs::read_dir(folder).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let mut entries = entries.map_err(|error| unreadable(folder, &error))?;
+    entries.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
+    Ok(entries.iter().map(fs::DirEntry::path).collect())
+}

@@ -1,0 +1,84 @@
+//! What each cluster's plan is called in the folder of `--out`, and its recording in the folder of `--live`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use crate::cli::fleet::{Fleet, FleetFile, in_resolved_folder, resolved};
+
+/// The names follow from all files, so `--changed` does not alter them.
+pub(in crate::cli) struct FileNames<'f> {
+    /// For each file, its absolute path without the extension.
+    stems: BTreeMap<&'f Path, PathBuf>,
+    /// The folder whose subfolders are repeated in the names. `None`: the names have no folders.
+    root: Option<PathBuf>,
+}
+
+impl<'f> FileNames<'f> {
+    /// `paths` are the arguments that the fleet was read from.
+    pub(in crate::cli) fn new(fleet: &'f Fleet, paths: &[PathBuf]) -> Self {
+        let clusters = fleet.clusters();
+        let whole: Vec<_> = clusters.iter().map(|file| in_resolved_folder(&file.path)).collect();
+        let mut stems: Vec<_> = whole.iter().map(|path| path.with_extension("")).collect();
+        // `eu.yaml` and `eu.yml` differ only in their extensions.
+        if !are_distinct(stems.iter()) {
+            stems = whole;
+        }
+        let is_flat =
+            !fleet.is_recursive && are_distinct(stems.iter().map(|stem| stem.file_name()));
+        Self {
+            root: (!is_flat).then(|| common_folder(paths)),
+            stems: clusters.iter().map(|file| file.path.as_path()).zip(stems).collect(),
+        }
+    }
+
+    pub(in crate::cli) fn plan(&self, folder: &Path, file: &FleetFile) -> PathBuf {
+        named(folder, self.name(file), ".plan.json")
+    }
+
+    /// A recording may also have more or fewer of the file's folders in its name, if that name fits no other file.
+    /// So one folder of recordings serves for any part of the clusters.
+    pub(in crate::cli) fn recording(&self, folder: &Path, file: &FleetFile) -> PathBuf {
+        let usual = named(folder, self.name(file), ".json");
+        if usual.exists() {
+            return usual;
+        }
+        let stem = self.stem(file);
+        let endings = stem.ancestors().skip(1).filter_map(|start| stem.strip_prefix(start).ok());
+        let is_unique =
+            |name: &&Path| self.stems.values().filter(|stem| stem.ends_with(name)).count() == 1;
+        let found = endings.filter(|name| named(folder, name, ".json").exists()).filter(is_unique);
+        found.last().map_or(usual, |name| named(folder, name, ".json"))
+    }
+
+    fn name<'s>(&'s self, file: &'s FleetFile) -> &'s Path {
+        let stem = self.stem(file);
+        let below_root = self.root.as_ref().and_then(|root| stem.strip_prefix(root).ok());
+        below_root.unwrap_or(stem.file_name().unwrap_or_default().as_ref())
+    }
+
+    fn stem<'s>(&'s self, file: &'s FleetFile) -> &'s Path {
+        self.stems.get(file.path.as_path()).unwrap_or(&file.path)
+    }
+}
+
+fn are_distinct(mut items: impl Iterator<Item: Ord>) -> bool {
+    let mut seen = BTreeSet::new();
+    items.all(|item| seen.insert(item))
+}
+
+/// The deepest folder that contains all of these files and folders.
+fn common_folder(paths: &[PathBuf]) -> PathBuf {
+    let folders = paths.iter().map(|path| {
+        if path.is_dir() { resolved(path) } else { resolved(&path.with_file_name(".")) }
+    });
+    let common = folders.reduce(|one, other| {
+        one.ancestors().find(|folder| other.starts_with(folder)).unwrap_or(&one).to_owned()
+    });
+    common.unwrap_or_default()
+}
+
+fn named(folder: &Path, name: &Path, extension: &str) -> PathBuf {
+    let mut path = folder.join(name);
+    path.as_mut_os_string().push(extension);
+    path
+}

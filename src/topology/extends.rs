@@ -1,0 +1,183 @@
+//! The key `extends`: a file inherits the values of another file.
+//!
+//! The files are merged before anything is validated. Each value keeps its position, so a finding points into the
+//! file that has the value.
+
+use std::mem;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use crate::base::finding::Finding;
+use crate::base::spelling::nearest;
+use crate::topology::findings::Findings;
+use crate::topology::parse::{self, ParsedFile};
+use crate::topology::paths::{self, SharedFiles};
+use crate::topology::source::SourceText;
+use crate::topology::yaml_positions::{PositionTree, escaped};
+
+/// How many files one file may inherit from. This also ends a cycle in which links give a file ever new names.
+const LONGEST_CHAIN: usize = 16;
+
+/// Follows `extends` from file to file.
+pub(super) struct Chain<'f> {
+    pub(super) files: &'f mut dyn SharedFiles,
+    /// The topology files that were read so far.
+    pub(super) sources: Vec<SourceText>,
+    /// Whether the files are parsed without their [paste errors](super::paste_errors).
+    pub(super) ignores_paste_errors: bool,
+}
+
+impl Chain<'_> {
+    /// A file with all that it inherits. Its paths are relative to that file.
+    pub(super) fn merged(&mut self, source: SourceText) -> Result<ParsedFile, Vec<Finding>> {
+        let parsed = parse::parse(&source, self.ignores_paste_errors);
+        self.sources.push(source);
+        self.with_inherited(parsed?)
+    }
+
+    fn with_inherited(&mut self, mut own: ParsedFile) -> Result<ParsedFile, Vec<Finding>> {
+        let Some(target) = take_target(&mut own)? else { return Ok(own) };
+        let folder = paths::folder_of(own.findings.source.file()).to_owned();
+        let path = paths::shortened(Path::new(""), &folder.join(&target), self.files);
+        let shared = self.read(&path, &own.findings)?;
+        let mut shared = self.with_inherited(shared)?;
+
+        paths::rebase(&mut shared.values, &folder, paths::folder_of(&target), self.files);
+        drop_what_is_not_inherited(&mut shared.values, &own.values);
+        let (positions, inherited) = (&mut own.findings.positions, shared.findings.positions);
+        inherit(&mut own.values, positions, shared.values, inherited);
+        own.findings.list.extend(shared.findings.list);
+        own.tolerated_error = own.tolerated_error.or(shared.tolerated_error);
+        Ok(own)
+    }
+
+    /// Parses a shared file. Until that is known to be a topology file, errors point at the `extends` that names it.
+    fn read(&mut self, path: &Path, named_in: &Findings) -> Result<ParsedFile, Vec<Finding>> {
+        let at_extends = |error: Finding| {
+            vec![Finding { at: Vec::from_iter(named_in.location("/extends")), ..error }]
+        };
+        let file = path.to_string_lossy();
+        self.check_for_cycle(&file).map_err(at_extends)?;
+        let bytes = self.files.read(path, parse::SIZE_LIMIT + 1).map_err(at_extends)?;
+
+        let source = parse::source(&file, &bytes);
+        let parsed = source.clone().map_err(Vec::from);
+        let parsed = parsed.and_then(|source| parse::parse(&source, self.ignores_paste_errors));
+        // `extends` can name any file on this machine, such as a script or a secret that only contains a topology.
+        let is_topology = match parsed.as_ref().ok().and_then(ParsedFile::api_version) {
+            Some(version) => version.starts_with("etcdplan/v"),
+            None => paths::is_yaml(path) && parse::has_top_level_api_version(&bytes),
+        };
+        if !is_topology {
+            let error = Finding::error("E0109", format!("`{file}` is not a topology file"));
+            return Err(at_extends(error.help("begin that file with `apiVersion: etcdplan/v1`")));
+        }
+        self.sources.extend(source);
+        let mut parsed = parsed?;
+        if parsed.api_version() != Some("etcdplan/v1") {
+            let help = "write `apiVersion: etcdplan/v1`";
+            parsed.findings.report("E0123", ["/apiVersion"], "unknown version of the format", help);
+        }
+        Ok(parsed)
+    }
+
+    fn check_for_cycle(&self, next: &str) -> Result<(), Finding> {
+        let files: Vec<_> = self.sources.iter().map(SourceText::file).collect();
+        let message = if files.contains(&next) {
+            "`extends` forms a cycle".to_owned()
+        } else if files.len() > LONGEST_CHAIN {
+            format!("`extends` leads through more than {LONGEST_CHAIN} files")
+        } else {
+            return Ok(());
+        };
+        let targets = files.iter().skip(1).chain([&next]);
+        let links = files.iter().zip(targets).map(|(from, to)| format!("`{from}` extends `{to}`"));
+        Err(Finding::error("E0140", message).details(links).help("delete one of these `extends`"))
+    }
+}
+
+/// Whether the values are only settings for other files. A file that names a cluster is never taken for a shared
+/// one, so that it is an error to forget its members.
+pub(super) fn is_shared(values: &Value) -> bool {
+    ["/members", "/cluster/name", "/cluster/id"].iter().all(|at| values.pointer(at).is_none())
+}
+
+/// Fills in what a shared file may leave to the files that extend it, so that the rest can be validated.
+pub(super) fn add_placeholders(values: &mut Value, findings: &mut Findings) {
+    findings.refuse("/members");
+    if values.pointer("/driver/kind").is_none() {
+        findings.refuse("/driver/kind");
+    }
+    let driver = match driver_kind(values).as_deref() {
+        Some("exec") => json!({ "exec": {} }),
+        _ => json!({ "kind": "manual" }),
+    };
+    let placeholders = json!({
+        "cluster": { "name": "shared" },
+        "driver": driver,
+        "members": [],
+        "policy": { "backupDir": "backups" },
+    });
+    inherit(values, &mut PositionTree::default(), placeholders, PositionTree::default());
+}
+
+/// Takes `extends` out of a file's values. An error ends the loading: without the inherited values, most other
+/// findings would be wrong.
+fn take_target(file: &mut ParsedFile) -> Result<Option<String>, Vec<Finding>> {
+    let ParsedFile { values: Value::Object(fields), findings, .. } = file else { return Ok(None) };
+    match fields.remove("extends") {
+        Some(Value::String(path)) if !path.is_empty() => return Ok(Some(path)),
+        Some(_) => {
+            let help = "name one file, which may extend another: `extends: ../shared.yaml`";
+            findings.report("E0104", ["/extends"], "expected the path of a file", help);
+        }
+        None => {
+            let misspelt = fields.keys().find(|key| nearest(key, ["extends"]).is_some());
+            let Some(key) = misspelt else { return Ok(None) };
+            let (at, message) = (format!("/{}#", escaped(key)), format!("unknown field `{key}`"));
+            findings.report("E0102", [&at], message, "did you mean `extends`?");
+        }
+    }
+    Err(mem::take(&mut findings.list))
+}
+
+/// Each file states its own format, and the settings of one driver are invalid for any other.
+fn drop_what_is_not_inherited(shared: &mut Value, own: &Value) {
+    let kinds = driver_kind(shared).zip(driver_kind(own));
+    let Value::Object(fields) = shared else { return };
+    fields.remove("apiVersion");
+    if kinds.is_some_and(|(shared, own)| shared != own) {
+        fields.remove("driver");
+    }
+}
+
+fn driver_kind(values: &Value) -> Option<String> {
+    Some(values.pointer("/driver/kind")?.as_str()?.to_ascii_lowercase())
+}
+
+/// Merges as a JSON Merge Patch (RFC 7396) does, with `own` as the patch.
+fn inherit(
+    own: &mut Value,
+    positions: &mut PositionTree,
+    shared: Value,
+    mut shared_positions: PositionTree,
+) {
+    let (Value::Object(own), Value::Object(shared)) = (own, shared) else { return };
+    for (key, inherited) in shared {
+        let inherited_position = shared_positions.take(&key);
+        let Some(value) = own.get_mut(&key) else {
+            positions.insert(&key, inherited_position);
+            own.insert(key, inherited);
+            continue;
+        };
+        let mut position = positions.take(&key);
+        // A bare `policy:` is null too. It is what remains when lines are commented out, and stays an error.
+        if value.is_null() && position.is_written_null() {
+            own.remove(&key);
+        } else {
+            inherit(value, &mut position, inherited, inherited_position);
+        }
+        positions.insert(&key, position);
+    }
+}

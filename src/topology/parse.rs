@@ -1,0 +1,129 @@
+//! Turns the bytes of one file into YAML values with their positions.
+
+use serde_json::Value;
+
+use crate::base::finding::Finding;
+use crate::topology::findings::Findings;
+use crate::topology::paste_errors;
+use crate::topology::source::SourceText;
+use crate::topology::yaml_positions::PositionTree;
+
+/// The maximum size of a topology file.
+pub(super) const SIZE_LIMIT: usize = 1 << 20;
+
+/// How a topology file states its format, once spaces and quotes are removed.
+const API_VERSION: &str = "apiversion:etcdplan/v";
+
+/// A file whose values are not validated yet.
+pub(super) struct ParsedFile {
+    pub(super) values: Value,
+    pub(super) findings: Findings,
+    /// A syntax error that counts only if the file has another error. Such a file has no positions.
+    pub(super) tolerated_error: Option<Finding>,
+}
+
+impl ParsedFile {
+    pub(super) fn api_version(&self) -> Option<&str> {
+        self.values.get("apiVersion")?.as_str()
+    }
+}
+
+/// Whether a text, which may be invalid YAML, has our `apiVersion` outside of comments.
+pub(super) fn has_api_version(bytes: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(bytes);
+    text.split(['\n', '\r']).map(bare).collect::<String>().contains(API_VERSION)
+}
+
+/// Whether it has our `apiVersion` at the start of a line.
+pub(super) fn has_top_level_api_version(bytes: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(bytes);
+    text.lines().any(|line| !line.starts_with([' ', '\t']) && bare(line).starts_with(API_VERSION))
+}
+
+/// Checks the size and the encoding of a file.
+pub(super) fn source(file: &str, bytes: &[u8]) -> Result<SourceText, Finding> {
+    let source = SourceText::new(file, &String::from_utf8_lossy(bytes));
+    if bytes.len() > SIZE_LIMIT {
+        let (message, help) = (format!("`{file}` is larger than 1 MiB"), "name the topology file");
+        return Err(source.finding("E0110", None, message, help));
+    }
+    let text = str::from_utf8(bytes).map_err(|error| {
+        let at = error.valid_up_to();
+        source.finding("E0128", Some(at..at), "invalid UTF-8", "save it as UTF-8")
+    })?;
+    // These characters are line breaks in YAML 1.1 but not in YAML 1.2, so the two parsers would disagree.
+    match text.find(['\u{85}', '\u{2028}', '\u{2029}']) {
+        Some(at) => {
+            let (message, help) =
+                ("invalid YAML: unusual line break", "replace it with an ordinary newline");
+            Err(source.finding("E0101", Some(at..at), message, help))
+        }
+        None => Ok(source),
+    }
+}
+
+pub(super) fn parse(
+    source: &SourceText,
+    ignores_paste_errors: bool,
+) -> Result<ParsedFile, Vec<Finding>> {
+    let text = source.text();
+    if ignores_paste_errors && let Some((_, clean)) = paste_errors::find(text, source) {
+        return parse(&SourceText::new(source.file(), &clean), false);
+    }
+    let (positions, list) = match PositionTree::read(text, source) {
+        Ok(read) => read,
+        Err(error) => {
+            let Some(values) = lenient(text) else { return Err(error.into()) };
+            let findings = Findings::new(source.clone(), PositionTree::default(), Vec::new());
+            return Ok(ParsedFile { values, findings, tolerated_error: Some(error) });
+        }
+    };
+    let mut findings = Findings::new(source.clone(), positions, list);
+    match values(text, source, &mut findings) {
+        Some(values) => Ok(ParsedFile { values, findings, tolerated_error: None }),
+        None => Err(findings.list),
+    }
+}
+
+/// A line in lower case, without its comment, spaces and quotes.
+fn bare(line: &str) -> String {
+    let before_comment = line.chars().take_while(|character| *character != '#');
+    let is_kept = |character: &char| character.is_ascii_graphic() && !"\"'".contains(*character);
+    before_comment.filter(is_kept).map(|character| character.to_ascii_lowercase()).collect()
+}
+
+/// Reads syntax that only libyaml tolerates, such as `[sh, -]` or `[a]# note`. The first release parsed only with
+/// libyaml, and so accepted such files.
+fn lenient(text: &str) -> Option<Value> {
+    // libyaml's time per token grows with the number of open brackets.
+    if text.len() > 64 << 10 || text.matches(['[', '{']).count() > 1000 {
+        return None;
+    }
+    // Unlike `serde_json::Value`, this type rejects duplicate keys.
+    let values: serde_yaml::Value =
+        serde_yaml::from_str(text.trim_start_matches('\u{feff}')).ok()?;
+    serde_yaml::from_value(values).ok().filter(Value::is_object)
+}
+
+fn values(text: &str, source: &SourceText, findings: &mut Findings) -> Option<Value> {
+    match serde_yaml::from_str(text.trim_start_matches('\u{feff}')) {
+        Ok(values @ Value::Object(_)) => Some(values),
+        Ok(_) => {
+            let help = "begin the file with `apiVersion: etcdplan/v1`, followed by `cluster` and `members`";
+            findings.report("E0104", [""], "expected fields", help);
+            None
+        }
+        // The cause is an unknown YAML tag, which has already been reported.
+        Err(_) if !findings.list.is_empty() => None,
+        Err(error) => {
+            let at = error.location().map_or(0, |location| location.index());
+            let (message, help) = (
+                format!("invalid YAML: {error}"),
+                "use simpler YAML: plain keys, lists and values",
+            );
+            let finding = source.finding("E0101", Some(at..at), message, help);
+            findings.list.push(finding);
+            None
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The paths of a shared file, rewritten for the file that extends it.
+//!
+//! A relative path stays relative. So the merged topology is the same in every checkout, and from every folder.
+
+use std::path::{Component, Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::base::finding::Finding;
+
+/// The values that name a file or a folder on the machine where etcdplan runs.
+const LOCAL_PATHS: [&str; 7] = [
+    "/connect/caFile",
+    "/connect/certFile",
+    "/connect/keyFile",
+    "/connect/passwordFile",
+    "/driver/ssh/configFile",
+    "/driver/process/root",
+    "/policy/backupDir",
+];
+
+/// The sections whose lists are a program and its arguments.
+const PROGRAM_SECTIONS: [&str; 2] = ["/driver/exec", "/hooks"];
+
+/// Access to the files that `extends` names.
+pub(crate) trait SharedFiles {
+    /// The first `limit` bytes of a file, or why it cannot be read.
+    fn read(&mut self, path: &Path, limit: usize) -> Result<Vec<u8>, Finding>;
+
+    /// Whether a folder is a symbolic link, so that `..` does not lead back from it.
+    fn is_link(&self, folder: &Path) -> bool;
+}
+
+/// Whether a file has the extension of a topology file.
+pub(crate) fn is_yaml(file: &Path) -> bool {
+    file.extension().is_some_and(|end| end == "yaml" || end == "yml")
+}
+
+pub(super) fn folder_of(file: &str) -> &Path {
+    Path::new(file).parent().unwrap_or(Path::new(""))
+}
+
+/// Makes the paths of a shared file relative to `folder`, from which `to_shared` leads to the shared file's folder.
+pub(super) fn rebase(shared: &mut Value, folder: &Path, to_shared: &Path, files: &dyn SharedFiles) {
+    if shortened(folder, to_shared, files) == Path::new(".") {
+        return;
+    }
+    let rebased = |path: &str| {
+        let end = if path.ends_with('/') { "/" } else { "" };
+        format!("{}{end}", shortened(folder, &to_shared.join(path), files).display())
+    };
+    for at in LOCAL_PATHS {
+        if let Some(path) = shared.pointer_mut(at).and_then(relative_path) {
+            *path = rebased(path);
+        }
+    }
+    if let Some(etcd) = shared.pointer_mut("/driver/process/etcd") {
+        rebase_command(std::slice::from_mut(etcd), rebased);
+    }
+    for section in PROGRAM_SECTIONS {
+        let Some(Value::Object(programs)) = shared.pointer_mut(section) else { continue };
+        for command in programs.values_mut().filter_map(Value::as_array_mut) {
+            rebase_command(command, rebased);
+        }
+    }
+}
+
+/// A path that is relative to `folder`, without `.` and `name/..`.
+pub(super) fn shortened(folder: &Path, path: &Path, files: &dyn SharedFiles) -> PathBuf {
+    let mut short = PathBuf::new();
+    for part in path.components().filter(|part| *part != Component::CurDir) {
+        let leads_back = part == Component::ParentDir
+            && short.file_name().is_some()
+            && !files.is_link(&folder.join(&short));
+        if leads_back {
+            short.pop();
+        } else {
+            short.push(part);
+        }
+    }
+    if short.as_os_str().is_empty() { ".".into() } else { short }
+}
+
+/// A program without a `/` is looked up on `PATH`. An argument can be any text, so it counts as a path only if it is
+/// one word that begins like a path. Both must still look like paths afterwards.
+fn rebase_command(command: &mut [Value], rebased: impl Fn(&str) -> String) {
+    let begins_like_path =
+        |word: &str| ["./", "../", "/"].iter().any(|dots| word.starts_with(dots));
+    for (index, word) in command.iter_mut().enumerate() {
+        let Some(word) = relative_path(word) else { continue };
+        let is_path = match index {
+            0 => word.contains('/'),
+            _ => begins_like_path(word) && !word.contains(char::is_whitespace),
+        };
+        if is_path {
+            let path = rebased(word);
+            *word = if begins_like_path(&path) { path } else { format!("./{path}") };
+        }
+    }
+}
+
+fn relative_path(value: &mut Value) -> Option<&mut String> {
+    match value {
+        Value::String(path) if !path.is_empty() && !path.starts_with('/') => Some(path),
+        _ => None,
+    }
+}

@@ -1,0 +1,75 @@
+//! The JSON Schema of a topology file, for editors.
+
+use schemars::{Schema, schema_for};
+use serde_json::{Value, json};
+
+use crate::topology::{Topology, older_keys};
+
+/// The mappings that are merged key by key.
+const MERGED: [&str; 9] = [
+    "",
+    "/$defs/Cluster",
+    "/$defs/Connect",
+    "/$defs/Driver",
+    "/$defs/Exec",
+    "/$defs/HostDefaults",
+    "/$defs/Policy",
+    "/$defs/Process",
+    "/$defs/Ssh",
+];
+
+/// The schema of one file, which may be only a part of a topology. A plan holds a whole one, so its schema is stricter.
+pub fn file_schema() -> Schema {
+    let mut schema = schema_for!(Topology);
+    for at in MERGED {
+        if let Some(mapping) = schema.pointer_mut(at) {
+            allow_part(mapping);
+        }
+    }
+    let about = "A file whose settings this file inherits; relative to this file.";
+    let extends = json!({ "description": about, "type": "string", "minLength": 1 });
+    older_keys::add_property(&mut schema, "extends", extends);
+
+    let has = |key: &str| json!({ "required": [key] });
+    let is_named = json!({
+        "required": ["cluster"],
+        "properties": { "cluster": { "anyOf": [has("name"), has("id")] } },
+    });
+    let stands_alone = json!({ "not": has("extends"), "anyOf": [has("members"), is_named] });
+    let is_whole = json!({
+        "required": ["cluster", "members"],
+        "properties": { "cluster": has("name"), "driver": has("kind") },
+    });
+    schema.insert("required".into(), json!(["apiVersion"]));
+    schema.insert("if".into(), stands_alone);
+    schema.insert("then".into(), is_whole);
+    schema
+}
+
+/// Lets a file leave the required keys to another file, and remove the other keys with `null`.
+fn allow_part(mapping: &mut Value) {
+    let required = mapping.as_object_mut().and_then(|mapping| mapping.remove("required"));
+    let required = required.as_ref().and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
+    let Some(Value::Object(properties)) = mapping.get_mut("properties") else { return };
+    for (name, property) in properties {
+        if !required.iter().any(|key| key == name) {
+            allow_null(property);
+        }
+    }
+}
+
+fn allow_null(property: &mut Value) {
+    let Value::Object(property) = property else { return };
+    if let Some(kind @ Value::String(_)) = property.get_mut("type") {
+        *kind = json!([kind, "null"]);
+    }
+    if let Some(Value::Array(words)) = property.get_mut("enum") {
+        words.push(Value::Null);
+    }
+    if let Some(target) = property.remove("$ref") {
+        property.insert("anyOf".into(), json!([{ "$ref": target }, { "type": "null" }]));
+    }
+    if let Some(variable) = property.get_mut("additionalProperties") {
+        allow_null(variable);
+    }
+}
