@@ -8,7 +8,8 @@
 //! ```
 //!
 //! A report holds no markup. Untrusted strings are [`Text`] values, which each writer escapes for its format.
-//! [`dot`] and [`gitlab`] are for programs, and are built directly from the plan.
+//! [`dot`] and [`gitlab`] are for programs, and are built directly from the plan. For many files, Markdown and HTML
+//! begin with an overview, and have one report for each group of equal plans.
 
 pub(crate) mod adopt;
 mod aligned;
@@ -21,6 +22,7 @@ mod html;
 mod integrations;
 mod markdown;
 mod members;
+mod overview;
 pub(crate) mod plan;
 mod recorded_settings;
 mod repeats;
@@ -40,10 +42,11 @@ pub(crate) use aligned::bare;
 pub(crate) use diagnostics::{OUTPUT_VERSION, diagnostics};
 pub(crate) use doctor::Checkup;
 pub use html::html;
-pub(crate) use html::html_page;
+pub(crate) use html::html_overview;
 pub use integrations::{dot, github, gitlab};
 pub(crate) use integrations::{dot_graph, gitlab_totals, mermaid};
 pub use markdown::markdown;
+pub(crate) use markdown::markdown_overview;
 pub use plan::failure;
 pub(crate) use plan::{headline, of_plan, outage, outlook};
 pub(crate) use repeats::without_repeats;
@@ -51,7 +54,7 @@ pub use status::status;
 pub(crate) use status::{FileStatus, HostStatus, Status};
 pub use steps::title;
 pub use text::text;
-pub(crate) use view::{GraphStep, PlanView};
+pub(crate) use view::{Format1View, GraphStep, PlanView, Planned, of_file};
 
 // The path of earlier releases.
 pub use crate::compat::reporting::report;
@@ -140,6 +143,10 @@ pub enum Sign {
 }
 
 impl Report {
+    fn fact(&self, name: &str) -> Option<&str> {
+        self.facts.iter().find(|(known, _)| *known == name).map(|(_, fact)| fact.as_str())
+    }
+
     /// What a plan without steps says last if the cluster has no quorum.
     fn outage(&self) -> Option<&Text> {
         self.facts.iter().find(|(name, _)| *name == plan::STATE).map(|(_, words)| words)
@@ -150,6 +157,11 @@ impl Section {
     /// Whether any row is added, changed or removed.
     fn is_signed(&self) -> bool {
         self.rows.iter().any(|row| row.sign != Sign::Same)
+    }
+
+    /// Whether a comment or a page shows only its title at first. A diff is never folded.
+    fn is_folded(&self) -> bool {
+        self.depth == Depth::Verbose && !self.is_signed()
     }
 
     /// Whether it has numbers to compare.
@@ -219,11 +231,15 @@ impl Sign {
 
 /// How many more voters may fail.
 fn can_lose(standing: Standing) -> Cell {
-    let text = match standing.can_lose() {
+    spare_voters(standing.can_lose())
+}
+
+fn spare_voters(count: i64) -> Cell {
+    let text = match count {
         ..0 => "no quorum".into(),
         more => more.into(),
     };
-    Cell { text, is_alarming: standing.can_lose() < 1 }
+    Cell { text, is_alarming: count < 1 }
 }
 
 /// Marks a name, an address or a command as code for a [`Text`].
@@ -242,12 +258,24 @@ pub(crate) fn label(severity: Severity) -> &'static str {
 
 /// The lines below a finding's message: its location, details and help.
 fn explanation(finding: &Finding) -> Vec<Text> {
+    let help = finding.help.iter().map(|way| format!("help: {}", way.as_str()).into());
+    evidence(finding).chain(help).collect()
+}
+
+fn evidence(finding: &Finding) -> impl Iterator<Item = Text> {
     let places = finding.at.iter().map(|at| {
         let place = format!("{}:{}:{}", at.file, at.line, at.column);
         format!("at {}", code(place)).into()
     });
-    let help = finding.help.iter().map(|way| format!("help: {}", way.as_str()).into());
-    places.chain(finding.details.iter().cloned()).chain(help).collect()
+    places.chain(finding.details.iter().cloned())
+}
+
+/// The text, cut after about `bytes` if it is longer.
+fn shortened(text: &str, bytes: usize) -> String {
+    match (bytes..text.len()).find_map(|end| text.get(..end)) {
+        Some(start) => format!("{start}…"),
+        None => text.to_owned(),
+    }
 }
 
 /// `1 step`, `2 steps`

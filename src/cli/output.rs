@@ -5,14 +5,14 @@ use anstream::adapter::strip_str;
 use crate::base::finding::Finding;
 use crate::cli::args::{Format, Output, OutputFile};
 use crate::cli::file;
-use crate::report::{self, Depth, PlanView, Report};
+use crate::report::{self, Depth, PlanView, Planned};
 
 /// The results of planning one or more files.
 #[derive(Default)]
 pub(super) struct Results {
-    plans: Vec<PlanView>,
-    /// One for each file, including those without a plan.
-    reports: Vec<Report>,
+    files: Vec<Planned>,
+    /// Whether the output has the form for many files even if there is only one.
+    is_for_many: bool,
 }
 
 impl<P: Into<PlanView>> From<P> for Results {
@@ -24,35 +24,40 @@ impl<P: Into<PlanView>> From<P> for Results {
 }
 
 impl Results {
+    pub(super) const fn for_many() -> Self {
+        Self { files: Vec::new(), is_for_many: true }
+    }
+
     pub(super) fn add_plan(&mut self, plan: impl Into<PlanView>) {
-        let plan = plan.into();
-        self.reports.push(plan.report.clone());
-        self.plans.push(plan);
+        self.files.push(Ok(plan.into()));
     }
 
     pub(super) fn add_failure(&mut self, file: &str, findings: &[Finding]) {
-        self.reports.push(report::failure(file, findings));
+        self.files.push(Err(report::failure(file, findings)));
     }
 
     /// All of them as one document.
     pub(super) fn render(&self, format: Format, is_verbose: bool) -> String {
         let depth = if is_verbose { Depth::Verbose } else { Depth::Normal };
-        let reports = self.reports.iter();
-        let plans = self.plans.iter();
+        let files = self.files.as_slice();
+        let (plans, reports) = (files.iter().flatten(), files.iter().map(report::of_file));
+        let is_many = self.is_for_many || files.len() > 1;
         match format {
-            Format::Json if reports.len() == 1 => plans.map(|plan| plan.json.as_str()).collect(),
-            Format::Json => plans.map(|plan| plan.json_line.clone() + "\n").collect(),
+            Format::Json if files.len() == 1 => plans.map(PlanView::json).collect(),
+            Format::Json => plans.map(|plan| plan.json_line() + "\n").collect(),
             Format::Text => {
-                reports.map(|document| report::text(document, depth)).collect::<Vec<_>>().join("\n")
+                reports.map(|report| report::text(&report, depth)).collect::<Vec<_>>().join("\n")
             }
-            Format::Markdown => reports.map(report::markdown).collect::<Vec<_>>().join("\n"),
-            Format::Html => report::html_page(&self.reports),
-            Format::Github => reports.map(report::github).collect(),
-            Format::Gitlab => {
-                report::gitlab_totals(&plans.map(|plan| plan.summary).collect::<Vec<_>>())
-            }
-            Format::Dot => plans.map(|plan| report::dot_graph(&plan.steps)).collect(),
-            Format::Mermaid => report::mermaid(&self.plans),
+            // An overview of no files would say "No changes." about clusters that were not planned.
+            Format::Markdown | Format::Html if files.is_empty() => String::new(),
+            Format::Markdown if is_many => report::markdown_overview(files),
+            Format::Markdown => reports.map(|report| report::markdown(&report)).collect(),
+            Format::Html if is_many => report::html_overview(files),
+            Format::Html => reports.map(|report| report::html(&report)).collect(),
+            Format::Github => reports.map(|report| report::github(&report)).collect(),
+            Format::Gitlab => report::gitlab_totals(files),
+            Format::Dot => plans.map(report::dot_graph).collect(),
+            Format::Mermaid => report::mermaid(files),
         }
     }
 

@@ -43,15 +43,17 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
     let planning = tasks.clone().map(|task| Box::pin(task.plan(console)));
     let plans = block_on(async { Ok(fleet::concurrently(planning).await) })?;
 
-    let (mut results, mut exits) = (Results::default(), Vec::new());
+    let mut results = if is_one { Results::default() } else { Results::for_many() };
+    let mut exits = Vec::new();
     for (task, made) in tasks.zip(with_duplicates(plans, &files, &fleet)) {
         if args.output.format == Format::Text && !exits.is_empty() {
             console.print("\n")?;
         }
         exits.push(match made {
             Ok(plan) => {
-                results.add_plan(&plan);
-                task.finish(&plan, console)?
+                let exit = task.finish(&plan, console)?;
+                results.add_plan(plan);
+                exit
             }
             Err(findings) => {
                 results.add_failure(&task.file.path.to_string_lossy(), &findings);

@@ -8,24 +8,47 @@ use sha2::{Digest as _, Sha256};
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::{Style, Text};
 use crate::report::aligned::bare;
+use crate::report::overview::{self, Group, Overview};
 use crate::report::{
-    Cell, Column, Depth, Report, Row, Section, can_lose, chart, explanation, label,
+    Cell, Column, Planned, Report, Row, Section, can_lose, chart, explanation, label,
 };
 
 pub(super) const STYLE: &str = include_str!("style.css");
 
+const OVERVIEW_STYLE: &str = include_str!("overview/style.css");
+
 /// Writes the report.
 pub fn html(report: &Report) -> String {
-    html_page(std::slice::from_ref(report))
+    let title = format!("{} · {}", bare(&report.subject), report.headline.as_str());
+    page(&title, STYLE, &body(report))
 }
 
-/// Writes reports on one page.
-pub(crate) fn html_page(reports: &[Report]) -> String {
-    let title = match reports {
-        [report] => format!("{} · {}", bare(&report.subject), report.headline.as_str()),
-        _ => format!("{} clusters", reports.len()),
+/// One page for many files.
+pub(crate) fn html_overview(files: &[Planned]) -> String {
+    let overview = Overview::new(files);
+    let (subject, headline) = (overview.subject(), overview.headline());
+    let (unchanged, others): (Vec<_>, Vec<_>) =
+        overview.groups.iter().partition(|group| group.is_unchanged());
+    let (mut rows, mut folded_rows) = (Vec::new(), Vec::new());
+    for group in &overview.groups {
+        for cluster in &group.clusters {
+            let row = cluster.row(Some(group.number));
+            if cluster.is_folded() { &mut folded_rows } else { &mut rows }.push(row);
+        }
+    }
+    let body = html! {
+        header {
+            p { "etcdplan · " (subject) }
+            h1.refused[overview.is_blocked()] { (headline) }
+        }
+        main {
+            (clusters(rows, &others))
+            @if !unchanged.is_empty() {
+                details { summary { (overview.unchanged()) } (clusters(folded_rows, &unchanged)) }
+            }
+        }
     };
-    page(&title, STYLE, &html! { @for report in reports { (body(report)) } })
+    page(&format!("{subject} · {headline}"), &[STYLE, OVERVIEW_STYLE].concat(), &body)
 }
 
 /// A whole page, which may use this style sheet and load nothing else.
@@ -55,10 +78,36 @@ fn body(report: &Report) -> Markup {
             h1 class=[worst.map(class)] { (inline(&report.headline)) }
             @for note in &report.notes { p { (inline(note)) } }
         }
-        main {
-            @for finding in &super::without_repeats(&report.findings) { (self::finding(label(finding.severity), finding)) }
-            @for section in &report.sections { (self::section(section)) }
+        main { (findings_and_sections(report)) }
+        (facts(report))
+    }
+}
+
+/// A table of clusters, and the report of each group.
+fn clusters(rows: Vec<Row>, groups: &[&Group]) -> Markup {
+    html! {
+        // On a narrow screen the table scrolls, which a keyboard can do only if it takes the focus.
+        @if !rows.is_empty() { div.overview tabindex="0" { (table(&overview::table(rows))) } }
+        @for report in groups.iter().filter_map(|group| group.report(group.clusters.len())) {
+            article {
+                h2.title { (inline(&report.subject)) " · " (inline(&report.headline)) }
+                @for note in &report.notes { p { (inline(note)) } }
+                (findings_and_sections(&report))
+                @if !report.facts.is_empty() { (facts(&report)) }
+            }
         }
+    }
+}
+
+fn findings_and_sections(report: &Report) -> Markup {
+    html! {
+        @for finding in &super::without_repeats(&report.findings) { (self::finding(label(finding.severity), finding)) }
+        @for section in &report.sections { (self::section(section)) }
+    }
+}
+
+fn facts(report: &Report) -> Markup {
+    html! {
         footer {
             @for (name, fact) in &report.facts {
                 span { (name) " " code { (fact.as_str()) } } " "
@@ -88,7 +137,7 @@ pub(super) fn finding(label: &str, finding: &Finding) -> Markup {
 pub(super) fn section(section: &Section) -> Markup {
     let body = if section.columns.len() == 1 { difference(section) } else { table(section) };
     html! {
-        @if section.depth == Depth::Verbose {
+        @if section.is_folded() {
             details { summary { (section.title) } (body) }
         } @else {
             section { h2 { (section.title) } (body) }

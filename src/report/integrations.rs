@@ -9,15 +9,20 @@ use crate::base::finding::Severity;
 use crate::base::text::Text;
 use crate::plan::{Plan, Summary};
 use crate::report::aligned::bare;
+use crate::report::plan::{CLUSTER, FILE, REFUSED};
 use crate::report::view::graph;
-use crate::report::{GraphStep, PlanView, Report, explanation, settings};
+use crate::report::{GraphStep, PlanView, Planned, Report, explanation, of_file, settings};
 
 /// The steps as a graph, with the reasons for their order: `etcdplan plan … --format dot | dot -Tsvg`.
 pub fn dot(plan: &Plan) -> String {
-    dot_graph(&graph(plan))
+    dot_steps(&graph(plan), plan.applyable)
 }
 
-pub(crate) fn dot_graph(steps: &[GraphStep]) -> String {
+pub(crate) fn dot_graph(plan: &PlanView) -> String {
+    dot_steps(&plan.steps(), plan.is_applyable())
+}
+
+fn dot_steps(steps: &[GraphStep], is_applyable: bool) -> String {
     let (mut graph, mut nodes) = (DiGraph::new(), BTreeMap::new());
     for step in steps {
         let node = graph.add_node(bare(&step.title));
@@ -28,18 +33,26 @@ pub(crate) fn dot_graph(steps: &[GraphStep]) -> String {
         }
         nodes.insert(step.id, node);
     }
-    Dot::new(&graph).to_string()
+    let text = Dot::new(&graph).to_string();
+    if is_applyable {
+        return text;
+    }
+    // An empty graph would mean that there are no changes. Each node is a step, so this is the label of the graph.
+    text.replacen('{', &format!("{{\n    label=\"{REFUSED}\""), 1)
 }
 
 /// The same graph for Mermaid, which GitHub and GitLab draw.
-pub(crate) fn mermaid(plans: &[PlanView]) -> String {
+pub(crate) fn mermaid(files: &[Planned]) -> String {
     let mut lines = vec!["flowchart TD".to_owned()];
-    for (number, plan) in (1..).zip(plans) {
-        lines.push(format!("  subgraph c{number} [{}]", quoted(&plan.cluster)));
-        if plan.steps.is_empty() {
-            lines.push(format!("    c{number}s0[{}]", quoted(result(&plan.report))));
+    for (number, file) in (1..).zip(files) {
+        let (report, steps) =
+            (of_file(file), file.as_ref().map(PlanView::steps).unwrap_or_default());
+        let name = report.fact(CLUSTER).or(report.fact(FILE)).unwrap_or_default();
+        lines.push(format!("  subgraph c{number} [{}]", quoted(name)));
+        if steps.is_empty() || !file.as_ref().is_ok_and(PlanView::is_applyable) {
+            lines.push(format!("    c{number}s0[{}]", quoted(result(&report))));
         }
-        for step in &plan.steps {
+        for step in &steps {
             lines.push(format!("    c{number}s{}[{}]", step.id, quoted(step.title.clone())));
             for before in &step.depends_on {
                 let (from, reason, to) = (before.step, quoted(&before.reason), step.id);
@@ -66,21 +79,30 @@ fn quoted(text: impl Into<Text>) -> String {
 
 /// The counts, as GitLab shows them in a merge request (`artifacts:reports:terraform`).
 pub fn gitlab(plan: &Plan) -> String {
-    gitlab_totals(&[plan.summary])
+    totals(&[plan.summary], usize::from(!plan.applyable))
 }
 
-pub(crate) fn gitlab_totals(plans: &[Summary]) -> String {
+pub(crate) fn gitlab_totals(files: &[Planned]) -> String {
+    let plans = files.iter().flatten();
+    let applyable = plans.clone().filter(|plan| plan.is_applyable()).count();
+    totals(&plans.map(PlanView::summary).collect::<Vec<_>>(), files.len() - applyable)
+}
+
+/// `failed` counts the files that have no plan, or a refused one. Without it, their zeros would mean no changes.
+fn totals(plans: &[Summary], failed: usize) -> String {
     let sum = |of: fn(Summary) -> usize| plans.iter().copied().map(of).sum::<usize>();
     let (add, change, destroy) =
         (sum(|summary| summary.add), sum(|summary| summary.change), sum(|summary| summary.destroy));
-    format!("{}\n", serde_json::json!({ "create": add, "update": change, "delete": destroy }))
+    let mut totals = BTreeMap::from([("create", add), ("update", change), ("delete", destroy)]);
+    totals.extend((failed > 0).then_some(("failed", failed)));
+    format!("{}\n", serde_json::json!(totals))
 }
 
 /// The findings, the notes and the headline as annotations, which GitHub shows beside the lines of a change.
 ///
 /// <https://docs.github.com/en/actions/reference/workflows-and-actions/workflow-commands>
 pub fn github(report: &Report) -> String {
-    let file = report.facts.iter().find(|(name, _)| *name == "file").map(|(_, file)| file.as_str());
+    let file = report.fact(FILE);
     let findings = report.findings.iter().map(|finding| {
         let command = if finding.severity == Severity::Warning { "warning" } else { "error" };
         let place = match finding.at.first() {

@@ -1,5 +1,8 @@
 //! The report as a comment on GitHub or GitLab.
 
+mod advice;
+mod many;
+
 use std::fmt::Write as _;
 use std::iter;
 
@@ -8,10 +11,16 @@ use anstyle::Style as Ink;
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::{Style, Text};
 use crate::report::aligned::aligned;
-use crate::report::{Column, Depth, Report, Section, explanation, label};
+use crate::report::plan::CHANGE;
+use crate::report::{Column, Report, Row, Section, label, shortened, without_repeats};
+
+pub(crate) use many::markdown_overview;
 
 /// How long a comment may be, in bytes: GitHub takes 65,536 characters.
 const LIMIT: usize = 60_000;
+
+/// How much of a heading or a fact is written, in bytes. Everything else can be omitted to keep the limit.
+const LINE: usize = 1024;
 
 /// A table with more rows is collapsed.
 const LONG: usize = 20;
@@ -19,37 +28,99 @@ const LONG: usize = 20;
 /// An invisible separator that prevents automatic links.
 const BREAK: &str = "<!---->";
 
-/// Writes the report. Parts that exceed the size limit are omitted and listed; findings have priority.
-pub fn markdown(report: &Report) -> String {
-    let (subject, headline) = (inline(&report.subject), inline(&report.headline));
-    let mut comment = format!("{}\n### {subject} · {headline}\n\n", marker(report));
-    comment.extend(report.notes.iter().map(|note| inline(note) + "\n\n"));
-
-    let findings = super::without_repeats(&report.findings);
-    let findings = findings.iter().map(|finding| (&*finding.code, alert(finding)));
-    let sections = report.sections.iter().map(|part| (part.title, section(part)));
-    let mut left_out = Vec::new();
-    for (name, part) in findings.chain(sections) {
-        if comment.len() + part.len() <= LIMIT {
-            comment += &part;
-        } else if !left_out.contains(&name) {
-            left_out.push(name);
-        }
-    }
-    if !left_out.is_empty() {
-        let names = inline(&left_out.join(", ").into());
-        comment.extend(["**Omitted to fit the comment size limit:** ", &names, "\n\n"]);
-    }
-    let facts = report.facts.iter();
-    let facts: Vec<_> =
-        facts.map(|(name, fact)| format!("{name} {}", code(fact.as_str()))).collect();
-    comment + "<sub>" + &facts.join(" · ") + "</sub>\n"
+/// A piece of a comment that is shown whole or not at all.
+struct Part {
+    name: String,
+    is_section: bool,
+    text: String,
 }
 
-/// The first line, which lets tools find the comment again: `<!-- etcdplan:v1 cluster=prod-eu id=… -->`.
-fn marker(report: &Report) -> String {
-    let facts = report.facts.iter().map(|(name, fact)| format!("{name}={} ", word(fact.as_str())));
-    format!("<!-- etcdplan:v1 {}-->", facts.collect::<String>())
+/// Writes the report. Parts that exceed the size limit are omitted and listed; findings have priority. A change that
+/// is not shown whole gets no id, because nobody can have reviewed it.
+pub fn markdown(report: &Report) -> String {
+    let mut parts = parts(report);
+    let whole = comment(report, &parts, None);
+    if whole.len() <= LIMIT {
+        return whole;
+    }
+    let longest_notice = omissions(report, &parts);
+    let mut room = LIMIT.saturating_sub(comment(report, &[], Some(longest_notice)).len());
+    let mut omitted = Vec::new();
+    for is_section in [false, true] {
+        omitted.extend(parts.extract_if(.., |part| {
+            if part.is_section != is_section {
+                return false;
+            }
+            let left = room.checked_sub(part.text.len());
+            room = left.unwrap_or(room);
+            left.is_none()
+        }));
+    }
+    comment(report, &parts, Some(omissions(report, &omitted)))
+}
+
+/// What a reviewer reads, in order: why the plan is refused, the diff, the warnings, the steps, and the notes.
+fn parts(report: &Report) -> Vec<Part> {
+    let findings = without_repeats(&report.findings);
+    let (warnings, blockers): (Vec<_>, Vec<_>) =
+        findings.iter().partition(|finding| finding.severity == Severity::Warning);
+    let (folded, open): (Vec<_>, Vec<_>) =
+        report.sections.iter().partition(|section| section.is_folded());
+    let (tables, diffs): (Vec<_>, Vec<_>) =
+        open.into_iter().partition(|section| section.has_numbers());
+    let notes = report.notes.iter().filter_map(advice::note);
+
+    let mut parts: Vec<_> = blockers.into_iter().map(alert).collect();
+    parts.extend(diffs.into_iter().map(section));
+    parts.extend(warnings.into_iter().map(alert));
+    parts.extend(tables.into_iter().map(section));
+    parts.extend(notes.map(|note| Part {
+        name: "notes".to_owned(),
+        is_section: false,
+        text: inline(&note) + "\n\n",
+    }));
+    parts.extend(folded.into_iter().map(section));
+    parts
+}
+
+fn comment(report: &Report, parts: &[Part], omissions: Option<String>) -> String {
+    let is_whole = omissions.is_none();
+    let facts = report.facts.iter().filter(|(name, _)| is_whole || *name != CHANGE);
+    let mut comment = format!("{}### {}\n\n", marker(facts.clone()), heading(report));
+    comment.extend(omissions);
+    comment.extend(parts.iter().map(|part| part.text.as_str()));
+    let facts =
+        facts.map(|(name, fact)| format!("{name} {}", code(&shortened(fact.as_str(), LINE))));
+    comment + "<sub>" + &facts.collect::<Vec<_>>().join(" · ") + "</sub>\n"
+}
+
+fn heading(report: &Report) -> String {
+    let subject = shortened(report.subject.as_str(), LINE).into();
+    format!("{} · {}", inline(&subject), inline(&report.headline))
+}
+
+fn omissions(report: &Report, omitted: &[Part]) -> String {
+    let mut names = Vec::new();
+    for Part { name, .. } in omitted {
+        if !names.contains(&name.as_str()) {
+            names.push(name.as_str());
+        }
+    }
+    let names = inline(&names.join(", ").into());
+    let way_on = if report.fact(CHANGE).is_some() {
+        "> - a change that is not shown whole has no id here, so merging does not apply it\n\
+         > - help: split the change into smaller pull requests, or review and apply it in a manual run"
+    } else {
+        "> - help: a manual run prints all of it"
+    };
+    format!("> [!CAUTION]\n> **Omitted to fit the comment size limit:** {names}\n{way_on}\n\n")
+}
+
+/// An invisible line, from which tools read the facts: `<!-- etcdplan:v1 cluster=prod-eu id=… -->`.
+fn marker<'r>(facts: impl Iterator<Item = &'r (&'static str, Text)>) -> String {
+    let facts =
+        facts.map(|(name, fact)| format!("{name}={} ", word(&shortened(fact.as_str(), LINE))));
+    format!("<!-- etcdplan:v1 {}-->\n", facts.collect::<String>())
 }
 
 /// Percent-encodes text as one word for an HTML comment, where `--` would end the comment.
@@ -71,25 +142,27 @@ fn word(text: &str) -> String {
 }
 
 /// A finding in a coloured box.
-fn alert(finding: &Finding) -> String {
+fn alert(finding: &Finding) -> Part {
     let colour = if finding.severity == Severity::Warning { "WARNING" } else { "CAUTION" };
     let (label, message) = (label(finding.severity), inline(&finding.message));
-    let lines = explanation(finding);
+    let lines = advice::explanation(finding);
     let lines = lines.iter().map(|line| format!("> - {}\n", inline(line)));
     let head = format!("> [!{colour}]\n> **{label}{message}** {}\n", code(&finding.code));
-    iter::once(head).chain(lines).chain(["\n".to_owned()]).collect()
+    let text = iter::once(head).chain(lines).chain(["\n".to_owned()]).collect();
+    Part { name: finding.code.to_string(), is_section: false, text }
 }
 
-fn section(section: &Section) -> String {
+fn section(section: &Section) -> Part {
     // Members read best as a coloured diff, and numbers as a table.
     let section = section.in_numbers();
     let body = if section.has_numbers() { table(&section) } else { difference(&section) };
     let title = section.title;
-    if section.depth == Depth::Verbose || section.rows.len() > LONG {
+    let text = if section.is_folded() || (section.has_numbers() && section.rows.len() > LONG) {
         format!("<details><summary>{title}</summary>\n\n{body}\n</details>\n\n")
     } else {
         format!("**{title}**\n\n{body}\n")
-    }
+    };
+    Part { name: title.to_owned(), is_section: true, text }
 }
 
 fn difference(section: &Section) -> String {
@@ -112,17 +185,18 @@ fn table(section: &Section) -> String {
     });
     let sign = is_signed.then_some(("", "---"));
     let (headings, rules): (Vec<_>, Vec<_>) = sign.into_iter().chain(columns).unzip();
-    let row = |cells: &[String]| format!("| {} |\n", cells.join(" | "));
-    let rows = section.rows.iter().map(|line| {
-        let sign = is_signed.then(|| code(line.sign.symbol()));
-        let cells = line.cells.iter().map(|cell| match inline(&cell.text) {
-            text if cell.is_alarming => format!("**{text}**"),
-            text => text,
-        });
-        row(&sign.into_iter().chain(cells).collect::<Vec<_>>())
-    });
+    let rows = section.rows.iter().map(|row| table_row(row, is_signed));
     let head = [headings, rules].map(|cells| format!("| {} |\n", cells.join(" | ")));
     head.into_iter().chain(rows).collect()
+}
+
+fn table_row(row: &Row, is_signed: bool) -> String {
+    let sign = is_signed.then(|| code(row.sign.symbol()));
+    let cells = row.cells.iter().map(|cell| match inline(&cell.text) {
+        text if cell.is_alarming => format!("**{text}**"),
+        text => text,
+    });
+    format!("| {} |\n", sign.into_iter().chain(cells).collect::<Vec<_>>().join(" | "))
 }
 
 /// Escapes inline text so that none of it becomes markup, a link or a mention.

@@ -1,5 +1,7 @@
 //! The members before and after, and how clients reach them.
 
+use std::collections::BTreeSet;
+
 use similar::{ChangeTag, TextDiff};
 
 use crate::base::text::Text;
@@ -12,6 +14,8 @@ use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 use crate::plan::summary::Turnover;
 use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
+
+pub(super) const TITLE: &str = "Members";
 
 /// The members before and after the plan.
 pub(super) fn members(plan: &Document) -> Section {
@@ -43,7 +47,7 @@ pub(super) fn members(plan: &Document) -> Section {
         if plan.steps.is_empty() && plan.applyable { Depth::Verbose } else { Depth::Normal };
     let columns = ["member", "peer URL", "state"].map(Column::Text).into();
     let rows = rows.into_iter().map(|(_, row)| row).collect();
-    Section { title: "Members", depth, columns, rows }
+    Section { title: TITLE, depth, columns, rows }
 }
 
 /// The state to show for a member. A recovery models some members as having no data although they may have it, and some
@@ -79,6 +83,21 @@ pub(super) fn condition(member: &LiveMember) -> String {
         Health::Unknown if member.connected => "not answering".to_owned(),
         health => health.to_string(),
     }
+}
+
+/// The versions of etcd that the plan replaces, and the new one. The steps name only the new one.
+pub(super) fn versions(plan: &Plan) -> Option<Section> {
+    let mut lines = BTreeSet::new();
+    for step in &plan.steps {
+        let old = step.member_id.and_then(|id| plan.base.member(id)?.version);
+        let new = step.op().started_version(plan.topology.cluster.version);
+        if let Some((old, new)) = old.zip(new).filter(|(old, new)| old != new) {
+            lines.extend([(Sign::Remove, old), (Sign::Add, new)]);
+        }
+    }
+    let rows = lines.into_iter().map(|(sign, version)| Row::new(sign, [format!("etcd {version}")]));
+    let (columns, rows) = (vec![Column::Text("")], rows.collect::<Vec<_>>());
+    (!rows.is_empty()).then_some(Section { title: "Version", depth: Depth::Verbose, columns, rows })
 }
 
 /// Where clients reach the cluster, if that changes.

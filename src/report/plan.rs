@@ -23,13 +23,13 @@ use crate::topology::Hook;
 /// The report of a plan, whether it has changes, has none, or is refused.
 pub fn of_plan(plan: &Document) -> Report {
     let facts = [
-        ("cluster", (&plan.topology.cluster.name).into()),
+        (CLUSTER, (&plan.topology.cluster.name).into()),
         ("id", plan.base.cluster_id.into()),
         ("plan", (&plan.plan_id).into()),
-        ("file", (&plan.source.file).into()),
+        (FILE, (&plan.source.file).into()),
         ("seen", (&plan.created_at).into()),
     ];
-    let change = plan.change_id().map(|id| ("change", id.into()));
+    let change = plan.change_id().map(|id| (CHANGE, id.into()));
     let state = outage(plan).map(|words| (STATE, words.into()));
     let is_settled = plan.applyable && plan.steps.is_empty();
     let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
@@ -49,6 +49,11 @@ pub fn of_plan(plan: &Document) -> Report {
         sections: sections.flatten().collect(),
     }
 }
+
+/// The names of the facts that tell clusters and their changes apart.
+pub(super) const CLUSTER: &str = "cluster";
+pub(super) const FILE: &str = "file";
+pub(super) const CHANGE: &str = "change";
 
 /// The name of the fact that a plan has during an [`outage`]. Markdown and HTML end with the facts.
 pub(super) const STATE: &str = "state";
@@ -81,24 +86,28 @@ fn unreported(problems: &[Finding], plan: &Document) -> impl Iterator<Item = Fin
 pub fn failure(file: &str, findings: &[Finding]) -> Report {
     Report {
         subject: code(file).into(),
-        facts: vec![("file", file.into())],
-        headline: NO_PLAN.into(),
+        facts: vec![(FILE, file.into())],
+        headline: FAILED.into(),
         notes: Vec::new(),
         findings: findings.to_vec(),
         sections: Vec::new(),
     }
 }
 
-const NO_PLAN: &str = "No plan: nothing was changed.";
+pub(super) const NO_CHANGES: &str = "No changes.";
+
+// These must not read like `No changes.`, nor begin like a finding, which scripts search for.
+pub(super) const REFUSED: &str = "The plan is refused, and cannot be applied.";
+const FAILED: &str = "Failed: there is no plan to apply.";
 
 /// Other tools match on `No changes.` and `Plan: …`.
 pub(crate) fn headline(summary: Summary, applyable: bool) -> Text {
     let Summary { add, change, destroy, steps, .. } = summary;
     if !applyable {
-        return NO_PLAN.into();
+        return REFUSED.into();
     }
     if steps == 0 {
-        return "No changes.".into();
+        return NO_CHANGES.into();
     }
     format!("Plan: {add} to add, {change} to change, {destroy} to destroy.").into()
 }
@@ -234,10 +243,12 @@ fn removed_data(plan: &Document) -> Option<String> {
     })
 }
 
+pub(super) const UPDATE_CLIENTS: &str = "To update your clients first, stop after step ";
+
 /// Clients keep lists of endpoints: they need the new ones before the old ones are gone.
 fn departure(plan: &Plan) -> Option<String> {
     let step = plan.last_step_before_departure()?;
-    Some(format!("To update your clients first, stop after step {step}: `--until {step}`."))
+    Some(format!("{UPDATE_CLIENTS}{step}: `--until {step}`."))
 }
 
 /// A note on the members that a recovery treats as lost without having inspected them.

@@ -1,22 +1,28 @@
-//! What the output formats need of a plan.
+//! What the output formats need of a plan. Each part is made only when a format asks for it.
+
+use serde_json::Value;
 
 use crate::base::json;
 use crate::base::text::Text;
 use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
-use crate::report::{Report, alternatives, of_plan, recorded_settings, settings, title};
+use crate::report::{Report, alternatives, members, of_plan, recorded_settings, settings, title};
 
-/// A plan, ready for every format.
+/// A plan of any format.
 #[derive(Clone, Debug)]
-pub(crate) struct PlanView {
-    /// The cluster's name.
-    pub(crate) cluster: String,
-    pub(crate) json: String,
-    /// The same on one line.
-    pub(crate) json_line: String,
+pub(crate) enum PlanView {
+    Current(Box<Document>),
+    Format1(Box<Format1View>),
+}
+
+/// A plan of the first release, which only `compat/` can interpret.
+#[derive(Clone, Debug)]
+pub(crate) struct Format1View {
+    pub(crate) json: Value,
     pub(crate) report: Report,
     pub(crate) steps: Vec<GraphStep>,
     pub(crate) summary: Summary,
+    pub(crate) applyable: bool,
 }
 
 /// A step, as a graph shows it.
@@ -27,29 +33,89 @@ pub(crate) struct GraphStep {
     pub(crate) depends_on: Vec<Dependency>,
 }
 
+/// The plan of a file, or the report of why it has none.
+pub(crate) type Planned = Result<PlanView, Report>;
+
 impl From<&Document> for PlanView {
     fn from(plan: &Document) -> Self {
-        let mut report = of_plan(plan);
-        report.sections.extend(settings::section(plan));
-        // In an outage, nothing must follow the note that says so.
-        if report.outage().is_none() {
-            report.notes.extend(settings::not_compared(plan));
-            report.notes.extend(recorded_settings::notes(plan));
-        }
-        let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| {
-            let title = settings::titled(plan, step, &shown.title);
-            let title = title.as_str().to_owned() + &alternatives::suffix(plan, step);
-            GraphStep { title: title.into(), ..shown }
-        });
-        Self {
-            cluster: plan.topology.cluster.name.clone(),
-            json: json::write(plan),
-            json_line: serde_json::to_string(plan).unwrap_or_default(),
-            report,
-            steps: steps.collect(),
-            summary: plan.summary,
+        plan.clone().into()
+    }
+}
+
+impl From<Document> for PlanView {
+    fn from(plan: Document) -> Self {
+        Self::Current(Box::new(plan))
+    }
+}
+
+impl PlanView {
+    pub(crate) fn json(&self) -> String {
+        match self {
+            Self::Current(plan) => json::write(plan),
+            Self::Format1(plan) => json::write(&plan.json),
         }
     }
+
+    /// The JSON on one line.
+    pub(crate) fn json_line(&self) -> String {
+        match self {
+            Self::Current(plan) => serde_json::to_string(plan).unwrap_or_default(),
+            Self::Format1(plan) => plan.json.to_string(),
+        }
+    }
+
+    pub(crate) fn report(&self) -> Report {
+        match self {
+            Self::Current(plan) => whole_report(plan),
+            Self::Format1(plan) => plan.report.clone(),
+        }
+    }
+
+    pub(super) fn steps(&self) -> Vec<GraphStep> {
+        match self {
+            Self::Current(plan) => whole_graph(plan),
+            Self::Format1(plan) => plan.steps.clone(),
+        }
+    }
+
+    pub(super) fn summary(&self) -> Summary {
+        match self {
+            Self::Current(plan) => plan.summary,
+            Self::Format1(plan) => plan.summary,
+        }
+    }
+
+    pub(super) fn is_applyable(&self) -> bool {
+        match self {
+            Self::Current(plan) => plan.applyable,
+            Self::Format1(plan) => plan.applyable,
+        }
+    }
+}
+
+pub(crate) fn of_file(planned: &Planned) -> Report {
+    planned.as_ref().map_or_else(Report::clone, PlanView::report)
+}
+
+fn whole_report(plan: &Document) -> Report {
+    let mut report = of_plan(plan);
+    report.sections.extend(members::versions(plan));
+    report.sections.extend(settings::section(plan));
+    // In an outage, nothing must follow the note that says so.
+    if report.outage().is_none() {
+        report.notes.extend(settings::not_compared(plan));
+        report.notes.extend(recorded_settings::notes(plan));
+    }
+    report
+}
+
+fn whole_graph(plan: &Document) -> Vec<GraphStep> {
+    let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| {
+        let title = settings::titled(plan, step, &shown.title);
+        let title = title.as_str().to_owned() + &alternatives::suffix(plan, step);
+        GraphStep { title: title.into(), ..shown }
+    });
+    steps.collect()
 }
 
 pub(super) fn graph(plan: &Plan) -> Vec<GraphStep> {

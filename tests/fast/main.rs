@@ -18,6 +18,7 @@ mod advice;
 mod certificates;
 mod change_ids;
 mod codes;
+mod comments;
 mod data;
 mod doctor;
 mod documents;

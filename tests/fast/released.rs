@@ -117,7 +117,7 @@ fn plans_are_shown_as_they_were_saved() {
             assert!(text.contains(&letters(words.as_str().unwrap())), "{file:?} lacks {words}");
         }
         let graph = shown("dot");
-        let nodes = graph.lines().filter(|line| line.contains("label") && !line.contains("->"));
+        let nodes = graph.lines().filter(|line| line.contains("[ label") && !line.contains("->"));
         assert_eq!(nodes.count(), steps.len());
         assert!(shown("html").contains(saved["planID"].as_str().unwrap()));
     }

@@ -136,7 +136,7 @@ fn invalid_file() -> Finding {
 }
 
 /// Known injection attacks.
-const HOSTILE: [&str; 9] = [
+pub(crate) const HOSTILE: [&str; 9] = [
     "<script>alert(1)</script>",
     "</details></style></title><img src=x onerror=alert(1)>",
     "![x](http://evil.example/x.png) [y](javascript:z)",
@@ -201,7 +201,7 @@ fn named(name: &str, notation: &str) -> Plan {
 }
 
 /// Renders a comment as GitHub does.
-fn rendered(comment: &str) -> String {
+pub(crate) fn rendered(comment: &str) -> String {
     let mut options = comrak::Options::default();
     options.extension.autolink = true;
     options.extension.table = true;
@@ -213,7 +213,7 @@ fn rendered(comment: &str) -> String {
     comrak::markdown_to_html(comment, &options)
 }
 
-fn tags(html: &str) -> String {
+pub(crate) fn tags(html: &str) -> String {
     let ends = |c: char| c.is_whitespace() || c == '>';
     let tags = html.split('<').skip(1).map(|tag| tag.split(ends).next().unwrap());
     // Two kinds of tag are harmless: HTML comments that break up links, and code spans from backticks.
@@ -248,7 +248,7 @@ fn a_comment_has_a_limit() {
     let comment = markdown(&report);
     assert!(comment.len() < 65_536);
     assert_eq!(comment.matches("E0102").count(), 300);
-    let left_out = "**Omitted to fit the comment size limit:** Members, Steps, Client endpoints";
+    let left_out = "**Omitted to fit the comment size limit:** Members, Client endpoints, Steps";
     assert!(comment.contains(left_out), "{comment}");
 }
 

@@ -2,7 +2,6 @@
 
 use serde_json::Value;
 
-use crate::base::json;
 use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::cluster::member::Health;
@@ -11,19 +10,19 @@ use crate::compat::format1::plan::{
 };
 use crate::plan::{Dependency, Performer};
 use crate::report::{
-    Column, Depth, GraphStep, PlanView, Report, Row, Section, Sign, code, headline, outlook,
+    Column, Depth, Format1View, GraphStep, PlanView, Report, Row, Section, Sign, code, headline,
+    outlook,
 };
 
 impl From<&SavedPlan> for PlanView {
     fn from(plan: &SavedPlan) -> Self {
-        Self {
-            cluster: plan.cluster.name.clone(),
-            json: json::write(&plan.json),
-            json_line: plan.json.to_string(),
+        Self::Format1(Box::new(Format1View {
+            json: plan.json.clone(),
             report: plan.report(),
             steps: plan.graph(),
             summary: plan.summary,
-        }
+            applyable: plan.applyable,
+        }))
     }
 }
 

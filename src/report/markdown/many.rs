@@ -1,0 +1,139 @@
+//! One comment for many files. If not everything fits, the room goes to the markers, then to the table, and then to the
+//! reports, each time to the worst clusters first.
+
+use std::collections::BTreeMap;
+
+use crate::report::markdown::{LIMIT, heading, marker, parts, table, table_row};
+use crate::report::overview::{self, Cluster, Group, Overview};
+use crate::report::plan::{CHANGE, CLUSTER, FILE};
+use crate::report::{Planned, counted};
+
+/// Room for the heading, the heads of the tables, the fold, and the warning about what is not shown, in bytes.
+const FRAME: usize = 1200;
+
+/// What the comment has of a group.
+struct Excerpt<'o> {
+    group: &'o Group,
+    /// How many of its clusters have a row.
+    listed: usize,
+    /// How many of those the report is for. Only they get an id.
+    shown: usize,
+    report: String,
+}
+
+pub(crate) fn markdown_overview(files: &[Planned]) -> String {
+    let overview = Overview::new(files);
+    let without_ids: usize =
+        overview.clusters().map(|cluster| short_marker(cluster, false).len()).sum();
+    let marks_all = without_ids <= LIMIT / 2;
+    let room = LIMIT - FRAME - if marks_all { without_ids } else { 0 };
+    let excerpts = excerpts(&overview, room, marks_all);
+
+    let (mut markers, mut rows, mut folded_rows) = (BTreeMap::new(), Vec::new(), Vec::new());
+    let (mut reports, mut folded_reports) = (String::new(), String::new());
+    for Excerpt { group, listed, shown, report } in &excerpts {
+        for (index, cluster) in group.clusters.iter().enumerate() {
+            if index < *listed || marks_all {
+                markers.insert(cluster.position, short_marker(cluster, index < *shown));
+            }
+            if index < *listed {
+                let row = cluster.row((index < *shown).then_some(group.number));
+                if cluster.is_folded() { &mut folded_rows } else { &mut rows }.push(row);
+            }
+        }
+        if group.is_unchanged() { &mut folded_reports } else { &mut reports }.push_str(report);
+    }
+    let [rows, folded_rows] = [rows, folded_rows].map(|rows| {
+        if rows.is_empty() { String::new() } else { table(&overview::table(rows)) + "\n" }
+    });
+
+    let mut comment: String = markers.into_values().collect();
+    let title = format!("### {} · {}\n\n", overview.subject(), overview.headline());
+    comment.extend([title].into_iter().chain(omissions(&excerpts)).chain([rows, reports]));
+    let folded = folded_rows + &folded_reports;
+    if !folded.is_empty() {
+        let title = overview.unchanged();
+        comment.extend(["<details><summary>", &title, "</summary>\n\n", &folded, "</details>\n"]);
+    }
+    comment
+}
+
+/// Shares out the room. If the comment `marks_all` files, the room for their markers is already taken.
+fn excerpts(overview: &Overview, mut room: usize, marks_all: bool) -> Vec<Excerpt<'_>> {
+    let (unchanged, others): (Vec<_>, Vec<_>) =
+        overview.groups.iter().partition(|group| group.is_unchanged());
+    let mut excerpts = Vec::new();
+    // Not even the row of an unchanged cluster takes room from a change.
+    for groups in [others, unchanged] {
+        let for_reports = room / 4;
+        let mut listed = Vec::new();
+        for group in &groups {
+            let mut count = 0;
+            for cluster in &group.clusters {
+                let size = size_of_row(cluster, group.number, marks_all);
+                if room < for_reports + size {
+                    break;
+                }
+                (room, count) = (room - size, count + 1);
+            }
+            listed.push(count);
+        }
+        for (group, listed) in groups.into_iter().zip(listed) {
+            let excerpt = largest_excerpt(group, listed, room);
+            room -= excerpt.report.len();
+            excerpts.push(excerpt);
+        }
+    }
+    excerpts
+}
+
+/// The most that a cluster's row and its marker add, whether or not it gets an id.
+fn size_of_row(cluster: &Cluster, number: usize, is_marked: bool) -> usize {
+    let [shown, omitted] =
+        [Some(number), None].map(|details| table_row(&cluster.row(details), false).len());
+    let taken = if is_marked { short_marker(cluster, false).len() } else { 0 };
+    shown.max(omitted) + short_marker(cluster, true).len() - taken
+}
+
+/// The whole report for as many of a group's listed clusters as fit.
+fn largest_excerpt(group: &Group, listed: usize, room: usize) -> Excerpt<'_> {
+    let fitting = |shown| {
+        let report = group.report(shown)?;
+        let parts = parts(&report).into_iter().map(|part| part.text);
+        let report = format!("#### {}\n\n", heading(&report)) + &parts.collect::<String>();
+        (report.len() <= room).then_some(Excerpt { group, listed, shown, report })
+    };
+    let counts: Vec<_> = (1..listed).collect();
+    let fewer = || fitting(counts.partition_point(|shown| fitting(*shown).is_some()));
+    fitting(listed).or_else(fewer).unwrap_or(Excerpt {
+        group,
+        listed,
+        shown: 0,
+        report: String::new(),
+    })
+}
+
+/// A marker with only those facts that tell the clusters apart.
+fn short_marker(cluster: &Cluster, is_shown: bool) -> String {
+    let is_kept = |name| name == CLUSTER || name == FILE || (name == CHANGE && is_shown);
+    marker(cluster.report.facts.iter().filter(|(name, _)| is_kept(*name)))
+}
+
+fn omissions(excerpts: &[Excerpt<'_>]) -> Option<String> {
+    let (mut omitted, mut unlisted) = (0, 0);
+    for Excerpt { group, listed, shown, .. } in excerpts {
+        omitted += group.clusters.len() - shown;
+        unlisted += group.clusters.len() - listed;
+    }
+    let unlisted = (unlisted > 0).then(|| format!("> - the table also lacks {unlisted} of them\n"));
+    (omitted > 0).then(|| {
+        format!(
+            "> [!CAUTION]\n> **Not shown, to fit the comment size limit: {}**\n{}\
+             > - a change that is not shown has no id here, so merging does not apply it\n\
+             > - help: split the pull request, so that each part touches fewer clusters\n\
+             > - help: review and apply the remaining clusters in a manual run\n\n",
+            counted(omitted, "cluster"),
+            unlisted.unwrap_or_default()
+        )
+    })
+}

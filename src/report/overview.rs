@@ -1,0 +1,217 @@
+//! The plans of many files: a row for each cluster, the worst first, and one report for each group of equal plans.
+
+mod group;
+mod pattern;
+
+use std::cmp::Reverse;
+
+use crate::base::finding::{Finding, Severity};
+use crate::base::text::Text;
+use crate::plan::Summary;
+use crate::report::overview::pattern::Names;
+use crate::report::plan::{CHANGE, CLUSTER, FILE, NO_CHANGES, outage};
+use crate::report::status::problems;
+use crate::report::{
+    Cell, Column, Depth, PlanView, Planned, Report, Row, Section, Sign, code, counted, of_file,
+    shortened, spare_voters,
+};
+use crate::safety::unfinished_apply;
+
+pub(super) use group::Group;
+
+/// How much of a name or a message a row shows, in bytes. The report below the table has all of it.
+const CELL: usize = 100;
+
+pub(super) struct Overview {
+    /// The worst first.
+    pub(super) groups: Vec<Group>,
+}
+
+/// What planning one file has led to.
+pub(super) struct Cluster {
+    /// The position of its file among all files.
+    pub(super) position: usize,
+    pub(super) report: Report,
+    outcome: Outcome,
+    /// What is wrong with the cluster now, whatever the plan does.
+    problem: Option<Text>,
+    summary: Summary,
+    names: Names,
+}
+
+/// The worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Outcome {
+    Failed,
+    Refused,
+    /// Nothing is planned for a cluster that has no quorum.
+    Down,
+    /// Nothing is planned for a cluster that has another problem.
+    NeedsAttention,
+    Changes,
+    UnchangedWithWarnings,
+    Unchanged,
+}
+
+/// A cluster's place in the table. Each field has its worst value first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    outcome: Outcome,
+    is_well: bool,
+    destroys: Reverse<usize>,
+    can_lose: i64,
+}
+
+impl Overview {
+    pub(super) fn new(files: &[Planned]) -> Self {
+        let files = files.iter().enumerate();
+        let mut clusters: Vec<_> =
+            files.map(|(position, file)| Cluster::new(position, file)).collect();
+        clusters.sort_by_key(Cluster::rank);
+        Self { groups: Group::all(clusters) }
+    }
+
+    /// The worst first.
+    pub(super) fn clusters(&self) -> impl Iterator<Item = &Cluster> {
+        self.groups.iter().flat_map(|group| &group.clusters)
+    }
+
+    /// `12 clusters`
+    pub(super) fn subject(&self) -> String {
+        counted(self.clusters().count(), "cluster")
+    }
+
+    /// `1 refused, 3 to change, 8 unchanged.` It is `No changes.` only if that is all there is to say.
+    pub(super) fn headline(&self) -> String {
+        if self.groups.iter().all(Group::is_unchanged) {
+            return NO_CHANGES.to_owned();
+        }
+        let words: Vec<_> = self.clusters().map(|cluster| cluster.outcome.words()).collect();
+        let counts = words.chunk_by(|one, next| one == next);
+        let counts = counts.filter_map(|same| Some(format!("{} {}", same.len(), same.first()?)));
+        counts.collect::<Vec<_>>().join(", ") + "."
+    }
+
+    /// Whether a file has no plan that can be applied.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.clusters().any(|cluster| cluster.outcome <= Outcome::Refused)
+    }
+
+    /// `8 unchanged clusters`: the title of the folded part.
+    pub(super) fn unchanged(&self) -> String {
+        let groups = self.groups.iter().filter(|group| group.is_unchanged());
+        counted(groups.map(|group| group.clusters.len()).sum::<usize>(), "unchanged cluster")
+    }
+}
+
+/// The table for rows from [`Cluster::row`].
+pub(super) fn table(rows: Vec<Row>) -> Section {
+    let [cluster, file, result, change] = ["cluster", "file", "result", "change"].map(Column::Text);
+    let [can_lose, details] = ["can lose", "details"].map(Column::Number);
+    let columns = vec![cluster, file, result, can_lose, details, change];
+    Section { title: "Clusters", depth: Depth::Normal, columns, rows }
+}
+
+impl Cluster {
+    fn new(position: usize, file: &Planned) -> Self {
+        let mut report = of_file(file);
+        let plan = match file {
+            Ok(PlanView::Current(plan)) => Some(&**plan),
+            _ => None,
+        };
+        let problem = plan.and_then(|plan| {
+            let worst = problems(&plan.base).into_iter().chain(unfinished_apply(&plan.base)).next();
+            worst.map(|problem| problem.message)
+        });
+        let summary = file.as_ref().map(PlanView::summary).unwrap_or_default();
+        let outcome = match file {
+            Err(_) if report.findings.iter().all(|found| found.severity < Severity::Error) => {
+                Outcome::Refused
+            }
+            Err(_) => Outcome::Failed,
+            Ok(view) if !view.is_applyable() => Outcome::Refused,
+            _ if summary.steps > 0 => Outcome::Changes,
+            _ if plan.is_some_and(|plan| outage(plan).is_some()) => Outcome::Down,
+            _ if problem.is_some() => Outcome::NeedsAttention,
+            _ if report.findings.is_empty() => Outcome::Unchanged,
+            _ => Outcome::UnchangedWithWarnings,
+        };
+        if outcome > Outcome::Changes {
+            // Members that are well and stay as they are would only take room from the changes.
+            report.sections.retain(|section| !section.is_folded());
+        }
+        let names = Names::new(report.fact(FILE).unwrap_or_default(), plan);
+        Self { position, report, outcome, problem, summary, names }
+    }
+
+    /// Whether even its row is folded away.
+    pub(super) fn is_folded(&self) -> bool {
+        self.outcome == Outcome::Unchanged
+    }
+
+    /// Its row. `details` is the number of the report that shows its plan. Without a report, it gets no id.
+    pub(super) fn row(&self, details: Option<usize>) -> Row {
+        let fact = |name| self.report.fact(name).map(code).unwrap_or_default();
+        let has_plan = self.outcome > Outcome::Refused;
+        let [details, change] = match details {
+            Some(number) => [number.into(), fact(CHANGE).into()],
+            None => ["".into(), Cell { text: "not shown".into(), is_alarming: true }],
+        };
+        let cells = [
+            shortened(&fact(CLUSTER), CELL).into(),
+            fact(FILE).into(),
+            self.result(),
+            if has_plan { spare_voters(self.summary.min_can_lose) } else { "".into() },
+            details,
+            change,
+        ];
+        Row::new(Sign::Same, cells)
+    }
+
+    fn result(&self) -> Cell {
+        let Summary { add, change, destroy, steps, .. } = self.summary;
+        let counts = [(add, "add"), (change, "change"), (destroy, "destroy")].into_iter();
+        let counts = counts.filter(|(count, _)| *count > 0);
+        let counts: Vec<_> = counts.map(|(count, verb)| format!("{count} to {verb}")).collect();
+        let result = match self.outcome {
+            Outcome::Changes if counts.is_empty() => counted(steps, "step"),
+            Outcome::Changes => counts.join(", "),
+            outcome => outcome.words().to_owned(),
+        };
+        let worst = self.report.findings.iter().min_by_key(|finding| Reverse(finding.severity));
+        let message = worst.map(|Finding { message, .. }| message);
+        let (joint, reason) = match self.outcome {
+            Outcome::Failed | Outcome::Refused => (": ", message),
+            Outcome::Down | Outcome::NeedsAttention => (": ", self.problem.as_ref()),
+            Outcome::Changes => ("; ", self.problem.as_ref()),
+            Outcome::UnchangedWithWarnings | Outcome::Unchanged => (", but ", message),
+        };
+        let reason = reason.map(|reason| joint.to_owned() + &shortened(reason.as_str(), CELL));
+        Cell {
+            text: (result + &reason.unwrap_or_default()).into(),
+            is_alarming: self.outcome < Outcome::Changes || self.problem.is_some() || destroy > 0,
+        }
+    }
+
+    fn rank(&self) -> Rank {
+        Rank {
+            outcome: self.outcome,
+            is_well: self.problem.is_none(),
+            destroys: Reverse(self.summary.destroy),
+            can_lose: self.summary.min_can_lose,
+        }
+    }
+}
+
+impl Outcome {
+    const fn words(self) -> &'static str {
+        match self {
+            Self::Failed => "failed",
+            Self::Refused => "refused",
+            Self::Down => "down",
+            Self::NeedsAttention => "in need of attention",
+            Self::Changes => "to change",
+            Self::UnchangedWithWarnings | Self::Unchanged => "unchanged",
+        }
+    }
+}

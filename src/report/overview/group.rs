@@ -1,0 +1,116 @@
+//! Clusters whose plans differ only in names and addresses, and the one report that stands for all of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::finding::Finding;
+use crate::report::overview::pattern::Pattern;
+use crate::report::overview::{Cluster, Outcome};
+use crate::report::plan::{CLUSTER, FILE};
+use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
+
+pub(crate) struct Group {
+    /// Counted from 1. The table refers to it.
+    pub(in crate::report) number: usize,
+    pub(in crate::report) clusters: Vec<Cluster>,
+    plan: Pattern,
+}
+
+/// A finding as its first cluster has it, and the files of all clusters that have it.
+struct SharedFinding<'c> {
+    finding: &'c Finding,
+    pattern: Pattern,
+    files: BTreeMap<usize, &'c str>,
+}
+
+impl Group {
+    /// Groups the clusters, in the order of each group's first cluster.
+    pub(super) fn all(clusters: Vec<Cluster>) -> Vec<Self> {
+        let (mut groups, mut known) = (Vec::<Self>::new(), BTreeMap::new());
+        for cluster in clusters {
+            let Cluster { report, names, outcome, .. } = &cluster;
+            let plan = names.plan(report);
+            // Where the findings are the result, clusters with different findings have nothing in common.
+            let reasons = report.findings.iter().filter(|_| *outcome < Outcome::Changes);
+            let reasons: BTreeSet<_> = reasons.map(|finding| names.finding(finding)).collect();
+            let index =
+                *known.entry((cluster.rank(), plan.clone(), reasons)).or_insert(groups.len());
+            match groups.get_mut(index) {
+                Some(group) => group.clusters.push(cluster),
+                None => groups.push(Self { number: index + 1, clusters: vec![cluster], plan }),
+            }
+        }
+        groups
+    }
+
+    pub(in crate::report) fn is_unchanged(&self) -> bool {
+        self.clusters.iter().all(|cluster| cluster.outcome > Outcome::Changes)
+    }
+
+    /// The report for its first `count` clusters: that of the first one, with all that the others differ in.
+    pub(in crate::report) fn report(&self, count: usize) -> Option<Report> {
+        let clusters = self.clusters.get(..count)?;
+        let mut report = clusters.first()?.report.clone();
+        if count == 1 {
+            report.subject = format!("{}. {}", self.number, report.subject.as_str()).into();
+            return Some(report);
+        }
+        let first = code(report.fact(CLUSTER).or(report.fact(FILE))?);
+        report.subject = format!("{}. {first} and {} more like it", self.number, count - 1).into();
+        // These were not compared, so they may be true of the first cluster alone.
+        report.facts.clear();
+        for row in report.sections.iter_mut().flat_map(|section| &mut section.rows) {
+            row.reasons.clear();
+        }
+        let findings = shared_findings(clusters);
+        let patterns = findings.iter().map(|shared| &shared.pattern).chain([&self.plan]);
+        report.sections.extend(own_names(clusters, &patterns.flat_map(Pattern::gaps).collect()));
+        report.findings = findings.iter().map(|shared| shared.among(count)).collect();
+        Some(report)
+    }
+}
+
+impl SharedFinding<'_> {
+    /// The finding, with its files unless all `count` clusters have it.
+    fn among(&self, count: usize) -> Finding {
+        let only = (self.files.len() < count).then(|| {
+            let files: Vec<_> = self.files.values().map(code).collect();
+            format!("only for {}", files.join(", "))
+        });
+        self.finding.clone().details(only)
+    }
+}
+
+fn shared_findings(clusters: &[Cluster]) -> Vec<SharedFinding<'_>> {
+    let mut all: Vec<SharedFinding<'_>> = Vec::new();
+    for Cluster { position, report, names, .. } in clusters {
+        let file = (*position, report.fact(FILE).unwrap_or_default());
+        for finding in &report.findings {
+            let pattern = names.finding(finding);
+            match all.iter_mut().find(|known| known.pattern == pattern) {
+                Some(known) => known.files.extend([file]),
+                None => all.push(SharedFinding { finding, pattern, files: [file].into() }),
+            }
+        }
+    }
+    all
+}
+
+/// What each cluster has in the gaps of the report. With it, a reader can tell the plan of each cluster.
+fn own_names(clusters: &[Cluster], gaps: &BTreeSet<usize>) -> Option<Section> {
+    let Cluster { names: first, report, .. } = clusters.first()?;
+    let differs = |gap: &&usize| {
+        clusters.iter().any(|cluster| cluster.names.in_gap(**gap) != first.in_gap(**gap))
+    };
+    let gaps: Vec<_> = gaps.iter().filter(differs).collect();
+    let rows = clusters.iter().map(|Cluster { report, names, .. }| {
+        let own: Vec<_> = gaps.iter().map(|gap| names.in_gap(**gap).unwrap_or("-")).collect();
+        Row::new(Sign::Same, [code(report.fact(FILE).unwrap_or_default()), code(own.join(", "))])
+    });
+    (!gaps.is_empty()).then(|| Section {
+        title: "Each cluster's own names, in place of those in the first line",
+        // Which member is destroyed, or which value is written, must not be folded away.
+        depth: if first.are_in_diff(report) { Depth::Normal } else { Depth::Verbose },
+        columns: ["file", "names and addresses"].map(Column::Text).into(),
+        rows: rows.collect(),
+    })
+}

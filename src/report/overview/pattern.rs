@@ -1,0 +1,204 @@
+//! When two clusters have the same plan: their reports are equal once their own names and addresses are left out.
+//!
+//! Members are numbered in the order of the steps, so it does not matter which one leads:
+//!
+//! ```text
+//! restart a2, restart a3, move leadership from a1 to a2, restart a1  ─┬─ restart ①, restart ②,
+//! restart b1, restart b2, move leadership from b3 to b1, restart b3  ─┘  move leadership from ③ to ①, restart ③
+//! ```
+//!
+//! The comparison is of what a reader is shown, so a new note or section counts without a change here. A name that is
+//! not recognized only makes one more group.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::cluster::op::Op;
+use crate::plan::document::Document;
+use crate::report::{Report, Row, Section, Sign, explanation, label, members};
+
+/// The names that are a cluster's own. Equal positions have the same part in equal plans.
+pub(super) struct Names {
+    file: String,
+    /// The members, their hosts, and the cluster's id.
+    numbered: Vec<String>,
+}
+
+/// Text with gaps for names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Pattern(Vec<Piece>);
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Piece {
+    Words(String),
+    File,
+    /// One name, or a list of names. A list is in the order of the alphabet, which means nothing.
+    Gaps(BTreeSet<usize>),
+}
+
+impl Names {
+    pub(super) fn new(file: &str, plan: Option<&Document>) -> Self {
+        let mut names = Self { file: file.to_owned(), numbered: Vec::new() };
+        let Some(plan) = plan else { return names };
+        for step in &plan.steps {
+            names.add(&step.action.member);
+            if let Op::MoveLeader { to } = step.op() {
+                names.add(to);
+            }
+        }
+        let mut live: Vec<_> =
+            plan.base.members.iter().map(|live| (plan.name(live), live)).collect();
+        live.sort_by_key(|(name, live)| (!plan.base.leads(live), name.clone()));
+        for (name, _) in &live {
+            names.add(name);
+        }
+        for member in names.numbered.clone() {
+            let old = live.iter().filter(|(name, _)| **name == *member);
+            let old = old.flat_map(|(_, live)| [&live.peer_urls, &live.client_urls]);
+            let new = plan.topology.member(&member).into_iter();
+            let new = new.flat_map(|entry| [&entry.peer_urls, &entry.client_urls]);
+            for url in old.chain(new).flatten() {
+                names.add(url.host());
+            }
+            let settings = plan.settings().unwrap_or_default();
+            if let Some(own) = settings.iter().find(|own| *own.member == *member) {
+                names.add(&own.host);
+            }
+        }
+        names.add(&plan.base.cluster_id.to_string());
+        names
+    }
+
+    pub(super) fn in_gap(&self, gap: usize) -> Option<&str> {
+        self.numbered.get(gap).map(String::as_str)
+    }
+
+    /// Whether a row that is added or removed has one of the names.
+    pub(super) fn are_in_diff(&self, report: &Report) -> bool {
+        let mut rows = report.sections.iter().flat_map(|section| &section.rows);
+        rows.any(|row| {
+            matches!(row.sign, Sign::Add | Sign::Remove) && self.row(row, false).has_gaps()
+        })
+    }
+
+    /// All of a report but its findings and facts.
+    pub(super) fn plan(&self, report: &Report) -> Pattern {
+        let lines = [&report.headline].into_iter().chain(&report.notes);
+        let lines = lines.map(|line| self.line(line.as_str()));
+        lines.chain(report.sections.iter().map(|section| self.section(section))).collect()
+    }
+
+    pub(super) fn finding(&self, finding: &Finding) -> Pattern {
+        let Finding { severity, code, message, .. } = finding;
+        let head = self.line(&format!("{}{code} {}", label(*severity), message.as_str()));
+        let mut lines: Vec<_> =
+            explanation(finding).iter().map(|line| self.line(line.as_str())).collect();
+        // Lines about one member each are in the order of the members' names.
+        for run in lines.chunk_by_mut(|one, next| one.has_gaps() && next.has_gaps()) {
+            run.sort();
+        }
+        [head].into_iter().chain(lines).collect()
+    }
+
+    fn add(&mut self, name: &str) {
+        if !name.is_empty() && !self.numbered.iter().any(|known| known == name) {
+            self.numbered.push(name.to_owned());
+        }
+    }
+
+    /// A section has a block of rows for each member, in the order of their names. Steps have numbers, so sorting
+    /// the blocks does not lose their order.
+    fn section(&self, section: &Section) -> Pattern {
+        let lists_members = section.title == members::TITLE;
+        let mut blocks = vec![self.line(section.title)];
+        for row in &section.rows {
+            let pattern = self.row(row, lists_members);
+            let begins_block = lists_members || (row.sign == Sign::Same && pattern.has_gaps());
+            match blocks.last_mut().filter(|_| !begins_block) {
+                Some(block) => block.0.extend(pattern.0),
+                None => blocks.push(pattern),
+            }
+        }
+        blocks.get_mut(1..).unwrap_or_default().sort();
+        blocks.into_iter().collect()
+    }
+
+    fn row(&self, row: &Row, is_member: bool) -> Pattern {
+        let cells: Vec<&Text> = match row.cells.as_slice() {
+            // Where a member stays is no part of a change. If its URLs change, another section shows them.
+            [name, _, state] if is_member && matches!(row.sign, Sign::Same | Sign::Change) => {
+                vec![&name.text, &state.text]
+            }
+            cells => cells.iter().map(|cell| &cell.text).collect(),
+        };
+        let cells: Vec<_> = cells.into_iter().map(Text::as_str).collect();
+        let standing = row.standing.map(|now| format!("{}/{}", now.healthy, now.voters));
+        self.line(&[row.sign.symbol(), &cells.join("\t"), &standing.unwrap_or_default()].join("\t"))
+    }
+
+    fn line(&self, line: &str) -> Pattern {
+        let (mut pattern, mut done, mut is_in_word) = (Pattern::default(), 0, false);
+        for (at, character) in line.char_indices() {
+            if at >= done
+                && !is_in_word
+                && let Some((name, piece)) = self.name_at(line, at)
+            {
+                pattern.push(line.get(done..at).unwrap_or_default(), piece);
+                done = at + name.len();
+            }
+            is_in_word = character.is_alphanumeric();
+        }
+        pattern.0.push(Piece::Words([line.get(done..).unwrap_or_default(), "\n"].concat()));
+        pattern
+    }
+
+    /// The longest name that begins here.
+    fn name_at(&self, line: &str, at: usize) -> Option<(&str, Piece)> {
+        let (before, rest) = line.split_at_checked(at)?;
+        let is_here = |name: &str| {
+            let Some(after) = rest.strip_prefix(name) else { return false };
+            // A member named `debug` or `5` must not make two values of a setting look equal.
+            if name.chars().all(char::is_alphabetic) || name.chars().all(char::is_numeric) {
+                return before.ends_with('`') && after.starts_with('`');
+            }
+            !after.starts_with(char::is_alphanumeric)
+        };
+        if is_here(&self.file) {
+            return Some((&self.file, Piece::File));
+        }
+        let names = self.numbered.iter().enumerate().filter(|(_, name)| is_here(name));
+        let (gap, name) = names.max_by_key(|(_, name)| name.len())?;
+        Some((name, Piece::Gaps([gap].into())))
+    }
+}
+
+impl Pattern {
+    /// The positions of the names that were left out.
+    pub(super) fn gaps(&self) -> impl Iterator<Item = usize> {
+        let gaps = self.0.iter().filter_map(|piece| match piece {
+            Piece::Gaps(gaps) => Some(gaps),
+            _ => None,
+        });
+        gaps.flatten().copied()
+    }
+
+    fn has_gaps(&self) -> bool {
+        self.gaps().next().is_some()
+    }
+
+    /// Appends words, and the name that follows them.
+    fn push(&mut self, words: &str, name: Piece) {
+        let continues_list = [", ", " and "].contains(&words.trim_matches('`'));
+        match (self.0.last_mut(), name) {
+            (Some(Piece::Gaps(list)), Piece::Gaps(next)) if continues_list => list.extend(next),
+            (_, name) => self.0.extend([Piece::Words(words.to_owned()), name]),
+        }
+    }
+}
+
+impl FromIterator<Self> for Pattern {
+    fn from_iter<I: IntoIterator<Item = Self>>(parts: I) -> Self {
+        Self(parts.into_iter().flat_map(|part| part.0).collect())
+    }
+}

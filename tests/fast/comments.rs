@@ -1,0 +1,274 @@
+//! The comment and the page for many clusters, and the advice in a comment. `comments.txt` has one whole comment.
+
+use std::fs;
+
+use etcdplan::finding::Finding;
+use etcdplan::json::{self, FORMAT_VERSION};
+use etcdplan::member::ClusterId;
+use etcdplan::observation::{LastApply, Observation};
+use etcdplan::report::{failure, markdown};
+use tempfile::TempDir;
+
+use crate::report::{HOSTILE, rendered, tags};
+use crate::sessions::run;
+
+const LIMIT: usize = 60_000;
+const THREE: &str = "voters=(m1* m2 m3)";
+const SETTING: &str = "policy: { syncSettings: true }\nhost: { env: { ETCD_MAX_WALS: '7' } }";
+/// This only causes a warning.
+const IGNORED: &str = "host: { env: { ETCD_INITIAL_CLUSTER_TOKEN: x } }";
+
+/// One cluster: how it is, and what its file says.
+#[derive(Clone, Copy)]
+struct Site<'a> {
+    live: &'a str,
+    runs: &'a str,
+    is_unfinished: bool,
+    members: &'a [u8],
+    version: &'a str,
+    /// More lines of the file.
+    more: &'a str,
+}
+
+const UNCHANGED: Site<'_> = Site {
+    live: THREE,
+    runs: "3.5.30",
+    is_unfinished: false,
+    members: &[1, 2, 3],
+    version: "3.5.30",
+    more: "",
+};
+const UPGRADE: Site<'_> = Site { version: "3.5.32", ..UNCHANGED };
+const REPLACEMENT: Site<'_> = Site { members: &[1, 2, 4], ..UNCHANGED };
+const REFUSED: Site<'_> = Site { live: "voters=(m1* m2! m3)", ..REPLACEMENT };
+const BROKEN: Site<'_> = Site { more: "polcy: {}", ..UNCHANGED };
+
+/// Files and recordings. Each cluster gets its own id, addresses, and names, which end in `domain`.
+fn repository<'a>(domain: &str, sites: impl IntoIterator<Item = Site<'a>>) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    fs::create_dir(folder.path().join("sites")).unwrap();
+    for (number, site) in (1_u64..).zip(sites) {
+        let name = |member: &str| format!("{member}.s{number}{domain}");
+        let mut live: Observation = site.live.parse().unwrap();
+        live.format_version = FORMAT_VERSION.into();
+        live.observed_at = "2026-11-24T11:55:47Z".into();
+        live.cluster_id = ClusterId(0xa000 + number);
+        live.last_apply = site.is_unfinished.then(|| LastApply {
+            plan_id: "0bee".into(),
+            by: "ci".into(),
+            raft_index: 0,
+            finished: false,
+        });
+        for member in &mut live.members {
+            member.name = member.name.as_deref().map(|old| name(old).into());
+            member.version = site.runs.parse().ok();
+        }
+        let entries = site.members.iter().map(|member| {
+            let (name, host) = (name(&format!("m{member}")), format!("http://10.0.0.{member}"));
+            format!("- {{ name: {name}, peerURLs: [{host}:2380], clientURLs: [{host}:2379] }}\n")
+        });
+        let (Site { version, more, .. }, id) = (site, live.cluster_id);
+        let file = format!(
+            "apiVersion: etcdplan/v1\ncluster: {{ name: s{number}, id: {id}, version: {version} }}\n{more}\nmembers:\n{}",
+            entries.collect::<String>()
+        );
+        let network = format!("10.{}.{}.", number / 256, number % 256);
+        for (end, text) in [("yaml", file), ("json", json::write(&live))] {
+            let path = folder.path().join(format!("sites/s{number:03}.{end}"));
+            fs::write(path, text.replace("10.0.0.", &network)).unwrap();
+        }
+    }
+    folder
+}
+
+fn planned(folder: &TempDir, format: &str) -> String {
+    run(folder.path(), &format!("etcdplan plan -f sites --live sites --format {format} >out"));
+    fs::read_to_string(folder.path().join("out")).unwrap()
+}
+
+fn comment<'a>(sites: impl IntoIterator<Item = Site<'a>>) -> String {
+    planned(&repository("", sites), "markdown")
+}
+
+/// The id in each marker.
+fn ids(comment: &str) -> Vec<Option<&str>> {
+    let markers = comment.lines().take_while(|line| line.starts_with("<!-- etcdplan:v1 "));
+    markers.map(|line| line.split(' ').find_map(|word| word.strip_prefix("change="))).collect()
+}
+
+fn reports(comment: &str) -> usize {
+    comment.matches("\n#### ").count()
+}
+
+#[test]
+fn the_worst_comes_first_and_only_what_is_well_is_folded() {
+    let sites = [
+        UNCHANGED,
+        UPGRADE,
+        Site { live: "voters=(m1 m2 m3*)", ..UPGRADE },
+        REPLACEMENT,
+        REPLACEMENT,
+        Site { is_unfinished: true, ..UNCHANGED },
+        Site { live: "voters=(m1* m2 m3!)", ..UNCHANGED },
+        Site { live: "voters=(m1^ m2! m3!)", ..UNCHANGED },
+        REFUSED,
+        BROKEN,
+        Site { more: IGNORED, ..UNCHANGED },
+        UNCHANGED,
+    ];
+    let folder = repository("", sites);
+    let comment = planned(&folder, "markdown");
+    let mut told = comment.clone();
+    for (number, id) in (1..).zip(ids(&comment)) {
+        told = id.map(|id| told.replace(id, &format!("ID{number}"))).unwrap_or(told);
+    }
+    crate::compare("comments.txt", include_str!("comments.txt"), &told);
+
+    let page = planned(&folder, "html");
+    let (table, rest) = page.split_once("</table>").unwrap();
+    let files: Vec<_> = table.split("sites/s").skip(1).map(|file| &file[..3]).collect();
+    assert_eq!(files.join(" "), "010 009 008 007 006 004 005 002 003 011");
+    assert!(rest.split_once("<summary>3 unchanged clusters").unwrap().1.contains("s012.yaml"));
+    assert_eq!(page.matches("<article>").count(), reports(&comment));
+}
+
+#[test]
+fn a_hundred_equal_changes_are_shown_once_with_all_ids() {
+    let leaders = ["m1", "m2", "m3", "m4", "m5"]
+        .map(|leader| "voters=(m1 m2 m3 m4 m5)".replace(leader, &format!("{leader}*")));
+    let sites = leaders.iter().cycle().take(100);
+    let sites =
+        sites.map(|live| Site { live, members: &[1, 2, 3, 4, 5], more: SETTING, ..UPGRADE });
+    let comment = planned(&repository(".etcd.eu-central-1.compute.internal", sites), "markdown");
+    assert!(comment.len() <= LIMIT);
+    assert_eq!((reports(&comment), ids(&comment).iter().flatten().count()), (1, 100), "{comment}");
+    assert!(comment.contains("+ ETCD_MAX_WALS=7") && !comment.contains("only for"), "{comment}");
+}
+
+#[test]
+fn a_difference_in_substance_is_shown() {
+    let hook = |program| format!("hooks: {{ beforeStop: [{program}] }}");
+    let (drain, reboot, other_value) = (hook("drain"), hook("reboot"), SETTING.replace('7', "8"));
+    let sites = [
+        UPGRADE,
+        Site { version: "3.5.31", ..UPGRADE },
+        Site { runs: "3.5.33", ..UPGRADE },
+        Site { is_unfinished: true, ..UPGRADE },
+        Site { more: &drain, ..UPGRADE },
+        Site { more: &reboot, ..UPGRADE },
+        Site { more: SETTING, ..UPGRADE },
+        Site { more: &other_value, ..UPGRADE },
+        REPLACEMENT,
+        Site { more: "policy: { wipeRemoved: true }", ..REPLACEMENT },
+    ];
+    let comment = comment([sites, sites].concat());
+    assert!(comment.contains("· 20 to change."), "{comment}");
+    assert_eq!(comment.matches("and 1 more like it").count(), sites.len(), "{comment}");
+}
+
+#[test]
+fn a_warning_that_only_some_clusters_have_names_them() {
+    let comment = comment([UPGRADE, Site { more: IGNORED, ..UPGRADE }, UPGRADE]);
+    assert_eq!(reports(&comment), 1, "{comment}");
+    assert!(comment.contains("> - only for `sites/s002.yaml`\n"), "{comment}");
+}
+
+#[test]
+fn a_change_that_is_not_shown_gets_no_id() {
+    let hooks = [70_000, 25_000, 25_001, 25_002, 1]
+        .map(|length| format!("hooks: {{ beforeStop: [{}] }}", "x".repeat(length)));
+    let folder = repository("", hooks.iter().map(|more| Site { more, ..UPGRADE }));
+    let (comment, plans) = (planned(&folder, "markdown"), planned(&folder, "json"));
+    let plans = plans.lines().map(|line| json::read::<serde_json::Value>(line).unwrap());
+    let all: Vec<_> = plans.map(|plan| plan["changeID"].as_str().unwrap().to_owned()).collect();
+    let mentions: Vec<_> = all.iter().map(|id| comment.matches(id).count()).collect();
+    assert_eq!(mentions, [0, 2, 2, 0, 2]);
+    assert!(comment.len() <= LIMIT && comment.contains("size limit: 2 clusters"));
+
+    let alone = run(
+        folder.path(),
+        "etcdplan plan -f sites/s001.yaml --live sites/s001.json --format markdown",
+    );
+    assert!(!alone.contains(&all[0]) && alone.contains("has no id here"), "{alone}");
+}
+
+#[test]
+fn the_limit_holds_for_any_number_of_files() {
+    let folder = repository(&".abcdefghi".repeat(20), [UPGRADE; 90]);
+    let comment = planned(&folder, "markdown");
+    assert!(comment.len() <= LIMIT && comment.contains("Not shown"), "{comment}");
+    assert_eq!(ids(&comment).len(), 90);
+    for (number, id) in (1..).zip(ids(&comment)) {
+        assert_eq!(id.is_some(), comment.contains(&format!("m1.s{number}.")), "{number}");
+    }
+
+    let folder = repository("", []);
+    for number in 0..300 {
+        fs::write(folder.path().join(format!("sites/{number:+>100}.yaml")), "").unwrap();
+    }
+    let comment = planned(&folder, "markdown");
+    assert!(comment.len() <= LIMIT && comment.contains("300 clusters · 300 failed."), "{comment}");
+    assert!(comment.contains("the table also lacks"), "{comment}");
+}
+
+#[test]
+fn a_refusal_does_not_look_like_no_changes() {
+    let [unchanged, refused, broken] =
+        [UNCHANGED, REFUSED, BROKEN].map(|site| repository("", [site]));
+    for format in ["text", "markdown", "html", "github", "mermaid", "dot", "gitlab"] {
+        let [calm, refusal, error] =
+            [&unchanged, &refused, &broken].map(|folder| planned(folder, format));
+        assert!(refusal.contains("refused") || refusal.contains("failed"), "{refusal}");
+        for output in [refusal, error] {
+            assert!(
+                output != calm && !output.contains("No changes") && !output.contains("Plan: "),
+                "{output}"
+            );
+        }
+    }
+}
+
+#[test]
+fn names_of_files_stay_text_in_the_overview() {
+    let shape = |name: &str| {
+        let folder = repository("", [UPGRADE; 2]);
+        let sites = folder.path().join("sites");
+        for end in ["yaml", "json"] {
+            let new = format!("t{}.{end}", name.replace('/', ""));
+            fs::rename(sites.join(format!("s002.{end}")), sites.join(new)).unwrap();
+        }
+        tags(&rendered(&planned(&folder, "markdown"))) + &tags(&planned(&folder, "html"))
+    };
+    let calm = shape("calm");
+    for name in HOSTILE {
+        assert_eq!(shape(name), calm, "{name}");
+    }
+}
+
+#[test]
+fn notes_name_no_flag() {
+    let more = "driver: { kind: ssh }\nhost: { env: { ETCD_MAX_WALS: '7' } }";
+    let synced = format!("driver: {{ kind: ssh }}\n{SETTING}");
+    let sites = [UNCHANGED, UPGRADE, REPLACEMENT]
+        .map(|site| [Site { more, ..site }, Site { more: &synced, ..site }]);
+    let comment = comment(sites.concat());
+    assert!(
+        comment.lines().all(|line| !line.contains("`--") || line.contains("manual run")),
+        "{comment}"
+    );
+    for fact in ["Settings were not compared.", "After step 3, a client endpoint goes away"] {
+        assert!(comment.contains(fact), "{comment}");
+    }
+}
+
+#[test]
+fn help_says_what_a_pull_request_cannot_do() {
+    let shown = |help| markdown(&failure("a.yaml", &[Finding::refusal("E0310", "no").help(help)]));
+    for help in ["replace it: `--replace m3`", "if it is lost: `etcdplan recover`"] {
+        assert!(shown(help).contains(&format!("a pull request cannot do this): {help}\n")));
+    }
+    for help in ["set `data: copy`", "raise `--election-timeout`", "see `etcdplan explain E0512`"] {
+        assert!(shown(help).contains(&format!("help: {help}\n")));
+    }
+    assert!(shown("name the CA: `--cacert`").contains("help: name the CA: `connect.caFile`\n"));
+}
