@@ -1,34 +1,65 @@
 name: etcdplan
-description: Plans changes of etcd members, and shows the plan as one comment in the pull request
+description: Shows the plans of etcd clusters in a pull request, applies them after the merge, and finds drift
 branding:
   icon: list
   color: blue
 inputs:
+  command:
+    description: "`plan` (the default), `apply`, `drift` or `manual`"
+  files:
+    description: Topology files and folders, one on each line, in the order of the rollout
+  flags:
+    description: Flags for both `etcdplan plan` and `etcdplan apply`, such as `--check-hosts`
+  apply-flags:
+    description: Flags for only `etcdplan apply`, such as `--timeout 2h`
+  expect:
+    description: For `manual`, the change ids that an earlier run has printed. Without them, the run only plans
+  name:
+    description: Gives this job a comment of its own. Use the same name for `plan` and `apply`
+  token:
+    description: The token that reads the repository and writes the comment. Use one account for `plan` and `apply`
+    default: ${{ github.token }}
+  archive:
+    description: The URL or path of a release archive to install
+  sha256:
+    description: The SHA-256 digest of that archive
   file:
-    description: The topology file
-    required: true
+    description: One topology file, instead of `files`. Without `command`, every pull request gets a comment for this file
+outputs:
+  exit-code:
+    description: The exit code, with the same meaning as that of etcdplan
+    value: ${{ steps.run.outputs.exit-code }}
+  changes:
+    description: "`true` if any plan has steps, and otherwise `false`"
+    value: ${{ steps.run.outputs.changes }}
+  clusters:
+    description: A JSON list with the `file`, `changeID` and `summary` of each plan
+    value: ${{ steps.run.outputs.clusters }}
+  applied:
+    description: A JSON list of the files whose changes this run has applied
+    value: ${{ steps.run.outputs.applied }}
+  report:
+    description: The path of a Markdown file with the summary of the run
+    value: ${{ steps.run.outputs.report }}
 runs:
   using: composite
   steps:
-    - name: Install etcdplan, unless it is on PATH
+    - name: Install etcdplan
       shell: bash
-      # Builds the commit that `uses:` names, so the runner needs Rust. A debug build takes much less time.
-      run: |
-        command -v etcdplan && exit
-        export CARGO_TARGET_DIR=$RUNNER_TEMP/etcdplan/target
-        cd "$GITHUB_ACTION_PATH"
-        PROTOC=$(tests/toolchain)
-        PROTOC=$PROTOC cargo install --locked --debug --path . --root "$RUNNER_TEMP/etcdplan"
-    - name: Plan
-      shell: bash
-      run: |
-        PATH=$PATH:$RUNNER_TEMP/etcdplan/bin
-        etcdplan plan -f "$FILE" --format markdown >"$RUNNER_TEMP/plan.md"
+      run: exec "$GITHUB_ACTION_PATH/examples/ci/github/install"
       env:
-        FILE: ${{ inputs.file }}
-    - name: Comment
-      if: ${{ !cancelled() }}
+        ARCHIVE: ${{ inputs.archive }}
+        SHA256: ${{ inputs.sha256 }}
+    - name: Run etcdplan
+      id: run
       shell: bash
-      run: '"$GITHUB_ACTION_PATH/examples/ci/github/comment" <"$RUNNER_TEMP/plan.md"'
+      # When a job is cancelled, only the first process of the step gets the signal. `exec` makes the script that process.
+      run: exec "$GITHUB_ACTION_PATH/examples/ci/scripts/run" "$COMMAND"
       env:
-        GH_TOKEN: ${{ github.token }}
+        COMMAND: ${{ inputs.command || (inputs.file && !inputs.files && 'comment') || 'plan' }}
+        ETCDPLAN_CI_FILES: ${{ inputs.files || inputs.file }}
+        ETCDPLAN_CI_FLAGS: ${{ inputs.flags }}
+        ETCDPLAN_CI_APPLY_FLAGS: ${{ inputs.apply-flags }}
+        ETCDPLAN_CI_EXPECT: ${{ inputs.expect }}
+        ETCDPLAN_CI_NAME: ${{ inputs.name }}
+        ETCDPLAN_CI_TOKEN: ${{ inputs.token }}

@@ -3,6 +3,7 @@
 #   atlantis server --repo-config repos.yaml --checkout-strategy merge
 #
 # Without that strategy, an old branch would undo what was merged after it began.
+# repository/atlantis.yaml is the other half: it names the topology files, and their order.
 repos:
   - id: github.com/OWNER/REPOSITORY
     workflow: etcdplan
@@ -11,7 +12,7 @@ workflows:
   etcdplan:
     plan:
       steps:
-        - run: etcdplan plan -f "$PROJECT_NAME.yaml" -o "$PLANFILE"
+        - run: etcdplan plan --file="$PROJECT_NAME.yaml" -o "$PLANFILE"
     apply:
       steps:
         - run: etcdplan apply "$PLANFILE" --yes

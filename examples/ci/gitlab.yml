@@ -1,36 +1,44 @@
-# .gitlab-ci.yml: shows the plan in the merge request. After the merge, a job that is started by hand applies it.
+# .gitlab-ci.yml: shows the plans in the merge request, and applies the same changes after the merge.
+# Set the masked variable ETCDPLAN_CI_TOKEN to a project access token with the role Reporter and the scope `api`.
+variables:
+  ETCDPLAN_CI: /usr/local/share/etcdplan/ci/run # from the release archive, or in the image
+  ETCDPLAN_CI_FILES:
+    description: Topology files and folders, one on each line, in the order of the rollout
+    value: |
+      clusters/dev
+      clusters/staging
+      clusters/prod
+  ETCDPLAN_CI_FLAGS: { value: "", description: "Flags, such as --restart all, or --bootstrap" }
+  ETCDPLAN_CI_EXPECT: { value: "", description: "The id that the first run has printed. Leave it empty to see the plan" }
+
 default:
-  tags: [etcd] # runners with etcdplan that reach the cluster
+  tags: [etcd] # runners that reach the clusters
 
 plan:
-  stage: test
   rules:
-    - if: $CI_PIPELINE_SOURCE == "merge_request_event"
-      changes: [clusters/prod-eu.yaml]
-    - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      changes: [clusters/prod-eu.yaml]
-  script:
-    - etcdplan plan -f clusters/prod-eu.yaml -o plan.json --format html >plan.html
-    - etcdplan show plan.json
-    - etcdplan show plan.json --format gitlab >counts.json
-  artifacts:
-    when: always # the page also says why there is no plan
-    access: developer
-    expose_as: Plan of prod-eu
-    paths: [plan.html, plan.json]
-    reports:
-      terraform: counts.json
+    # A fork gets no secrets: its topology file could send them anywhere.
+    - if: $CI_PIPELINE_SOURCE == "merge_request_event" && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_MERGE_REQUEST_PROJECT_ID
+  interruptible: true
+  script: exec "$ETCDPLAN_CI" plan
 
 apply:
   stage: deploy
   rules:
-    - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      changes: [clusters/prod-eu.yaml]
-      when: manual
-  environment: prod-eu # protect it: its deployers approve
-  resource_group: prod-eu
-  interruptible: false
-  script:
-    - git fetch origin "$CI_DEFAULT_BRANCH"
-    - git diff --exit-code FETCH_HEAD -- clusters/prod-eu.yaml # stops if there is a newer version
-    - etcdplan apply plan.json --yes
+    - if: $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
+      changes: [clusters/**/*] # must cover the files above, and every file that they extend
+  environment: etcd
+  resource_group: etcd
+  script: exec "$ETCDPLAN_CI" apply
+
+drift:
+  rules:
+    - if: $CI_PIPELINE_SOURCE == "schedule"
+  script: exec "$ETCDPLAN_CI" drift
+
+manual:
+  stage: deploy
+  rules:
+    - if: $CI_PIPELINE_SOURCE == "web" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
+  environment: etcd
+  resource_group: etcd
+  script: exec "$ETCDPLAN_CI" manual

@@ -60,27 +60,15 @@ fn a_cluster_is_examined() {
     assert_eq!(output.matches("Space by prefix").count(), 2, "{output}");
 }
 
+/// `tests/forge` runs the examples for GitHub and GitLab.
 #[test]
-fn pipelines_plan_and_apply() {
-    let checkout = "
-        mkdir clusters && cp prod-eu.yaml clusters
-        FILE=clusters/prod-eu.yaml RUNNER_TEMP=. GITHUB_STEP_SUMMARY=summary.md
-        PROJECT_NAME=prod-eu PLANFILE=prod-eu.tfplan
-    ";
-    let examples =
-        ["github/plan.yml", "github/apply.yml", "gitlab.yml", "atlantis.yaml", "nightly.yml"];
-    let files = examples.map(|name| format!("examples/ci/{name}"));
-    let mut commands = Vec::new();
-    for file in files.iter().map(String::as_str).chain(["action.yml"]) {
-        let text = fs::read_to_string(file).unwrap();
-        let lines =
-            text.lines().map(|it| it.trim_start_matches([' ', '-']).trim_start_matches("run: "));
-        let lines: Vec<_> = lines.filter(|line| line.starts_with("etcdplan ")).collect();
-        assert!(!lines.is_empty(), "{file}");
-        commands.push(lines.join("\n"));
-    }
-    let results = "for result in plan.md summary.md plan.html; do grep 'No changes' $result; done";
-    run(2, &Program::all()[0], &[PROD_EU, checkout, &commands.join("\n"), results]);
+fn atlantis_plans_and_applies() {
+    let settings = fs::read_to_string("examples/ci/atlantis.yaml").unwrap();
+    let commands = settings.lines().filter_map(|line| line.trim().strip_prefix("- run: "));
+    let commands = commands.collect::<Vec<_>>().join("\n");
+    let variables = "PROJECT_NAME=prod-eu PLANFILE=prod-eu.tfplan";
+    let output = run(2, &Program::all()[0], &[PROD_EU, variables, &commands]);
+    assert!(output.contains("No changes."), "{output}");
 }
 
 #[test]

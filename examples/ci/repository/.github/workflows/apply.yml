@@ -1,0 +1,27 @@
+# After a merge: applies the changes that the pull request showed, and no others.
+name: etcd apply
+on:
+  push:
+    branches: [main]
+    paths: [clusters/**] # must cover `files` below, and every file that they extend
+permissions: {}
+concurrency: etcd-apply
+jobs:
+  apply:
+    runs-on: [self-hosted, etcd]
+    environment: etcd # holds the root password; allow only the branch main
+    permissions: { contents: read, pull-requests: write }
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { persist-credentials: false }
+      - uses: OWNER/etcdplan@COMMIT
+        with:
+          command: apply
+          # The rollout has this order, and stops at the first cluster that fails.
+          files: |
+            clusters/dev
+            clusters/staging
+            clusters/prod
+        env:
+          ETCDPLAN_USER: root
+          ETCDPLAN_PASSWORD: ${{ secrets.ETCD_ROOT_PASSWORD }}

@@ -1,0 +1,19 @@
+# Every night: fails if a cluster is not healthy, differs from its file, or has an unfinished apply.
+name: etcd drift
+on:
+  schedule:
+    - cron: 17 3 * * *
+  workflow_dispatch:
+permissions: { contents: read }
+jobs:
+  drift:
+    runs-on: [self-hosted, etcd]
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { persist-credentials: false }
+      - uses: OWNER/etcdplan@COMMIT
+        with:
+          command: drift
+          files: clusters
+        env:
+          ETCDPLAN_PASSWORD: ${{ secrets.ETCD_READER_PASSWORD }}

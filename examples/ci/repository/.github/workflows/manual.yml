@@ -1,0 +1,28 @@
+# For a restart, a new cluster, or a repair of drift. Run it once to see the plan, and again with the plan's id.
+name: etcd manual run
+on:
+  workflow_dispatch:
+    inputs:
+      files: { description: "A topology file, or a folder", required: true }
+      flags: { description: "Flags, such as --restart all, or --bootstrap" }
+      expect: { description: "The id that the first run has printed. Leave it empty to see the plan" }
+      apply-flags: { description: "Flags for only apply, such as --confirm-destroy NAME" }
+permissions: { contents: read }
+concurrency: etcd-manual # in the group of apply.yml, it would displace a merge that waits
+jobs:
+  manual:
+    runs-on: [self-hosted, etcd]
+    environment: etcd # holds the root password; allow only the branch main
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { persist-credentials: false }
+      - uses: OWNER/etcdplan@COMMIT
+        with:
+          command: manual
+          files: ${{ inputs.files }}
+          flags: ${{ inputs.flags }}
+          expect: ${{ inputs.expect }}
+          apply-flags: ${{ inputs.apply-flags }}
+        env:
+          ETCDPLAN_USER: root
+          ETCDPLAN_PASSWORD: ${{ secrets.ETCD_ROOT_PASSWORD }}

@@ -1,0 +1,11 @@
+# What all clusters share. A change of this file is planned for every cluster.
+apiVersion: etcdplan/v1
+connect:
+  caFile: /etc/etcdplan/ca.crt # on the runner
+  user: reader
+driver: { kind: ssh }
+policy:
+  syncSettings: true # a change of host.env is planned and applied like any other
+host:
+  env:
+    ETCD_AUTO_COMPACTION_RETENTION: 1h

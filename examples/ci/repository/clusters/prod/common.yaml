@@ -1,0 +1,6 @@
+# What the production clusters share.
+apiVersion: etcdplan/v1
+extends: ../common.yaml
+host:
+  env:
+    ETCD_QUOTA_BACKEND_BYTES: "8589934592"

@@ -1,0 +1,103 @@
+# What is special about GitHub and GitHub Enterprise: the event, the API, and the runner's log.
+
+request_noun="pull request"
+forge_client=gh
+
+forge_begin() {
+  # The runner obeys commands such as ::add-mask:: anywhere in the log, and the log quotes the users' names.
+  resume_commands=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
+  echo "::stop-commands::$resume_commands"
+  need jq
+  run_id=$GITHUB_RUN_ID
+  run_url=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/actions/runs/$run_id
+  request=$(event .pull_request.number)
+  request_commit=$(event .pull_request.head.sha)
+  request_target=$(event .pull_request.base.ref)
+  commit=$GITHUB_SHA
+  previous_commit=$(event .before)
+  branch=
+  if [[ -z $request && $GITHUB_REF = refs/heads/* ]]; then branch=${GITHUB_REF#refs/heads/}; fi
+}
+
+# forge_end CODE: writes the summary and the outputs. Names are in JSON there, so none can begin a new line.
+forge_end() {
+  echo "::$resume_commands::"
+  tee -a "$GITHUB_STEP_SUMMARY" <"$work/summary.md" >"$work.md"
+  {
+    echo "exit-code=$1"
+    echo "report=$work.md"
+    echo "changes=$(jq --slurp 'any(.summary.steps > 0)' "$work/plans.json")"
+    echo "clusters=$(jq --slurp --compact-output 'map({file: .source.file, changeID, summary})' "$work/plans.json")"
+    echo "applied=$(jq --slurp --compact-output . "$work/applied.json")"
+  } >>"$GITHUB_OUTPUT"
+}
+
+# forge_log error|warning|notice MESSAGE
+forge_log() {
+  local message=${2//%/%25}
+  printf '%s\n' "::$resume_commands::" "::$1::${message//[[:cntrl:]]/ }" "::stop-commands::$resume_commands"
+}
+
+# forge_input NAME: what the user calls that input.
+forge_input() { code "$1"; }
+
+# Runs git with the token. The empty value drops a header that the checkout has stored: GitHub rejects two.
+forge_git() {
+  local key=http.$GITHUB_SERVER_URL/.extraheader credentials
+  credentials=$(printf 'x-access-token:%s' "$ETCDPLAN_CI_TOKEN" | base64 | tr -d '\n')
+  HEADER="Authorization: Basic $credentials" git -c "$key=" "--config-env=$key=HEADER" "$@"
+}
+
+# The token of a workflow or an app may not read /user, but GraphQL names its account.
+forge_account() {
+  local login
+  login=$(api user --jq .login 2>/dev/null) ||
+    login=$(api graphql --raw-field 'query={ viewer { login } }' --jq .data.viewer.login)
+  echo "$login"
+}
+
+# forge_open_request_commit NUMBER: prints the last commit of a request, or nothing if the request is not open.
+forge_open_request_commit() { api "repos/$GITHUB_REPOSITORY/pulls/$1" --jq 'select(.state == "open") | .head.sha'; }
+
+# Prints "MERGE_COMMIT NUMBER LAST_COMMIT TIME" for recent merges, and for this job's commit however old it is.
+# After a squash or a rebase too, `merge_commit_sha` is the commit that the branch was moved to.
+forge_merges() {
+  local recent own lines='.[] | select(.merged_at) | "\(.merge_commit_sha) \(.number) \(.head.sha) \(.merged_at)"'
+  recent=$(api --method GET "repos/$GITHUB_REPOSITORY/pulls?state=closed&sort=updated&direction=desc&per_page=100" \
+    --raw-field "base=$branch" --jq "$lines")
+  echo "$recent"
+  # If this fails, the commit counts as a direct push, which applies nothing.
+  if ! grep -q "^$commit " <<<"$recent" && own=$(api "repos/$GITHUB_REPOSITORY/commits/$commit/pulls" --jq "$lines"); then
+    echo "$own"
+  fi
+}
+
+# forge_comments NUMBER: prints one JSON object for each comment.
+forge_comments() {
+  api --paginate "repos/$GITHUB_REPOSITORY/issues/$1/comments" --jq '.[] | {id, body, author: .user.login, updated: .updated_at}'
+}
+
+# forge_write_comment NUMBER ID: reads the JSON of a comment. If ID is empty, the comment is new.
+forge_write_comment() {
+  case $2 in
+  "") api --method POST "repos/$GITHUB_REPOSITORY/issues/$1/comments" --input - ;;
+  *) api --method PATCH "repos/$GITHUB_REPOSITORY/issues/comments/$2" --input - ;;
+  esac
+}
+
+# The action with only the input `file`: one comment for that file in every pull request.
+comment_on_one_file() {
+  etcdplan plan "--file=${paths[0]}" "${flags[@]}" --format markdown --write "json=$work/plans.json" \
+    >"$work/summary.md" || job_exit=$?
+  [ "$signals" != 0 ] || GH_TOKEN=$ETCDPLAN_CI_TOKEN "$scripts/../github/comment" <"$work/summary.md"
+}
+
+# In a job with a container, the checkout belongs to another user.
+git() { command git -c "safe.directory=$GITHUB_WORKSPACE" "$@"; }
+
+event() { jq --raw-output "$1 // empty" "$GITHUB_EVENT_PATH"; }
+
+# For GitHub Enterprise Server, gh reads the token from another variable.
+api() {
+  GH_HOST=${GITHUB_SERVER_URL#*://} GH_TOKEN=$ETCDPLAN_CI_TOKEN GH_ENTERPRISE_TOKEN=$ETCDPLAN_CI_TOKEN gh api "$@"
+}

@@ -1,0 +1,134 @@
+"""Runs jobs with act and gitlab-ci-local. This file plays the forge's part: it makes the events and their variables."""
+
+import itertools
+import json
+import subprocess
+from pathlib import Path
+
+import gitea
+import proxy
+from cluster import PASSWORDS
+from machine import EXAMPLES, LOGS, SOURCE, WORK, run
+from repository import Push, Repository, Request
+
+ACTION = WORK / "action"
+CHECKOUT = "actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1"
+
+run_ids = itertools.count(1001)
+
+
+class Job:
+    """A job that has started."""
+
+    def __init__(self, command: list[str], folder: Path, name: str) -> None:
+        self.log = LOGS / f"{name}.log"
+        with self.log.open("w") as log:
+            self.process = subprocess.Popen(command, cwd=folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+    def passes(self, *texts: str) -> str:
+        return self.ends(True, texts)
+
+    def fails(self, *texts: str) -> str:
+        return self.ends(False, texts)
+
+    def ends(self, passes: bool, texts: tuple[str, ...]) -> str:
+        """Waits for the end, and returns the log, which must have all of the texts."""
+        code = self.process.wait()
+        log = self.log.read_text()
+        assert (code == 0) == passes, f"the job has exited with {code}:\n{log}"
+        for text in texts:
+            assert text in log, f"the log lacks {text!r}:\n{log}"
+        return log
+
+
+class GitHub:
+    def __init__(self, repository: Repository) -> None:
+        self.repository = repository
+        self.account = gitea.BOT
+
+    def plan(self, request: Request) -> Job:
+        folder = self.repository.clone("origin/main")
+        run("git", "merge", "--no-ff", "--no-edit", request.commit, cwd=folder)
+        run("git", "push", "--force", "origin", f"HEAD:refs/merges/{request.number}", cwd=folder)
+        head = {"ref": request.branch, "sha": request.commit, "repo": {"full_name": self.repository.full_name}}
+        pull = {"number": request.number, "base": {"ref": "main"}, "head": head}
+        return self.start("plan", folder, "pull_request", {"number": request.number, "pull_request": pull})
+
+    def apply(self, push: Push) -> Job:
+        event = {"ref": "refs/heads/main", "before": push.before, "after": push.after, "deleted": False}
+        return self.start("apply", self.repository.clone(push.after), "push", event)
+
+    def drift(self) -> Job:
+        return self.start("drift", self.repository.clone("origin/main"), "schedule", {})
+
+    def manual(self, **inputs: str) -> Job:
+        event = {"ref": "refs/heads/main", "inputs": inputs}
+        return self.start("manual", self.repository.clone("origin/main"), "workflow_dispatch", event)
+
+    def start(self, workflow: str, folder: Path, kind: str, event: object) -> Job:
+        run_id = next(run_ids)
+        (folder / ".git/event.json").write_text(json.dumps(event))
+        run("git", "remote", "set-url", "origin", f"https://{proxy.HOST}/{self.repository.full_name}.git", cwd=folder)
+        command = [
+            "act",
+            kind,
+            f"--workflows=.github/workflows/{workflow}.yml",
+            "--eventpath=.git/event.json",
+            "--platform=self-hosted=-self-hosted",
+            "--container-daemon-socket=-",
+            "--no-cache-server",
+            "--no-skip-checkout",
+            "--action-offline-mode",
+            "--use-new-action-cache",
+            f"--github-instance={proxy.HOST}",
+            f"--local-repository={CHECKOUT}={SOURCE}/tests/pipelines/checkout",
+            f"--local-repository=OWNER/etcdplan@COMMIT={ACTION}",
+            f"--env=GITHUB_RUN_ID={run_id}",
+            f"--secret=GITHUB_TOKEN={gitea.tokens[self.account]}",
+            *(f"--secret=ETCD_{user.upper()}_PASSWORD={password}" for user, password in PASSWORDS.items()),
+        ]
+        return Job(command, folder, f"{self.repository.name}.{run_id}.{workflow}")
+
+
+class GitLab:
+    def __init__(self, repository: Repository) -> None:
+        self.repository = repository
+
+    def plan(self, request: Request) -> Job:
+        """Checks out only the branch, as GitLab does without merged results pipelines."""
+        variables = {
+            "CI_PIPELINE_SOURCE": "merge_request_event",
+            "CI_COMMIT_BRANCH": "",
+            "CI_MERGE_REQUEST_IID": str(request.number),
+            "CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "main",
+            "CI_MERGE_REQUEST_PROJECT_ID": "1",
+            "CI_MERGE_REQUEST_SOURCE_PROJECT_ID": "1",
+        }
+        return self.start(request.commit, "reader", variables)
+
+    def apply(self, push: Push) -> Job:
+        return self.start(push.after, "root", {"CI_PIPELINE_SOURCE": "push", "CI_COMMIT_BEFORE_SHA": push.before})
+
+    def drift(self) -> Job:
+        return self.start("origin/main", "reader", {"CI_PIPELINE_SOURCE": "schedule"})
+
+    def manual(self, **inputs: str) -> Job:
+        variables = {f"ETCDPLAN_CI_{name.upper()}": value for name, value in inputs.items()}
+        return self.start("origin/main", "root", {"CI_PIPELINE_SOURCE": "web"} | variables)
+
+    def start(self, commit: str, user: str, variables: dict[str, str]) -> Job:
+        """Runs the whole pipeline, so that its rules choose the job."""
+        run_id = next(run_ids)
+        variables = variables | {
+            "CI_API_V4_URL": f"https://{proxy.HOST}/api/v4",
+            "CI_PROJECT_ID": self.repository.name,
+            "CI_PIPELINE_ID": str(run_id),
+            "ETCDPLAN_CI": f"{EXAMPLES}/scripts/run",
+            "ETCDPLAN_CI_TOKEN": gitea.tokens[gitea.BOT],
+            "ETCDPLAN_USER": user,
+            "ETCDPLAN_PASSWORD": PASSWORDS[user],
+        }
+        # gitlab-ci-local would compare `changes` with origin/main, and not with the commit before the push.
+        command = ["gitlab-ci-local", "--shell-isolation", "--evaluate-rule-changes=false"]
+        command += [f"--variable={name}={value}" for name, value in variables.items()]
+        return Job(command, self.repository.clone(commit), f"{self.repository.name}.{run_id}.gitlab")

@@ -1,0 +1,77 @@
+"""The nightly job, the manual run, and the other inputs of the action."""
+
+import hashlib
+import re
+
+import gitea
+from machine import WORK, append, replace, run
+from story import Story, printed_ids
+
+
+class OtherJobs(Story):
+    def test_an_unfinished_apply_fails_the_nightly_job(self) -> None:
+        self.delete_examples()
+        replace(self.shared, "syncSettings: true", "syncSettings: false")
+        cluster = self.cluster(voters=3)
+        self.github.drift().passes()
+        cluster.apply_by_hand("--restart=all", "--until=1")
+        self.github.drift().fails("exit-code=2")
+        cluster.etcdctl("user", "revoke-role", "reader", "reader")
+        self.github.drift().fails("may not read etcdplan/", "grant-permission")
+        cluster.kill()
+        self.github.drift().fails("is not healthy")
+
+    def test_a_new_cluster(self) -> None:
+        self.repository.push()
+        cluster = self.new_cluster("prod/ap")
+        request = self.repository.open("new")
+        self.github.plan(request).fails()
+        self.assert_comment(request, "--bootstrap")
+        self.github.apply(self.repository.merge(request)).fails("start the manual run")
+        inputs = {"files": "clusters/prod/ap.yaml", "flags": "--bootstrap"}
+        ids = printed_ids(self.github.manual(**inputs).passes())
+        self.assertEqual(cluster.processes(), set())
+        self.github.manual(**inputs, expect=ids).passes()
+        self.assertEqual(cluster.members(), [0])
+
+    def test_a_restart(self) -> None:
+        cluster = self.cluster(voters=3)
+        before = cluster.processes()
+        file = "clusters/prod/eu.yaml"
+        ids = printed_ids(self.github.manual(files=file, flags="--restart infra1").passes())
+        self.github.manual(files=file, flags="--restart all", expect=ids).fails("exit-code=4")
+        self.assertEqual(cluster.processes(), before)
+        self.github.manual(files=file, flags="--restart infra1", expect=ids).passes()
+        self.assertEqual(len(cluster.processes() - before), 1)
+
+    def test_an_archive_is_installed_by_its_digest(self) -> None:
+        program, archive = WORK / "release/bin/etcdplan", WORK / "release.tar.gz"
+        program.parent.mkdir(parents=True)
+        program.write_text(f'#!/bin/sh\necho "from the archive: $1"\nexec {WORK}/bin/etcdplan "$@"\n')
+        program.chmod(0o755)
+        run("tar", "-czf", archive, "-C", "release", "bin/etcdplan")
+        digest = hashlib.sha256(archive.read_bytes()).hexdigest()
+        inputs = f"command: drift\n          archive: {archive.as_uri()}\n          sha256: {digest}"
+        replace(self.workflows / "drift.yml", "command: drift", inputs)
+        self.delete_examples()
+        self.cluster()
+        self.github.drift().passes("from the archive: plan")
+        archive.write_bytes(archive.read_bytes() + b"\0")
+        self.assertNotIn("from the archive", self.github.drift().fails("Nothing was installed"))
+
+    def test_only_the_input_file(self) -> None:
+        workflow = self.workflows / "plan.yml"
+        workflow.write_text(
+            re.sub(r"(?s)command: .*clusters/prod", "file: clusters/prod/eu.yaml", workflow.read_text())
+        )
+        cluster = self.cluster()
+        for account in gitea.BOT, gitea.OWNER:
+            self.github.account = account
+            self.repository.switch_to_main()
+            append(self.folder / "README.md", "More.\n")
+            request = self.reviewed(account)
+            self.assertIn("No changes.", self.repository.comments(request, account)[0])
+            cluster.add_learner()
+            self.github.plan(self.repository.update(request)).passes()
+            (comment,) = self.repository.comments(request, account)
+            self.assertIn("1 to add", comment)

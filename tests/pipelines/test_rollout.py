@@ -1,0 +1,138 @@
+"""What happens after a merge: the order, failures, the queue, and a cancel."""
+
+import os
+import signal
+from pathlib import Path
+
+import picture
+from machine import append, replace, run, wait_until
+from story import QUICK_LOGINS, Hook, Story, printed_ids
+
+
+class Merges(Story):
+    def test_the_picture_of_a_replacement(self) -> None:
+        replace(self.shared, QUICK_LOGINS, "")
+        staging, production = self.cluster("staging/eu", voters=3), self.cluster(voters=3)
+        append(staging.file, "# A remark.\n")
+        production.replace_voter(2, 3)
+        request = self.reviewed()
+        self.assert_comment(request, f"Planned for commit {request.commit} in [run ", "/actions/runs/")
+        push = self.repository.merge(request)
+        self.github.apply(push).passes("changes=true", 'applied=["clusters/prod/eu.yaml"]')
+        self.assertEqual(production.members(), [0, 1, 3])
+        self.github.apply(push).passes("has already been applied")
+        self.assert_comment(request, "Applied: `clusters/prod/eu.yaml`")
+        if os.environ["PICTURE"]:
+            picture.draw(self.repository, request, os.environ["PICTURE"])
+
+    def test_a_shared_setting_changes(self) -> None:
+        self.delete_examples()
+        self.cluster("dev/eu")
+        self.cluster("staging/eu")
+        cluster = self.cluster(voters=3)
+        replace(self.folder / "clusters/prod/common.yaml", "8589934592", "4294967296")
+        request = self.reviewed()
+        self.assert_comment(request, "4294967296")
+        self.assertNotIn("staging", self.repository.comment(request))
+        push = self.repository.merge(request)
+        self.github.drift().fails("differs from its file", "exit-code=2")
+        self.github.apply(push).passes()
+        for number in range(3):
+            metrics = run("curl", f"http://{cluster.network}.1{number}:2379/metrics")
+            self.assertIn("etcd_server_quota_backend_bytes 4.294967296e+09", metrics)
+        self.github.drift().passes("changes=false")
+
+    def test_a_failure_in_staging_spares_production(self) -> None:
+        dev, staging, production = self.cluster("dev/eu"), self.cluster("staging/eu", voters=3), self.cluster()
+        hook = Hook(staging)
+        dev.add_learner()
+        staging.replace_voter(2, 3)
+        production.add_learner()
+        request = self.reviewed()
+        push = self.repository.merge(request)
+        hook.end(1)
+        self.github.apply(push).fails()
+        self.assert_comment(request, "Applied: `clusters/dev/", "at** `clusters/staging/", "started: `clusters/prod/")
+        self.assertEqual([dev.members(), production.members()], [[0, 5], [0]])
+
+        hook.end(0)
+        self.github.apply(push).passes()
+        self.assertEqual([staging.members(), production.members()], [[0, 1, 3], [0, 5]])
+        self.assertNotIn("Stopped at", self.repository.comment(request))
+
+    def test_a_second_merge_during_an_apply(self) -> None:
+        cluster = self.cluster(voters=3)
+        hook = Hook(cluster)
+        cluster.replace_voter(2, 3)
+        job = self.github.apply(self.repository.merge(self.reviewed()))
+        hook.wait(job)
+        cluster.add_learner()
+        request = self.repository.open("second")
+        self.github.plan(request).passes()
+        push = self.repository.merge(request)
+        hook.end(0)
+        job.passes()
+
+        # The second run has waited in its concurrency group. Its comment shows a cluster that was half changed.
+        self.github.apply(push).fails("1 to add, 0 to change, 0 to destroy", "start the manual run")
+        self.assertEqual(cluster.members(), [0, 1, 3])
+        ids = printed_ids(self.github.manual(files="clusters/prod/eu.yaml").passes())
+        self.github.manual(files="clusters/prod/eu.yaml", expect=ids).passes()
+        self.github.apply(push).passes()
+        self.assertEqual(cluster.members(), [0, 1, 3, 5])
+
+    def test_the_queue_drops_a_run(self) -> None:
+        dev, production = self.cluster("dev/eu"), self.cluster()
+        dev.add_learner()
+        dropped = self.reviewed("dropped")
+        self.repository.merge(dropped, "squash")
+        production.add_learner()
+        push = self.repository.merge(self.reviewed())
+        self.github.apply(push).passes('applied=["clusters/dev/eu.yaml","clusters/prod/eu.yaml"]')
+        self.assertEqual([dev.members(), production.members()], [[0, 5], [0, 5]])
+        self.assert_comment(dropped, "Applied: `clusters/dev/eu.yaml`")
+
+    def test_each_environment_has_its_own_job(self) -> None:
+        workflow = self.workflows / "apply.yml"
+        job = workflow.read_text().split("  apply:\n")[1]
+        replace(workflow, "clusters/prod", "")
+        append(
+            workflow, "  prod:\n    needs: apply\n" + job.replace("clusters/dev", "").replace("clusters/staging", "")
+        )
+        dev, production = self.cluster("dev/eu"), self.cluster()
+        dev.add_learner()
+        production.add_learner()
+        request = self.reviewed()
+        self.github.apply(self.repository.merge(request)).passes()
+        self.assert_comment(request, "Applied: `clusters/dev/eu.yaml`", "Applied: `clusters/prod/eu.yaml`")
+        self.assertEqual([dev.members(), production.members()], [[0, 5], [0, 5]])
+
+    def test_a_cancel(self) -> None:
+        staging, production = self.cluster("staging/eu", voters=3), self.cluster()
+        hook = Hook(staging)
+        staging.replace_voter(2, 3)
+        production.add_learner()
+        request = self.reviewed()
+        push = self.repository.merge(request)
+        job = self.github.apply(push)
+        step = hook.wait(job)
+        self.assert_comment(request, "Being applied")
+
+        # As GitHub's runner does, signal only the process that the runner has started.
+        while parent(step) != job.process.pid:
+            step = parent(step)
+        os.kill(step, signal.SIGINT)
+        wait_until("etcdplan has the signal", lambda: "Stopping after this step" in job.log.read_text())
+        os.kill(step, signal.SIGTERM)
+        job.fails("Stopping now", "exit-code=5")
+        self.assert_comment(request, "The rollout was cancelled", "Not started: `clusters/prod/eu.yaml`")
+        self.assertEqual(staging.etcdctl("get", "--prefix", "etcdplan/lock"), "")
+        self.assertEqual([staging.members(), production.members()], [[0, 1, 2, 3], [0]])
+
+        hook.end(0)
+        self.github.apply(push).passes()
+        self.assertEqual([staging.members(), production.members()], [[0, 1, 3], [0, 5]])
+
+
+def parent(process: int) -> int:
+    return int(Path(f"/proc/{process}/status").read_text().split("PPid:")[1].split()[0])
