@@ -194,9 +194,11 @@ impl Outcome {
 }
 
 /// Ends an apply that needs no run, and returns its exit code. `task` is what a plan from a file was asked for.
+/// `has_expectation` is true with `--expect`.
 pub async fn end_without_run(
     plan: &Document,
     task: Option<&Task>,
+    has_expectation: bool,
     cluster: &Arc<impl Etcd>,
     say: &mut impl FnMut(Text),
 ) -> Option<Exit> {
@@ -209,8 +211,12 @@ pub async fn end_without_run(
     if !is_healthy(plan, &plan.base) {
         return Some(Exit::Refused);
     }
-    let supersedes =
-        matches!(task, Some(Task::Change(_))) && unfinished_apply(&plan.base).is_some();
+    // A pipeline applies every merge, and must not make the nightly check forget what another apply has left undone.
+    if has_expectation && plan.findings.iter().any(|finding| finding.code == code::WORK_LEFT) {
+        say("The earlier apply still counts as unfinished, because it has left work.".into());
+        return Some(Exit::Done);
+    }
+    let supersedes = supersedes_unfinished_apply(plan, task, &**cluster).await;
     let has_found_settings = plan.settings_base().is_some_and(|base| !base.found.is_empty());
     if (supersedes || has_found_settings)
         && let Err(why) = record_as_finished(plan, cluster).await
@@ -230,7 +236,22 @@ fn is_healthy(plan: &Document, live: &Observation) -> bool {
     status(live, "").findings.is_empty() && plan.requires().divergence.is_none()
 }
 
-/// Records a plan that has nothing to do. It supersedes an unfinished earlier apply.
+/// Upkeep that has nothing left to do says nothing about an unfinished change of members.
+async fn supersedes_unfinished_apply(
+    plan: &Document,
+    task: Option<&Task>,
+    cluster: &impl Etcd,
+) -> bool {
+    match task {
+        Some(Task::Change(_)) => unfinished_apply(&plan.base).is_some(),
+        Some(Task::Upkeep(_)) => {
+            matches!(last_apply::intent(cluster, &plan.base).await, Ok(Some(intent)) if intent.is_upkeep())
+        }
+        Some(Task::Bootstrap | Task::Destroy | Task::Recover { .. }) | None => false,
+    }
+}
+
+/// Records a plan that has nothing to do as the last apply.
 async fn record_as_finished(plan: &Document, cluster: &Arc<impl Etcd>) -> Result<(), Finding> {
     let lock = match cluster.try_lock().await? {
         LockAttempt::Taken(lock) => lock,

@@ -55,7 +55,9 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
             check_is_expected(&plan, id, &*cluster).await?;
         }
         let say = &mut |line| console.note(line);
-        if let Some(exit) = end_without_run(&plan, input.task(), &cluster, say).await {
+        if let Some(exit) =
+            end_without_run(&plan, input.task(), args.expect.is_some(), &cluster, say).await
+        {
             if plan.applyable {
                 name_new_cluster(&plan, args, console);
             }

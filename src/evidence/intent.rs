@@ -50,6 +50,9 @@ pub struct Intent {
     /// With `policy.syncSettings`: the recorded settings then.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) settings: GivenSettings,
+    /// The members whose recorded settings the plan changes.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) with_new_settings: BTreeSet<MemberId>,
     /// The changes that this apply finishes: its own, and those of the interrupted applies that it continues.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) scopes: Vec<Scope>,

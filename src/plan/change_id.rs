@@ -78,9 +78,9 @@ impl Document {
         if let Some(divergence) = &requires.divergence {
             all.push(format!("trust the data of {}", json!(divergence.trust)));
         }
-        // The scope is stored in the cluster, where the arguments of a hook do not belong.
-        if !json::is_default(&requires.hooks) {
-            all.push(format!("run the hooks {}", sha256(json::write(&requires.hooks).as_bytes())));
+        // Even a plan without steps may have a hook to run.
+        if self.needs_run() {
+            all.push("run the hooks of the file".to_owned());
         }
         all.extend(self.confirm_lost.iter().map(|member| format!("give up {member}")));
         all

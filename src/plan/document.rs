@@ -156,6 +156,7 @@ impl Document {
 
     /// What a run of this plan records in the cluster.
     pub fn intent(&self, restarted: Restarted) -> Intent {
+        let changing = self.steps.iter().filter(|step| !self.changed_settings(step).is_empty());
         Intent {
             base: self.base.clone(),
             divergence: self.requires.divergence.clone(),
@@ -164,6 +165,7 @@ impl Document {
             restarted,
             hashed: BTreeSet::new(),
             settings: self.settings_base().map(|base| base.given.clone()).unwrap_or_default(),
+            with_new_settings: changing.filter_map(|step| step.member_id).collect(),
             scopes: Vec::new(),
         }
     }

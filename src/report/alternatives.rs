@@ -40,7 +40,7 @@ fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
         Op::Wipe { .. } => {
             plan.base.member(step.member_id?)?.health.may_run().then_some(Alternative::RenameData)
         }
-        op if op.takes_down() && step.before.has_quorum() && step.before.voters > 1 => {
+        op if op.takes_down() && may_have_quorum(plan, step) && step.before.voters > 1 => {
             if plan.requires().divergence.is_some() {
                 return Some(Alternative::MoveLeaderToTrusted);
             }
@@ -54,6 +54,16 @@ fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
         }
         _ => None,
     }
+}
+
+/// New peer URLs may repair a link, and bring the quorum back sooner than the plan assumes.
+fn may_have_quorum(plan: &Document, step: &Step) -> bool {
+    step.before.has_quorum()
+        || plan
+            .steps
+            .iter()
+            .take(step.id)
+            .any(|earlier| matches!(earlier.op(), Op::UpdatePeerUrls { .. }))
 }
 
 impl Alternative {

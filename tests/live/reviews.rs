@@ -37,7 +37,7 @@ fn only_the_reviewed_change_is_applied() {
     let refused = desk.run(&before, 4);
     assert!(refused.contains("[E0447]") && refused.contains("1 to destroy"), "{refused}");
     assert!(desk.run(&next, 0).contains("No changes."));
-    let advised = refused.rsplit_once("--expect").unwrap().1.split_whitespace().next().unwrap();
+    let advised = refused.rsplit_once("--expect").unwrap().1.split('`').next().unwrap();
     desk.run(&format!("apply -f sandbox/topology.yaml --yes --until 1 --expect {advised}"), 0);
 }
 
@@ -79,6 +79,14 @@ fn a_change_of_settings_is_a_change() {
     set("50");
     let back = desk.run("apply -f sandbox/t.yaml --yes", 0);
     assert!(back.contains("GOGC=80") && back.contains("0 added, 1 changed"), "{back}");
+    assert!(!back.contains("W0423"), "{back}");
+    plan(0);
+
+    // An unfinished apply stays so until its own command finds nothing to do, or a person applies the file.
+    desk.run("apply -f sandbox/t.yaml --yes --restart all --until 1", 0);
+    desk.run(&apply, 0);
+    plan(2);
+    desk.run("apply -f sandbox/t.yaml --yes", 0);
     plan(0);
 
     let record = etcdctl(&["get", "etcdplan/last-apply", "--print-value-only"]);

@@ -54,3 +54,13 @@ fn a_saved_recovery_is_refused_once_a_lost_disk_is_back() {
     );
     assert!(printed.contains("E0422") && printed.ends_with("exit code 4"), "{printed}");
 }
+
+#[test]
+fn upkeep_with_nothing_left_to_do_finishes_its_own_record() {
+    // The lock of the killed run expires during the two commands after it.
+    let begun = "cluster m1 m2 m3 version=3.6 driver=process\napply --defragment m2 ! kill after call 1\nstatus\nstatus";
+    assert!(last_output(&format!("{begun}\nplan")).contains("W0420"));
+    assert!(last_output(&format!("{begun}\napply --defragment m2")).contains("plan: \n"));
+    let printed = last_output(&format!("{begun}\napply --defragment m2\nplan"));
+    assert!(!printed.contains("W0420"), "{printed}");
+}

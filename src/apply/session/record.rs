@@ -94,6 +94,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                         &finding,
                     );
                 }
+                if self.plan.steps.iter().any(|step| !self.plan.changed_settings(step).is_empty()) {
+                    let what = "the new settings, so apply this file again before you undo them";
+                    self.say_unrecorded(what, &finding);
+                }
             }
         }
         Ok(())

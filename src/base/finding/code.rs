@@ -32,6 +32,8 @@ pub(crate) const MOVE_HALF_DONE: &str = "E0533";
 pub(crate) const NOT_DESTROYED: &str = "E0547";
 /// `/metrics` shows another quota than the file has.
 pub(crate) const OTHER_QUOTA: &str = "W0344";
+/// An unfinished apply has left work that this plan does not do.
+pub(crate) const WORK_LEFT: &str = "W0423";
 /// The hook `afterStart` has yet to run for a member.
 pub(crate) const OUT_OF_SERVICE: &str = "W0424";
 /// The hook `install` may have left an etcd that has not run yet.

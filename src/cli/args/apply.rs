@@ -97,5 +97,5 @@ fn change_id(text: &str) -> Result<String, String> {
     if text.len() == CHANGE_ID_LENGTH && text.chars().all(|digit| digit.is_ascii_hexdigit()) {
         return Ok(text.to_ascii_lowercase());
     }
-    Err(format!("expected the {CHANGE_ID_LENGTH} hex digits of a plan's `changeID`"))
+    Err(format!("expected the {CHANGE_ID_LENGTH} hex digits of the `changeID` of a plan"))
 }

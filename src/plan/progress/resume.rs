@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::model::ClusterModel;
@@ -143,7 +143,7 @@ fn work(steps: &[Step]) -> impl Iterator<Item = &Action> {
 }
 
 /// Warns about work that the unfinished apply has left undone, if neither the members nor this plan show it.
-fn work_left(plan: &Plan, intent: &Intent, now: &Observation) -> Option<Finding> {
+fn work_left(plan: &Document, intent: &Intent, now: &Observation) -> Option<Finding> {
     let mut left = Vec::new();
     for step in intent.steps.iter().filter(|step| step.op().interrupts()) {
         let is_its = |old: &&LiveMember| {
@@ -157,19 +157,25 @@ fn work_left(plan: &Plan, intent: &Intent, now: &Observation) -> Option<Finding>
         // The file now asks for a lower version, which withdraws that upgrade.
         let is_withdrawn = matches!(step.op(), Op::Restart { version: Some(to), .. }
             if Some(to) != old.version && plan.topology.cluster.version == old.version);
+        // The record of the settings shows whether that restart is still needed.
+        let is_compared =
+            plan.settings_base().is_some() && intent.with_new_settings.contains(&old.id);
         if now.member(old.id).is_none() {
             left.push(format!("{old} was removed, and may still run at `{}`", old.peer_urls));
         } else if step.op().restarts()
             && !is_planned
             && !is_withdrawn
+            && !is_compared
             && !intent.restarted.done.contains_key(&old.id)
         {
             left.push(format!("{old} was to be restarted, and may have its old settings"));
         }
     }
-    let finding =
-        Finding::warning("W0423", "the unfinished apply has left work that this plan does not do")
-            .help("finish that apply first, with its own file and flags");
+    let finding = Finding::warning(
+        code::WORK_LEFT,
+        "the unfinished apply has left work that this plan does not do",
+    )
+    .help("finish that apply first, with its own file and flags");
     (!left.is_empty()).then(|| finding.details(left))
 }
 
