@@ -35,6 +35,7 @@ use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::Databases;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::features::Features;
+use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::recording::Recording;
@@ -276,8 +277,13 @@ pub trait Lease {
 
 /// The members' hosts, through the driver that the topology file names.
 pub trait Hosts {
-    /// The facts of the hosts of all live members and all entries. `None`: this driver does not probe hosts.
-    fn facts(&self, live: &Observation) -> impl Future<Output = Option<hosts::Hosts>>;
+    /// The facts of the hosts of all live members and all entries, also about the settings that they were `given`.
+    /// `None`: this driver does not probe hosts.
+    fn facts(
+        &self,
+        live: &Observation,
+        given: &GivenSettings,
+    ) -> impl Future<Output = Option<hosts::Hosts>>;
 
     /// Inspects the data directory of each member in the file.
     fn inspect_disks(&self, topology: &Topology) -> impl Future<Output = DiskInspections>;

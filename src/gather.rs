@@ -114,7 +114,7 @@ async fn look_during_move(
 
 /// The facts of all hosts that a plan may work on. `None`: the file's driver cannot see them.
 pub(crate) async fn host_facts(hosts: &impl Hosts, now: &Recording) -> Option<hosts::Hosts> {
-    hosts.facts(&interrupted_move::members_on_hosts(now)).await
+    hosts.facts(&interrupted_move::members_on_hosts(now), &now.evidence.settings).await
 }
 
 /// The URLs of the file at which something accepts connections, although no live member has them.

@@ -50,6 +50,7 @@ pub use crate::evidence::comparison::{Agreement, Verification};
 pub use crate::evidence::databases::Database;
 pub use crate::evidence::disks::DiskInspections;
 pub use crate::evidence::features::Features;
+pub use crate::evidence::given_settings::GivenSettings;
 pub use crate::evidence::hosts::Hosts as HostFacts;
 pub use crate::evidence::remains::BackupFacts;
 pub use crate::evidence::v2::{Inspection, V2Keys, V2KeysReport};

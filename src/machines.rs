@@ -41,6 +41,7 @@ use crate::base::text::Text;
 use crate::cluster::observation::Observation;
 use crate::cluster::survey::HostStates;
 use crate::evidence::disks::DiskInspections;
+use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::Hosts;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret::Secrets;
@@ -140,9 +141,13 @@ impl Machines {
     }
 
     /// The facts of the hosts of all live members and all entries. `None`: this driver does not probe hosts.
-    pub(crate) async fn host_facts(&self, live: &Observation) -> Option<Hosts> {
+    pub(crate) async fn host_facts(
+        &self,
+        live: &Observation,
+        given: &GivenSettings,
+    ) -> Option<Hosts> {
         match &self.driver {
-            HostDriver::Ssh(ssh) => Some(ssh.host_facts(live).await),
+            HostDriver::Ssh(ssh) => Some(ssh.host_facts(live, given).await),
             HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => None,
         }
     }

@@ -9,6 +9,7 @@ use crate::cli::args::Login;
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cluster::observation::Observation;
+use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::Hosts;
 use crate::machines::Machines;
 use crate::topology::{Driver, DriverKind, Host, MemberSpec, Ssh, Topology};
@@ -62,7 +63,11 @@ async fn probe(
     };
     topology.driver = Driver { kind: DriverKind::Ssh, ssh: Some(ssh), exec: None, process: None };
     let machines = Machines::new(&topology, &wanted.map(Wanted::folder).unwrap_or_default())?;
-    Ok(machines.with_terminal(console).host_facts(live).await.unwrap_or_default())
+    Ok(machines
+        .with_terminal(console)
+        .host_facts(live, &GivenSettings::default())
+        .await
+        .unwrap_or_default())
 }
 
 /// Converts a flag's path into a form that a topology file in any folder can use.

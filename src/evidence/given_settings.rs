@@ -14,7 +14,7 @@ use crate::topology::{MemberSpec, identity};
 
 /// The settings by member id. A value is `null` if it is unknown, because a start that changes it was not seen to succeed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct GivenSettings(pub BTreeMap<MemberId, BTreeMap<Key, Option<String>>>);
+pub struct GivenSettings(pub(crate) BTreeMap<MemberId, BTreeMap<Key, Option<String>>>);
 
 /// What the settings of the file are compared with.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -59,6 +59,15 @@ impl GivenSettings {
             (!is_same).then_some(ChangedSetting { key, from, to })
         });
         changes.collect()
+    }
+
+    /// Gives an entry an empty value for each setting that its member has, and the file has dropped.
+    pub(crate) fn add_removals(&self, id: MemberId, entry: &mut MemberSpec) {
+        for removed in
+            self.changes(Some(id), entry).into_iter().filter(|change| change.to.is_empty())
+        {
+            entry.host.env.insert(removed.key.to_string(), removed.to);
+        }
     }
 
     /// A member is about to be started with its entry. Until that is seen, it may have the old values or the new ones.

@@ -106,8 +106,10 @@ async fn plan_bootstrap(
     if !plan.applyable {
         return plan;
     }
-    (seen.evidence.hosts, seen.evidence.listening) =
-        tokio::join!(hosts.facts(&plan.base), gather::listening(topology, &seen.live, cluster));
+    (seen.evidence.hosts, seen.evidence.listening) = tokio::join!(
+        hosts.facts(&plan.base, &seen.evidence.settings),
+        gather::listening(topology, &seen.live, cluster)
+    );
     if seen.evidence.hosts.is_none() {
         let (Ok(findings) | Err(findings)) = hosts.check(&plan).await;
         seen.evidence.checks = findings;

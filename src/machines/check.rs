@@ -166,6 +166,12 @@ async fn check_probed_hosts(
 /// unless all members are lost: then only those hosts can show how etcd is set up.
 fn within_reach(plan: &Document) -> (Topology, Observation) {
     let (mut topology, mut live) = (plan.topology.clone(), plan.base.clone());
+    for entry in &mut topology.members {
+        let start = plan.steps_of(&entry.name).find(|step| step.op().starts());
+        if let Some(with_removals) = start.and_then(|start| plan.entry_for(start)) {
+            *entry = with_removals;
+        }
+    }
     let has_step = |name: &Name| plan.steps.iter().any(|step| step.action.member == *name);
     let is_gone = |name: &Name| plan.confirm_lost.contains(name) && !has_step(name);
     topology.members.retain(|entry| !is_gone(&entry.name));

@@ -19,8 +19,10 @@ use std::sync::Arc;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::observation::Observation;
+use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{Hosts, MemberChanges};
 use crate::machines::Terminal;
+use crate::plan::host_settings::recorded::with_removals;
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
@@ -71,8 +73,9 @@ impl SshDriver {
     }
 
     /// Probes the hosts of all live members and all entries.
-    pub(super) async fn host_facts(&self, live: &Observation) -> Hosts {
-        probe::gather(&self.client, &self.topology, live).await.hosts
+    pub(super) async fn host_facts(&self, live: &Observation, given: &GivenSettings) -> Hosts {
+        let topology = with_removals(self.topology.clone(), live, given);
+        probe::gather(&self.client, &topology, live).await.hosts
     }
 
     /// Probes the hosts of a plan, and keeps the facts: later probes of this run start from them.

@@ -61,7 +61,8 @@ fn a_dropped_setting_is_removed() {
 
     file["host"]["env"].as_object_mut().unwrap().remove("BACKUP_PASSWORD").unwrap();
     fs::write(desk().join("synced.yaml"), file.to_string()).unwrap();
-    etcdplan("plan -f synced.yaml --check-hosts -o synced.json", 0).mentions(&["BACKUP_PASSWORD"]);
+    etcdplan("plan -f synced.yaml --check-hosts -o synced.json", 0)
+        .mentions(&["BACKUP_PASSWORD", "(secret)"]);
     let apply = format!(
         "apply -f synced.yaml --yes --expect {}",
         read("synced.json")["changeID"].as_str().unwrap()

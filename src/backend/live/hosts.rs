@@ -7,6 +7,7 @@ use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
+use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts;
 use crate::evidence::recording::Recording;
 use crate::machines::{Machines, Script};
@@ -16,8 +17,8 @@ use crate::plan::job::Job;
 use crate::topology::Topology;
 
 impl Hosts for Machines {
-    async fn facts(&self, live: &Observation) -> Option<hosts::Hosts> {
-        self.host_facts(live).await
+    async fn facts(&self, live: &Observation, given: &GivenSettings) -> Option<hosts::Hosts> {
+        self.host_facts(live, given).await
     }
 
     async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {

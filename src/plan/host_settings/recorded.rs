@@ -1,10 +1,10 @@
 //! `policy.syncSettings`: the members are restarted whose recorded settings differ from the file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::Name;
-use crate::cluster::observation::LiveMember;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::Key;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings, SettingsBase};
@@ -16,7 +16,7 @@ use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::request::{Request, Task};
-use crate::topology::MemberSpec;
+use crate::topology::{MemberSpec, Topology};
 
 /// Puts the record into the plan if its file has the policy. Returns the members to restart.
 pub(crate) fn compare(
@@ -77,6 +77,24 @@ pub(crate) fn left_out(plan: &Document) -> Vec<Finding> {
     warnings.collect()
 }
 
+/// The topology with the settings that it has dropped. A probe of a host reports only those variables, besides etcd's own,
+/// that the topology names.
+pub(crate) fn with_removals(
+    mut topology: Topology,
+    live: &Observation,
+    given: &GivenSettings,
+) -> Topology {
+    let kept = pair(&topology, live).map(|pairing| pairing.kept).unwrap_or_default();
+    let ids: BTreeMap<_, _> =
+        kept.into_iter().map(|(entry, live)| (entry.name.clone(), live.id)).collect();
+    for entry in &mut topology.members {
+        if let Some(id) = ids.get(&entry.name) {
+            given.add_removals(*id, entry);
+        }
+    }
+    topology
+}
+
 impl Document {
     /// `None`: the plan does not compare settings with the record.
     pub(crate) const fn settings_base(&self) -> Option<&SettingsBase> {
@@ -96,10 +114,10 @@ impl Document {
     /// The entry of a step's member, with an empty value for each setting that the step removes.
     pub(crate) fn entry_for(&self, step: &Step) -> Option<MemberSpec> {
         let mut entry = self.topology.member(&step.action.member)?.clone();
-        for removed in
-            self.changed_settings(step).into_iter().filter(|setting| setting.to.is_empty())
+        if let (Some(base), Some(id)) = (self.settings_base(), step.member_id)
+            && step.op().starts()
         {
-            entry.host.env.insert(removed.key.to_string(), removed.to);
+            base.given.add_removals(id, &mut entry);
         }
         Some(entry)
     }

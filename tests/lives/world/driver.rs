@@ -6,9 +6,9 @@ use std::time::Duration;
 use etcdplan::action::{HostTask, Origin};
 use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
-    DiskInspections, Document, Hook, HookCall, HostFacts, Hosts, Inspected, Inspection, Job,
-    JobKind, OnCopy, Purpose, Recording, Say, V2Keys, check_before_start, check_disks_are_empty,
-    check_owner,
+    DiskInspections, Document, GivenSettings, Hook, HookCall, HostFacts, Hosts, Inspected,
+    Inspection, Job, JobKind, OnCopy, Purpose, Recording, Say, V2Keys, check_before_start,
+    check_disks_are_empty, check_owner,
 };
 use etcdplan::machines::Script;
 use etcdplan::member::{ClusterId, Health, Name, Role};
@@ -331,7 +331,7 @@ impl Hosts for Machines {
         Vec::new()
     }
 
-    async fn facts(&self, _: &Observation) -> Option<HostFacts> {
+    async fn facts(&self, _: &Observation, _: &GivenSettings) -> Option<HostFacts> {
         None
     }
 
