@@ -212,7 +212,7 @@ pub async fn end_without_run(
         return Some(Exit::Refused);
     }
     // A pipeline applies every merge, and must not make the nightly check forget what another apply has left undone.
-    if has_expectation && plan.findings.iter().any(|finding| finding.code == code::WORK_LEFT) {
+    if has_expectation && plan.leaves_earlier_work() {
         say("The earlier apply still counts as unfinished, because it has left work.".into());
         return Some(Exit::Done);
     }

@@ -19,7 +19,6 @@ use crate::plan::make::make;
 use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::plan::target::offer_bootstrap;
 use crate::report::{self, PlanView, failure, github, html, markdown, outage};
-use crate::safety::unfinished_apply;
 
 pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Finding>> {
     let fleet = match Fleet::read(&args.file, args.recursive) {
@@ -200,7 +199,7 @@ impl OneFile<'_> {
             if let Some(words) = outage(plan).filter(|_| is_data) {
                 console.note(words);
             }
-            let is_unfinished = plan.needs_run() || unfinished_apply(&plan.base).is_some();
+            let is_unfinished = plan.needs_run() || plan.leaves_earlier_work();
             return Ok(if args.detailed_exitcode && is_unfinished {
                 Exit::Changes
             } else {

@@ -18,9 +18,6 @@ use crate::cluster::observation::{Disturbance, Observation};
 /// The pause between two requests for the size. A quick snapshot causes none.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// Without a known quota, a file may always grow by this much.
-const LEAST_GROWTH: u64 = 2 << 20;
-
 impl Cluster {
     /// Returns a warning once the member that snapshots come from has used up half of its room. Never returns otherwise.
     pub(crate) async fn room_runs_out(&self, live: &Observation) -> Finding {
@@ -93,12 +90,10 @@ pub(crate) async fn with_warning<T>(
 }
 
 /// How far a database's file, or the part of it in use, may grow during a snapshot. The other half of the room is for the
-/// writes that arrive until the snapshot has ended.
-fn most_allowed(Size(before): Size, Size(file): Size, quota: Option<Size>) -> Size {
-    Size(match quota {
-        Some(Size(quota)) => before + quota.saturating_sub(before) / 2,
-        None => file + (file / 20).max(LEAST_GROWTH),
-    })
+/// writes that arrive until the snapshot has ended. Without a quota, only the free pages of the file are known to be room.
+fn most_allowed(Size(before): Size, file: Size, quota: Option<Size>) -> Size {
+    let Size(full) = quota.unwrap_or(file);
+    Size(before + full.saturating_sub(before) / 2)
 }
 
 #[cfg(test)]
@@ -113,7 +108,7 @@ mod tests {
         };
         assert_eq!(most(80, 87, Some(100)), 90);
         assert_eq!(most(101, 101, Some(100)), 101);
-        assert_eq!(most(500, 1000, None), 1050);
-        assert_eq!(most(1, 1, None), 3);
+        assert_eq!(most(500, 1000, None), 750);
+        assert_eq!(most(1, 1, None), 1);
     }
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use futures_util::future::join_all;
 
 use crate::base::finding::{Finding, permit};
+use crate::base::url::Scheme;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
@@ -127,15 +128,20 @@ impl Machines {
 /// cannot.
 fn check_key_pairs(plan: &Document, jobs: &[Job]) -> Vec<Finding> {
     let entries = jobs.iter().filter(|job| job.starts()).filter_map(|job| job.entry.as_ref());
-    let pairs: BTreeSet<_> =
-        entries.flat_map(|entry| key_pairs(&variables(entry), &Supervisor::Unknown)).collect();
+    let pairs: BTreeSet<_> = entries
+        .clone()
+        .flat_map(|entry| key_pairs(&variables(entry), &Supervisor::Unknown))
+        .collect();
     if !plan.topology.driver.capabilities().runs_locally {
         let unchecked =
             Finding::warning("W0514", "the certificates were not compared with their keys")
                 .details(
                     pairs.iter().map(|(certificate, key)| format!("`{certificate}` needs `{key}`")),
                 );
-        return Vec::from_iter((!pairs.is_empty()).then_some(unchecked));
+        // The paths may also be in the host's own settings.
+        let mut urls = entries.flat_map(|entry| entry.peer_urls.iter().chain(&entry.client_urls));
+        let has_tls = !pairs.is_empty() || urls.any(|url| url.scheme() == Some(Scheme::Https));
+        return Vec::from_iter(has_tls.then_some(unchecked));
     }
     let paths = pairs.iter().map(|(certificate, key)| (Path::new(certificate), Path::new(key)));
     let absolute =

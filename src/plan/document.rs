@@ -6,7 +6,7 @@ use std::ops::Deref;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::Severity;
+use crate::base::finding::{Severity, code};
 use crate::base::json;
 use crate::cluster::member::Name;
 use crate::evidence::comparison::Divergence;
@@ -129,6 +129,11 @@ impl Document {
     /// of service.
     pub(crate) fn needs_run(&self) -> bool {
         !self.steps.is_empty() || self.hooks().programs().next().is_some()
+    }
+
+    /// Whether an unfinished apply has left work that this plan does not do.
+    pub(crate) fn leaves_earlier_work(&self) -> bool {
+        self.findings.iter().any(|finding| finding.code == code::WORK_LEFT)
     }
 
     /// Sets the document's format version, and sets its id to the digest of all other fields.

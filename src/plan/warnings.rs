@@ -111,6 +111,9 @@ fn a_member_is_down(plan: &Plan, change: &Change) -> Option<Finding> {
     let so = match live.health {
         _ if is_kept && !is_well => "the plan does not change that",
         Health::Dead if !kind.removes() => "its disk has not been checked",
+        Health::Unknown if kind.removes() && live.is_heard_of() => {
+            "the plan removes it although it may be working"
+        }
         _ => return None,
     };
     let message = format!("{member} is {}, and {so}", live.health);

@@ -123,3 +123,13 @@ fn no_changes_without_a_quorum_ends_with_the_outage() {
     let serving = shown(&inputs("voters=(m1* m2 m3!)", "m1 m2 m3"));
     assert!(serving.iter().all(|output| !output.contains("is down")));
 }
+
+#[test]
+fn the_removal_of_a_member_that_is_only_hidden_is_named() {
+    for is_connected in [true, false] {
+        let mut inputs = inputs("voters=(m1* m2 m3%)", "m1 m2 m4");
+        inputs.recording.live.members[2].connected = is_connected;
+        let findings = format!("{:?}", inputs.document().findings);
+        assert_eq!(findings.contains("although it may be working"), is_connected, "{findings}");
+    }
+}
