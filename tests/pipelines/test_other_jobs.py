@@ -15,7 +15,7 @@ class OtherJobs(Story):
         cluster = self.cluster(voters=3)
         self.github.drift().passes()
         cluster.apply_by_hand("--restart=all", "--until=1")
-        self.github.drift().fails("exit-code=2")
+        self.github.drift().fails("An apply has not finished", "exit-code=2")
         cluster.etcdctl("user", "revoke-role", "reader", "reader")
         self.github.drift().fails("may not read etcdplan/", "grant-permission")
         cluster.kill()

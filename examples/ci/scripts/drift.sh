@@ -3,9 +3,13 @@
 check_drift() {
   plan_clusters --detailed-exitcode
   summarize "$(<"$work/plan.md")"
+  # `plan` exits with 0 if an unfinished apply has left no work. A worse code below replaces this one.
+  if has_finding W0420; then
+    fail 2 "An apply has not finished. If it is no longer running, re-run its job or its command."
+  fi
   case $etcdplan_exit in
   0) ;;
-  2) fail 2 "A cluster differs from its file, or an apply has not finished. Correct the file, or apply it with the manual run." ;;
+  2) fail 2 "A cluster differs from its file, or an apply has left work. Correct the file, or apply it with the manual run." ;;
   *) fail "$etcdplan_exit" "A cluster has no plan that can be applied: $(last_error)" ;;
   esac
   if has_finding W0430; then
