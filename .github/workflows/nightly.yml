@@ -31,4 +31,8 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add clippy rustfmt
           apt-get update
+      - name: Warn of the tests that need micromamba
+        run: |
+          command -v micromamba ||
+            echo "::warning::The image lacks micromamba, so this run skips tests/forge and the trials with Kubernetes."
       - run: tests/run --everything
