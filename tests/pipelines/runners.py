@@ -45,6 +45,7 @@ class GitHub:
     def __init__(self, repository: Repository) -> None:
         self.repository = repository
         self.account = gitea.BOT
+        self.runs_by_commit: dict[str, int] = {}
 
     def plan(self, request: Request) -> Job:
         folder = self.repository.clone("origin/main")
@@ -55,8 +56,10 @@ class GitHub:
         return self.start("plan", folder, "pull_request", {"number": request.number, "pull_request": pull})
 
     def apply(self, push: Push) -> Job:
+        """A second call for one push is a re-run, which keeps the id of the run."""
         event = {"ref": "refs/heads/main", "before": push.before, "after": push.after, "deleted": False}
-        return self.start("apply", self.repository.clone(push.after), "push", event)
+        run_id = self.runs_by_commit.setdefault(push.after, next(run_ids))
+        return self.start("apply", self.repository.clone(push.after), "push", event, run_id)
 
     def drift(self) -> Job:
         return self.start("drift", self.repository.clone("origin/main"), "schedule", {})
@@ -65,8 +68,8 @@ class GitHub:
         event = {"ref": "refs/heads/main", "inputs": inputs}
         return self.start("manual", self.repository.clone("origin/main"), "workflow_dispatch", event)
 
-    def start(self, workflow: str, folder: Path, kind: str, event: object) -> Job:
-        run_id = next(run_ids)
+    def start(self, workflow: str, folder: Path, kind: str, event: object, run_id: int | None = None) -> Job:
+        job_id = next(run_ids)
         (folder / ".git/event.json").write_text(json.dumps(event))
         run("git", "remote", "set-url", "origin", f"https://{proxy.HOST}/{self.repository.full_name}.git", cwd=folder)
         command = [
@@ -83,11 +86,11 @@ class GitHub:
             f"--github-instance={proxy.HOST}",
             f"--local-repository={CHECKOUT}={SOURCE}/tests/pipelines/checkout",
             f"--local-repository=OWNER/etcdplan@COMMIT={ACTION}",
-            f"--env=GITHUB_RUN_ID={run_id}",
+            f"--env=GITHUB_RUN_ID={run_id or job_id}",
             f"--secret=GITHUB_TOKEN={gitea.tokens[self.account]}",
             *(f"--secret=ETCD_{user.upper()}_PASSWORD={password}" for user, password in PASSWORDS.items()),
         ]
-        return Job(command, folder, f"{self.repository.name}.{run_id}.{workflow}")
+        return Job(command, folder, f"{self.repository.name}.{job_id}.{workflow}")
 
 
 class GitLab:

@@ -101,8 +101,11 @@ class Review(Story):
         america = self.cluster("prod/us")
         america.add_learner()
         self.repository.push()
-        self.github.apply(self.repository.merge(request)).fails()
-        self.assert_comment(request, "no reviewed plan for `clusters/prod/us.yaml`")
+        own = self.repository.merge(request)
+        # The run of a later push, which takes the merge over, must be as strict as its own.
+        for push in self.repository.push(), own:
+            self.github.apply(push).fails()
+            self.assert_comment(request, "no reviewed plan for `clusters/prod/us.yaml`")
         self.assertEqual([europe.members(), america.members()], [[0], [0]])
 
     def test_an_old_merge_runs_after_its_revert(self) -> None:

@@ -92,6 +92,23 @@ class Merges(Story):
         self.assertEqual([dev.members(), production.members()], [[0, 5], [0, 5]])
         self.assert_comment(dropped, "Applied: `clusters/dev/eu.yaml`")
 
+    def test_a_rerun_continues_a_dropped_merge_after_a_later_one(self) -> None:
+        dev, production = self.cluster("dev/eu"), self.cluster()
+        dev.add_learner()
+        dropped = self.reviewed("dropped")
+        self.repository.merge(dropped)
+        push = self.repository.push()
+        # A learner that nobody has reviewed stops the rollout.
+        dev.etcdctl("member", "add", "stray", "--learner", f"--peer-urls=http://{dev.network}.16:2380")
+        self.github.apply(push).fails("for pull request 1")
+        append(production.file, "# A remark.\n")
+        self.github.apply(self.repository.merge(self.reviewed())).passes()
+        dev.remove_learner()
+        dev.apply_by_hand()
+        self.github.apply(push).passes()
+        self.assert_comment(dropped, "Applied: `clusters/dev/eu.yaml`")
+        self.assertEqual(dev.members(), [0, 5])
+
     def test_each_environment_has_its_own_job(self) -> None:
         workflow = self.workflows / "apply.yml"
         job = workflow.read_text().split("  apply:\n")[1]
@@ -105,6 +122,7 @@ class Merges(Story):
         request = self.reviewed()
         self.github.apply(self.repository.merge(request)).passes()
         self.assert_comment(request, "Applied: `clusters/dev/eu.yaml`", "Applied: `clusters/prod/eu.yaml`")
+        self.assert_comment(request, "Skipped `clusters/prod/eu.yaml`")
         self.assertEqual([dev.members(), production.members()], [[0, 5], [0, 5]])
 
     def test_a_cancel(self) -> None:

@@ -33,11 +33,11 @@ find_merges() {
     [ "$merge_commit" != "$commit" ] || continue
     read_comment "$number"
     [ -n "$(markers "$work/comment.md" | tr -d '\0')" ] || continue
-    # That run has already looked further back.
-    if has_result_of_another_run; then break; fi
     if git merge-base --is-ancestor "$merge_commit" "$commit"; then
+      # That run has already looked further back.
+      if has_result_of_another_run; then break; fi
       dropped_merges=("$merge" "${dropped_merges[@]}")
-    else
+    elif ! has_result_of_another_run; then
       forge_log warning "The later $request_noun $number is not applied yet. If its run was cancelled, re-run it."
     fi
   done
@@ -51,7 +51,7 @@ apply_merge() {
     return
   fi
   {
-    [ "$merge_commit" != "$commit" ] || pushed_files
+    if [ "$merge_commit" = "$commit" ]; then pushed_files; else changed_files "$merge_commit^" "$merge_commit"; fi
     for file in "${commented_files[@]}"; do printf '%s\0' "$file"; done
   } >"$work/changed"
   plan_clusters --changed "$work/changed"
@@ -104,13 +104,16 @@ pushed_files() {
   if git cat-file -e "$before^{commit}" 2>/dev/null; then changed_files "$before" "$commit"; else git ls-files -z; fi
 }
 
+# Sets `skipped` to a sentence about the reviewed files that this job does not apply. It is empty if there are none.
 note_other_files() {
   local file others=()
   for file in "${commented_files[@]}"; do
     is_planned "$file" || others+=("$file")
   done
-  [ ${#others[@]} = 0 ] ||
-    forge_log notice "Skipped $(code_list "${others[@]}"): deleted since the review, or not in $(forge_input files) of this job."
+  skipped=
+  [ ${#others[@]} != 0 ] || return 0
+  skipped="Skipped $(code_list "${others[@]}"): moved or deleted since the review, or not in $(forge_input files) of this job."
+  forge_log notice "$skipped"
 }
 
 apply_reviewed() {
@@ -119,6 +122,7 @@ apply_reviewed() {
   [ -z "$number" ] || write_result "$number" started \
     "$(alert NOTE "**Being applied** in $(run_link). If that run has ended without a result here, re-run it.")"
   roll_out
+  [ -z "$skipped" ] || rollout_report+=$'\n'"- $skipped"
   if [ "$rollout_exit" = 0 ]; then
     conclude "$number" 0 "The rollout has finished" "$rollout_report"
   elif [ "$signals" != 0 ]; then
