@@ -69,7 +69,8 @@ use serde_json::json;
 
 /// Compares the current output with a story file. `BLESS=1 cargo test` updates the file.
 fn compare(file: &str, stories: &str, told: &str) {
-    if std::env::var_os("BLESS").is_some() {
+    // Other tests read these files meanwhile, so one that is right is left alone.
+    if told != stories && std::env::var_os("BLESS").is_some() {
         fs::write(format!("tests/fast/{file}"), told).unwrap();
     } else {
         assert!(told == stories, "{}", similar::TextDiff::from_lines(stories, told).unified_diff());

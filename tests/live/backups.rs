@@ -123,6 +123,8 @@ async fn a_packed_backup_is_restored_with_what_it_holds() {
         let mut stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
         let saved = stage.folder.path().join("saved");
         stage.servers.etcdctl(&["snapshot", "save", saved.to_str().unwrap()]);
+        let whole = fs::read(&saved).unwrap();
+        fs::write(saved.with_file_name("no-digest"), &whole[..whole.len() - 32]).unwrap();
         assert!(Command::new("gzip").arg(&saved).status().unwrap().success());
         stage.servers.kill(1);
         stage.write("m1");
@@ -148,7 +150,9 @@ async fn a_packed_backup_is_restored_with_what_it_holds() {
         {
             assert!(told.contains(words), "{words}: {told}");
         }
-        assert!(!told.contains("a different password"), "{told}");
+        assert!(!told.contains("a different password") && !told.contains("W0496"), "{told}");
+        let unverified = "recover -f test.yaml --backup no-digest --lost m1 --user root";
+        assert!(run(unverified, PASSWORD, 0).contains("W0496"));
 
         run("apply plan.json --yes --confirm-lost m1 --user root", PASSWORD, 0);
         assert!(stage.servers.try_etcdctl(&["put", "new", "write"]).is_err());
