@@ -194,7 +194,13 @@ impl<'p> Run<'p> {
         let Some(wanted) = self.action_for(step, cluster) else { return Ok(Decision::RolledBack) };
         let evidence = &self.plan.named_evidence(&observed.seen);
         let later = self.plan.steps.iter().skip(step.id).map(|later| &later.action);
-        let first = evidence.move_leader_first(cluster, &wanted, later);
+        // A member may come back as the leader, and not as planned. Another action would make the run forget its restart,
+        // and repeat it for ever.
+        let has_restarted = wanted.op().restarts()
+            && self.turn.sent.as_ref() == Some(&wanted)
+            && self.turn.answer == Some(Ok(()));
+        let first =
+            if has_restarted { None } else { evidence.move_leader_first(cluster, &wanted, later) };
         let action = first.as_ref().unwrap_or(&wanted);
         self.check_answer(action, cluster, evidence)?;
         // The step is judged as if leadership had already moved. This avoids a transfer for a step that is then

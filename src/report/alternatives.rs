@@ -6,6 +6,7 @@ use crate::cluster::member::Role;
 use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
 use crate::report::steps::listed;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,14 +57,11 @@ fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
     }
 }
 
-/// New peer URLs may repair a link, and bring the quorum back sooner than the plan assumes.
+/// A member may return, or a step may repair a link, so that the quorum is back sooner than the plan assumes.
 fn may_have_quorum(plan: &Document, step: &Step) -> bool {
-    step.before.has_quorum()
-        || plan
-            .steps
-            .iter()
-            .take(step.id)
-            .any(|earlier| matches!(earlier.op(), Op::UpdatePeerUrls { .. }))
+    let keeps_cluster = plan.purpose() != Purpose::Destroy
+        && !plan.steps.iter().any(|step| step.op().replaces_cluster());
+    step.before.has_quorum() || keeps_cluster
 }
 
 impl Alternative {

@@ -25,7 +25,10 @@ impl Life {
         };
         let was_asked =
             output.findings.first().is_some_and(|why| ["E0430", "E0431"].contains(&&*why.code));
-        let is_unfinished = self.world.last_apply().is_some_and(|last| last["finished"] == false);
+        let is_unfinished = self
+            .world
+            .last_apply()
+            .is_some_and(|last| last["finished"] == false && last["planID"] == *plan.plan_id);
         if !mishap.is_none_or(is_interruption)
             || !(was_asked || output.exit.is_none())
             || !is_unfinished
