@@ -243,15 +243,19 @@ async fn a_slow_backup_warns_if_a_file_with_free_pages_grows() {
         client.put("small", "x", None).await.unwrap();
         client.hash().await.unwrap();
     }
+    let half_of_room = client.status().await.unwrap().db_size().midpoint(34_000_000) + 500_000;
     let mut backup = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
     backup.args(["backup", "-", "--endpoints", &servers.client_url(1)]);
     let mut backup = backup.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // Nobody reads further, so the snapshot stalls.
     backup.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
-    for key in 0..55 {
+    // Each commit copies pages, and a slow machine commits more often. So go by the size, and not by the number of writes.
+    let mut key = 0;
+    while client.status().await.unwrap().db_size() <= half_of_room {
+        key += 1;
         client.put(format!("large/{key}"), "x".repeat(100_000), None).await.unwrap();
+        client.hash().await.unwrap();
     }
-    client.hash().await.unwrap();
     let mut told = BufReader::new(backup.stderr.take().unwrap()).lines();
     assert!(told.any(|line| line.unwrap().contains("its file has grown")));
     assert!(backup.wait_with_output().unwrap().status.success());
