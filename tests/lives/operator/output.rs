@@ -52,6 +52,15 @@ impl Output {
             .any(|text| text.contains(name) && text.contains(word))
     }
 
+    /// Whether the run has removed a member that its plan keeps, as it may do after a failed join.
+    pub fn has_undone_a_join(&self, plan: &Document) -> bool {
+        let is_step = |line: &str| plan.steps.iter().any(|step| step.action.to_string() == line);
+        self.actions
+            .iter()
+            .map(|line| line.trim())
+            .any(|line| line.starts_with("remove ") && !is_step(line))
+    }
+
     pub fn warns_of_install_for(&self, name: &str) -> bool {
         self.connects(name, "next start")
     }

@@ -35,6 +35,10 @@ impl Life {
         {
             return;
         }
+        // The next plan adds that member anew, which is more than the rest of a plan that only started it.
+        if output.has_undone_a_join(plan) {
+            return;
+        }
         let (Command::Apply(flags), Some(id)) = (continuation(command, output), plan.change_id())
         else {
             return;
