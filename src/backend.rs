@@ -38,6 +38,7 @@ use crate::evidence::features::Features;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts;
 use crate::evidence::links::BrokenLink;
+use crate::evidence::reboots::BootId;
 use crate::evidence::recording::Recording;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::V2KeysReport;
@@ -323,6 +324,22 @@ pub trait Hosts {
         &self,
         plan: &Document,
         call: &HookCall,
+        limit: Duration,
+        say: &mut Say<'_>,
+    ) -> impl Future<Output = Result<(), Finding>>;
+
+    /// Checks once more that the members of a plan would come back from its reboots.
+    fn check_reboots(&self, plan: &Document) -> impl Future<Output = Result<(), Finding>>;
+
+    /// The current boot of a job's host. `None`: this driver cannot tell. It fails for a host that is shutting down.
+    fn boot_id(&self, job: &Job) -> impl Future<Output = Result<Option<BootId>, Finding>>;
+
+    /// Requests the reboot of a job's host, unless `boot` has ended. A program may take up to `limit` for that.
+    fn reboot(
+        &self,
+        plan: &Document,
+        job: &Job,
+        boot: Option<&BootId>,
         limit: Duration,
         say: &mut Say<'_>,
     ) -> impl Future<Output = Result<(), Finding>>;

@@ -52,6 +52,7 @@ pub use crate::evidence::disks::DiskInspections;
 pub use crate::evidence::features::Features;
 pub use crate::evidence::given_settings::GivenSettings;
 pub use crate::evidence::hosts::Hosts as HostFacts;
+pub use crate::evidence::reboots::BootId;
 pub use crate::evidence::remains::BackupFacts;
 pub use crate::evidence::v2::{Inspection, V2Keys, V2KeysReport};
 pub use crate::gather::status::status_findings;

@@ -114,6 +114,7 @@
 //! | running | What does a run do next, and how long does it wait? | `apply/run.rs`, `apply/run/waiting.rs` |
 //! | | When does a run take the lock? | `apply/session/lock.rs` |
 //! | | Which hook runs when, also after a failure? | `plan/hooks.rs`, `apply/session/hooks.rs` |
+//! | | How is a host rebooted, and only once? | `plan/reboots.rs`, `apply/session/reboot.rs` |
 //! | | What does a run record in the cluster? | `apply/session/record.rs`, `backend/keys/` |
 //! | | How long may etcd take, and other work? | `etcd/timeouts.rs`, `etcd/silence.rs`, `apply/session/deadline.rs` |
 //! | recovery | What keeps a recovery from being planned? | `plan/recovery/blockers.rs` |

@@ -26,6 +26,7 @@ mod local;
 mod manual;
 mod process;
 mod programs;
+mod reboot;
 pub mod script;
 mod ssh;
 mod subprocess;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::apply::RunOptions;
 use crate::apply::run::out_of_time;
 use crate::apply::session::deadline::Deadline;
+use crate::backend::keys::last_apply;
 use crate::backend::{Etcd, Hosts};
 use crate::base::finding::{Finding, code, permit};
 use crate::base::text::Text;
@@ -135,7 +136,11 @@ async fn check_hosts(
     };
     // If the cluster does not answer, the run reports that.
     let now = if may_be_begun { look_past_silence(cluster).await.ok() } else { None };
-    let left = now.map_or_else(|| plan.clone(), |now| plan.rest(&now));
+    let mut left = now.as_ref().map_or_else(|| plan.clone(), |now| plan.rest(now));
+    if let Some(now) = now.filter(|_| plan.reboots_hosts()) {
+        let earlier = last_apply::reboots(cluster, &now).await.unwrap_or_default();
+        left = left.with_reboots_of(|member| !earlier.has_begun(member));
+    }
     hosts.check(&left).await
 }
 

@@ -11,6 +11,7 @@ mod install;
 mod lock;
 mod moves;
 mod preparations;
+mod reboot;
 mod record;
 mod settings;
 mod upkeep;
@@ -48,6 +49,7 @@ use evidence::GatheredEvidence;
 use hooks::HookState;
 use install::InstallState;
 use lock::RunLock;
+use reboot::RebootState;
 use record::Record;
 use settings::SettingsState;
 
@@ -107,6 +109,7 @@ pub async fn run_session<B: Backend>(
         prepared: Prepared::new(flags.skips_hashes),
         hooks: HookState::default(),
         installs: InstallState::default(),
+        reboots: RebootState::default(),
         last_defragmented: None,
         members_at_start: None,
         last_start: None,
@@ -139,6 +142,7 @@ struct Session<'a, B: Backend, O> {
     prepared: Prepared,
     hooks: HookState,
     installs: InstallState,
+    reboots: RebootState,
     /// The member that was last asked to defragment, as it was then.
     last_defragmented: Option<LiveMember>,
     /// The members in the first observation of this run.
@@ -151,7 +155,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
     async fn observe(&mut self) -> Observed {
         self.wake_started_member().await;
         let mut since = self.now();
-        let cluster = self.see().await;
+        let cluster = Box::pin(self.see_past_reboots()).await;
         if cluster.is_ok() {
             self.refresh_evidence().await;
         }
@@ -198,6 +202,10 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         deadline
             .unless_aborted(action, Box::pin(self.perform(action)), interrupts, &*clock)
             .await?;
+        // A reboot has only been requested so far.
+        if self.plan.reboots_hosts() && action.op().restarts() {
+            return Ok(());
+        }
         if let Some(entry) =
             self.plan.topology.member(&action.member).filter(|_| action.op().starts())
         {
@@ -249,6 +257,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let mut end = run_plan(self.plan, options, self).await;
         let mut failure = end.as_mut().err().and_then(|findings| findings.first_mut());
         if let Some(failure) = &mut failure {
+            Box::pin(self.add_state_of_host(failure)).await;
             Box::pin(self.add_logged_reasons(failure)).await;
         }
         if let Err(failed) = Box::pin(self.end_hooks(failure)).await {
@@ -270,6 +279,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             | Op::MoveLeader { .. }
             | Op::UpdatePeerUrls { .. }
             | Op::Remove => self.change_members(action).await,
+            Op::Restart { .. } if self.plan.reboots_hosts() => Box::pin(self.reboot(action)).await,
             Op::Start { .. }
             | Op::Stop { .. }
             | Op::Restart { .. }

@@ -59,6 +59,7 @@ impl Wanted {
             removes_failed_joins: self.extra_policy.removes_failed_joins,
             syncs_settings: self.extra_policy.syncs_settings,
             hooks: self.hooks.clone(),
+            reboot_program: self.extra_policy.reboot_program.clone(),
         }
     }
 

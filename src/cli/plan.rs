@@ -212,6 +212,7 @@ impl OneFile<'_> {
                     let of_plan = [
                         "file",
                         "restart",
+                        "reboot",
                         "replace",
                         "defragment",
                         "free_space",
@@ -268,13 +269,16 @@ pub(super) async fn plan_file(
 /// What the flags of `plan` or `apply -f` ask of the planner.
 pub(super) fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) -> Request {
     let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
-    let restart = if requests.restart == ["all"] {
+    let reboots = !requests.reboot.is_empty();
+    let asked = if reboots { &requests.reboot } else { &requests.restart };
+    let restart = if *asked == ["all"] {
         wanted.topology.members.iter().map(|member| member.name.clone()).collect()
     } else {
-        named(&requests.restart)
+        named(asked)
     };
     let change = ChangeRequest {
         members: diff::Requests { restart, replace: named(&requests.replace) },
+        reboots,
         trust: requests.trust.clone(),
         downgrade: requests.downgrade,
         sync_settings: flags.sync_settings,
@@ -325,6 +329,7 @@ fn refuse_flags_for_one(args: &args::Plan) -> Result<(), Finding> {
         (args.connection.has_endpoints(), "--endpoints"),
         (!args.requests.replace.is_empty(), "--replace"),
         (!args.requests.restart.is_empty(), "--restart"),
+        (!args.requests.reboot.is_empty(), "--reboot"),
         (!args.requests.defragment.is_empty(), "--defragment"),
         (args.requests.free_space, "--free-space"),
         (args.requests.trust.is_some(), "--trust"),

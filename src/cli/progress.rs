@@ -28,8 +28,8 @@ use crate::cluster::action::Action;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::machines::{CopyProgress, Script};
-use crate::plan::Plan;
-use crate::report::{bare, counted, title};
+use crate::plan::document::Document;
+use crate::report::{bare, counted, step_title};
 
 /// How often the log repeats what a step is waiting for.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
@@ -64,6 +64,8 @@ pub(super) struct ProgressView {
     promotions: Vec<usize>,
     /// The cluster's standing at the last observation. `None`: that observation failed.
     standing: Option<Standing>,
+    /// Whether each restart is a reboot.
+    reboots_hosts: bool,
     /// `--pause`
     pub(super) pauses: bool,
     /// The last action that the operator has allowed. Its retries need no question.
@@ -77,8 +79,8 @@ pub(super) struct ProgressView {
 }
 
 impl ProgressView {
-    pub(super) fn new(plan: &Plan, interrupts: watch::Receiver<u32>, console: Console) -> Self {
-        let steps = plan.steps.iter().map(|step| bare(&title(plan, step))).collect();
+    pub(super) fn new(plan: &Document, interrupts: watch::Receiver<u32>, console: Console) -> Self {
+        let steps = plan.steps.iter().map(|step| bare(&step_title(plan, step))).collect();
         let moves = plan.steps.iter().filter(|step| moves_leader(&step.action));
         let promotions = plan.steps.iter().filter(|step| step.op() == Op::Promote);
         Self {
@@ -90,6 +92,7 @@ impl ProgressView {
             leader_moves: moves.map(|step| step.id).collect(),
             promotions: promotions.map(|step| step.id).collect(),
             standing: None,
+            reboots_hosts: plan.reboots_hosts(),
             pauses: false,
             allowed: None,
             began: None,
@@ -180,8 +183,13 @@ impl Operator for ProgressView {
             return Ok(false);
         }
         self.catch_up(moves_leader(before));
+        let next = if self.reboots_hosts && before.op().restarts() {
+            format!("reboot {}", before.member)
+        } else {
+            before.to_string()
+        };
         let question =
-            format!("    Next: `{before}`. Press Enter to continue, anything else to stop");
+            format!("    Next: `{next}`. Press Enter to continue, anything else to stop");
         if self.ask(question).await.is_none_or(|answer| !answer.is_empty()) {
             return Err(Finding::error("E0430", "interrupted"));
         }
@@ -232,6 +240,10 @@ impl ProgressView {
     }
 
     fn reason_to_wait(&mut self, finding: &Finding) -> String {
+        // A member that is down during its reboot is no news.
+        if finding.code == code::NOT_BACK {
+            return format!("waiting: {}", bare(&finding.message));
+        }
         // The last line of evidence says what is wrong with a member, with numbers.
         let evidence = finding.details.last().filter(|_| finding.severity == Severity::NotYet);
         let reason = bare(evidence.unwrap_or(&finding.message));

@@ -39,7 +39,8 @@ pub(crate) enum Op<'a> {
     Start { at: &'a DataLocation },
     /// Stops etcd, and disables it at boot.
     Stop { at: &'a DataLocation },
-    /// Restarts etcd with the settings of the file. Without a `version`, the installed etcd starts.
+    /// Restarts etcd with the settings of the file. Without a `version`, the installed etcd starts. In a plan with
+    /// `requires.reboot`, a reboot of the host does that instead: see `plan/reboots.rs`.
     Restart { at: &'a DataLocation, version: Option<Version> },
     /// Copies the data of a stopped member to another host.
     MoveData { from: &'a DataLocation, to: &'a DataLocation },

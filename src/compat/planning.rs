@@ -83,6 +83,7 @@ impl From<PlanOptions> for Request {
             removes_failed_joins: false,
             syncs_settings: false,
             hooks: Hooks::default(),
+            reboot_program: None,
         }
     }
 }

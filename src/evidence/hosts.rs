@@ -1,6 +1,7 @@
 //! What was found on the hosts. `--check-hosts` adds this evidence to plans and recordings. It contains no
 //! secret, no file content and no digest of a file.
 
+mod boot;
 mod certificate;
 mod changes;
 mod drift;
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::{MemberId, Name};
 
+pub(crate) use boot::BootFacts;
 pub(crate) use certificate::Certificate;
 pub(crate) use changes::{MemberChanges, SettingChange};
 pub(crate) use drift::{Drift, covers, has_other_scheme, variables};

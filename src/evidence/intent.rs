@@ -15,6 +15,7 @@ use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::given_settings::GivenSettings;
+use crate::evidence::reboots::Reboots;
 use crate::evidence::scope::Scope;
 
 /// The key that records the last apply. Every observation reads it.
@@ -56,6 +57,9 @@ pub struct Intent {
     /// The changes that this apply finishes: its own, and those of the interrupted applies that it continues.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) scopes: Vec<Scope>,
+    /// With `--reboot`: how far each host has come.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) reboots: Reboots,
 }
 
 /// Whether there are steps, and these change neither a member nor the cluster version.
@@ -76,7 +80,8 @@ impl Intent {
             Op::PutAside { at, .. } => Op::Wipe { at }.on(&step.member),
             _ => step.clone(),
         };
-        self.steps.iter().map(as_wipe).eq(other.steps.iter().map(as_wipe))
+        self.reboots.0.is_empty() == other.reboots.0.is_empty()
+            && self.steps.iter().map(as_wipe).eq(other.steps.iter().map(as_wipe))
     }
 
     /// Whether both take the same members through the same steps, to the same settings.

@@ -20,6 +20,7 @@ use crate::evidence::hosts::Hosts;
 use crate::evidence::installs::Installs;
 use crate::evidence::intent::Intent;
 use crate::evidence::links::BrokenLink;
+use crate::evidence::reboots::Reboots;
 use crate::evidence::remains::Remains;
 use crate::evidence::unread_keys::UnreadKeys;
 
@@ -87,6 +88,13 @@ pub struct Evidence {
     /// The findings of checks that need I/O of their own: those of a backup, of a key, and of a driver that probes no hosts.
     #[serde(skip)]
     pub(crate) checks: Vec<Finding>,
+}
+
+impl Evidence {
+    /// The reboots of the unfinished apply, if there is one.
+    pub(crate) fn reboots(&self) -> Reboots {
+        self.intent.as_ref().map(|intent| intent.reboots.clone()).unwrap_or_default()
+    }
 }
 
 impl Recording {

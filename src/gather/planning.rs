@@ -63,7 +63,7 @@ pub async fn plan_live(
         return Ok(plan);
     }
     // The other drivers check step by step, so their evidence needs a first plan.
-    let (Ok(findings) | Err(findings)) = hosts.check(&plan.rest(&seen.live)).await;
+    let (Ok(findings) | Err(findings)) = hosts.check(&plan.left_to_check(&seen)).await;
     let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
     seen.evidence.checks.extend(findings.into_iter().chain([Finding::warning("W0510", message)]));
     Ok(make(topology, &seen, request))

@@ -48,6 +48,9 @@ impl Machines {
 
     /// Checks what can be seen without a probe: data directories, and what this machine passes on to etcd.
     async fn check_without_probes(&self, plan: &Document) -> Result<Vec<Finding>, Vec<Finding>> {
+        if plan.reboots_hosts() {
+            return Ok(self.check_reboots_without_probes(plan).await);
+        }
         let (jobs, mut findings) = (Job::all(plan), Vec::new());
         // A dead member's disk may be the last copy of the original cluster, if a second one replaced it.
         if jobs.iter().any(Job::targets_dead_member) {
@@ -118,7 +121,7 @@ impl Machines {
         }
     }
 
-    async fn check_data(&self, job: &Job) -> Result<(), Finding> {
+    pub(super) async fn check_data(&self, job: &Job) -> Result<(), Finding> {
         let states = &mut HostStates::default();
         disks::check_before_start(job, Box::pin(self.inspect(job, states))).await
     }

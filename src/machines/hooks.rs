@@ -38,20 +38,17 @@ impl Machines {
 
     /// Refuses a hook that cannot be run. Otherwise that could show only after a member has been taken out of service.
     pub(super) fn check_hooks(&self, plan: &Document) -> Vec<Finding> {
-        let is_runnable = |name: &str| {
-            let places = local::on_path(&local::program_path(&self.folder, name));
-            places.iter().any(|place| local::is_program(place))
-        };
         // The other hooks may also run for a member whose state has changed since the plan was made.
         let may_run = |(hook, _): &(Hook, _)| {
-            *hook != Hook::Install || plan.steps_with(*hook).next().is_some()
+            !matches!(hook, Hook::Install | Hook::BeforeReboot)
+                || plan.steps_with(*hook).next().is_some()
         };
         let names = plan
             .hooks()
             .programs()
             .filter(may_run)
             .filter_map(|(hook, program)| Some((hook, program.first()?)));
-        let refusals = names.filter(|(_, name)| !is_runnable(name)).map(|(hook, name)| {
+        let refusals = names.filter(|(_, name)| !self.is_runnable(name)).map(|(hook, name)| {
             Finding::refusal(
                 code::HOOK_FAILED,
                 format!("the hook `{hook}` cannot run: `{name}` is no executable file"),
@@ -61,6 +58,11 @@ impl Machines {
             )
         });
         refusals.collect()
+    }
+
+    pub(super) fn is_runnable(&self, name: &str) -> bool {
+        let places = local::on_path(&local::program_path(&self.folder, name));
+        places.iter().any(|place| local::is_program(place))
     }
 
     /// Checks the etcd that the hook `install` has provided, while the member still serves.

@@ -15,6 +15,7 @@ use std::fmt;
 use crate::base::text::Text;
 use crate::cluster::op::Op;
 use crate::plan::job::Job;
+use crate::topology::Topology;
 
 use parts::{Part, Recipe};
 
@@ -45,6 +46,20 @@ impl Script {
     /// The script that performs a job on a host that was just probed.
     pub(super) fn over_ssh(job: &Job, host: &Host) -> Self {
         Self::assemble(&Recipe::over_ssh(job, host), job, host)
+    }
+
+    /// The script with which a person reboots the host of a job.
+    pub(crate) fn reboot_by_hand(job: &Job, topology: &Topology) -> Self {
+        let mut host = Host::from_topology(job, topology);
+        host.settings.clear();
+        Self {
+            outline: outline::of_reboot(job),
+            ..Self::assemble(&Recipe::reboot_by_hand(), job, &host)
+        }
+    }
+
+    pub(super) fn reboot_over_ssh(job: &Job, host: &Host) -> Self {
+        Self::assemble(&Recipe::reboot_over_ssh(), job, host)
     }
 
     /// A script that calls functions of `move_data/transfer_over_ssh.sh`, on either host of a move.

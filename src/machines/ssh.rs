@@ -6,6 +6,7 @@ mod inspect;
 mod login;
 mod perform;
 mod probe;
+mod reboot;
 mod recent_answers;
 mod restore_tools;
 mod shell;

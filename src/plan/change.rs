@@ -16,7 +16,7 @@ use crate::plan::draft::{Draft, Proposal};
 use crate::plan::order::{self, graph};
 use crate::plan::purpose::Purpose;
 use crate::plan::request::ChangeRequest;
-use crate::plan::{Step, assumed_health, diff, divergence, installs};
+use crate::plan::{Step, assumed_health, diff, divergence, installs, reboots};
 use crate::safety::NamedEvidence;
 
 /// The reasons for a restart that neither the file nor a flag names.
@@ -37,6 +37,9 @@ pub(super) fn propose(
 ) -> Result<Proposal, Vec<Finding>> {
     draft.plan.base = assumed_health::stopped_if_data_was_seen(seen, &draft.topology);
     let first = downgrade::first_step(draft, asked.downgrade);
+    if asked.reboots && first.is_some() {
+        return Err(reboots::other_changes().detail("a downgrade is enabled").into());
+    }
     let after_first = first.map(|first| downgrade::cluster_after(draft, first));
     let before_first = after_first.map(|after| mem::replace(&mut draft.plan.base, after));
     let steps = steps_of_members(draft, seen, asked, restarts, first);
@@ -65,6 +68,9 @@ fn steps_of_members(
 ) -> Result<Vec<Step>, Vec<Finding>> {
     draft.plan.changes =
         diff::between(&draft.topology, &draft.base, &asked.members, restarts.drifted)?;
+    if asked.reboots {
+        reboots::select(draft, seen, restarts.drifted, restarts.untried)?;
+    }
     installs::restart_where_untried(draft, restarts.untried);
     divergence::check_consent(draft, &asked.members)?;
     assumed_health::count_the_ends_that_stay(&mut draft.plan, &seen.evidence.broken_links);
@@ -80,6 +86,9 @@ fn steps_of_members(
     let mut graph = graph::required(draft)?;
     if first == Some(Op::CancelDowngrade) {
         downgrade::reinstall_first(&mut graph, restarts.untried);
+    }
+    if asked.reboots {
+        reboots::requested_first(&mut graph, &seen.evidence.reboots());
     }
     divergence::adapt(&mut graph, draft, &evidence.trust);
     let order = order::find_safest(&graph, draft, &evidence)?;

@@ -44,6 +44,12 @@ impl Document {
         let mut effects = Vec::new();
         for step in self.steps.iter().filter(|step| step.op().starts()) {
             let member = &step.action.member;
+            if self.is_reboot(step) {
+                effects.push(format!(
+                    "reboot the host of {member} with {}",
+                    json!(self.reboot_program())
+                ));
+            }
             for setting in self.changed_settings(step) {
                 effects.push(format!("change {} of {member}", setting.key));
             }

@@ -89,6 +89,18 @@ pub(crate) struct Requirements {
     /// `policy.syncSettings`: record what each start gives its member, and remove the settings that the file has dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sync_settings: Option<SettingsBase>,
+    /// `--reboot`: each step of the kind `restart` reboots the host of its member, and writes no settings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reboot: Option<RebootMethod>,
+}
+
+/// How the hosts are rebooted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct RebootMethod {
+    /// `driver.exec.reboot`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub program: Option<Vec<String>>,
 }
 
 impl Document {
@@ -172,6 +184,7 @@ impl Document {
             settings: self.settings_base().map(|base| base.given.clone()).unwrap_or_default(),
             with_new_settings: changing.filter_map(|step| step.member_id).collect(),
             scopes: Vec::new(),
+            reboots: self.due_reboots(),
         }
     }
 }

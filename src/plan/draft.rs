@@ -6,7 +6,7 @@ use crate::base::finding::{Finding, permit};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::{Channel, Op};
 use crate::evidence::secret;
-use crate::plan::document::{Document, Requirements};
+use crate::plan::document::{Document, RebootMethod, Requirements};
 use crate::plan::purpose::Purpose;
 use crate::plan::request::{Request, Task};
 use crate::plan::{Plan, Step, warnings};
@@ -38,7 +38,9 @@ impl Draft {
             ..Plan::default()
         };
         let bootstrap = matches!(request.task, Task::Bootstrap);
-        let requires = Requirements { bootstrap, ..Requirements::default() };
+        let reboot =
+            request.reboots().then(|| RebootMethod { program: request.reboot_program.clone() });
+        let requires = Requirements { bootstrap, reboot, ..Requirements::default() };
         Self(Document {
             extras_digest: request.extras_digest(),
             ..Document::new(plan, requires, None)

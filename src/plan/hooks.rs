@@ -1,7 +1,7 @@
 //! When the hooks run. For one member:
 //!
 //! ```text
-//! install -> check the host -> beforeStop -> observe, judge -> the step -> afterStart
+//! install -> check the host -> beforeStop -> beforeReboot -> observe, judge -> the step -> afterStart
 //! ```
 //!
 //! `installs.rs` says when `install` is due. The plan shows this for the cluster as it was planned, and a run asks the same functions about the cluster as it is.
@@ -73,6 +73,7 @@ impl Document {
         let has_hook = move |(step, before): &(&Step, &ClusterModel)| match hook {
             Hook::Install => self.version_to_install(step).is_some(),
             Hook::BeforeStop => takes_out_of_service(step, before),
+            Hook::BeforeReboot => self.is_reboot(step),
             Hook::AfterStart => self.puts_into_service(step),
         };
         self.steps.iter().zip(&self.stages).filter(has_hook).map(|(step, _)| step)

@@ -8,6 +8,7 @@ pub(crate) mod checks;
 pub(crate) mod emptiness;
 mod moves;
 mod peers;
+pub(crate) mod reboots;
 mod removed_data;
 mod side_effects;
 
@@ -46,7 +47,7 @@ pub(crate) struct Review {
 /// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
 pub(super) fn check_hosts(draft: &mut Draft, seen: &Recording, sync: &SettingsSync) {
     let Some(sites) = seen.evidence.hosts.clone() else { return };
-    let Review { mut findings, settings } = review(&draft.rest(&seen.live), &sites, None);
+    let Review { mut findings, settings } = review(&draft.left_to_check(seen), &sites, None);
     // `--sync-settings` refuses a host that was not seen, so the warning about that host would repeat it.
     findings.retain(|found| sync.refusals.iter().all(|refusal| refusal.message != found.message));
     draft.add(findings.into_iter().chain(sync.refusals.iter().cloned()));
@@ -168,7 +169,8 @@ impl Reviewer<'_> {
                     }
                     findings
                         .extend(facts.lacks_etcdutl(&site.host).filter(|_| site.entry.is_some()));
-                    findings.extend(self.of_drift(site, facts, is_started));
+                    let gets_settings = is_started && !self.plan.reboots_hosts();
+                    findings.extend(self.of_drift(site, facts, gets_settings));
                 }
             }
         }
@@ -267,7 +269,10 @@ impl Reviewer<'_> {
             .and_then(|entry| SettingsSource::choose(entry, &plan.topology, &plan.base, hosts));
         let wanted = StartSettings::new(job, facts, model.as_ref());
         let (mut values, mut changes) = (wanted.effective(facts), wanted.changes(facts));
-        if let Some(approved) =
+        if plan.reboots_hosts() {
+            (values, changes) = (facts.settings().unwrap_or_default(), Vec::new());
+            findings.extend(self.of_reboot(job, facts));
+        } else if let Some(approved) =
             approved.filter(|_| plan.topology.host.settings == SettingsPolicy::Write)
         {
             let own = approved.iter().find(|settings| settings.member == job.member);
@@ -352,6 +357,8 @@ mod fixture;
 mod listener_tests;
 #[cfg(test)]
 mod move_tests;
+#[cfg(test)]
+mod reboot_tests;
 #[cfg(test)]
 mod removed_data_tests;
 #[cfg(test)]

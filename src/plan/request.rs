@@ -26,6 +26,8 @@ pub struct Request {
     pub syncs_settings: bool,
     /// `hooks`, likewise.
     pub hooks: Hooks,
+    /// `driver.exec.reboot`, likewise.
+    pub reboot_program: Option<Vec<String>>,
 }
 
 /// Which planner proposes the steps.
@@ -51,6 +53,8 @@ pub enum Task {
 pub struct ChangeRequest {
     /// `--restart` and `--replace`.
     pub members: Requests,
+    /// `--reboot`: the members to restart are those whose hosts are rebooted.
+    pub reboots: bool,
     /// `--trust`.
     pub trust: Option<String>,
     /// `--downgrade`.
@@ -89,6 +93,10 @@ impl Request {
     pub(super) fn extras_digest(&self) -> Option<String> {
         let extras = (self.hooks.clone(), self.removes_failed_joins, self.syncs_settings);
         (!json::is_default(&extras)).then(|| sha256(json::write(&extras).as_bytes()))
+    }
+
+    pub(super) fn reboots(&self) -> bool {
+        self.change().is_some_and(|change| change.reboots)
     }
 
     /// The flags of a change of members, if that is the task.

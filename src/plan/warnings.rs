@@ -104,13 +104,13 @@ fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
 }
 
 /// A plan starts an unchanged member only on request. The disk of a dead member may be gone.
-fn a_member_is_down(plan: &Plan, change: &Change) -> Option<Finding> {
+fn a_member_is_down(plan: &Document, change: &Change) -> Option<Finding> {
     let (live, Change { kind, member, .. }) = (plan.live(change)?, change);
     let is_well = matches!(live.health, Health::Healthy | Health::Behind);
     let is_kept = *kind == ChangeKind::Keep;
     let so = match live.health {
         _ if is_kept && !is_well => "the plan does not change that",
-        Health::Dead if !kind.removes() => "its disk has not been checked",
+        Health::Dead if !kind.removes() && !plan.reboots_hosts() => "its disk has not been checked",
         Health::Unknown if kind.removes() && live.is_heard_of() => {
             "the plan removes it although it may be working"
         }

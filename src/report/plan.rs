@@ -137,6 +137,7 @@ fn notes(plan: &Document, worst_problem: Option<&Finding>) -> Vec<Text> {
         .chain(settings::notes(plan))
         .chain(preparations(plan))
         .chain(hooks(plan))
+        .chain(reboot_program(plan))
         .chain(alternatives::notes(plan))
         .chain(way_back_from_install(plan))
         .chain(removed_data(plan))
@@ -219,6 +220,11 @@ fn hooks(plan: &Document) -> impl Iterator<Item = String> {
             code(shell_words::join(program))
         ))
     })
+}
+
+fn reboot_program(plan: &Document) -> Option<String> {
+    let program = code(shell_words::join(plan.reboot_program()?));
+    Some(format!("To reboot a host, `apply` runs {program}."))
 }
 
 fn way_back_from_install(plan: &Document) -> Option<String> {

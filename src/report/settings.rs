@@ -63,7 +63,7 @@ pub(super) fn notes(plan: &Document) -> Vec<String> {
 /// no value, because nothing can tell for sure which values are secret.
 fn possible_change(plan: &Document, step: &Step) -> Option<String> {
     let topology = &plan.topology;
-    if !step.op().starts() {
+    if !step.op().starts() || plan.is_reboot(step) {
         return None;
     }
     let entry = plan.entry_for(step)?;

@@ -23,7 +23,7 @@ pub(super) fn steps(plan: &Document) -> Option<Section> {
         Purpose::Bootstrap => Vec::new(),
     };
     rows.extend(plan.steps.iter().map(|step| {
-        let cells = [step.id.into(), title(plan, step)];
+        let cells = [step.id.into(), step_title(plan, step)];
         Row { reasons: reasons(plan, step), ..Row::new(sign(step), cells).at(step.lowest) }
     }));
     if last.after != last.lowest {
@@ -31,6 +31,14 @@ pub(super) fn steps(plan: &Document) -> Option<Section> {
     }
     let columns = vec![Column::Number(""), Column::Text("step")];
     Some(Section { title: "Steps", depth: Depth::Normal, columns, rows })
+}
+
+/// [`title`], for a plan whose restarts may be reboots.
+pub(crate) fn step_title(plan: &Document, step: &Step) -> Text {
+    if !plan.is_reboot(step) {
+        return title(plan, step);
+    }
+    format!("reboot the host of {}{}", code(&step.action.member), by_hand(step)).into()
 }
 
 /// The name of a step: `start infra3 (by hand)`.
@@ -83,8 +91,11 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     if let Some((_, host)) = copied_ahead.filter(|(before, _)| *before == step.id) {
         return format!("copy the data of {member} to {}, then {what}", code(&host)).into();
     }
-    let by_hand = if step.by == Performer::Hand { " (by hand)" } else { "" };
-    format!("{what}{by_hand}").into()
+    format!("{what}{}", by_hand(step)).into()
+}
+
+fn by_hand(step: &Step) -> &'static str {
+    if step.by == Performer::Hand { " (by hand)" } else { "" }
 }
 
 /// `steps 2, 4 and 7`

@@ -6,7 +6,9 @@ use crate::base::json;
 use crate::base::text::Text;
 use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
-use crate::report::{Report, alternatives, members, of_plan, recorded_settings, settings, title};
+use crate::report::{
+    Report, alternatives, members, of_plan, recorded_settings, settings, step_title, title,
+};
 
 /// A plan of any format.
 #[derive(Clone, Debug)]
@@ -111,7 +113,7 @@ fn whole_report(plan: &Document) -> Report {
 
 fn whole_graph(plan: &Document) -> Vec<GraphStep> {
     let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| {
-        let title = settings::titled(plan, step, &shown.title);
+        let title = settings::titled(plan, step, &step_title(plan, step));
         let title = title.as_str().to_owned() + &alternatives::suffix(plan, step);
         GraphStep { title: title.into(), ..shown }
     });

@@ -22,6 +22,9 @@ pub struct Hooks {
     /// Runs before a serving member is stopped, restarted, defragmented or removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     before_stop: Option<Vec<String>>,
+    /// Runs before `--reboot` reboots a member's host, after `beforeStop`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    before_reboot: Option<Vec<String>>,
     /// Runs once a member serves again, or a new member votes.
     #[serde(skip_serializing_if = "Option::is_none")]
     after_start: Option<Vec<String>>,
@@ -35,6 +38,8 @@ pub enum Hook {
     Install,
     /// Takes a member out of service.
     BeforeStop,
+    /// Updates its host.
+    BeforeReboot,
     /// Puts it into service.
     AfterStart,
 }
@@ -45,13 +50,14 @@ impl Hooks {
         match hook {
             Hook::Install => self.install.as_deref(),
             Hook::BeforeStop => self.before_stop.as_deref(),
+            Hook::BeforeReboot => self.before_reboot.as_deref(),
             Hook::AfterStart => self.after_start.as_deref(),
         }
     }
 
     /// The hooks that are set, in the order in which they run for one member.
     pub(crate) fn programs(&self) -> impl Iterator<Item = (Hook, &[String])> {
-        let all = [Hook::Install, Hook::BeforeStop, Hook::AfterStart];
+        let all = [Hook::Install, Hook::BeforeStop, Hook::BeforeReboot, Hook::AfterStart];
         all.into_iter().filter_map(|hook| Some((hook, self.program(hook)?)))
     }
 }

@@ -42,6 +42,9 @@ pub(crate) struct ExtraPolicy {
     pub(crate) syncs_settings: bool,
     /// `backupDir`, even if `backup: none` prevents plans from using it.
     pub(crate) backup_dir: Option<String>,
+    /// `driver.exec.reboot`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reboot_program: Option<Vec<String>>,
 }
 
 /// Takes the older keys out of a file's values, and returns what they ask for.
@@ -62,6 +65,7 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
         removes_failed_joins: on_failed_join == Some("remove"),
         syncs_settings: sync_settings(file, out),
         backup_dir: backup_dir(file, out),
+        reboot_program: reboot_program(file, out),
     }
 }
 
@@ -87,6 +91,16 @@ fn sync_settings(file: &mut Value, out: &mut Findings) -> bool {
         });
     }
     value == true
+}
+
+fn reboot_program(file: &mut Value, out: &mut Findings) -> Option<Vec<String>> {
+    let program = serde_json::from_value::<Vec<String>>(remove(file, "/driver/exec", "reboot")?);
+    let program = program.ok().filter(|words| words.first().is_some_and(|name| !name.is_empty()));
+    if program.is_none() {
+        let help = "write a program and its arguments, all as strings: `reboot: [./reboot.sh]`";
+        out.report("E0124", ["/driver/exec/reboot"], "the action `reboot` has no program", help);
+    }
+    program
 }
 
 fn unused_programs(file: &mut Value, out: &mut Findings) {
@@ -158,6 +172,9 @@ pub(super) fn policy_schema(schema: &mut Schema) {
 
 /// Adds the older keys to the schema of `driver.exec`.
 pub(super) fn exec_schema(schema: &mut Schema) {
+    let about = "Reboots a member's host, for `--reboot`. A plan has it in `requires`.";
+    let program = json!({ "description": about, "type": "array", "items": { "type": "string" } });
+    add_property(schema, "reboot", program);
     for name in UNUSED_PROGRAMS {
         add_property(schema, name, json!({ "description": "Not called.", "deprecated": true }));
     }

@@ -40,6 +40,7 @@ mod parsers;
 mod plans;
 mod raft;
 mod read_back;
+mod reboots;
 mod recorded_settings;
 mod recovery;
 mod released;

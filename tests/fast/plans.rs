@@ -71,6 +71,7 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
             "protect" => topology.members[0].protect = true,
             "bootstrap" => change.continues_bootstrap = true,
             "restart" => change.members.restart = names(),
+            "reboot" => (change.members.restart, change.reboots) = (names(), true),
             "replace" => change.members.replace = names(),
             "trust" => change.trust = Some(value.to_owned()),
             // `all`, `m1 m2`, or `all if-free 40%`.

@@ -52,12 +52,17 @@ fn trial(kind: Kind, mishap: Mishap) -> Result<fn(&Scene), &'static str> {
             Err("it keeps all data, and stops every member")
         }
         Mishap::NoHash => Ok(|scene| without(scene, Request::Hash, &[2, 3, 4, 5])),
+        Mishap::NoMetrics if kind == Kind::Reboot => Ok(a_reboot_that_would_not_show_is_refused),
         Mishap::NoMetrics => Ok(|scene| without(scene, Request::Metrics, &[2, 3, 4, 5])),
         Mishap::NoHealth => {
             only_if(serves, "no member answers anyway", |scene| without(scene, Request::Any, &[4]))
         }
         Mishap::DiskUnreadable => {
             only_if(kind.reads_disks(), "it reads no disk", an_unreadable_disk_is_not_empty)
+        }
+        // The driver `exec` knows only its own program.
+        Mishap::EtcdMissing if kind == Kind::Reboot => {
+            Ok(|scene| without_file(scene, "bin/new-boot"))
         }
         Mishap::EtcdMissing => {
             only_if(starts, "it starts nothing", |scene| without_file(scene, "bin/etcd"))
@@ -164,7 +169,8 @@ fn without(scene: &Scene, request: Request, members: &[usize]) {
     for member in members {
         scene.relay(*member).withhold(request);
     }
-    let needs_m4 = [Kind::Growth, Kind::Upgrade, Kind::Downgrade, Kind::Upkeep, Kind::Move];
+    let needs_m4 =
+        [Kind::Growth, Kind::Upgrade, Kind::Downgrade, Kind::Upkeep, Kind::Move, Kind::Reboot];
     if request == Request::Any && needs_m4.contains(&scene.kind) {
         scene.changes_nothing(&scene.kind.planning(), &[3]);
         return;
@@ -187,6 +193,11 @@ fn without(scene: &Scene, request: Request, members: &[usize]) {
     if scene.kind == Kind::Replacement {
         assert_eq!(scene.databases(4), if request == Request::Metrics { 1 } else { 2 });
     }
+}
+
+fn a_reboot_that_would_not_show_is_refused(scene: &Scene) {
+    scene.relay(4).withhold(Request::Metrics);
+    assert!(scene.plan(3).contains("E0564"));
 }
 
 fn an_unreadable_disk_is_not_empty(scene: &Scene) {
@@ -270,6 +281,10 @@ fn a_member_that_does_not_start_ends_the_run(scene: &Scene) {
             || scene.processes().len() >= 2
     );
     fs::remove_file(scene.path("bin/dies")).unwrap();
+    // No host is rebooted twice, so a person starts that member.
+    if scene.kind == Kind::Reboot {
+        scene.start(last.trim_start_matches("restart m").parse().unwrap());
+    }
     scene.finish();
 }
 

@@ -97,6 +97,8 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     errands.push(Errand::Again);
     let mut operator = Operator {
         bad_luck: pick(&mut rng, &[10, 30, 60]),
+        // It draws no number either. The first seeds also run on real servers, which have no hosts to reboot.
+        reboots: site.driver == Driver::Exec && seed >= 20 && seed % 4 >= 2,
         earlier_minor: file.minor,
         story: Story { file: file.clone(), site, lines: Vec::new() },
         file,
@@ -129,6 +131,8 @@ struct Operator {
     last: Command,
     /// In percent: how many commands have a mishap.
     bad_luck: u8,
+    /// Whether the errand `restart` reboots the hosts.
+    reboots: bool,
 }
 
 impl Operator {
@@ -180,6 +184,7 @@ impl Operator {
             Errand::Move => (entry.host, entry.copies) = ((entry.host + 10) % 20, true),
             Errand::Readdress if self.rng.bool() => entry.peer_port = 2380 + 2390 - entry.peer_port,
             Errand::Readdress => entry.client_port = 2379 + 2479 - entry.client_port,
+            Errand::Restart if self.reboots => flags.reboot = one_or_all,
             Errand::Restart => flags.restart = one_or_all,
             Errand::Settings => {
                 self.file.quota = self.file.quota % 3 + 1;

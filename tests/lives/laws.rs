@@ -2,6 +2,7 @@
 
 mod effects;
 mod endings;
+mod reboots;
 mod settings;
 
 use std::collections::BTreeSet;
@@ -53,6 +54,7 @@ pub enum Alternative {
 pub enum Effect<'a> {
     Call(&'a Action),
     Job(&'a Job),
+    Reboot(&'a Job),
     Hook(&'a HookCall),
     Key,
 }
@@ -65,6 +67,8 @@ pub struct Judge {
     /// The members whose hash has ever matched another one.
     hashed: BTreeSet<MemberId>,
     finished_plans: BTreeSet<String>,
+    /// The members whose hosts the unfinished apply has rebooted, each with the generation of its cluster.
+    rebooted: BTreeSet<(MemberId, u32)>,
     /// The plan that has last changed members while the cluster took writes, and when.
     last_change: Option<(String, Duration)>,
     /// A job has run while the cluster could record nothing.
@@ -100,10 +104,10 @@ impl Effect<'_> {
     pub fn target(self) -> Target {
         match self {
             Self::Call(_) => Target::Call,
-            Self::Job(_) => Target::Job,
+            Self::Job(_) | Self::Reboot(_) => Target::Job,
             Self::Key => Target::Write,
             Self::Hook(call) => match call.hook {
-                Hook::Install => Target::Install,
+                Hook::Install | Hook::BeforeReboot => Target::Install,
                 Hook::BeforeStop => Target::BeforeStop,
                 Hook::AfterStart => Target::AfterStart,
             },

@@ -24,6 +24,7 @@ mod help;
 mod laws;
 mod operator;
 mod real;
+mod reboots;
 mod scene;
 mod shrink;
 mod story;

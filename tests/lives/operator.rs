@@ -366,8 +366,9 @@ impl Life {
             allow_outage: flags.has(Switch::AllowOutage),
             removes_failed_joins: self.site.policies.contains(&Policy::RemoveFailedJoins),
             syncs_settings: self.site.syncs_settings(),
+reboot_program: Some(vec!["reboot".to_owned()]),
             hooks: serde_json::from_value(
-                json!({ "install": install, "beforeStop": drain, "afterStart": drain }),
+                json!({ "install": install, "beforeStop": drain, "beforeReboot": install, "afterStart": drain }),
             )
             .unwrap(),
             ..Request::default()

@@ -119,6 +119,7 @@ pub enum Command {
 pub struct Flags {
     pub switches: Vec<Switch>,
     pub restart: Vec<String>,
+    pub reboot: Vec<String>,
     pub replace: Vec<String>,
     pub defragment: Vec<String>,
     pub lost: Vec<String>,
@@ -179,6 +180,7 @@ pub enum Moment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, EnumIter)]
 #[strum(serialize_all = "camelCase")]
 pub enum Target {
+    /// Also the hook `beforeReboot`.
     Install,
     BeforeStop,
     AfterStart,

@@ -27,6 +27,9 @@ pub const SECOND: Duration = Duration::from_secs(1);
 /// How long etcd needs from its start until it takes part.
 const START: Duration = Duration::from_millis(500);
 
+/// How long a host is off during a reboot that etcdplan has requested.
+const BOOT: Duration = Duration::from_secs(4);
+
 /// The size of a database without history.
 const LIVE_DATA: u64 = 1 << 20;
 
@@ -44,6 +47,8 @@ pub struct World {
     pub acknowledged: u64,
     /// Whether the next etcd takes 6 s to start.
     pub starts_slowly: bool,
+    /// How long an inhibitor delays each requested reboot.
+    pub shutdown_delay: Duration,
     /// What must never happen, as the world has seen it.
     pub disasters: Vec<String>,
     /// What was last committed, even if no disk has it any more.
@@ -56,6 +61,11 @@ pub struct World {
 #[derive(Clone, Debug, Default)]
 pub struct Host {
     pub power: Power,
+    /// How often it has booted since the life began.
+    pub boots: u32,
+    /// When a requested reboot takes it down, and when it boots after that.
+    pub goes_down_at: Option<Duration>,
+    pub boots_at: Option<Duration>,
     pub installed: u16,
     /// Whether the hook `install` has put that version there, and not a person.
     pub is_installed_by_hook: bool,
@@ -179,13 +189,17 @@ impl World {
             FaultKind::Reboot | FaultKind::On => {
                 if kind == FaultKind::Reboot || host.power == Power::Off {
                     (host.power, host.process) = (Power::On, None);
+                    (host.boots, host.goes_down_at, host.boots_at) = (host.boots + 1, None, None);
                     if host.starts_at_boot {
                         let _ = self.launch(number);
                     }
                 }
             }
             FaultKind::Crash => host.process = None,
-            FaultKind::Off => (host.power, host.process) = (Power::Off, None),
+            FaultKind::Off => {
+                (host.power, host.process) = (Power::Off, None);
+                (host.goes_down_at, host.boots_at) = (None, None);
+            }
             FaultKind::Vanish => *host = Host { power: Power::Gone, ..Host::default() },
             FaultKind::OddFlag => {
                 let runs = host.process.as_ref().map(|process| process.minor);
@@ -195,6 +209,21 @@ impl World {
             FaultKind::Fill => self.fill(),
         }
         self.settle();
+    }
+
+    fn continue_reboots(&mut self) {
+        let now = self.now;
+        let is_due = |time: Option<Duration>| time.is_some_and(|time| time <= now);
+        while let Some((&host, state)) =
+            self.hosts.iter().find(|(_, host)| is_due(host.goes_down_at.or(host.boots_at)))
+        {
+            if state.goes_down_at.is_some() {
+                self.suffer(Fault { kind: FaultKind::Off, host });
+                self.host(host).boots_at = Some(now + BOOT);
+            } else {
+                self.suffer(Fault { kind: FaultKind::On, host });
+            }
+        }
     }
 
     /// All faults end, but a process that has crashed stays down, and a host that is gone stays away.

@@ -34,6 +34,7 @@ mod operator;
 mod pace;
 mod pods;
 mod power_cuts;
+mod reboots;
 mod recovery;
 mod refusals;
 mod returning;
@@ -127,6 +128,18 @@ const STORIES: &[Story] = &[
         by_name: &[HARD_WAY, DEBIAN, CONFIG_FILE],
     },
     Story { name: "downgrades", run: downgrades::run, by_default: &[], by_name: &[HARD_WAY] },
+    Story {
+        name: "reboots",
+        run: reboots::with_kills,
+        by_default: &[],
+        by_name: &[DEBIAN, STATIC_PODS, CONFIG_FILE, HARD_WAY],
+    },
+    Story {
+        name: "reboot-obstacles",
+        run: reboots::with_obstacles,
+        by_default: &[],
+        by_name: &[DEBIAN, STATIC_PODS],
+    },
     Story { name: "claims", run: claims::run, by_default: &[], by_name: &[DEBIAN] },
     Story { name: "copy", run: copies::run, by_default: &[], by_name: &[DEBIAN] },
     Story { name: "pods", run: pods::run, by_default: &[], by_name: &[STATIC_PODS] },

@@ -40,10 +40,15 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if self.install_before(step, &member).await? {
             return Ok(true);
         }
+        if plan.is_reboot(step) {
+            self.check_may_reboot(&member).await?;
+        }
         let leaves = takes_out_of_service(step, &self.progress.cluster());
         let is_recorded =
             (leaves || plan.puts_into_service(step)) && self.record_out_of_service(&member).await;
-        Ok((leaves && self.call_hook(Hook::BeforeStop, Some(step), &member).await?) || is_recorded)
+        Ok((leaves && self.call_hook(Hook::BeforeStop, Some(step), &member).await?)
+            || is_recorded
+            || (plan.is_reboot(step) && Box::pin(self.prepare_reboot(step, &member)).await?))
     }
 
     /// Runs `afterStart` for the members that serve again, and returns whether there were any. `next` is the action that
@@ -59,7 +64,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             let (id, name) = (member.id, plan.name(member));
             let has_failed = self.hooks.called.contains(&(Hook::AfterStart, id));
             let is_due = self.hooks.out_of_service.contains(&id) && plan.is_fit_for_service(member);
-            if !is_due || has_failed || next.is_some_and(|next| next.member == name) {
+            let may_go_down = self.reboots.record.is_requested(id);
+            if !is_due || has_failed || may_go_down || next.is_some_and(|next| next.member == name)
+            {
                 continue;
             }
             let step = plan.steps_with(Hook::AfterStart).find(|step| step.action.member == name);
@@ -166,7 +173,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     /// Runs a hook unless it is not set or has been called, and returns whether it ran.
-    async fn call_hook(
+    pub(super) async fn call_hook(
         &mut self,
         hook: Hook,
         step: Option<&Step>,

@@ -38,7 +38,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.installs.records = installs::read(&*self.etcd, seen).await.unwrap_or_default();
         let (earlier, own) =
             (last_apply::intent(&*self.etcd, seen).await?, self.plan.intent(Restarted::default()));
-        if let Some(earlier) = earlier.as_ref().filter(|intent| intent.is_same_change(&own)) {
+        let mut continues_reboots = false;
+        if self.plan.reboots_hosts() {
+            let reboots = last_apply::reboots(&*self.etcd, seen).await?;
+            continues_reboots = !reboots.0.is_empty();
+            self.inherit_reboots(reboots);
+        } else if let Some(earlier) = earlier.as_ref().filter(|intent| intent.is_same_change(&own))
+        {
             self.progress.inherit(earlier, seen);
             self.prepared.hashed.clone_from(&earlier.hashed);
         }
@@ -52,7 +58,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.record = Record::Kept;
             return Ok(());
         }
-        let is_begun = earlier.is_some_and(|intent| intent.has_same_steps(&own))
+        let is_begun = continues_reboots
+            || earlier.is_some_and(|intent| intent.has_same_steps(&own))
             || seen
                 .last_apply
                 .iter()
@@ -68,6 +75,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let intent = Intent {
             hashed,
             scopes: self.scopes.clone(),
+            reboots: self.reboots.record.clone(),
             ..self.plan.intent(self.progress.restarts.done())
         };
         let written = Record::Written(intent.clone().into());
@@ -88,7 +96,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Err(_) if self.record == Record::Unwritable => {}
             Err(finding) => {
                 self.record = Record::Unwritable;
-                if self.plan.steps.iter().any(|step| step.op().restarts()) {
+                if !self.plan.reboots_hosts()
+                    && self.plan.steps.iter().any(|step| step.op().restarts())
+                {
                     self.say_unrecorded(
                         "this apply, so a second run would repeat its restarts",
                         &finding,

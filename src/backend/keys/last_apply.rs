@@ -10,6 +10,7 @@ use crate::cluster::observation::{LastApply, Observation};
 use crate::etcd::{is_auth_error, key_unavailable};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::intent::{Intent, LAST_APPLY_KEY};
+use crate::evidence::reboots::Reboots;
 use crate::evidence::unread_keys::UnreadKeys;
 
 /// All parts share one value. An earlier release therefore drops those that it does not know with its first write, and
@@ -81,6 +82,16 @@ pub(crate) async fn intent(
     if seen.last_apply.as_ref().is_none_or(|last| last.finished) {
         return Ok(None);
     }
+    read_intent(etcd, seen).await
+}
+
+/// The reboots of an unfinished apply. An observation lacks the record if it has asked a member that was just going
+/// down, so the key is read in any case.
+pub(crate) async fn reboots(etcd: &impl Etcd, seen: &Observation) -> Result<Reboots, Finding> {
+    Ok(read_intent(etcd, seen).await?.map(|intent| intent.reboots).unwrap_or_default())
+}
+
+async fn read_intent(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Intent>, Finding> {
     let found = etcd.read_keys(Keys::One(LAST_APPLY_KEY), seen.standing().has_quorum()).await;
     let found = found.map_err(|message| {
         Finding::not_yet("E0443", "cannot read the record of the unfinished apply")

@@ -9,6 +9,7 @@ use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts;
+use crate::evidence::reboots::BootId;
 use crate::evidence::recording::Recording;
 use crate::machines::{Machines, Script};
 use crate::plan::document::Document;
@@ -67,6 +68,25 @@ impl Hosts for Machines {
         say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         Box::pin(self.run_hook(plan, call, limit, say)).await
+    }
+
+    async fn check_reboots(&self, plan: &Document) -> Result<(), Finding> {
+        Box::pin(self.check_reboots(plan)).await
+    }
+
+    async fn boot_id(&self, job: &Job) -> Result<Option<BootId>, Finding> {
+        Box::pin(self.boot_id(job)).await
+    }
+
+    async fn reboot(
+        &self,
+        plan: &Document,
+        job: &Job,
+        boot: Option<&BootId>,
+        limit: Duration,
+        say: &mut Say<'_>,
+    ) -> Result<(), Finding> {
+        Box::pin(self.reboot(plan, job, boot, limit, say)).await
     }
 
     async fn copy_ahead(&self, job: &Job, on: &mut OnCopy<'_>) -> Result<Text, Finding> {

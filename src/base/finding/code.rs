@@ -46,3 +46,9 @@ pub(crate) const ALARM_BLOCKS_WRITE: &str = "W0441";
 pub(crate) const NO_HOST_PROGRAM: &str = "W0556";
 /// A drill has no etcd that can restore the backup.
 pub(crate) const NO_ETCD_FOR_DRILL: &str = "E0702";
+/// etcdplan runs on the host that is to be rebooted.
+pub(crate) const OWN_HOST: &str = "E0562";
+/// A reboot cannot be recorded.
+pub(crate) const REBOOT_UNRECORDED: &str = "E0564";
+/// A member or its host holds up the reboots.
+pub(crate) const NOT_BACK: &str = "E0565";

@@ -24,7 +24,7 @@ pub(in crate::cli) struct Apply {
     /// Saved plan to apply, as written by `plan -o`
     #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
     #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
-    #[arg(conflicts_with_all = ["if_free", "downgrade", "destroy"])]
+    #[arg(conflicts_with_all = ["if_free", "downgrade", "destroy", "reboot"])]
     pub plan: Option<PathBuf>,
     /// Create a plan from this topology file, and apply it
     #[arg(short, long, group = "what")]

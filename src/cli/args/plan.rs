@@ -22,6 +22,9 @@ use crate::cli::connection::Connection;
   Restart every member, the leader last:
     etcdplan plan -f prod.yaml --restart all -o restart.plan.json
 
+  Check that every host would come back from a reboot:
+    etcdplan plan -f prod.yaml --reboot all --check-hosts
+
   See which settings must change for every member to match `host.env`:
     etcdplan plan -f prod.yaml --sync-settings
 

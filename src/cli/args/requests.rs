@@ -5,7 +5,7 @@ use clap::Args;
 use crate::evidence::databases::LeastFree;
 use crate::plan::request::UpkeepRequest;
 
-/// A plan of upkeep changes no member.
+/// A plan of upkeep changes no member, and neither does one of reboots.
 const NOT_WITH_UPKEEP: [&str; 7] =
     ["restart", "replace", "trust", "bootstrap", "sync_settings", "downgrade", "destroy"];
 
@@ -16,6 +16,10 @@ pub(in crate::cli) struct Requests {
     /// Restart this member. Use `all` for a rolling restart of every member
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub restart: Vec<String>,
+    /// Reboot the host of this member. Use `all` to reboot every host, one at a time
+    #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with_all = NOT_WITH_UPKEEP)]
+    #[arg(conflicts_with_all = ["defragment", "if_free", "free_space"])]
+    pub reboot: Vec<String>,
     /// Replace this member with a new member, which gets its data from the leader
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub replace: Vec<String>,

@@ -12,7 +12,7 @@ use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
 use crate::config::{NotUnderstood, Stored, Values};
-use crate::evidence::hosts::{Readiness, Starter, Supervisor};
+use crate::evidence::hosts::{BootFacts, Readiness, Starter, Supervisor};
 
 /// What a probe found for one member on one host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -59,6 +59,8 @@ pub(crate) struct HostFacts {
     /// Whether sudo logs all that the host gets or sends.
     #[serde(skip_serializing_if = "is_default")]
     pub has_io_log: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub boot: BootFacts,
     pub readiness: Readiness,
 }
 

@@ -5,6 +5,7 @@ use std::fmt;
 
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{HostFacts, Kubelet, Starter, Supervisor};
+use crate::evidence::reboots::BootId;
 use crate::plan::host_settings::FIRST_START;
 use crate::plan::job::Job;
 use crate::topology::{SettingsPolicy, Topology};
@@ -39,6 +40,8 @@ pub(in crate::machines) struct Host {
     pub aside_suffix: Option<String>,
     /// The user who gets restored data; by default, the owner of the data directory.
     pub owner: Option<String>,
+    /// The boot that a reboot is to end.
+    pub boot: Option<BootId>,
 }
 
 /// What runs etcd.

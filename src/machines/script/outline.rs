@@ -57,6 +57,15 @@ pub(super) fn outline(job: &Job, host: &Host) -> Vec<Text> {
     lines.into_iter().map(Text::from).collect()
 }
 
+pub(super) fn of_reboot(job: &Job) -> Vec<Text> {
+    vec![
+        format!("Check that the data directory belongs to `{}`.", job.name()).into(),
+        "Check that etcd starts at boot, with the same version and without `force-new-cluster`."
+            .into(),
+        "Reboot the host.".into(),
+    ]
+}
+
 fn start(host: &Host, check: String, start: &str) -> Vec<String> {
     let settings = if host.may_write_settings {
         "Write these settings into etcd's environment file. Keep any listeners on localhost:"

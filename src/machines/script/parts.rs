@@ -35,6 +35,7 @@ pub(super) enum Part {
     StartUnit,
     Supervisor,
     StopUnit,
+    Boot,
     // Only over ssh.
     ExtendPath,
     OtherStartersOverSsh,
@@ -57,7 +58,8 @@ pub(super) enum Part {
     FindDataDirAndUnit,
 }
 
-pub(super) const PROBE: [Part; 8] = [
+pub(super) const PROBE: [Part; 9] = [
+    Part::Boot,
     Part::ExtendPath,
     Part::MemberData,
     Part::Systemd,
@@ -124,6 +126,28 @@ impl Recipe {
             SupervisorUse::OnlyData => &[],
         });
         recipe
+    }
+
+    pub(super) fn reboot_by_hand() -> Self {
+        let parts = vec![
+            Part::MemberData,
+            Part::LockHost,
+            Part::Systemd,
+            Part::CheckData,
+            Part::Boot,
+            Part::UnitSettings,
+            Part::PodManifests,
+            Part::CheckEtcdVersion,
+            Part::CheckForceNewCluster,
+            Part::FindDataDirAndUnit,
+        ];
+        Self { verb: "reboot the host of", main: file!("reboot/main_by_hand"), parts }
+    }
+
+    pub(super) fn reboot_over_ssh() -> Self {
+        let parts =
+            vec![Part::MemberData, Part::LockHost, Part::CheckData, Part::Boot, Part::ExtendPath];
+        Self { verb: "reboot the host of", main: file!("reboot/main_over_ssh"), parts }
     }
 
     pub(super) fn leave_source(host: &Host) -> Self {
@@ -261,6 +285,7 @@ impl Part {
             Self::StartUnit => file!("start/systemd_unit"),
             Self::Supervisor => file!("stop/supervisor"),
             Self::StopUnit => file!("stop/systemd_unit"),
+            Self::Boot => file!("reboot/boot"),
             Self::ExtendPath => file!("common/extend_path"),
             Self::OtherStartersOverSsh => file!("stop/other_starters_over_ssh"),
             Self::WriteSettingsOverSsh => file!("start/write_settings_over_ssh"),

@@ -45,6 +45,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("ETCD", host.etcd.as_deref().unwrap_or("etcd").to_owned()),
         ("VERSION", version.map(|version| version.to_string()).unwrap_or_default()),
         ("ETCDPLAN", host.etcdplan.as_deref().unwrap_or("etcdplan").to_owned()),
+        ("BOOT", host.boot.clone().map(|boot| boot.0).unwrap_or_default()),
         ("IS_DISABLED", yes_or_no(host.is_disabled)),
         ("STARTER", starter.map(Starter::name).unwrap_or_default()),
         ("REMEDY", starter.map(Starter::how_to_disable).unwrap_or_default()),

@@ -7,6 +7,7 @@
 //! A new member inherits the settings of a peer. So there are two rounds: first all hosts are read in parallel,
 //! and then each host is checked against the settings that its member will get.
 
+mod boot;
 mod facts;
 mod find_member;
 mod first_pod;
@@ -43,6 +44,7 @@ use inventory::Inventory;
 use parse::Directories;
 use session::{Session, question};
 
+pub(super) use boot::boot_id;
 pub(super) use installation::Template;
 pub(super) use recovery_questions::Tool;
 pub(super) use target::Target;

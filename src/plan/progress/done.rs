@@ -9,6 +9,7 @@
 //! | a membership call | the member list |
 //! | `start` | the member is healthy, in a new [`Process`] |
 //! | `restart` | the member is healthy, in a [`Process`] that this plan started: `done/restarts.rs` |
+//! | a reboot | the member is healthy, and the run has seen a new boot: `apply/session/reboot.rs` |
 //! | `disarm` | the alarm is gone |
 //! | `enableDowngrade` | every member reports the older storage version |
 //! | `cancelDowngrade` | no member reports a downgrade |
@@ -112,7 +113,9 @@ impl Progress<'_> {
         let planned_with = self.plan.base.member(live.id).and_then(|before| before.started_at);
         let is_same = live.started_at.is_some() && live.started_at == planned_with;
         let was_started = self.has_done(&self.plan.name(live), Op::starts);
-        if was_started && !is_same && !self.restarts.may_be_pending(live, self.plan, &self.done) {
+        let is_new = !is_same && !self.restarts.may_be_pending(live, self.plan, &self.done);
+        // A reboot counts as done only once it was seen, and the host may have booted before this plan was made.
+        if was_started && (is_new || self.plan.reboots_hosts()) {
             Process::StartedByThisPlan
         } else if observed.settled {
             Process::AsBefore

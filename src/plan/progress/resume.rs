@@ -51,6 +51,10 @@ pub(crate) fn interrupted_or_new(
         return Resumption { draft: fresh, notice: None };
     };
     let instead = |draft: Draft| Resumption { notice: work_left(&draft, intent, &now.live), draft };
+    // Reboots have a record of their own, by which a new plan leaves out those that are done.
+    if request.reboots() || !intent.reboots.0.is_empty() {
+        return instead(fresh);
+    }
     let earlier =
         find_steps(&recording_then(intent, &now.live), &request_then(intent, &now.live, request));
     let Some(interrupted) = Interrupted::find(earlier, intent, now, replace) else {
@@ -150,10 +154,11 @@ fn work_left(plan: &Document, intent: &Intent, now: &Observation) -> Option<Find
             old.name.as_ref() == Some(&step.member) || old.id.to_string() == *step.member
         };
         let Some(old) = intent.base.members.iter().find(is_its) else { continue };
-        let is_planned = plan
-            .steps
-            .iter()
-            .any(|planned| planned.member_id == Some(old.id) && planned.op().takes_down());
+        let is_planned = !plan.reboots_hosts()
+            && plan
+                .steps
+                .iter()
+                .any(|planned| planned.member_id == Some(old.id) && planned.op().takes_down());
         // The file now asks for a lower version, which withdraws that upgrade.
         let is_withdrawn = matches!(step.op(), Op::Restart { version: Some(to), .. }
             if Some(to) != old.version && plan.topology.cluster.version == old.version);
@@ -162,6 +167,13 @@ fn work_left(plan: &Document, intent: &Intent, now: &Observation) -> Option<Find
             plan.settings_base().is_some() && intent.with_new_settings.contains(&old.id);
         if now.member(old.id).is_none() {
             left.push(format!("{old} was removed, and may still run at `{}`", old.peer_urls));
+        } else if intent.reboots.0.contains_key(&old.id) {
+            if !intent.reboots.is_done(old.id)
+                && plan.reboot_of(old.id).is_none()
+                && !plan.is_refused()
+            {
+                left.push(format!("the host of {old} was to be rebooted"));
+            }
         } else if step.op().restarts()
             && !is_planned
             && !is_withdrawn

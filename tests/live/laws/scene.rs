@@ -25,6 +25,19 @@ const ETCD: &str = r#"#!/bin/sh
 exec "${0%/*}/installed/etcd" "$@"
 "#;
 
+/// Stands in for the reboot of a host: its etcd ends, and starts a moment later.
+const REBOOT: &str = r#"#!/bin/sh
+echo "$ETCDPLAN_MEMBER" >>boots
+etcd=$PWD/bin/etcd
+cd "hosts/$ETCDPLAN_MEMBER/$ETCDPLAN_HOST" || exit
+old=$(cat etcd.pid)
+kill "$old"
+while [ -e "/proc/$old/cwd" ]; do sleep 0.1; done
+sleep 1
+ETCD_DATA_DIR=$PWD/data setsid "$etcd" >>etcd.log 2>&1 &
+echo $! >etcd.pid
+"#;
+
 pub(super) struct Scene {
     pub kind: Kind,
     pub stage: Stage,
@@ -91,6 +104,13 @@ impl Scene {
                     file["hooks"][name] = hook.as_slice().into();
                 }
             }),
+            Kind::Reboot => {
+                fs::write(self.path("bin/new-boot"), REBOOT).unwrap();
+                fs::set_permissions(self.path("bin/new-boot"), Permissions::from_mode(0o755))
+                    .unwrap();
+                let driver = "{ kind: exec, exec: { reboot: [bin/new-boot] } }";
+                self.stage.edit(|file| file["driver"] = serde_yaml::from_str(driver).unwrap());
+            }
             Kind::Destroy => self.stage.write_cluster_id(),
             Kind::Upgrade | Kind::Downgrade => {
                 self.install(release("3.6."));
@@ -132,6 +152,9 @@ impl Scene {
                     && calls.matches("afterStart").count() == 3,
                 "{calls}"
             );
+        }
+        if self.kind == Kind::Reboot {
+            assert_eq!(fs::read_to_string(self.path("boots")).unwrap().lines().count(), 3);
         }
         if self.kind == Kind::Destroy {
             assert!(

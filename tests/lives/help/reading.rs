@@ -44,6 +44,7 @@ impl Life {
     fn commands(&self, help: &str, command: &Command) -> Vec<Command> {
         let is_change = |flags: &Flags| {
             flags.defragment.is_empty()
+                && flags.reboot.is_empty()
                 && !flags.has(Switch::FreeSpace)
                 && !flags.has(Switch::Destroy)
         };

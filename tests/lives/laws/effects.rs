@@ -34,7 +34,13 @@ impl Judge {
                 self.before_start(job, plan, world, site);
             }
             Effect::Hook(call) => self.before_hook(call, plan, world),
-            Effect::Key => {}
+            Effect::Reboot(job) => {
+                let action =
+                    Action { member: job.member.clone(), kind: Kind::Host(job.task.clone()) };
+                self.before_action(&action, plan, world, site);
+                self.before_reboot(job, plan, world);
+            }
+            Effect::Key => self.before_write(world),
         }
     }
 
@@ -284,6 +290,18 @@ impl Judge {
                     Law::DoneMeansSeen,
                     "`afterStart` runs for a member that is down",
                 );
+            }
+            Hook::BeforeReboot => {
+                self.require(
+                    is_shown,
+                    Law::ThePlanIsTheWholeTruth,
+                    "`beforeReboot` is not in the plan",
+                );
+                if let Some(step) =
+                    own.rfind(|step| StepKind::of(&step.action) == StepKind::Restart)
+                {
+                    self.check_takes_down(step, "`beforeReboot`", plan, world);
+                }
             }
             Hook::Install => {
                 self.require(is_shown, Law::ThePlanIsTheWholeTruth, "`install` is not in the plan");

@@ -130,10 +130,11 @@ impl Judge {
             let has_version =
                 plan.topology.cluster.version.is_some_and(|version| version.minor == process.minor);
             done(has_version, "a member runs another version");
-            let is_restarted = plan
-                .steps
-                .iter()
-                .any(|step| starts(step) && StepKind::of(&step.action) == StepKind::Restart);
+            let is_restarted = !plan.reboots_hosts()
+                && plan
+                    .steps
+                    .iter()
+                    .any(|step| starts(step) && StepKind::of(&step.action) == StepKind::Restart);
             let has_quota =
                 entry.host.env["ETCD_QUOTA_BACKEND_BYTES"] == process.settings.quota.to_string();
             done(has_quota || !is_restarted, "a member that was restarted has its old settings");

@@ -29,9 +29,10 @@ pub(super) fn task(flags: &Flags, topology: &Topology) -> Task {
     }
     Task::Change(ChangeRequest {
         members: Requests {
-            restart: names(&flags.restart).into_iter().collect(),
+            restart: names(&flags.restart).into_iter().chain(names(&flags.reboot)).collect(),
             replace: names(&flags.replace).into_iter().collect(),
         },
+        reboots: !flags.reboot.is_empty(),
         downgrade: flags.has(Switch::Downgrade),
         continues_bootstrap: flags.has(Switch::Bootstrap),
         ..ChangeRequest::default()

@@ -188,6 +188,7 @@ impl Display for Flags {
         self.switches.iter().try_for_each(|switch| write!(f, " --{switch}"))?;
         let lists = [
             ("restart", &self.restart),
+            ("reboot", &self.reboot),
             ("replace", &self.replace),
             ("defragment", &self.defragment),
             ("lost", &self.lost),
@@ -209,6 +210,7 @@ impl FromStr for Flags {
             let names = value.split(',').map(str::to_owned);
             match flag {
                 "restart" => flags.restart.extend(names),
+                "reboot" => flags.reboot.extend(names),
                 "replace" => flags.replace.extend(names),
                 "defragment" => flags.defragment.extend(names),
                 "lost" => flags.lost.extend(names),

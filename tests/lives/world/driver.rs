@@ -6,7 +6,7 @@ use std::time::Duration;
 use etcdplan::action::{HostTask, Origin};
 use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
-    DiskInspections, Document, GivenSettings, Hook, HookCall, HostFacts, Hosts, Inspected,
+    BootId, DiskInspections, Document, GivenSettings, Hook, HookCall, HostFacts, Hosts, Inspected,
     Inspection, Job, JobKind, OnCopy, Purpose, Recording, Say, V2Keys, check_before_start,
     check_disks_are_empty, check_owner,
 };
@@ -293,6 +293,12 @@ impl State {
         match hook {
             Hook::BeforeStop => _ = self.world.drained.insert(name),
             Hook::AfterStart => _ = self.world.drained.remove(&name),
+            Hook::BeforeReboot => {
+                let host = self.world.reach(&start.place().host)?;
+                if self.site.has(HookKind::Package) && host.process.take().is_some() {
+                    self.world.launch(host_number(&start.place().host)).map_err(failed)?;
+                }
+            }
             Hook::Install => {
                 let now = self.world.now;
                 let host = self.world.reach(&start.place().host)?;
@@ -405,6 +411,47 @@ impl Hosts for Machines {
         self.0.sleep(SECOND / 2).await;
         let message = format!("the hook `{}` failed for {}", call.hook, call.start.member);
         done.ok().and_then(Result::ok).ok_or_else(|| Finding::error("E0438", message))
+    }
+
+    async fn check_reboots(&self, plan: &Document) -> Result<(), Finding> {
+        for job in Job::all(plan) {
+            let checked =
+                self.0.with(|state| check_program(&job, state.world.reach(&job.place().host)?));
+            self.0.with(|state| state.judge.was_checked(&job, checked.is_ok()));
+            checked?;
+        }
+        Ok(())
+    }
+
+    /// The hosts with an odd number answer as over ssh.
+    async fn boot_id(&self, job: &Job) -> Result<Option<BootId>, Finding> {
+        if host_number(&job.place().host).is_multiple_of(2) {
+            return Ok(None);
+        }
+        self.0.with(|state| match state.world.reach(&job.place().host)? {
+            Host { goes_down_at: Some(_), .. } => Err(failed("the host is shutting down")),
+            Host { boots, .. } => Ok(Some(BootId(boots.to_string()))),
+        })
+    }
+
+    async fn reboot(
+        &self,
+        _: &Document,
+        job: &Job,
+        boot: Option<&BootId>,
+        limit: Duration,
+        _: &mut Say<'_>,
+    ) -> Result<(), Finding> {
+        let request = |state: &mut State| {
+            let time = state.world.now + state.world.shutdown_delay;
+            let host = state.world.reach(&job.place().host)?;
+            if boot.is_none_or(|boot| boot.0 == host.boots.to_string()) {
+                host.goes_down_at.get_or_insert(time);
+            }
+            Ok(())
+        };
+        let done = self.0.effect(Effect::Reboot(job), limit, request).await;
+        done.unwrap_or_else(|Failed| Err(failed("the program has failed")))
     }
 
     async fn copy_ahead(&self, _: &Job, _: &mut OnCopy<'_>) -> Result<Text, Finding> {

@@ -103,12 +103,13 @@ impl World {
         let end = self.now + span;
         while self.now < end {
             self.now = if self.is_steady() { end } else { end.min(self.now + SECOND / 2) };
+            self.continue_reboots();
             self.settle();
         }
         self.write();
     }
 
-    /// Whether no member is starting, standing for election, or converting its data.
+    /// Whether no member is rebooting, starting, standing for election, or converting its data.
     pub fn is_steady(&self) -> bool {
         let is_busy = |host: &Host| {
             let Some((process, data)) = host.process.as_ref().zip(host.data.as_ref()) else {
@@ -118,7 +119,10 @@ impl World {
                 data.replica.downgrade.is_some_and(|(_, since)| self.now <= since + 4 * SECOND);
             self.now < process.ready_at || process.stands_since.is_some() || is_converting
         };
-        !self.hosts.values().any(is_busy)
+        !self
+            .hosts
+            .values()
+            .any(|host| is_busy(host) || host.goes_down_at.or(host.boots_at).is_some())
     }
 
     /// Commits a change, if there is a leader.

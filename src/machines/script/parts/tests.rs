@@ -58,7 +58,9 @@ fn scripts_over_ssh_pass_shellcheck() {
     let transfers = over_ssh().into_iter().take(2).map(|(job, host)| {
         format!("BLOCK=1 OWNER=etcd LISTING=\n{}", Script::of_transfer(&job, &host, "leave"))
     });
-    for script in scripts.chain(transfers).chain([probe]) {
+    let reboot =
+        over_ssh().pop().map(|(job, host)| Script::reboot_over_ssh(&job, &host).to_string());
+    for script in scripts.chain(transfers).chain(reboot).chain([probe]) {
         let mut shellcheck = Command::new("shellcheck");
         shellcheck.args(["--shell=sh", "--severity=warning", "-"]);
         let mut child = shellcheck.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();

@@ -252,7 +252,7 @@ log_in_file() {
 }
 
 log_of_unit() {
-  journalctl -q -o cat -n "$1" --unit "$2"
+  journalctl -q -b -o cat -n "$1" --unit "$2"
 }
 
 # The folder of a pod's logs is called NAMESPACE_NAME-NODE_UID, and the first name in a manifest is the pod's.
@@ -282,3 +282,28 @@ doubt() (
     { [ -z "$started" ] || ! [ "$(date -d "$started" +%s)" -gt "$confirmed" ]; } && return
   doubts | sed -n 1p
 )
+
+current_boot() {
+  ! is_shutting_down || echo ending
+  boot_id | sed 's/^/boot /'
+}
+
+disabled_units() {
+  for unit; do starts_at_boot "$unit" || printf 'disabled %s\n' "$unit"; done
+}
+
+# The file systems of these folders that the next boot may not have.
+mounts() {
+  for folder; do
+    point=$(findmnt -n -f -o TARGET -T "$folder") || continue
+    case $(stat -f -c %T "$folder") in tmpfs | ramfs) printf 'volatile %s\n' "$point" ;; esac
+    [ "$point" = / ] || findmnt --fstab "$point" >/dev/null ||
+      systemctl show --property FragmentPath -- "$point" | grep -q =/ || printf 'unlisted %s\n' "$point"
+  done
+}
+
+# Where this login has arrived, and from where. sudo does not pass sshd's variables on, but still has them.
+login() {
+  boot_id | sed 's/^/boot /'
+  cat "/proc/$$/environ" "/proc/$PPID/environ" | tr '\0' '\n' | sed -n 's/^SSH_CONNECTION=\([^ ]*\).*/from \1/p'
+}

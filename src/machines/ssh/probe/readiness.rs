@@ -12,7 +12,7 @@ use crate::evidence::secret;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::session::{Answer, question};
-use crate::machines::ssh::probe::{key_pair, parse};
+use crate::machines::ssh::probe::{boot, key_pair, parse};
 use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
 
 /// The shell's no-op, in place of a question that does not apply.
@@ -55,6 +55,7 @@ impl Inventory<'_> {
                 question("links", sandbox.folders().chain(facts.data.wal_dir.as_deref()))
             })),
             "architecture".to_owned(),
+            boot::next_boot(facts),
         ];
         let pairs = key_pairs(&values, &facts.supervisor);
         questions.extend(paths.values().cloned());
@@ -63,6 +64,7 @@ impl Inventory<'_> {
         let [account, space, version, images, reach, doubt, mentions, restorer, dependents, links] =
             [(); 10].map(|()| answers.next().unwrap_or_default());
         let architecture = answers.next().unwrap_or_default();
+        facts.boot = self.boot_facts(facts, &answers.next().unwrap_or_default());
         let contents: BTreeMap<_, _> = paths.into_keys().zip(&mut answers).collect();
         let compared = pairs.into_iter().zip(answers).filter_map(|((certificate, key), public)| {
             let matches = key_pair::matches(contents.get(&certificate)?, &public)?;

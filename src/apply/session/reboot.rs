@@ -1,0 +1,276 @@
+//! How a run reboots a host, and does so only once.
+//!
+//! ```text
+//! beforeStop -> beforeReboot -> check the host -> observe, judge -> record -> request -> a new boot -> healthy
+//! ```
+//!
+//! The record names the boot that is to end. A run that finds it, on whichever machine, compares that with the host: it
+//! waits if the host is down, goes on if the host has booted, and otherwise requests the reboot again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::apply::Event;
+use crate::apply::environment::Environment as _;
+use crate::apply::operator::Operator;
+use crate::apply::session::Session;
+use crate::apply::session::record::Record;
+use crate::backend::{Backend, Hosts as _};
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::text::Text;
+use crate::cluster::action::Action;
+use crate::cluster::member::{Health, MemberId};
+use crate::cluster::model::{ClusterModel, is_same_start};
+use crate::cluster::observation::LiveMember;
+use crate::evidence::reboots::{BootId, Reboot, Reboots};
+use crate::machines::Script;
+use crate::plan::Step;
+use crate::plan::job::Job;
+use crate::plan::preflight::reboots::would_change_version;
+use crate::plan::reboots::{no_start_time, with_repairs};
+use crate::topology::Hook;
+
+/// The pause after a failed login to a host that is booting. A firewall may ban an address that tries too often.
+const LOGIN_INTERVAL: Duration = Duration::from_secs(2);
+
+/// What a run knows about its reboots.
+#[derive(Debug, Default)]
+pub(super) struct RebootState {
+    /// What the intent is to say.
+    pub record: Reboots,
+    /// The members whose hosts have passed the last check, each with the boot that was checked.
+    checked: BTreeMap<MemberId, Option<BootId>>,
+    /// The members whose hosts have accepted a request of this run.
+    accepted: BTreeSet<MemberId>,
+}
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Takes over the reboots that an unfinished apply has begun, whatever its file and its flags were.
+    pub(super) fn inherit_reboots(&mut self, earlier: Reboots) {
+        self.reboots.record = self.plan.due_reboots();
+        for (member, reboot) in earlier.0 {
+            match reboot {
+                Reboot::Due => {}
+                Reboot::Requested { .. } => drop(self.reboots.record.0.insert(member, reboot)),
+                Reboot::Done => self.note_boot(member),
+            }
+        }
+    }
+
+    /// Observes the cluster, and holds the run up while a host is rebooting or a member of the record is not healthy.
+    pub(super) async fn see_past_reboots(&mut self) -> Result<ClusterModel, Vec<Finding>> {
+        let mut cluster = self.see().await?;
+        for member in self.recorded_members() {
+            if Box::pin(self.has_just_booted(&member)).await? {
+                self.note_boot(member.id);
+                // Only an observation after the boot shows the member that has come back.
+                cluster = self.see().await?;
+            }
+        }
+        for member in self.recorded_members() {
+            let health = cluster.members.get(&self.plan.name(&member)).map(|state| state.health);
+            if let Some(health) = health.filter(|health| *health != Health::Healthy) {
+                return Err(awaited(format!("{member} is {health}"), &member).into());
+            }
+        }
+        Ok(cluster)
+    }
+
+    /// Refuses, before any hook runs, a reboot that could happen twice or together with another.
+    pub(super) async fn check_may_reboot(&mut self, member: &LiveMember) -> Result<(), Finding> {
+        let is_pending = |other: &LiveMember| {
+            other.id != member.id && self.reboots.record.is_requested(other.id)
+        };
+        if let Some(other) = self.recorded_members().into_iter().find(is_pending) {
+            let message = format!("the reboot for {other} was requested, and may still happen");
+            return Err(Finding::refusal(code::NOT_BACK, message)
+                .help(format!("plan again, and name {other} in `--reboot` too")));
+        }
+        self.record_reboots().await
+    }
+
+    /// Runs the hook, or checks the host after it. Returns whether one of these was due.
+    pub(super) async fn prepare_reboot(
+        &mut self,
+        step: &Step,
+        member: &LiveMember,
+    ) -> Result<bool, Finding> {
+        let record = &self.reboots.record;
+        if record.is_done(member.id) || self.reboots.checked.contains_key(&member.id) {
+            return Ok(false);
+        }
+        // An earlier request may yet take the host down, which must not happen in the middle of an update.
+        let is_requested = record.is_requested(member.id);
+        if !is_requested && self.call_hook(Hook::BeforeReboot, Some(step), member).await? {
+            return Ok(true);
+        }
+        match self.check_host(step, member).await {
+            Ok(boot) => drop(self.reboots.checked.insert(member.id, boot)),
+            Err(_) if is_requested && self.may_have_gone_down(member).await => {}
+            Err(obstacle) => {
+                let detail = format!("the host of {member} was not rebooted");
+                return Err(Finding { severity: Severity::Error, ..obstacle }.detail(detail));
+            }
+        }
+        Ok(true)
+    }
+
+    /// Records a reboot, and requests it. Later observations show whether it happens.
+    pub(super) async fn reboot(&mut self, action: &Action) -> Result<(), Finding> {
+        let job = Job::for_action(self.plan, action, &self.progress.seen);
+        let Some((job, member)) = job.zip(self.progress.member(action).cloned()) else {
+            return Err(Finding::error("E0426", format!("{action} is not a step of this plan")));
+        };
+        if !self.reboots.record.has_begun(member.id) {
+            self.record_request(&member).await?;
+        }
+        // Otherwise the host has booted, and the step waits for something else, such as the planned version.
+        let Some(Reboot::Requested { boot, .. }) = self.reboots.record.0.get(&member.id).cloned()
+        else {
+            return Ok(());
+        };
+        if self.plan.reboots_by_hand() {
+            self.reboot_by_hand(&job).await?;
+        } else {
+            self.tell(&format!("rebooting `{}`", job.place().host).into())?;
+            let say = &mut |line: Text| self.operator.show(Event::Output(&line));
+            let (hosts, limit) = (self.backend.hosts(), self.step_timeout);
+            if let Err(failed) = hosts.reboot(self.plan, &job, boot.as_ref(), limit, say).await {
+                // A host that shuts down may end the script that has asked it to.
+                let may_work = self.may_have_gone_down(&member).await;
+                let severity = if may_work { Severity::NotYet } else { failed.severity };
+                return Err(Finding { severity, ..failed });
+            }
+        }
+        self.reboots.accepted.insert(member.id);
+        Ok(())
+    }
+
+    /// Adds to the failure of a run whether it is the host that has not come back, or only its etcd.
+    pub(super) async fn add_state_of_host(&mut self, failure: &mut Finding) {
+        for member in self.recorded_members() {
+            let Some(old) = self.boot_to_end(&member).filter(|_| failure.code == code::NOT_BACK)
+            else {
+                continue;
+            };
+            let job = self.job_on_host_of(&member);
+            let state = match self.backend.hosts().boot_id(&job).await {
+                Ok(now) if now.as_ref() == Some(old) => "has not begun to shut down",
+                Ok(_) => {
+                    self.last_start = Some(job.clone());
+                    "has booted again"
+                }
+                Err(_) => "is down, or takes no login",
+            };
+            failure.details.push(format!("`{}` {state}", job.place().host).into());
+        }
+    }
+
+    /// Whether a requested reboot has happened. *Not yet*: it is under way, or may be.
+    async fn has_just_booted(&mut self, member: &LiveMember) -> Result<bool, Finding> {
+        let Some(Reboot::Requested { boot, started_at }) =
+            self.reboots.record.0.get(&member.id).cloned()
+        else {
+            return Ok(false);
+        };
+        let not_back = awaited(format!("{member} has not come back from its reboot"), member);
+        let not_down = awaited(format!("the host of {member} has not gone down yet"), member);
+        let is_accepted = self.reboots.accepted.contains(&member.id);
+        let is_dated = started_at.is_some() && member.started_at.is_some();
+        let is_old = is_dated && is_same_start(started_at, member.started_at);
+        // A login to a host that is down takes long to fail, so etcd is asked first.
+        if member.endpoint.is_none() || (boot.is_none() && !is_dated) {
+            return Err(not_back);
+        }
+        if is_old && is_accepted {
+            return Err(not_down);
+        }
+        let has_booted = match self.backend.hosts().boot_id(&self.job_on_host_of(member)).await {
+            Ok(now) => boot.zip(now).map_or(!is_old, |(old, now)| old != now),
+            Err(why) => {
+                self.rest(LOGIN_INTERVAL).await;
+                return Err(not_back.detail(why.message.as_str()));
+            }
+        };
+        if is_accepted && !has_booted { Err(not_down) } else { Ok(has_booted) }
+    }
+
+    fn note_boot(&mut self, member: MemberId) {
+        self.reboots.record.0.insert(member, Reboot::Done);
+        self.progress.done.extend(self.plan.reboot_of(member).map(|step| step.action.clone()));
+    }
+
+    async fn check_host(
+        &self,
+        step: &Step,
+        member: &LiveMember,
+    ) -> Result<Option<BootId>, Finding> {
+        // A package restarts the etcd that it has upgraded, which every driver can see.
+        let running = Job::for_step(self.plan, step, &self.progress.seen).zip(member.version);
+        if let Some(refusal) = running.and_then(|(job, runs)| would_change_version(&job, runs)) {
+            return Err(refusal);
+        }
+        let hosts = self.backend.hosts();
+        hosts.check_reboots(&self.plan.with_reboots_of(|id| id == member.id)).await?;
+        hosts.boot_id(&self.job_on_host_of(member)).await
+    }
+
+    async fn record_request(&mut self, member: &LiveMember) -> Result<(), Finding> {
+        let boot = self.reboots.checked.get(&member.id).cloned().flatten();
+        if boot.is_none() && member.started_at.is_none() {
+            return Err(no_start_time(member));
+        }
+        let request = Reboot::Requested { boot, started_at: member.started_at };
+        self.reboots.record.0.insert(member.id, request);
+        let recorded = self.record_reboots().await;
+        if recorded.is_err() {
+            self.reboots.record.0.insert(member.id, Reboot::Due);
+        }
+        recorded
+    }
+
+    async fn record_reboots(&mut self) -> Result<(), Finding> {
+        self.record_intent().await?;
+        if matches!(&self.record, Record::Written(intent) if intent.reboots == self.reboots.record)
+        {
+            return Ok(());
+        }
+        Err(Finding::refusal(code::REBOOT_UNRECORDED, "the cluster cannot record a reboot")
+            .detail("without that record, a second run would reboot the host again")
+            .help("once the cluster takes writes from this user, run the same command again"))
+    }
+
+    async fn reboot_by_hand(&mut self, job: &Job) -> Result<(), Finding> {
+        self.note(Event::Script(&Script::reboot_by_hand(job, &self.plan.topology)))?;
+        if self.operator.confirm().await {
+            return Ok(());
+        }
+        self.tell(&format!("the next new process of {} counts as the reboot", job.member).into())
+    }
+
+    /// Whether the host no longer shows the boot that a request is to end.
+    async fn may_have_gone_down(&self, member: &LiveMember) -> bool {
+        let now = self.backend.hosts().boot_id(&self.job_on_host_of(member)).await;
+        !now.is_ok_and(|now| now.zip(self.boot_to_end(member)).is_none_or(|(now, old)| now == *old))
+    }
+
+    fn boot_to_end(&self, member: &LiveMember) -> Option<&BootId> {
+        match self.reboots.record.0.get(&member.id)? {
+            Reboot::Requested { boot, .. } => boot.as_ref(),
+            Reboot::Due | Reboot::Done => None,
+        }
+    }
+
+    fn recorded_members(&self) -> Vec<LiveMember> {
+        let ids = self.reboots.record.0.keys();
+        ids.filter_map(|id| self.progress.seen.member(*id).cloned()).collect()
+    }
+
+    fn job_on_host_of(&self, member: &LiveMember) -> Job {
+        Job::start_of(self.plan, self.plan.reboot_of(member.id), member, &self.progress.seen)
+    }
+}
+
+fn awaited(message: String, member: &LiveMember) -> Finding {
+    with_repairs(Finding::not_yet(code::NOT_BACK, message), member)
+}

@@ -1,0 +1,48 @@
+//! How far a rolling reboot has come. A restart may be repeated when in doubt, but a reboot may not. So each is
+//! recorded in the intent before it is requested, with all that is needed to tell later whether it has happened.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::member::MemberId;
+
+/// The reboots of an apply and of the interrupted applies that it continues, by the member on each host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Reboots(pub BTreeMap<MemberId, Reboot>);
+
+/// The state of one host's reboot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub(crate) enum Reboot {
+    /// It is planned.
+    Due,
+    /// The hook has succeeded, and the request may have reached the host.
+    Requested {
+        /// The boot that it ends, if the driver can tell.
+        boot: Option<BootId>,
+        /// When the member's old process had started.
+        started_at: Option<u64>,
+    },
+    /// The host has booted again.
+    Done,
+}
+
+/// A text that differs for each boot of a host.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BootId(pub String);
+
+impl Reboots {
+    pub(crate) fn is_requested(&self, member: MemberId) -> bool {
+        matches!(self.0.get(&member), Some(Reboot::Requested { .. }))
+    }
+
+    pub(crate) fn is_done(&self, member: MemberId) -> bool {
+        self.0.get(&member) == Some(&Reboot::Done)
+    }
+
+    pub(crate) fn has_begun(&self, member: MemberId) -> bool {
+        self.is_requested(member) || self.is_done(member)
+    }
+}

@@ -1,0 +1,65 @@
+//! Asks a host which boot it is in, and what its next one would bring.
+
+use std::fs;
+
+use crate::base::finding::{Finding, code};
+use crate::evidence::hosts::{BootFacts, HostFacts, Supervisor};
+use crate::evidence::reboots::BootId;
+use crate::machines::ssh::client::SshClient;
+use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::parse::RawProcess;
+use crate::machines::ssh::probe::session::{Answer, Session, question};
+
+/// *Not yet*: the host is shutting down.
+pub(in crate::machines::ssh) async fn boot_id(
+    ssh: &SshClient,
+    host: &str,
+) -> Result<BootId, Finding> {
+    let session = Session { ssh, host: host.to_owned() };
+    let answer = session.ask(&["current_boot".to_owned()]).await?.pop().unwrap_or_default();
+    if answer.get("ending").is_some() {
+        return Err(Finding::not_yet(code::NOT_BACK, format!("`{host}` is shutting down")));
+    }
+    let id = answer.get("boot").map(|id| BootId(id.to_owned()));
+    id.ok_or_else(|| session.cannot_look().detail("it shows no boot id"))
+}
+
+/// The question for [`Inventory::boot_facts`].
+pub(super) fn next_boot(facts: &HostFacts) -> String {
+    let units = match &facts.supervisor {
+        Supervisor::Unit(unit) => question("disabled_units", [&unit.name]),
+        Supervisor::Kubelet(_) => "disabled_units $(units_for_pods)".to_owned(),
+        Supervisor::Unknown => ":".to_owned(),
+    };
+    let mounts = question("mounts", [&facts.data.path].into_iter().chain(&facts.data.wal_dir));
+    format!("{units}; {mounts}; login")
+}
+
+impl Inventory<'_> {
+    pub(super) fn boot_facts(&self, facts: &HostFacts, answer: &Answer) -> BootFacts {
+        let get = |name| answer.get(name).map(str::to_owned);
+        let own = facts.process.as_ref().map(|own| own.pid);
+        let own = self.processes.iter().find(|process| Some(process.pid) == own);
+        let is_other = |other: &&RawProcess| own.is_none_or(|own| own.database != other.database);
+        let others = self.processes.iter().filter(is_other);
+        BootFacts {
+            disabled_units: answer.all("disabled").map(str::to_owned).collect(),
+            volatile_mount: get("volatile"),
+            unlisted_mount: get("unlisted"),
+            other_etcds: others.map(|process| process.data_dir.clone()).collect(),
+            runs_etcdplan: answer.get("boot").is_some_and(is_this_boot),
+            login_from: get("from"),
+        }
+    }
+}
+
+/// Whether this process runs on the machine with that id, perhaps in a container, or in the container with that id.
+/// `boot_id` in `reboot/boot.sh` prints both forms.
+fn is_this_boot(id: &str) -> bool {
+    let Ok(kernel) = fs::read_to_string("/proc/sys/kernel/random/boot_id") else { return false };
+    let mut words = id.split(' ');
+    let is_own_namespace = |namespace: &str| {
+        fs::read_link("/proc/self/ns/pid").is_ok_and(|own| own.as_os_str() == namespace)
+    };
+    words.next() == Some(kernel.trim()) && words.next().is_none_or(is_own_namespace)
+}

@@ -1,0 +1,31 @@
+//! Reboots a host over ssh.
+
+use crate::base::finding::Finding;
+use crate::cluster::observation::Observation;
+use crate::evidence::hosts::Hosts;
+use crate::evidence::reboots::BootId;
+use crate::machines::script::{Host, Script};
+use crate::machines::ssh::{SshDriver, probe};
+use crate::plan::job::Job;
+
+impl SshDriver {
+    /// Probes all hosts after a hook, which may have changed any of them.
+    pub(in crate::machines) async fn fresh_facts(&self, live: &Observation) -> Hosts {
+        self.client.recent.forget();
+        probe::gather(&self.client, &self.topology, live).await.hosts
+    }
+
+    pub(in crate::machines) async fn boot_id(&self, host: &str) -> Result<BootId, Finding> {
+        probe::boot_id(&self.client, host).await
+    }
+
+    /// Does nothing if `boot` has ended already.
+    pub(in crate::machines) async fn reboot(
+        &self,
+        job: &Job,
+        boot: Option<&BootId>,
+    ) -> Result<(), Finding> {
+        let host = Host { boot: boot.cloned(), ..Host::probed(job, &self.probe(job).await?.facts) };
+        self.client.run(&Script::reboot_over_ssh(job, &host), &mut drop).await
+    }
+}

@@ -1,0 +1,74 @@
+//! What keeps a host from being rebooted.
+
+use super::fixture::Bed;
+use super::review;
+use crate::config::Key;
+use crate::plan::document::RebootMethod;
+
+/// The codes of the findings about a reboot of the third host, which writes no settings.
+fn codes(mut bed: Bed, change: impl FnOnce(&mut Bed)) -> String {
+    change(&mut bed);
+    let mut plan = bed.plan();
+    plan.requires.reboot = Some(RebootMethod::default());
+    let review = review(&plan, &bed.hosts, None);
+    assert!(review.settings.is_empty());
+    review.findings.iter().map(|finding| &*finding.code).collect::<Vec<_>>().join(" ")
+}
+
+fn of_unit(change: impl FnOnce(&mut Bed)) -> String {
+    codes(Bed::restart(), change)
+}
+
+fn edit(bed: &mut Bed, key: &Key, value: &str) {
+    bed.host(3).stored.as_mut().unwrap().settings.get_mut(key).unwrap().value = value.to_owned();
+}
+
+#[test]
+fn a_member_must_come_back_as_it_is() {
+    assert_eq!(of_unit(|_| {}), "");
+    assert_eq!(of_unit(|bed| bed.host(3).boot.disabled_units.push("etcd".into())), "E0563");
+    assert_eq!(of_unit(|bed| bed.host(3).boot.volatile_mount = Some("/data".into())), "E0563");
+    assert_eq!(of_unit(|bed| bed.host(3).boot.unlisted_mount = Some("/data".into())), "W0563");
+    assert_eq!(of_unit(|bed| bed.host(3).forced_in = Some("/etc/etcd".into())), "E0515");
+    assert_eq!(of_unit(|bed| bed.host(3).readiness.version = "3.5.31".parse().ok()), "E0512");
+    assert_eq!(of_unit(|bed| edit(bed, &Key::NAME, "default")), "E0563 W0516");
+    let elsewhere =
+        |bed: &mut Bed| edit(bed, &Key::named("ETCD_LISTEN_PEER_URLS"), "https://10.0.0.3:1");
+    assert_eq!(of_unit(elsewhere), "E0563 W0516");
+    let in_config_file = |bed: &mut Bed| {
+        bed.host(3).process.as_mut().unwrap().settings = None;
+        let entry = &mut bed.topology.members[2];
+        entry.host.listen_peer_urls = entry.peer_urls.clone();
+    };
+    assert_eq!(of_unit(in_config_file), "");
+    assert_eq!(
+        of_unit(|bed| {
+            in_config_file(bed);
+            elsewhere(bed);
+        }),
+        "E0563"
+    );
+    // The member lacks this setting before and after.
+    assert_eq!(of_unit(|bed| bed.ask_for("ETCD_LOG_LEVEL", "warn")), "W0515 W0515 W0515");
+}
+
+#[test]
+fn a_pod_must_keep_its_version() {
+    assert_eq!(codes(Bed::restart().with_pods(), |_| {}), "");
+    let newer = |bed: &mut Bed| edit(bed, &Key::IMAGE, "registry/etcd:3.6.16-0");
+    assert!(codes(Bed::restart().with_pods(), newer).starts_with("E0563"));
+}
+
+#[test]
+fn all_that_runs_on_the_host_counts() {
+    assert_eq!(of_unit(|bed| bed.host(3).boot.runs_etcdplan = true), "E0562");
+    assert_eq!(of_unit(|bed| bed.host(2).boot.runs_etcdplan = true), "");
+    assert_eq!(of_unit(|bed| bed.host(2).boot.login_from = Some("10.0.0.3".into())), "W0562");
+    let second_etcd = |bed: &mut Bed| bed.host(3).boot.other_etcds.push("/other".into());
+    assert_eq!(of_unit(second_etcd), "W0561");
+    let second_member = |bed: &mut Bed| {
+        second_etcd(bed);
+        bed.host(2).machine = bed.host(3).machine.clone();
+    };
+    assert_eq!(of_unit(second_member), "E0561");
+}

@@ -1,0 +1,215 @@
+//! `--reboot`: a rolling restart in which each member is restarted by a reboot of its host.
+//!
+//! To the cluster, a reboot is a slow restart. So its step is a `restart`, to which the order and all rules apply, and
+//! `requires.reboot` says how that step is done. Such a plan changes nothing else, and writes no settings.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::{Finding, code, permit};
+use crate::cluster::member::{Health, MemberId, Name};
+use crate::cluster::observation::{Disturbance, LiveMember};
+use crate::evidence::installs::Installs;
+use crate::evidence::reboots::{Reboot, Reboots};
+use crate::evidence::recording::Recording;
+use crate::plan::Step;
+use crate::plan::diff::{Change, ChangeKind};
+use crate::plan::document::Document;
+use crate::plan::draft::Draft;
+use crate::plan::order::graph::Graph;
+use crate::topology::DriverKind;
+
+/// Turns the requested restarts into reboots, except those that an unfinished apply has done.
+pub(super) fn select(
+    draft: &mut Draft,
+    seen: &Recording,
+    drifted: &BTreeSet<Name>,
+    untried: &Installs,
+) -> Result<(), Vec<Finding>> {
+    let earlier = &seen.evidence.reboots();
+    check_is_possible(draft)?;
+    check_changes_nothing_else(draft, drifted, untried)?;
+    for change in draft.plan.changes.iter_mut().filter(|change| change.kind == ChangeKind::Restart)
+    {
+        change.reason = "asked for by --reboot".into();
+        if change.member_id.is_some_and(|id| earlier.is_done(id)) {
+            change.kind = ChangeKind::Keep;
+            change.reason = "the unfinished apply has rebooted its host".into();
+        }
+    }
+    draft.add(continuation(draft, earlier));
+    let refusals = draft.changes.iter().filter_map(|change| {
+        member_is_down(draft, change, earlier)
+            .or_else(|| host_is_shared(draft, change))
+            .or_else(|| boot_would_not_show(draft, change, earlier))
+    });
+    permit(refusals.collect()).map(drop)
+}
+
+/// A host whose reboot was requested may go down at any moment.
+pub(super) fn requested_first(graph: &mut Graph<'_>, earlier: &Reboots) {
+    let (first, later): (Vec<_>, Vec<_>) = graph
+        .node_indices()
+        .partition(|node| graph[*node].live.is_some_and(|live| earlier.is_requested(live.id)));
+    for first in first {
+        for later in &later {
+            graph.add_edge(first, *later, "the reboot that has begun ends first");
+        }
+    }
+}
+
+fn check_is_possible(plan: &Document) -> Result<(), Finding> {
+    if plan.topology.driver.capabilities().runs_locally {
+        return Err(Finding::refusal(
+            code::OWN_HOST,
+            "the members run on the same host as etcdplan",
+        )
+        .detail("the driver `process` reboots nothing")
+        .help("to restart only etcd, use `--restart` instead of `--reboot`"));
+    }
+    let alarms = [Disturbance::NoSpace, Disturbance::Corrupt];
+    let Some(alarm) = alarms.into_iter().find_map(|alarm| plan.base.disturbance(alarm)) else {
+        return Ok(());
+    };
+    let refusal = Finding::refusal(code::REBOOT_UNRECORDED, "the cluster cannot record a reboot");
+    Err(Finding { help: alarm.help, ..refusal.detail(alarm.message.as_str()) })
+}
+
+/// A host boots with what is on its disk, so a reboot cannot stand in for a restart that is due for another reason.
+fn check_changes_nothing_else(
+    plan: &Document,
+    drifted: &BTreeSet<Name>,
+    untried: &Installs,
+) -> Result<(), Finding> {
+    let mut others = Vec::new();
+    for change in &plan.changes {
+        let (live, entry) = (plan.live(change), plan.wanted(change));
+        let why = if !matches!(change.kind, ChangeKind::Keep | ChangeKind::Restart) {
+            &change.reason
+        } else if drifted.contains(&change.member) {
+            "its settings differ from the file"
+        } else if live.is_some_and(|live| untried.of(live).is_some()) {
+            "the hook `install` may have left another etcd on its host"
+        } else if live.map(|live| live.role) != entry.map(|entry| entry.role) {
+            "it is still a learner"
+        } else {
+            continue;
+        };
+        others.push(format!("{}: {why}", change.member));
+    }
+    if others.is_empty() { Ok(()) } else { Err(other_changes().details(others)) }
+}
+
+pub(super) fn other_changes() -> Finding {
+    Finding::refusal("E0560", "hosts are rebooted only while the cluster matches the file")
+        .help("first apply the file without `--reboot`")
+}
+
+/// Nothing shows that a member would come back if it does not even serve now.
+fn member_is_down(plan: &Document, change: &Change, earlier: &Reboots) -> Option<Finding> {
+    let live = plan.live(change)?;
+    let is_concerned = change.kind == ChangeKind::Restart || earlier.is_done(live.id);
+    let serves = matches!(live.health, Health::Healthy | Health::Behind);
+    (is_concerned && !serves && !earlier.is_requested(live.id)).then(|| {
+        let message = format!("no host is rebooted while {live} is {}", live.health);
+        with_repairs(Finding::refusal(code::NOT_BACK, message), live)
+    })
+}
+
+/// Adds the ways to get a member back that holds up the reboots.
+pub(crate) fn with_repairs(finding: Finding, member: &LiveMember) -> Finding {
+    finding
+        .help(format!("bring back {member}, and run the same command again"))
+        .help(format!("if its host is lost, replace it, without `--reboot`: `--replace {member}`"))
+}
+
+/// Without a probe of the host, only the start time of etcd shows a reboot.
+fn boot_would_not_show(plan: &Document, change: &Change, earlier: &Reboots) -> Option<Finding> {
+    let live = plan.live(change).filter(|_| change.kind == ChangeKind::Restart)?;
+    let would_show = plan.topology.driver.capabilities().probes_hosts || live.started_at.is_some();
+    (!would_show && !earlier.is_requested(live.id)).then(|| no_start_time(live))
+}
+
+pub(crate) fn no_start_time(member: &LiveMember) -> Finding {
+    let message = format!("nothing would show that the host of {member} has rebooted");
+    Finding::not_yet(code::REBOOT_UNRECORDED, message)
+        .detail(format!("the metrics of {member} do not say when its process started"))
+}
+
+fn host_is_shared(plan: &Document, change: &Change) -> Option<Finding> {
+    let own = plan.wanted(change).filter(|_| change.kind == ChangeKind::Restart)?;
+    let addresses = plan.addresses_of(own.address());
+    let mut others = plan.topology.members.iter().filter(|other| other.name != own.name);
+    let other = others.find(|other| !plan.addresses_of(other.address()).is_disjoint(&addresses))?;
+    Some(shared_host(own.address(), &own.name, &other.name))
+}
+
+/// The rules, the hooks and the numbers of a step are for one member.
+pub(super) fn shared_host(host: &str, member: &Name, other: &Name) -> Finding {
+    Finding::refusal("E0561", format!("a reboot of `{host}` would stop both {member} and {other}"))
+        .help("give each member a host of its own, or name only the other members in `--reboot`")
+}
+
+fn continuation(plan: &Document, earlier: &Reboots) -> Option<Finding> {
+    let members = plan.changes.iter().filter_map(|change| plan.live(change));
+    let lines = members.filter_map(|member| match earlier.0.get(&member.id)? {
+        Reboot::Due => None,
+        Reboot::Requested { .. } => Some(format!(
+            "the reboot for {member} has begun: its hook has run, and the request is repeated only if the host has not gone down"
+        )),
+        Reboot::Done => Some(format!("the host of {member} has booted, and is not rebooted again")),
+    });
+    let lines: Vec<_> = lines.collect();
+    let warning = Finding::warning("W0560", "this continues the reboots of an unfinished apply");
+    (!lines.is_empty()).then(|| warning.details(lines))
+}
+
+impl Document {
+    /// Whether the plan's restarts are reboots.
+    pub const fn reboots_hosts(&self) -> bool {
+        self.requires.reboot.is_some()
+    }
+
+    pub(crate) fn is_reboot(&self, step: &Step) -> bool {
+        self.reboots_hosts() && step.op().restarts()
+    }
+
+    /// The step that reboots a member's host.
+    pub(crate) fn reboot_of(&self, member: MemberId) -> Option<&Step> {
+        self.steps.iter().find(|step| self.is_reboot(step) && step.member_id == Some(member))
+    }
+
+    pub(crate) fn reboot_program(&self) -> Option<&[String]> {
+        self.requires.reboot.as_ref()?.program.as_deref()
+    }
+
+    pub(crate) fn reboots_by_hand(&self) -> bool {
+        self.topology.driver.kind != DriverKind::Ssh && self.reboot_program().is_none()
+    }
+
+    /// The record of a run that has not begun.
+    pub(crate) fn due_reboots(&self) -> Reboots {
+        let steps = self.steps.iter().filter(|step| self.is_reboot(step));
+        Reboots(steps.filter_map(|step| Some((step.member_id?, Reboot::Due))).collect())
+    }
+
+    /// The steps whose hosts are checked while planning. A host whose reboot has begun may be down.
+    pub(crate) fn left_to_check(&self, seen: &Recording) -> Self {
+        let earlier = seen.evidence.reboots();
+        self.rest(&seen.live).with_reboots_of(|member| !earlier.has_begun(member))
+    }
+
+    /// The plan with only some of its reboots, for a check of those hosts.
+    pub(crate) fn with_reboots_of(&self, is_kept: impl Fn(MemberId) -> bool) -> Self {
+        let mut part = self.clone();
+        part.plan
+            .steps
+            .retain(|step| !self.is_reboot(step) || step.member_id.is_some_and(&is_kept));
+        part
+    }
+
+    /// A host as it is written, and the addresses that the observation has for it.
+    pub(crate) fn addresses_of<'a>(&'a self, host: &'a str) -> BTreeSet<&'a str> {
+        let resolved = self.base.addresses.get(host).into_iter().flatten();
+        resolved.map(String::as_str).chain([host]).collect()
+    }
+}
