@@ -16,6 +16,7 @@ mod downgrade;
 mod drill;
 mod endpoint_error;
 mod examine;
+mod first_contact;
 mod interpret;
 mod keys;
 pub(crate) mod lock;
@@ -23,6 +24,7 @@ mod login;
 mod maintenance;
 mod membership;
 mod metrics;
+mod network;
 mod observe;
 mod silence;
 mod snapshot_room;
@@ -49,6 +51,7 @@ use connect::Connector;
 use connection_settings::is_https;
 use login::Login;
 use metrics::Metrics;
+use network::Network;
 use silence::SilentPorts;
 use timeouts::Patience;
 use traffic::Traffic;
@@ -72,12 +75,15 @@ pub(crate) use lock::LockAttempt;
 pub use lock::{Lock, lock_holder, lock_machine};
 pub(crate) use lock::{check_lock_age, key_unavailable};
 pub(crate) use login::is_auth_error;
+pub(crate) use network::{Stream, TunnelError, Tunnels};
 pub(crate) use snapshot_room::with_warning;
+pub(crate) use tls::PemFiles;
 
 /// A client for all members of a cluster. It does not connect until the first request.
 #[derive(Debug)]
 pub struct Cluster {
     settings: Settings,
+    files: PemFiles,
     connector: Connector,
     state: Mutex<ClientState>,
     /// The wrapper keeps the released type unwind safe, which tokio's channels are not.
@@ -116,13 +122,36 @@ struct ClientState {
 impl Cluster {
     /// Checks the settings, and reads the certificates.
     pub fn new(settings: Settings) -> Result<Self, Finding> {
+        Self::through(None, settings, PemFiles::default())
+    }
+
+    /// Like [`new`](Self::new), for a cluster behind tunnels, or with certificates that are only in memory.
+    pub(crate) fn through(
+        tunnels: Option<Arc<dyn Tunnels>>,
+        settings: Settings,
+        files: PemFiles,
+    ) -> Result<Self, Finding> {
+        Self::on(Network::new(tunnels), settings, files)
+    }
+
+    /// A client with connections of its own, which takes the same way to the members.
+    fn with_settings(&self, settings: Settings) -> Result<Self, Finding> {
+        Self::on(self.connector.network.clone(), settings, self.files.clone())
+    }
+
+    fn on(network: Network, settings: Settings, files: PemFiles) -> Result<Self, Finding> {
         Login::new(&settings)?;
         Ok(Self {
-            connector: Connector::new(&settings)?,
+            connector: Connector::new(network.clone(), &settings, &files)?,
             state: Mutex::default(),
-            silent: AssertUnwindSafe::default(),
+            silent: AssertUnwindSafe(SilentPorts::new(network)),
             settings,
+            files,
         })
+    }
+
+    pub(crate) const fn settings(&self) -> &Settings {
+        &self.settings
     }
 
     /// A client that also asks at the URLs in `more`, and knows the members of a lost cluster.
@@ -132,7 +161,8 @@ impl Cluster {
         more: &Urls,
     ) -> Result<Self, Finding> {
         let members = self.settings.members.iter().chain(more).cloned().collect();
-        let cluster = Self::new(Settings { lost: lost.clone(), members, ..self.settings.clone() })?;
+        let cluster =
+            self.with_settings(Settings { lost: lost.clone(), members, ..self.settings.clone() })?;
         cluster.state().traffic = self.state().traffic.clone();
         cluster.watch_lost_members();
         Ok(cluster)
@@ -186,6 +216,7 @@ impl Cluster {
     where
         F: Future<Output = Result<T, Error>>,
     {
+        self.connector.network.prepare(endpoint).await;
         let (client, login) = self.client(endpoint).await?;
         let Some(login) = login else { return with_timeout(limit, call(client)).await };
         let began = Instant::now();

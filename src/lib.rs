@@ -123,6 +123,8 @@
 //! | | How does a new host inherit settings? | `plan/host_settings/inheritance.rs` |
 //! | | What does a member listen on? | `plan/host_settings/listeners.rs`, `plan/host_names.rs` |
 //! | | How does it log in, and become root? | `machines/ssh/login.rs` |
+//! | | How does a connection go through ssh? | `etcd/network.rs`, `machines/ssh/tunnels.rs` |
+//! | | Which certificate is read from a host? | `machines/ssh/gateway.rs`, `evidence/hosts/tls_files.rs` |
 //! | | Which commands start and stop etcd? | `machines/scripts/start/`, `machines/scripts/stop/` |
 //! | `doctor` | How is speed measured, and space? | `etcd/examine.rs`, `storage/keyspace.rs` |
 //! | | Which limits apply? | `diagnosis/` |

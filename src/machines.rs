@@ -49,7 +49,7 @@ use crate::evidence::secret::Secrets;
 use crate::plan::document::Document;
 // The released type has the name `Job` in this module.
 use crate::plan::job::Job as HostJob;
-use crate::topology::{DriverKind, Topology};
+use crate::topology::{DriverKind, SshAccess, Topology};
 
 use disks::Inspected;
 use exec::ExecDriver;
@@ -59,6 +59,7 @@ use ssh::{OnProgress, SshDriver};
 
 pub use script::Script;
 pub use ssh::CopyProgress;
+pub(crate) use ssh::{Discovered, Gateway};
 
 // The paths of earlier releases.
 pub use crate::compat::job::Job;
@@ -120,6 +121,14 @@ impl Machines {
         match &mut self.driver {
             HostDriver::Ssh(ssh) => ssh.set_terminal(Arc::new(terminal)),
             HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {}
+        }
+        self
+    }
+
+    /// With `connect.via: ssh`, the driver takes the same way to a host as the tunnels do.
+    pub(crate) fn with_access(mut self, access: SshAccess) -> Self {
+        if let (HostDriver::Ssh(ssh), true) = (&mut self.driver, access.tunnels) {
+            ssh.follow_aliases();
         }
         self
     }

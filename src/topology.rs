@@ -3,6 +3,7 @@
 //! These types define the format. `serde_yaml` reads a file into them, the schema for editors is generated from
 //! them, and the rest of the program uses them unchanged.
 
+pub(crate) mod access;
 mod deserialize;
 mod driver;
 mod extends;
@@ -33,6 +34,7 @@ use crate::cluster::action::DataLocation;
 use crate::cluster::member::{ClusterId, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 
+pub(crate) use access::SshAccess;
 pub use driver::{Driver, DriverKind, Exec, Process, Ssh};
 pub(crate) use hooks::{Hook, Hooks};
 pub(crate) use load::{Contents, TopologyFile, load_file, load_values, not_a_cluster};
@@ -83,6 +85,7 @@ pub struct Cluster {
 /// How the cluster is reached. Secrets are references, never values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[schemars(transform = access::add_to_schema)]
 pub struct Connect {
     /// Client URLs to connect to first; default: the members' clientURLs.
     pub endpoints: Urls,
@@ -107,6 +110,18 @@ impl Topology {
     /// The entry of this name.
     pub fn member(&self, name: &str) -> Option<&MemberSpec> {
         self.members.iter().find(|member| &*member.name == name)
+    }
+
+    /// The first `host.address` that is in none of its member's URLs, and so may be an alias of ssh.
+    pub(crate) fn first_alias(&self) -> Option<String> {
+        let has_alias = |entry: &&MemberSpec| {
+            entry
+                .client_urls
+                .iter()
+                .chain(&entry.peer_urls)
+                .all(|url| url.host() != entry.address())
+        };
+        self.members.iter().find(has_alias).map(|entry| entry.address().to_owned())
     }
 
     /// Client URLs that lead to a service in front of several members.

@@ -120,6 +120,20 @@ impl Finding {
         self.details.extend(lines.into_iter().map(Into::into));
         self
     }
+
+    /// Adds other findings as details, and their help. No line is added twice.
+    pub(crate) fn with_causes(mut self, causes: impl IntoIterator<Item = Self>) -> Self {
+        let add = |lines: &mut Vec<Text>, line| {
+            lines.extend(Some(line).filter(|line| !lines.contains(line)))
+        };
+        for Self { message, details, help, .. } in causes {
+            [message].into_iter().chain(details).for_each(|line| add(&mut self.details, line));
+            for line in help {
+                add(&mut self.help, line);
+            }
+        }
+        self
+    }
 }
 
 impl Location {

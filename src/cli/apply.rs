@@ -45,9 +45,9 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
     let mut console = Console { can_ask: console.can_ask && !args.no_input, ..console };
     check_can_ask(args, console)?;
     let (wanted, input) = read_input(args)?;
-    let cluster = args.connection.cluster(Some(&wanted))?;
     let mut machines = wanted.machines(console)?.with_host_program(args.host_program.path());
     block_on(async {
+        let cluster = args.connection.cluster(Some(&wanted), console).await?;
         let (plan, age) =
             show_plan(&input, &wanted, (&cluster, &mut machines), args, console).await?;
         let cluster = Arc::new(client_for(&plan, cluster)?);

@@ -57,7 +57,7 @@ pub(super) fn run(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>>
 
 async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
-    let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
+    let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
     let live = sources(&cluster, args, wanted.as_ref(), console).await?;
     let (source, endpoint) = backup_source(&live)?;
     let revision = cluster.revision(endpoint).await?;
@@ -113,7 +113,7 @@ async fn stream(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     }
     let out = console.binary_output()?.ok_or_else(|| refused("standard output is a terminal"))?;
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
-    let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
+    let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
     let live = sources(&cluster, args, wanted.as_ref(), console).await?;
     let streaming = cluster.stream_backup(&live, out.into());
     let size = watching_room(streaming, &cluster, &live, console).await?;

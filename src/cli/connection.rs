@@ -2,16 +2,24 @@
 //!
 //! The order of precedence is: flags, `ETCDPLAN_*`, the file's `connect`, and etcdctl's own variables.
 
+mod ssh_flags;
+
 use std::env;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::{Args, ValueHint};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::base::url::{Url, Urls};
+use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::etcd::{Cluster, Password, Settings};
-use crate::topology::Connect;
+use crate::machines::{Discovered, Gateway};
+use crate::report::adopt::Route;
+use crate::topology::{Connect, SshAccess};
+
+pub(super) use ssh_flags::SshFlags;
 
 /// All fields are plain strings: an empty variable must count as unset, and clap would echo an invalid value,
 /// including any password in it.
@@ -40,23 +48,72 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// A client for the command's cluster. It does not connect yet.
-    pub(super) fn cluster(&self, wanted: Option<&Wanted>) -> Result<Cluster, Finding> {
-        Cluster::new(self.settings(wanted)?)
+    /// A client for the command's cluster. It connects only if it must read a certificate from a host.
+    pub(super) async fn cluster(
+        &self,
+        wanted: Option<&Wanted>,
+        console: Console,
+    ) -> Result<Cluster, Finding> {
+        let settings = self.settings(wanted)?;
+        let Some(wanted) = wanted.filter(|wanted| wanted.access.is_needed()) else {
+            return Cluster::new(settings);
+        };
+        let folder = wanted.folder();
+        Box::pin(Gateway::connect(
+            &wanted.topology,
+            &folder,
+            wanted.access,
+            settings,
+            Arc::new(console),
+        ))
+        .await
+    }
+
+    /// [`cluster`](Self::cluster), for a command that takes `--from-host`. The route has what that flag has found.
+    pub(super) async fn reach(
+        &self,
+        wanted: Option<&Wanted>,
+        ssh: &SshFlags,
+        console: Console,
+    ) -> Result<(Cluster, Route), Finding> {
+        let Some(host) = ssh.host() else {
+            return Ok((self.cluster(wanted, console).await?, Route::default()));
+        };
+        let settings = self.merged(None, Self::etcdctl().only_user())?;
+        let found =
+            Box::pin(Gateway::discover(host, ssh.settings(), settings, Arc::new(console))).await;
+        let Discovered { cluster, access, aliases } =
+            found.map_err(|why| Finding { severity: Severity::Error, ..why })?;
+        if let Some(file) = cluster.settings().cert_file.as_ref().filter(|_| access.credentials) {
+            console.note(format!(
+                "Using the certificate `{}`. Its key is kept only in memory.",
+                file.display()
+            ));
+        }
+        Ok((cluster, Route { access, aliases }))
     }
 
     /// The connection settings. Each comes from the first source that sets it.
     pub(super) fn settings(&self, wanted: Option<&Wanted>) -> Result<Settings, Finding> {
+        let is_from_host = wanted.is_some_and(|wanted| wanted.access.credentials);
+        let settings = self.merged(
+            wanted,
+            if is_from_host { Self::etcdctl().only_user() } else { Self::etcdctl() },
+        )?;
+        if settings.endpoints.is_empty() {
+            let help = "pass `-f FILE` or `--endpoints URL`, or set ETCDPLAN_ENDPOINTS";
+            return Err(Finding::error("E0001", "no cluster given").help(help));
+        }
+        Ok(settings)
+    }
+
+    fn merged(&self, wanted: Option<&Wanted>, etcdctl: Self) -> Result<Settings, Finding> {
         let file = wanted.map(Self::from_file).unwrap_or_default();
-        let sources = [self.clone(), file, Self::etcdctl()];
+        let sources = [self.clone(), file, etcdctl];
         let mut endpoints = sources.iter().flat_map(|source| &source.endpoints);
         let gave_https = endpoints.any(|url| url.trim().starts_with("https:"));
         let merged = sources.into_iter().reduce(Self::or).unwrap_or_default();
         let Connect { endpoints, ca_file, cert_file, key_file, user, .. } = merged.references()?;
-        if endpoints.is_empty() {
-            let help = "pass `-f FILE` or `--endpoints URL`, or set ETCDPLAN_ENDPOINTS";
-            return Err(Finding::error("E0001", "no cluster given").help(help));
-        }
         // A topology file holds no password, so a `:` in its user is part of the name.
         let of_file = wanted.and_then(|wanted| wanted.topology.connect.user.clone());
         let user = of_file.filter(|_| self.user.is_none()).or(user);
@@ -84,8 +141,15 @@ impl Connection {
     }
 
     /// The flags and variables as the `connect` section of a topology file, without the password.
-    pub(super) fn connect(&self) -> Result<Connect, Finding> {
-        self.clone().or(Self::etcdctl()).references()
+    pub(super) fn connect(&self, access: SshAccess) -> Result<Connect, Finding> {
+        let etcdctl =
+            if access.is_needed() { Self::etcdctl().only_user() } else { Self::etcdctl() };
+        self.clone().or(etcdctl).references()
+    }
+
+    /// Where a host supplies the rest, etcdctl's variables for it do not count.
+    fn only_user(self) -> Self {
+        Self { user: self.user, ..Self::default() }
     }
 
     fn references(&self) -> Result<Connect, Finding> {

@@ -44,7 +44,7 @@ pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>>
 
 async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
-    let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
+    let (cluster, _) = args.cluster.connection.reach(wanted.as_ref(), &args.ssh, console).await?;
     let topology = wanted.as_ref().map(|wanted| &wanted.topology);
     let named = topology.map(|topology| &topology.cluster);
     let began = Instant::now();

@@ -21,7 +21,9 @@ use crate::plan::Source;
 use crate::plan::document::Document;
 use crate::plan::request::{Request, Task};
 use crate::report::PlanView;
-use crate::topology::{self, Contents, ExtraPolicy, Hooks, SharedFiles, Topology, TopologyFile};
+use crate::topology::{
+    self, Contents, ExtraPolicy, Hooks, SharedFiles, SshAccess, Topology, TopologyFile,
+};
 
 /// The size limit for input files. It is generous: a member or a step takes a few kilobytes.
 const LARGEST: u64 = 64 << 20;
@@ -38,6 +40,7 @@ pub(super) struct Wanted {
     secrets: Secrets,
     pub(super) extra_policy: ExtraPolicy,
     pub(super) hooks: Hooks,
+    pub(super) access: SshAccess,
     /// Warnings about the file.
     pub(super) warnings: Vec<Finding>,
 }
@@ -60,13 +63,14 @@ impl Wanted {
             syncs_settings: self.extra_policy.syncs_settings,
             hooks: self.hooks.clone(),
             reboot_program: self.extra_policy.reboot_program.clone(),
+            access: self.access,
         }
     }
 
     /// A command makes these once, because they keep its logins.
     pub(super) fn machines(&self, console: Console) -> Result<Machines, Finding> {
         let machines = Machines::new(&self.topology, &self.folder())?;
-        Ok(machines.with_secrets(&self.secrets).with_terminal(console))
+        Ok(machines.with_secrets(&self.secrets).with_access(self.access).with_terminal(console))
     }
 
     /// The topology of a saved plan, with a warning if its source file has changed since. Only the values that
@@ -102,7 +106,8 @@ impl Wanted {
         // A saved plan has these among its requirements.
         let (extra_policy, hooks) = Default::default();
         let (text_digest, warnings) = (source.sha256.clone(), Vec::from_iter(changed));
-        Ok(Self { source, text_digest, topology, secrets, extra_policy, hooks, warnings })
+        let access = plan.requires().ssh_access;
+        Ok(Self { source, text_digest, topology, secrets, extra_policy, hooks, access, warnings })
     }
 }
 
@@ -164,7 +169,7 @@ fn parse_contents(
             .help("show it, or apply it: `etcdplan show PLAN`, `etcdplan apply PLAN`")
             .into());
     }
-    let TopologyFile { mut topology, extra_policy, hooks, warnings } =
+    let TopologyFile { mut topology, extra_policy, hooks, access, warnings } =
         match topology::load_file(file, bytes, extended)? {
             Contents::Cluster(cluster) => cluster,
             Contents::Shared { warnings } => return Ok(Contents::Shared { warnings }),
@@ -186,6 +191,7 @@ fn parse_contents(
         secrets,
         extra_policy,
         hooks,
+        access,
         warnings,
     }))
 }

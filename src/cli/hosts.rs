@@ -12,7 +12,8 @@ use crate::cluster::observation::Observation;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::Hosts;
 use crate::machines::Machines;
-use crate::topology::{Driver, DriverKind, Host, MemberSpec, Ssh, Topology};
+use crate::report::adopt::{self, Route};
+use crate::topology::{Connect, Driver, DriverKind, Host, MemberSpec, Ssh, Topology};
 
 /// The facts of the live members' hosts, for `--hosts`. The flag asks for ssh, whatever driver a file names.
 pub(super) async fn of_members(
@@ -55,19 +56,28 @@ async fn probe(
     live: &Observation,
     console: Console,
 ) -> Result<Hosts, Finding> {
-    let of_file = topology.driver.ssh.take().unwrap_or_default();
-    let flag = login.ssh_config.as_deref().map(whole_path).transpose()?;
-    let ssh = Ssh {
-        user: login.ssh_user.clone().or(of_file.user),
-        config_file: flag.or(of_file.config_file),
-    };
+    let ssh = ssh_settings(login, &topology)?;
     topology.driver = Driver { kind: DriverKind::Ssh, ssh: Some(ssh), exec: None, process: None };
     let machines = Machines::new(&topology, &wanted.map(Wanted::folder).unwrap_or_default())?;
     Ok(machines
+        .with_access(wanted.map(|wanted| wanted.access).unwrap_or_default())
         .with_terminal(console)
         .host_facts(live, &GivenSettings::default())
         .await
         .unwrap_or_default())
+}
+
+/// The flags for ssh, or else what the file says.
+pub(super) fn ssh_settings(login: &Login, topology: &Topology) -> Result<Ssh, Finding> {
+    let (flags, of_file) = (login.ssh.settings(), topology.driver.ssh.clone().unwrap_or_default());
+    let config_file = flags.config_file.as_deref().map(whole_path).transpose()?;
+    Ok(Ssh { user: flags.user.or(of_file.user), config_file: config_file.or(of_file.config_file) })
+}
+
+/// The file that `adopt` would write before it has seen the hosts.
+pub(super) fn draft_file(live: &Observation, route: &Route) -> Option<Wanted> {
+    let (text, _) = adopt::topology_file(live, None, &Connect::default(), route, None);
+    file::parse_topology("-", text.as_bytes()).ok()
 }
 
 /// Converts a flag's path into a form that a topology file in any folder can use.

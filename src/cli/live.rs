@@ -6,6 +6,7 @@ use std::io::{ErrorKind, Write as _};
 use std::path::Path;
 
 use crate::base::finding::Finding;
+use crate::base::url::Urls;
 use crate::cli::console::Console;
 use crate::cli::{Exit, args, block_on, file, hosts};
 use crate::cluster::observation::Observation;
@@ -13,16 +14,15 @@ use crate::evidence::hosts::Hosts;
 use crate::gather::look::look;
 use crate::gather::planning::needs_ssh;
 use crate::gather::{self, TopologyFile};
-use crate::report::adopt::{self, Reached};
+use crate::report::adopt::{self, Reached, Route};
 use crate::report::counted;
-use crate::topology::{Connect, Ssh};
 
 /// `etcdplan observe`: the live cluster as a file for `plan --live`.
 pub(super) fn observe(args: &args::Observe, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
-    let cluster = args.cluster.connection.cluster(wanted.as_ref())?;
     let machines = wanted.as_ref().map(|wanted| wanted.machines(console)).transpose()?;
     let live = block_on(async {
+        let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
         let file = wanted.as_ref().zip(machines.as_ref()).map(|(wanted, hosts)| TopologyFile {
             topology: &wanted.topology,
             hooks: &wanted.hooks,
@@ -43,13 +43,15 @@ pub(super) fn observe(args: &args::Observe, console: Console) -> Result<Exit, Ve
 
 /// `etcdplan adopt`: the live cluster as a topology file.
 pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Finding>> {
-    let live = match &args.live {
-        Some(recording) => file::observation(recording)?.live,
-        None => block_on(look(&args.connection.cluster(None)?))?,
+    let (live, route) = match &args.live {
+        Some(recording) => (file::observation(recording)?.live, Route::default()),
+        None => block_on(async {
+            let (cluster, route) = args.connection.reach(None, &args.login.ssh, console).await?;
+            Ok((look(&cluster).await?, route))
+        })?,
     };
-    let mut connect = args.connection.connect()?;
-    let mut ssh =
-        Ssh { user: args.login.ssh_user.clone(), config_file: args.login.ssh_config.clone() };
+    let (mut connect, mut ssh) =
+        (args.connection.connect(route.access)?, args.login.ssh.settings());
     // Paths in a topology file are relative to the file, but flags are relative to the working directory.
     if args.out.as_deref().and_then(Path::parent).is_some_and(|folder| folder != Path::new("")) {
         let paths = [
@@ -62,18 +64,21 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
             *path = hosts::whole_path(path)?;
         }
     }
-    let seen = args
-        .login
-        .hosts
-        .then(|| block_on(hosts_to_adopt(&args.login, &live, console)))
+    let seen = (args.login.hosts || route.access.tunnels)
+        .then(|| block_on(hosts_to_adopt(&args.login, &live, &route, console)))
         .transpose()?;
-    if seen.is_some() {
+    // Every command would try to log in to an endpoint, long after its member has left. Only a single member needs one,
+    // to be found while it moves.
+    if route.access.tunnels && live.members.len() > 1 {
+        connect.endpoints = Urls::default();
+    } else if seen.is_some() {
         let answered = live.members.iter().filter_map(|member| member.endpoint.as_ref());
         let all: BTreeSet<_> = connect.endpoints.iter().chain(answered).cloned().collect();
         connect.endpoints = all.into_iter().collect();
     }
     let reached = seen.as_ref().map(|hosts| Reached { ssh: &ssh, hosts });
-    let (text, warnings) = adopt::topology_file(&live, args.name.as_deref(), &connect, reached);
+    let (text, warnings) =
+        adopt::topology_file(&live, args.name.as_deref(), &connect, &route, reached);
     console.report(&warnings);
     let Some(path) = &args.out else { return console.print(&text) };
     if args.force {
@@ -112,10 +117,10 @@ fn create(path: &Path, text: &str) -> Result<(), Finding> {
 async fn hosts_to_adopt(
     login: &args::Login,
     live: &Observation,
+    route: &Route,
     console: Console,
 ) -> Result<Hosts, Vec<Finding>> {
-    let (text, _) = adopt::topology_file(live, None, &Connect::default(), None);
-    let wanted = file::parse_topology("-", text.as_bytes()).ok();
+    let wanted = hosts::draft_file(live, route);
     let hosts = hosts::of_members(login, wanted.as_ref(), live, console).await?;
     let failures: Vec<_> = hosts.0.iter().filter_map(|site| site.facts().err()).cloned().collect();
     if failures.len() == hosts.0.len() { Err(failures) } else { Ok(hosts) }

@@ -147,7 +147,7 @@ impl OneFile<'_> {
         let wanted = self.file.wanted()?;
         let request = request(wanted, &args.requests, args.hosts);
         let Some(recording) = &args.live else {
-            let cluster = args.connection.cluster(Some(wanted))?;
+            let cluster = args.connection.cluster(Some(wanted), console).await?;
             let flags = EvidenceFlags { checks_hosts: args.hosts.check_hosts, skips_hashes: false };
             let patience = wanted.topology.policy.step_timeout.0;
             let machines = &mut wanted.machines(console)?;

@@ -14,7 +14,6 @@ use crate::cli::plan::print;
 use crate::cli::{Exit, block_on, file, until_interrupted};
 use crate::cluster::member::Name;
 use crate::cluster::survey::{Backup, Survey};
-use crate::etcd::Cluster;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::remains::Remains;
 use crate::evidence::v2::{self, Inspection, V2KeysReport};
@@ -72,8 +71,8 @@ fn gather(args: &Recover, wanted: &Wanted, console: Console) -> Result<Recording
         let name = Name::from(name.as_str());
         by_hand.insert(name.clone(), Inspection::from_json(&name, &file::text(path)?)?);
     }
-    let cluster = Cluster::new(settings)?;
     let remains = block_on(async {
+        let cluster = args.connection.cluster(Some(wanted), console).await?;
         let machines = wanted.machines(console)?.with_host_program(args.host_program.path());
         let on_failures = |warnings: Vec<Finding>| {
             machines.drain_notices().into_iter().for_each(|line| console.note(line));

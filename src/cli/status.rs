@@ -12,6 +12,7 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::json;
 use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
+use crate::cli::file::Wanted;
 use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::{Exit, block_on, file, hosts, until_interrupted};
 use crate::etcd::Cluster;
@@ -27,11 +28,14 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
     if fleet::is_many(&args.file, args.recursive) {
         return run_for_many(args, console);
     }
-    let wanted = args.file.first().map(|path| file::topology(path)).transpose()?;
-    let settings = args.connection.settings(wanted.as_ref())?;
-    let (endpoints, cluster) = (settings.endpoints.clone(), Cluster::new(settings)?);
+    let mut wanted = args.file.first().map(|path| file::topology(path)).transpose()?;
+    if let Some(Wanted { topology, .. }) = &mut wanted {
+        topology.driver.ssh = Some(hosts::ssh_settings(&args.login, topology)?);
+    }
     let named = wanted.as_ref().map(|wanted| &wanted.topology.cluster);
     block_on(async {
+        let (cluster, route) =
+            args.connection.reach(wanted.as_ref(), &args.login.ssh, console).await?;
         if let Some(interval) = args.watch {
             let watching = watch(&cluster, named, interval.0, args.format, console);
             return until_interrupted(watching).await.or_else(|findings| {
@@ -41,16 +45,26 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         }
         let mut status = match examine(&cluster, named, args.check_data).await {
             Err(why) if args.login.hosts && why.iter().all(is_silence) => {
-                let hosts =
-                    hosts::without_members(&args.login, wanted.as_ref(), &endpoints, console);
+                let hosts = hosts::without_members(
+                    &args.login,
+                    wanted.as_ref(),
+                    &cluster.settings().endpoints,
+                    console,
+                );
                 print_only_hosts(&HostStatus::of_entries(&hosts.await?), args.format, console)?;
                 return Err(why);
             }
             status => status?,
         };
         if args.login.hosts {
-            let hosts =
-                hosts::of_members(&args.login, wanted.as_ref(), &status.live, console).await?;
+            let found = args.login.ssh.host().and_then(|_| hosts::draft_file(&status.live, &route));
+            let hosts = hosts::of_members(
+                &args.login,
+                wanted.as_ref().or(found.as_ref()),
+                &status.live,
+                console,
+            )
+            .await?;
             status = status.with_hosts(&hosts);
             warn_of_hosts(&status.hosts, console);
         }
@@ -77,7 +91,7 @@ fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Findi
         (args.watch.is_some(), "--watch"),
         (args.login.hosts, "--hosts"),
     ])?;
-    let examining = files.iter().map(|file| Box::pin(examine_file(file, args)));
+    let examining = files.iter().map(|file| Box::pin(examine_file(file, args, console)));
     let mut all = block_on(async { Ok(fleet::concurrently(examining).await) })?;
     add_duplicates(&mut all, &files, &fleet);
 
@@ -100,11 +114,11 @@ fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Findi
     Ok(worst)
 }
 
-async fn examine_file(file: &FleetFile, args: &args::Status) -> FileStatus {
+async fn examine_file(file: &FleetFile, args: &args::Status, console: Console) -> FileStatus {
     let mut alarms = Vec::new();
     let examining = async {
         let wanted = file.wanted()?;
-        let cluster = args.connection.cluster(Some(wanted))?;
+        let cluster = args.connection.cluster(Some(wanted), console).await?;
         let status = examine(&cluster, Some(&wanted.topology.cluster), args.check_data).await?;
         if args.format == StatusFormat::Prometheus {
             alarms = cluster.alarms(&status.live).await;
@@ -141,7 +155,7 @@ fn exit(status: &Status) -> Exit {
 }
 
 fn is_silence(why: &Finding) -> bool {
-    [code::NO_ANSWER, code::MAY_HAVE_QUORUM].contains(&&*why.code)
+    [code::NO_ANSWER, code::NO_TUNNEL, code::MAY_HAVE_QUORUM].contains(&&*why.code)
 }
 
 fn warn_of_hosts(hosts: &[HostStatus], console: Console) {

@@ -20,6 +20,7 @@ use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::plan::summary::Turnover;
 use crate::plan::{Plan, Source, Step, order, saved, target};
 use crate::safety::{Limits, NamedEvidence, judge};
+use crate::topology::SshAccess;
 use crate::topology::{Hooks, Topology};
 
 /// The inputs to a plan besides the file and the cluster.
@@ -82,6 +83,7 @@ impl From<PlanOptions> for Request {
             allow_outage,
             removes_failed_joins: false,
             syncs_settings: false,
+            access: SshAccess::default(),
             hooks: Hooks::default(),
             reboot_program: None,
         }

@@ -3,7 +3,7 @@
 use crate::base::finding::Finding;
 use crate::cluster::observation::Observation;
 use crate::plan::Plan;
-use crate::report::adopt::topology_file;
+use crate::report::adopt::{Route, topology_file};
 use crate::report::{Report, of_plan};
 use crate::topology::Connect;
 
@@ -14,5 +14,5 @@ pub fn report(plan: &Plan) -> Report {
 
 /// Writes a live cluster as a topology file. `name` is the cluster's display name.
 pub fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (String, Vec<Finding>) {
-    topology_file(live, name, connect, None)
+    topology_file(live, name, connect, &Route::default(), None)
 }

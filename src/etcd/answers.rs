@@ -18,6 +18,8 @@ pub(super) struct Answers {
     pub(super) cluster: Option<ClusterId>,
     /// The configured endpoints. They identify the target cluster if its id is unknown.
     pub(super) endpoints: Urls,
+    /// Whether the connections go through ssh.
+    pub(super) is_tunnelled: bool,
     /// What each client URL answered.
     pub(super) clients: BTreeMap<Url, Result<Answer, EndpointError>>,
     /// The peer URLs that accept connections. Only members that need more evidence are probed.

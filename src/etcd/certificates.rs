@@ -9,17 +9,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join_all, select_ok};
+use futures_util::future::join_all;
 use rustls::AlertDescription;
 use rustls::pki_types::ServerName;
-use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::Cluster;
 use super::connection_settings::is_https;
 use super::timeouts;
-use super::tls::{HandshakeResult, UNSUPPORTED_KEY, identity, parsed};
+use super::tls::{HandshakeResult, PemFiles, UNSUPPORTED_KEY, parsed};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::Name;
@@ -93,12 +92,7 @@ impl Cluster {
     async fn fetch(&self, url: &Url, wait: Duration) -> Option<()> {
         let tls = &self.connector.tls;
         let name = ServerName::try_from(url.host().to_owned()).ok()?;
-        let addresses =
-            timeout(timeouts::CONNECT, lookup_host((url.host(), url.port()?))).await.ok()?.ok()?;
-        let attempts: Vec<_> =
-            addresses.map(|address| Box::pin(TcpStream::connect(address))).collect();
-        let attempts = Some(attempts).filter(|attempts| !attempts.is_empty())?;
-        let (stream, _) = timeout(wait, select_ok(attempts)).await.ok()?.ok()?;
+        let stream = self.connector.network.open(url, wait).await.ok()?;
         let handshake = TlsConnector::from(Arc::new(tls.for_fetching(url))).connect(name, stream);
         let end: io::Error = timeout(timeouts::ANSWER, handshake).await.ok()?.err()?;
         if let rustls::Error::AlertReceived(AlertDescription::InternalError) =
@@ -112,7 +106,7 @@ impl Cluster {
 
 /// Why etcd could not load a certificate with this key. It supports more types of keys than etcdplan does.
 pub(crate) fn fault_of_key_pair(certificate: &Path, key: &Path) -> Option<Finding> {
-    identity(certificate, key).err().filter(|why| why.code != UNSUPPORTED_KEY)
+    PemFiles::default().identity(certificate, key).err().filter(|why| why.code != UNSUPPORTED_KEY)
 }
 
 /// The URLs at which a member may have shown a certificate.
@@ -129,7 +123,7 @@ fn at_next_start(topology: &Topology) -> BTreeMap<Name, NextStart> {
         let values = variables(entry);
         let file = |key: &str| values.get(key).map(Path::new).filter(|path| path.is_absolute());
         let (certificate, key) = (file("ETCD_PEER_CERT_FILE")?, file("ETCD_PEER_KEY_FILE")?);
-        let next = match identity(certificate, key) {
+        let next = match PemFiles::default().identity(certificate, key) {
             Ok(found) => {
                 let source = certificate.display().to_string();
                 NextStart::Certificate(Validity::new(parsed(&found.cert).first()?, &source))

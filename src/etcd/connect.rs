@@ -9,7 +9,7 @@ use http::Request;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper_rustls::{DefaultServerNameResolver, HttpsConnector};
-use hyper_util::client::legacy::{Client as HttpClient, connect::HttpConnector};
+use hyper_util::client::legacy::Client as HttpClient;
 use hyper_util::rt::TokioExecutor;
 use rustls::ClientConfig;
 use tokio::time::timeout;
@@ -19,8 +19,9 @@ use tower::{BoxError, ServiceExt as _};
 
 use super::connection_settings::Settings;
 use super::login::Login;
+use super::network::Network;
 use super::timeouts;
-use super::tls::Tls;
+use super::tls::{PemFiles, Tls};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 
@@ -39,27 +40,23 @@ pub(super) enum Encoding {
 #[derive(Clone, Debug)]
 pub(super) struct Connector {
     pub(super) tls: Tls,
-    tcp: HttpConnector,
+    pub(super) network: Network,
     is_https_only: bool,
-    pages: HttpClient<HttpsConnector<HttpConnector>, NoBody>,
+    pages: HttpClient<HttpsConnector<Network>, NoBody>,
 }
 
 type NoBody = Empty<&'static [u8]>;
 
 impl Connector {
-    pub(super) fn new(settings: &Settings) -> Result<Self, Finding> {
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(timeouts::CONNECT));
-        // Without this timeout the kernel retransmits a request for minutes, until the network recovers. A
-        // membership change could then take effect long after another apply has started. macOS lacks the option.
-        #[cfg(target_os = "linux")]
-        tcp.set_tcp_user_timeout(Some(timeouts::CHANGE));
-        let (tls, is_https_only) = (Tls::new(settings)?, settings.is_https_only());
-        let pages = https(&tcp, tls.config(b"http/1.1", None), is_https_only);
+    pub(super) fn new(
+        network: Network,
+        settings: &Settings,
+        files: &PemFiles,
+    ) -> Result<Self, Finding> {
+        let (tls, is_https_only) = (Tls::new(settings, files)?, settings.is_https_only());
+        let pages = https(&network, tls.config(b"http/1.1", None), is_https_only);
         let pages = HttpClient::builder(TokioExecutor::new()).build(pages);
-        Ok(Self { tls, tcp, is_https_only, pages })
+        Ok(Self { tls, network, is_https_only, pages })
     }
 
     /// A client pinned to one member. Its calls carry the login's token. It connects on the first call.
@@ -68,7 +65,7 @@ impl Connector {
         endpoint: &Url,
         login: Option<Arc<Login>>,
     ) -> Result<Client, etcd_client::Error> {
-        let grpc = https(&self.tcp, self.tls.config(b"h2", Some(endpoint)), self.is_https_only);
+        let grpc = https(&self.network, self.tls.config(b"h2", Some(endpoint)), self.is_https_only);
         let channel = Endpoint::from_shared(endpoint.to_string())?
             .connect_with_connector_lazy(grpc)
             .map_request(move |request| match &login {
@@ -120,6 +117,11 @@ impl Connector {
     }
 }
 
-fn https(tcp: &HttpConnector, tls: ClientConfig, is_only: bool) -> HttpsConnector<HttpConnector> {
-    HttpsConnector::new(tcp.clone(), tls, is_only, Arc::new(DefaultServerNameResolver::default()))
+fn https(network: &Network, tls: ClientConfig, is_only: bool) -> HttpsConnector<Network> {
+    HttpsConnector::new(
+        network.clone(),
+        tls,
+        is_only,
+        Arc::new(DefaultServerNameResolver::default()),
+    )
 }

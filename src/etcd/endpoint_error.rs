@@ -11,6 +11,7 @@ use super::connect::Encoding;
 use super::connection_settings::is_https;
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
+use super::network::CONNECT_ERROR;
 use super::{Cluster, error_message, timeouts, with_timeout};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, code};
@@ -35,6 +36,8 @@ pub(super) enum Presence {
     Stalled,
     /// The request never left this machine.
     Unasked,
+    /// The tunnel to it is broken.
+    Hidden,
     /// The host refused the connection: nothing listens there.
     Refused,
     /// A process answers but rejects us. A member there is not dead, whatever its peers report.
@@ -65,7 +68,7 @@ impl Cluster {
         }
         match self.connector.page(endpoint, "/version", Encoding::Identity).await {
             // The member has started between the two requests.
-            Ok(_) if message.contains("tcp connect error") => unreachable(endpoint, &message),
+            Ok(_) if message.contains(CONNECT_ERROR) => unreachable(endpoint, &message),
             Ok(page) if page.contains("etcdserver") => rejected(
                 Finding::error("E0409", format!("`{endpoint}` does not serve gRPC"))
                     .detail(message)
@@ -84,6 +87,18 @@ impl Cluster {
             }
             Err(error) => self.explain_connection(endpoint, &*error),
         }
+    }
+
+    /// A request fails in many ways when its tunnel breaks. A new connection shows whether that is the cause.
+    pub(super) async fn blame_tunnel(&self, endpoint: &Url, error: EndpointError) -> EndpointError {
+        let network = &self.connector.network;
+        if !network.is_tunnelled() || error.presence == Presence::Refused {
+            return error;
+        }
+        self.silent.try_port(endpoint).await;
+        network
+            .broken_tunnel(endpoint)
+            .map_or(error, |finding| EndpointError { presence: Presence::Hidden, finding })
     }
 
     /// Diagnoses a failed request for the status, for which the metrics page could not stand in.

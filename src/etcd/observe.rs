@@ -13,7 +13,7 @@ use super::connect::Encoding;
 use super::endpoint_error::{EndpointError, no_connection, not_etcd, rejected};
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
-use super::silence::Port;
+use super::network::Port;
 use super::{Cluster, Settings, error_message, interpret, with_timeout};
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
@@ -64,6 +64,7 @@ impl Cluster {
         let (cluster, endpoints) = (*cluster, endpoints.clone());
         let earlier = self.state().members.clone();
         let mut answers = Answers { cluster, endpoints, clients, earlier, ..Answers::default() };
+        answers.is_tunnelled = self.connector.network.is_tunnelled();
         let nameless = interpret::nameless(&answers);
         self.ask_undecided(&mut answers).await;
         // The new answers may have supplied a name and client URLs that the first member lists lacked. Ask
@@ -110,6 +111,7 @@ impl Cluster {
 
     /// The cluster id of the process at a peer URL. `None`: nothing answers, or it requires a peer certificate.
     pub(crate) async fn cluster_at_peer_url(&self, url: &Url) -> Option<ClusterId> {
+        self.connector.network.prepare(url).await;
         let limit = self.state().patience.short_limit();
         let header = self.connector.header(url, "/members", "x-etcd-cluster-id");
         timeout(limit, header).await.ok()??.parse().ok()
@@ -178,7 +180,11 @@ impl Cluster {
     ) -> BTreeMap<Url, Result<Answer, EndpointError>> {
         let questions =
             endpoints.into_iter().filter(|url| !url.is_socket()).map(async |endpoint| {
-                let answer = self.ask_member(&endpoint).await;
+                self.connector.network.prepare(&endpoint).await;
+                let answer = match self.ask_member(&endpoint).await {
+                    Err(error) => Err(self.blame_tunnel(&endpoint, error).await),
+                    answer => answer,
+                };
                 (endpoint, answer)
             });
         join_all(questions).await.into_iter().collect()

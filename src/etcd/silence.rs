@@ -1,15 +1,13 @@
 //! Polls the ports of hosts that are off in the background, so that no observation has to wait for them again.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::join_all;
-use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
+use super::network::{Network, Port};
 use super::timeouts::CONNECT;
 use crate::base::url::Url;
 
@@ -18,16 +16,9 @@ const RECENT: Duration = CONNECT.saturating_mul(2).saturating_add(Duration::from
 
 /// The ports that are polled, each with its last attempt. A poll ends with its first answer, or when this is dropped.
 #[derive(Debug, Default)]
-pub(super) struct SilentPorts(Mutex<BTreeMap<Url, watch::Receiver<Option<Attempt>>>>);
-
-/// What an attempt to connect has found. Of several addresses, the last in this order counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Port {
-    /// Nothing has answered in time.
-    Silent,
-    /// The connection was refused, or could not be tried.
-    Closed,
-    Open,
+pub(super) struct SilentPorts {
+    network: Network,
+    polls: Mutex<BTreeMap<Url, watch::Receiver<Option<Attempt>>>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +28,10 @@ struct Attempt {
 }
 
 impl SilentPorts {
+    pub(super) fn new(network: Network) -> Self {
+        Self { network, polls: Mutex::default() }
+    }
+
     /// Begins to poll a port that may be silent.
     pub(super) fn watch(&self, url: &Url) {
         self.start(url, None);
@@ -58,7 +53,7 @@ impl SilentPorts {
         if self.is_silent(url).await {
             return Port::Silent;
         }
-        let port = connect(url).await;
+        let port = self.network.try_port(url).await;
         if port == Port::Silent {
             self.record_timeout(url);
         }
@@ -81,20 +76,21 @@ impl SilentPorts {
     fn start(&self, url: &Url, last: Option<Attempt>) {
         self.polls().entry(url.clone()).or_insert_with(|| {
             let (sender, receiver) = watch::channel(last);
-            tokio::spawn(poll(url.clone(), sender));
+            tokio::spawn(poll(self.network.clone(), url.clone(), sender));
             receiver
         });
     }
 
     fn polls(&self) -> MutexGuard<'_, BTreeMap<Url, watch::Receiver<Option<Attempt>>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.polls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-async fn poll(url: Url, attempts: watch::Sender<Option<Attempt>>) {
+async fn poll(network: Network, url: Url, attempts: watch::Sender<Option<Attempt>>) {
+    network.prepare(&url).await;
     loop {
         let began = Instant::now();
-        let port = connect(&url).await;
+        let port = network.try_port(&url).await;
         // An attempt that ends too late to count would keep an observation waiting for ever.
         let port = if began.elapsed() < RECENT { port } else { port.max(Port::Closed) };
         if attempts.send(Some(Attempt { began, port })).is_err() || port != Port::Silent {
@@ -102,22 +98,6 @@ async fn poll(url: Url, attempts: watch::Sender<Option<Attempt>>) {
         }
         sleep_until(began + CONNECT).await;
     }
-}
-
-async fn connect(url: &Url) -> Port {
-    let Some(port) = url.port() else { return Port::Closed };
-    let Ok(Ok(addresses)) = timeout(CONNECT, lookup_host((url.host(), port))).await else {
-        return Port::Closed;
-    };
-    let attempts = addresses.map(async |address| {
-        match timeout(CONNECT, TcpStream::connect(address)).await {
-            Ok(Ok(_)) => Port::Open,
-            // On the local network, the kernel gives up on a host that is off after three seconds.
-            Ok(Err(error)) if error.kind() != ErrorKind::HostUnreachable => Port::Closed,
-            Ok(Err(_)) | Err(_) => Port::Silent,
-        }
-    });
-    join_all(attempts).await.into_iter().max().unwrap_or(Port::Closed)
 }
 
 #[cfg(test)]

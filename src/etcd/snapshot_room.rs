@@ -41,7 +41,7 @@ impl Cluster {
         let file_limit = most_allowed(file, file, member.quota);
         sleep(INTERVAL).await;
         // On the connection of the snapshot, each answer would wait behind megabytes of data.
-        let watcher = Self::new(self.settings.clone()).ok()?;
+        let watcher = self.with_settings(self.settings.clone()).ok()?;
         let growth = loop {
             let status = async |mut client: Client| client.status().await;
             let status = watcher.ask(endpoint, timeouts::ANSWER, status).await.ok();

@@ -20,7 +20,8 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::evidence::hosts::Certificate;
 
-pub(super) use files::{UNSUPPORTED_KEY, identity};
+pub(crate) use files::PemFiles;
+pub(super) use files::UNSUPPORTED_KEY;
 pub(super) use verifier::{HandshakeResult, Handshakes};
 use verifier::{TrustStore, Verifier};
 
@@ -35,8 +36,8 @@ pub(super) struct Tls {
 }
 
 impl Tls {
-    pub(super) fn new(settings: &Settings) -> Result<Self, Finding> {
-        let trust = Arc::new(trust(settings)?);
+    pub(super) fn new(settings: &Settings, files: &PemFiles) -> Result<Self, Finding> {
+        let trust = Arc::new(trust(settings, files)?);
         let provider = CryptoProvider {
             signature_verification_algorithms: *p521::ALGORITHMS,
             ..ring::default_provider()
@@ -49,7 +50,7 @@ impl Tls {
         let (config, own) = match (&settings.cert_file, &settings.key_file) {
             (None, None) => (config.with_no_client_auth(), Vec::new()),
             (Some(certificate), Some(key)) => {
-                let identity = identity(certificate, key)?;
+                let identity = files.identity(certificate, key)?;
                 let own = parsed(&identity.cert);
                 (config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))), own)
             }
@@ -95,11 +96,11 @@ pub(super) fn parsed(chain: &[CertificateDer<'_>]) -> Vec<Certificate> {
     chain.iter().filter_map(|der| Certificate::from_der(der)).collect()
 }
 
-fn trust(settings: &Settings) -> Result<TrustStore, Finding> {
+fn trust(settings: &Settings, files: &PemFiles) -> Result<TrustStore, Finding> {
     let (mut roots, mut named) = (RootCertStore::empty(), Vec::new());
     match &settings.ca_file {
         Some(file) => {
-            named = files::certificates_in(file)?;
+            named = files.certificates_in(file)?;
             roots.add_parsable_certificates(named.iter().cloned());
         }
         // Load the system's CAs only if needed: that takes longer than a whole observation.

@@ -8,6 +8,7 @@ mod drift;
 mod facts;
 mod readiness;
 mod supervisor;
+mod tls_files;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,7 @@ pub(crate) use facts::{
 };
 pub(crate) use readiness::{FileState, KeyPair, Listener, Reach, Readiness, image_version};
 pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};
+pub(crate) use tls_files::{CertificateFile, TlsFiles};
 
 /// Turns the failure to probe a host into a warning, for a plan that does not depend on that host.
 pub(crate) fn unchecked(why: &Finding) -> Finding {

@@ -74,7 +74,9 @@ async fn add_members(
     // If no disk has a member list, the plan explains how to inspect the disks.
     let is_unknown = lost.members.is_empty();
     let is_silence = |why: &Finding| {
-        why.severity == Severity::NotYet && (why.code != code::MAY_HAVE_QUORUM || is_unknown)
+        why.severity == Severity::NotYet
+            && why.code != code::NO_TUNNEL
+            && (why.code != code::MAY_HAVE_QUORUM || is_unknown)
     };
     let is_down = shows_majority_down(&remains.survey, topology, &lost, &cluster).await;
     let waited = cluster.now().saturating_sub(began) + if is_down { START } else { Duration::ZERO };

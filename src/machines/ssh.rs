@@ -1,9 +1,11 @@
 //! The driver `ssh`: it probes each host, decides on this machine, and sends scripts that only guard and act.
 
 mod client;
+mod gateway;
 mod host_program;
 mod inspect;
 mod login;
+mod mux;
 mod perform;
 mod probe;
 mod reboot;
@@ -11,6 +13,7 @@ mod recent_answers;
 mod restore_tools;
 mod shell;
 mod transfer;
+mod tunnels;
 mod upload;
 
 use std::panic::AssertUnwindSafe;
@@ -29,9 +32,11 @@ use crate::topology::Topology;
 
 use client::SshClient;
 use host_program::Uploads;
+use login::Login;
 use probe::{Gathered, Probed, Target};
 use transfer::DigestCache;
 
+pub(crate) use gateway::{Discovered, Gateway};
 pub use transfer::CopyProgress;
 pub(super) use transfer::{OnProgress, cannot_copy};
 
@@ -53,7 +58,7 @@ impl SshDriver {
         let settings = topology.driver.ssh.clone().unwrap_or_default();
         Self {
             topology: topology.clone(),
-            client: AssertUnwindSafe(SshClient::new(settings, folder)),
+            client: AssertUnwindSafe(SshClient::new(Login::new(settings, folder))),
             gathered: Gathered::default(),
             approved: None,
             uploads: AssertUnwindSafe::default(),
@@ -62,7 +67,11 @@ impl SshDriver {
     }
 
     pub(super) fn set_terminal(&mut self, terminal: Arc<dyn Terminal>) {
-        self.client.set_terminal(terminal);
+        self.client.login.terminal = Some(terminal);
+    }
+
+    pub(super) fn follow_aliases(&mut self) {
+        self.client.login.sibling = self.topology.first_alias();
     }
 
     pub(super) fn set_host_program(&mut self, program: Option<PathBuf>) {

@@ -16,7 +16,7 @@ use crate::evidence::intent::{Intent, Restarted, is_upkeep};
 use crate::evidence::silence::Silence;
 use crate::plan::Plan;
 use crate::plan::purpose::Purpose;
-use crate::topology::Hooks;
+use crate::topology::{Hooks, SshAccess};
 
 /// What will be done to a cluster, and everything that people need to judge it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, JsonSchema)]
@@ -79,6 +79,9 @@ pub(crate) struct Requirements {
     /// The steps stop the whole cluster for good, which is confirmed by its name.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) destroy: bool,
+    /// The members are reached with the help of their hosts.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) ssh_access: SshAccess,
     /// The operator's programs that run around the steps.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) hooks: Hooks,

@@ -40,7 +40,12 @@ impl Draft {
         let bootstrap = matches!(request.task, Task::Bootstrap);
         let reboot =
             request.reboots().then(|| RebootMethod { program: request.reboot_program.clone() });
-        let requires = Requirements { bootstrap, reboot, ..Requirements::default() };
+        let requires = Requirements {
+            bootstrap,
+            reboot,
+            ssh_access: request.access,
+            ..Requirements::default()
+        };
         Self(Document {
             extras_digest: request.extras_digest(),
             ..Document::new(plan, requires, None)

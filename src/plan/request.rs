@@ -7,7 +7,7 @@ use crate::cluster::member::Name;
 use crate::evidence::databases::LeastFree;
 use crate::plan::Source;
 use crate::plan::diff::Requests;
-use crate::topology::Hooks;
+use crate::topology::{Hooks, SshAccess};
 
 /// The command line of `plan`, `apply -f` or `recover`.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +28,8 @@ pub struct Request {
     pub hooks: Hooks,
     /// `driver.exec.reboot`, likewise.
     pub reboot_program: Option<Vec<String>>,
+    /// `connect.via` and `connect.credentials`, likewise.
+    pub access: SshAccess,
 }
 
 /// Which planner proposes the steps.
@@ -92,6 +94,9 @@ impl Request {
     /// A digest of what the file says beyond its topology, if it says anything.
     pub(super) fn extras_digest(&self) -> Option<String> {
         let extras = (self.hooks.clone(), self.removes_failed_joins, self.syncs_settings);
+        if self.access.is_needed() {
+            return Some(sha256(json::write(&(extras, self.access)).as_bytes()));
+        }
         (!json::is_default(&extras)).then(|| sha256(json::write(&extras).as_bytes()))
     }
 

@@ -11,9 +11,10 @@ use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::topology::Connect;
+use crate::evidence::hosts::Hosts;
+use crate::topology::{Connect, SshAccess};
 
-pub(crate) use hosts::Reached;
+pub(crate) use hosts::{Reached, Route};
 
 /// Writes a live cluster as a topology file, with the driver `ssh` if the hosts were reached. `name` is the
 /// cluster's display name.
@@ -21,6 +22,7 @@ pub(crate) fn topology_file(
     live: &Observation,
     name: Option<&str>,
     connect: &Connect,
+    route: &Route,
     reached: Option<Reached<'_>>,
 ) -> (String, Vec<Finding>) {
     let services = Urls::services(live.members.iter().map(|member| &member.client_urls));
@@ -29,7 +31,7 @@ pub(crate) fn topology_file(
     file.line("# For editors: etcdplan schema topology > topology.v1.json");
     file.line("apiVersion: etcdplan/v1");
     file.cluster(live, name);
-    file.connect(connect);
+    file.connect(connect, route.access);
     if let Some(reached) = reached {
         file.driver(reached);
     } else {
@@ -41,9 +43,7 @@ pub(crate) fn topology_file(
     members.sort_by_key(|member| (member.name.is_none(), &member.name, member.id));
     for member in members {
         file.member(member);
-        if let Some(reached) = reached {
-            file.host(member, reached.hosts);
-        }
+        file.host(member, route, reached.map_or(&Hosts::default(), |reached| reached.hosts));
     }
     if live.standing().voters.is_multiple_of(2) {
         file.line("policy:");
@@ -85,7 +85,7 @@ impl File {
     }
 
     /// How the cluster was reached, so that the file alone is enough the next time.
-    fn connect(&mut self, connect: &Connect) {
+    fn connect(&mut self, connect: &Connect, access: SshAccess) {
         let files = [
             ("caFile", &connect.ca_file),
             ("certFile", &connect.cert_file),
@@ -93,8 +93,19 @@ impl File {
             ("user", &connect.user),
             ("passwordFile", &connect.password_file),
         ];
-        if !connect.endpoints.is_empty() || files.iter().any(|(_, value)| value.is_some()) {
+        if access.is_needed()
+            || !connect.endpoints.is_empty()
+            || files.iter().any(|(_, value)| value.is_some())
+        {
             self.line("connect:");
+        }
+        if access.tunnels {
+            self.line(
+                "  via: ssh                        # reaches each member through ssh to its host",
+            );
+        }
+        if access.credentials {
+            self.line("  credentials: host               # each command reads a client key from a host, with sudo");
         }
         if !connect.endpoints.is_empty() {
             self.line(&format!("  endpoints: {}", list(&connect.endpoints)));

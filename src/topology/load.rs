@@ -12,7 +12,8 @@ use crate::topology::paths::SharedFiles;
 use crate::topology::source::SourceText;
 use crate::topology::yaml_positions::PositionTree;
 use crate::topology::{
-    ExtraPolicy, Hooks, Topology, deserialize, hooks, older_keys, paste_errors, validate,
+    ExtraPolicy, Hooks, SshAccess, Topology, access, deserialize, hooks, older_keys, paste_errors,
+    validate,
 };
 
 /// The maximum number of findings that are reported.
@@ -33,6 +34,7 @@ pub(crate) struct TopologyFile {
     pub(crate) topology: Topology,
     pub(crate) extra_policy: ExtraPolicy,
     pub(crate) hooks: Hooks,
+    pub(crate) access: SshAccess,
     pub(crate) warnings: Vec<Finding>,
 }
 
@@ -75,7 +77,7 @@ impl SharedFiles for NoFiles {
 ///
 /// Everything that is wrong with it, in the order of the text.
 pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
-    let TopologyFile { topology, extra_policy, hooks, mut warnings } =
+    let TopologyFile { topology, extra_policy, hooks, access, mut warnings } =
         load_file(file, bytes, &mut NoFiles)?.cluster(file)?;
     if extra_policy.removes_failed_joins {
         let message =
@@ -92,6 +94,11 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
             "W0205",
             "`hooks` run only in plans that the command line makes",
         ));
+    }
+    if access.is_needed() {
+        let message =
+            "`connect.via` and `connect.credentials` take effect only on the command line";
+        warnings.push(Finding::warning("W0205", message));
     }
     Ok(Loaded { topology, warnings })
 }
@@ -180,10 +187,13 @@ fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, 
     validate::no_nul("", &values, &mut findings);
     let extra_policy = older_keys::take(&mut values, &mut findings);
     let hooks = hooks::take(&mut values, &mut findings);
-    let topology = read(values, &mut findings).filter(|_| findings.are_warnings());
+    let access = access::take(&mut values, &mut findings);
+    let topology = read(values, access, &mut findings).filter(|_| findings.are_warnings());
     let list = in_order(findings.list);
     match topology {
-        Some(topology) => Ok(TopologyFile { topology, extra_policy, hooks, warnings: list }),
+        Some(topology) => {
+            Ok(TopologyFile { topology, extra_policy, hooks, access, warnings: list })
+        }
         None => Err(list),
     }
 }
@@ -198,10 +208,10 @@ fn in_order(mut list: Vec<Finding>) -> Vec<Finding> {
 }
 
 /// Validates the values. Returns the topology only if serde accepted them without repairs.
-fn read(values: Value, findings: &mut Findings) -> Option<Topology> {
+fn read(values: Value, access: SshAccess, findings: &mut Findings) -> Option<Topology> {
     let (mut topology, is_whole) = deserialize::read::<Topology>(values, findings)?;
     let is_good = findings.are_warnings();
-    validate::parts(&topology, findings);
+    validate::parts(&topology, access, findings);
     if is_good {
         validate::voters(&topology, findings);
     }

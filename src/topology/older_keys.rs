@@ -60,7 +60,7 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
             *data = "replace".into();
         }
     }
-    let on_failed_join = policy_word(file, "onFailedJoin", ON_FAILED_JOIN, out);
+    let on_failed_join = take_word(file, "/policy", "onFailedJoin", ON_FAILED_JOIN, out);
     ExtraPolicy {
         removes_failed_joins: on_failed_join == Some("remove"),
         syncs_settings: sync_settings(file, out),
@@ -75,21 +75,7 @@ fn sync_settings(file: &mut Value, out: &mut Findings) -> bool {
         let help = "write `true` or `false`, without quotes";
         out.report("E0104", ["/policy/syncSettings"], "invalid value of `syncSettings`", help);
     }
-    if let Some(policy) = file.get_mut("policy").and_then(Value::as_object_mut) {
-        policy.retain(|key, _| {
-            let is_misspelt = nearest(key, ["syncSettings"]).is_some();
-            if is_misspelt {
-                let at = format!("/policy/{}#", escaped(key));
-                out.report(
-                    "E0102",
-                    [&at],
-                    format!("unknown field `{key}`"),
-                    "did you mean `syncSettings`?",
-                );
-            }
-            !is_misspelt
-        });
-    }
+    report_misspelt(file, "/policy", &["syncSettings"], out);
     value == true
 }
 
@@ -101,6 +87,22 @@ fn reboot_program(file: &mut Value, out: &mut Findings) -> Option<Vec<String>> {
         out.report("E0124", ["/driver/exec/reboot"], "the action `reboot` has no program", help);
     }
     program
+}
+
+/// Removes the keys of a section that resemble one of `taken`, which serde cannot suggest.
+pub(super) fn report_misspelt(file: &mut Value, section: &str, taken: &[&str], out: &mut Findings) {
+    let Some(fields) = file.pointer_mut(section).and_then(Value::as_object_mut) else { return };
+    fields.retain(|key, _| {
+        let Some(meant) = nearest(key, taken.iter().copied()) else { return true };
+        let at = format!("{section}/{}#", escaped(key));
+        out.report(
+            "E0102",
+            [&at],
+            format!("unknown field `{key}`"),
+            format!("did you mean `{meant}`?"),
+        );
+        false
+    });
 }
 
 fn unused_programs(file: &mut Value, out: &mut Findings) {
@@ -127,7 +129,7 @@ fn ignored_variables(file: &mut Value, at: &str, out: &mut Findings) {
 /// Returns `policy.backupDir`, and leaves it in the file only if plans begin with a backup.
 fn backup_dir(file: &mut Value, out: &mut Findings) -> Option<String> {
     let dir = file.pointer("/policy/backupDir").and_then(Value::as_str).map(str::to_owned);
-    match policy_word(file, "backup", BACKUP, out) {
+    match take_word(file, "/policy", "backup", BACKUP, out) {
         Some("none") if dir.is_some() => drop(remove(file, "/policy", "backupDir")),
         Some("before-apply") if dir.as_ref().is_none_or(String::is_empty) => {
             let help = "add `backupDir: backups`: a folder, relative to this file";
@@ -138,18 +140,24 @@ fn backup_dir(file: &mut Value, out: &mut Findings) -> Option<String> {
     dir
 }
 
-/// Removes a key of the policy that must have one of two values, and returns its value.
-fn policy_word(
+/// Removes a key that must have one of two values, and returns its value.
+pub(super) fn take_word(
     file: &mut Value,
+    section: &str,
     key: &str,
     words @ [one, other]: [&'static str; 2],
     out: &mut Findings,
 ) -> Option<&'static str> {
-    let value = remove(file, "/policy", key)?;
+    let value = remove(file, section, key)?;
     let word = words.into_iter().find(|word| value == *word);
     if word.is_none() {
         let help = format!("expected `{one}` or `{other}`");
-        out.report("E0104", [&format!("/policy/{key}")], format!("invalid value of `{key}`"), help);
+        out.report(
+            "E0104",
+            [&format!("{section}/{key}")],
+            format!("invalid value of `{key}`"),
+            help,
+        );
     }
     word
 }

@@ -12,7 +12,7 @@ use crate::cluster::observation::MEMBER_LIMIT;
 use crate::cluster::quorum::Standing;
 use crate::topology::findings::Findings;
 use crate::topology::yaml_positions::escaped;
-use crate::topology::{DriverKind, MemberSpec, Topology, ZoneSpread, identity};
+use crate::topology::{DriverKind, MemberSpec, SshAccess, Topology, ZoneSpread, identity};
 
 /// Refuses a NUL in any text below `at`. No path, argument or variable can hold one.
 pub(super) fn no_nul(at: &str, value: &Value, out: &mut Findings) {
@@ -38,7 +38,7 @@ pub(super) fn no_nul(at: &str, value: &Value, out: &mut Findings) {
 }
 
 /// Validates each section of the file.
-pub(super) fn parts(file: &Topology, out: &mut Findings) {
+pub(super) fn parts(file: &Topology, access: SshAccess, out: &mut Findings) {
     if file.members.len() > MEMBER_LIMIT {
         let message = format!("no cluster has more than {MEMBER_LIMIT} members");
         return out.report("E0211", ["/members#"], message, "write each cluster into its own file");
@@ -52,7 +52,7 @@ pub(super) fn parts(file: &Topology, out: &mut Findings) {
         let help = "write a name for the cluster: `name: prod-eu`";
         out.report("E0115", ["/cluster/name"], "invalid cluster name", help);
     }
-    driver(file, out);
+    driver(file, access, out);
     urls("/connect/endpoints", &file.connect.endpoints, Sockets::Never, out);
     // etcd allows `:` in a name. Without a `passwordFile` it is more likely etcdctl's `name:password`.
     let user = file.connect.user.as_ref().filter(|_| file.connect.password_file.is_none());
@@ -88,10 +88,10 @@ fn members(file: &Topology) -> impl Iterator<Item = (String, &MemberSpec)> {
     members.map(|(index, member)| (format!("/members/{index}"), member))
 }
 
-fn driver(file: &Topology, out: &mut Findings) {
+fn driver(file: &Topology, access: SshAccess, out: &mut Findings) {
     let driver = &file.driver;
     for (section, is_there, kind) in [
-        ("ssh", driver.ssh.is_some(), DriverKind::Ssh),
+        ("ssh", driver.ssh.is_some() && !access.is_needed(), DriverKind::Ssh),
         ("exec", driver.exec.is_some(), DriverKind::Exec),
         ("process", driver.process.is_some(), DriverKind::Process),
     ] {

@@ -109,6 +109,13 @@ pub(crate) fn reboot(i: usize) {
     hosts(&["reboot", &i.to_string()]);
 }
 
+/// Runs its arguments on a network that reaches only h5.
+pub(crate) fn outside() -> Command {
+    let mut command = script("hosts", &folder());
+    command.arg("outside");
+    command
+}
+
 /// Runs the script `static-pods`.
 pub(crate) fn static_pods(arguments: &[&str]) {
     succeed(script("static-pods", &folder()).args(arguments));

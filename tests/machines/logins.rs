@@ -161,6 +161,10 @@ fn host_keys_count_as_the_user_says() {
     output.mentions(&["the host key of 10.77.0.12 is not checked", "no password is sent"]);
     assert_eq!(seen, 1);
     let (seen, output) = with("accept-new");
+    output.mentions(&["no password is sent", "without a UserKnownHostsFile"]);
+    assert_eq!(seen, 1);
+    let (seen, output) =
+        seen_with("StrictHostKeyChecking accept-new\nUserKnownHostsFile new-hosts");
     assert_eq!((seen, output.all.contains("W0550")), (3, false));
 }
 

@@ -41,6 +41,7 @@ mod returning;
 mod settings;
 mod stories;
 mod supervisors;
+mod tunnels;
 mod unusual_hosts;
 mod upgrades;
 mod writers;
@@ -84,6 +85,14 @@ const STORIES: &[Story] = &[
         by_name: &[CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
     },
     Story { name: "power-cuts", run: power_cuts::story, by_default: &[DEBIAN], by_name: &[] },
+    Story { name: "jump-host", run: tunnels::story, by_default: &[KUBESPRAY], by_name: &[DEBIAN] },
+    Story { name: "ssh-faults", run: tunnels::faults, by_default: &[], by_name: &[DEBIAN] },
+    Story {
+        name: "from-host",
+        run: tunnels::first_steps,
+        by_default: &[],
+        by_name: &[STATIC_PODS, CONFIG_FILE, HARD_WAY, RPM, AUTOBASE],
+    },
     Story { name: "laws", run: laws::story, by_default: &[DEBIAN], by_name: &[] },
     Story {
         name: "hard-recoveries",

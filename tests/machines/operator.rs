@@ -5,11 +5,12 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_yaml::Value;
 use tokio::time::Instant;
 
-use crate::bed::{address, folder, succeed, wait_for};
+use crate::bed::{address, folder, outside, succeed, wait_for};
 use crate::cluster::{endpoint, with_certificates};
 
 /// The topology file, in the operator's folder.
@@ -17,6 +18,8 @@ pub(crate) const TOPOLOGY: &str = "bed.yaml";
 
 /// The variables of the operator's shell.
 static ENVIRONMENT: Mutex<BTreeMap<&str, String>> = Mutex::new(BTreeMap::new());
+
+static IS_OUTSIDE: AtomicBool = AtomicBool::new(false);
 
 /// Sets a variable for all later runs of etcdplan.
 pub(crate) fn export(name: &'static str, value: &str) {
@@ -35,13 +38,23 @@ pub(crate) fn adopt() {
 
 /// The same with another configuration of ssh.
 pub(crate) fn adopt_with(ssh_config: &Path) {
-    fs::create_dir(desk()).unwrap();
-    // A recovery copies the program to the hosts, and debug information is most of it.
-    succeed(Command::new("strip").arg("-o").arg(program()).arg(env!("CARGO_BIN_EXE_etcdplan")));
+    install();
     let line = format!("adopt --hosts --name bed -o {TOPOLOGY} --endpoints {}", endpoint(1));
     let mut command = command(&line);
     with_certificates(command.arg("--ssh-config").arg(ssh_config));
     Run::spawn(&line, command).finish().expect(0);
+}
+
+/// Puts the operator on a network that reaches only h5, without a topology file.
+pub(crate) fn move_outside() {
+    install();
+    IS_OUTSIDE.store(true, Ordering::Relaxed);
+}
+
+fn install() {
+    fs::create_dir(desk()).unwrap();
+    // A recovery copies the program to the hosts, and debug information is most of it.
+    succeed(Command::new("strip").arg("-o").arg(program()).arg(env!("CARGO_BIN_EXE_etcdplan")));
 }
 
 /// Runs etcdplan with these words as its arguments, and checks its exit code.
@@ -191,7 +204,11 @@ pub(crate) fn program() -> PathBuf {
 
 fn command(line: &str) -> Command {
     let mut command = Command::new(program());
-    command.args(line.split_whitespace()).current_dir(desk());
+    if IS_OUTSIDE.load(Ordering::Relaxed) {
+        command = outside();
+        command.arg(program());
+    }
+    command.args(shell_words::split(line).unwrap()).current_dir(desk());
     command.env("XDG_STATE_HOME", desk().join("state")).envs(&*ENVIRONMENT.lock().unwrap());
     command
 }

@@ -5,7 +5,6 @@ use std::os::unix::net::UnixListener;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::backend::{Call, Clock, Etcd, Keys, Lease};
@@ -131,14 +130,11 @@ impl Etcd for Cluster {
     }
 
     async fn accepts_connections(&self, url: &Url) -> bool {
-        let Some(port) = url.port() else { return false };
-        let connection = TcpStream::connect((url.host(), port));
-        matches!(timeout(Duration::from_secs(1), connection).await, Ok(Ok(_)))
+        self.accepts_connections(url).await
     }
 
     async fn resolve(&self, name: &str) -> Option<BTreeSet<String>> {
-        let found = timeout(Duration::from_secs(3), lookup_host((name, 0))).await.ok()?.ok()?;
-        Some(found.map(|found| found.ip().to_canonical().to_string()).collect())
+        self.resolve(name).await
     }
 
     async fn cluster_at_peer_url(&self, url: &Url) -> Option<ClusterId> {

@@ -10,6 +10,8 @@ pub(crate) const NO_ANSWER: &str = "E0402";
 pub(crate) const WRONG_PASSWORD: &str = "E0406";
 /// etcd requires a user, or one with more rights.
 pub(crate) const NOT_PERMITTED: &str = "E0407";
+/// etcd rejects the client certificate.
+pub(crate) const CERTIFICATE_REJECTED: &str = "E0417";
 /// The cluster no longer matches the plan.
 pub(crate) const STALE_PLAN: &str = "E0422";
 /// An action was sent, and its full effect is not seen yet.
@@ -30,6 +32,8 @@ pub(crate) const NO_PROCESS: &str = "E0527";
 pub(crate) const MOVE_HALF_DONE: &str = "E0533";
 /// Every step of `--destroy` was tried, and a member may still run.
 pub(crate) const NOT_DESTROYED: &str = "E0547";
+/// ssh reaches no member, so nothing is known about etcd.
+pub(crate) const NO_TUNNEL: &str = "E0570";
 /// `/metrics` shows another quota than the file has.
 pub(crate) const OTHER_QUOTA: &str = "W0344";
 /// An unfinished apply has left work that this plan does not do.

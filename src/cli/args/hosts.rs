@@ -2,6 +2,8 @@
 
 use clap::Args;
 
+use crate::cli::connection::SshFlags;
+
 #[derive(Clone, Copy, Debug, Default, Args)]
 #[command(next_help_heading = "Machines")]
 pub(in crate::cli) struct HostFlags {
@@ -23,12 +25,8 @@ impl HostFlags {
 #[command(next_help_heading = "Machines")]
 pub(in crate::cli) struct Login {
     /// Also inspect the members' machines over ssh
-    #[arg(long)]
+    #[arg(long, group = "over_ssh")]
     pub hosts: bool,
-    /// User name for ssh
-    #[arg(long, value_name = "USER", requires = "hosts")]
-    pub ssh_user: Option<String>,
-    /// Configuration file for ssh, instead of ~/.ssh/config
-    #[arg(long, value_name = "FILE", requires = "hosts")]
-    pub ssh_config: Option<String>,
+    #[command(flatten)]
+    pub ssh: SshFlags,
 }

@@ -33,6 +33,7 @@ pub(in crate::cli) struct Observe {
 #[derive(Debug, Args)]
 #[command(after_help = cstr!("\
 <bold,green>Examples:</>
+  etcdplan adopt --from-host cp1 --name prod -o prod.yaml
   etcdplan adopt --endpoints https://10.0.4.11:2379 --name prod > prod.yaml
   etcdplan adopt --endpoints https://10.0.4.11:2379 --hosts --ssh-user ops -o prod.yaml"))]
 pub(in crate::cli) struct Adopt {
@@ -46,7 +47,7 @@ pub(in crate::cli) struct Adopt {
     #[arg(long, hide = true, requires = "out")]
     pub force: bool,
     /// Read the cluster from a recording made by `observe`, instead of contacting it
-    #[arg(long, hide = true, value_name = "FILE")]
+    #[arg(long, hide = true, value_name = "FILE", conflicts_with = "from_host")]
     pub live: Option<PathBuf>,
     #[command(flatten)]
     pub login: Login,

@@ -25,7 +25,7 @@ pub(in crate::cli) struct Status {
     #[arg(long, conflicts_with = "watch")]
     pub check_data: bool,
     /// Topology files, or directories that contain them. Several clusters get one line each
-    #[arg(short, long, num_args = 1..)]
+    #[arg(short, long, num_args = 1.., conflicts_with = "from_host")]
     pub file: Vec<PathBuf>,
     /// Include subdirectories, and refuse two files for one cluster
     #[arg(long, requires = "file")]

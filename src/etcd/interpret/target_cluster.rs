@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{ClusterView, answered, names};
 use crate::base::finding::{Finding, code};
+use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
 use crate::etcd::answers::Answers;
 use crate::etcd::endpoint_error::{EndpointError, Presence, RECOVER_HELP};
@@ -47,6 +48,14 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     });
     let mut endpoint_errors: Vec<_> = endpoint_errors.collect();
     endpoint_errors.sort_by_key(|(is_other, _)| *is_other);
+    let is_hidden = |error: &EndpointError| error.presence == Presence::Hidden;
+    if answers.is_tunnelled
+        && answers.clients.values().all(|answer| answer.as_ref().is_err_and(is_hidden))
+    {
+        let causes = endpoint_errors.iter().map(|(_, error)| error.finding.clone());
+        let message = "ssh reaches no member, so nothing is known about the cluster";
+        return vec![Finding::not_yet(code::NO_TUNNEL, message).with_causes(causes)];
+    }
     let is_final = endpoint_errors.iter().all(|(_, error)| rejects_us(error));
     // A login error is final too: the unreachable members would require the same credentials.
     let is_login = |error: &EndpointError| {
@@ -86,6 +95,14 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     let lacks_leader =
         finding.help.extract_if(.., |help| help.as_str() == RECOVER_HELP).count() > 0;
     finding = finding.help("if the cluster has other addresses now, name one: `--endpoints`");
+    let is_elsewhere = |url: &Url| !url.is_localhost() && !url.host().starts_with("127.");
+    if !(answers.is_tunnelled || voters_may_run || is_stalled)
+        && (is_silent || answers.endpoints.iter().any(is_elsewhere))
+    {
+        finding = finding.help(
+            "if only ssh reaches the hosts: `etcdplan adopt --from-host HOST`, or `connect.via: ssh` in the file",
+        );
+    }
     if lacks_leader || !(voters_may_run || is_stalled) {
         finding = finding.help(RECOVER_HELP);
     }

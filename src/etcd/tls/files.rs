@@ -1,8 +1,9 @@
 //! Reads the files of `--cacert`, `--cert` and `--key`. No message quotes their content.
 
-use std::fmt::Display;
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::crypto::ring;
@@ -18,43 +19,79 @@ pub(in crate::etcd) const UNSUPPORTED_KEY: &str = "E0445";
 
 const DAMAGED: &str = "its PEM text is damaged";
 
-/// The certificates in a file: at least one.
-pub(super) fn certificates_in(file: &Path) -> Result<Vec<CertificateDer<'static>>, Finding> {
-    let text = read(file)?;
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
-    match found {
-        Ok(found) if !found.is_empty() => Ok(found),
-        Ok(_) if has(&text, "PRIVATE KEY-----") => Err(mixed_up(file, "a key, and no certificate")),
-        Ok(_) => Err(unusable(file, "it has no certificate")),
-        Err(_) => Err(unusable(file, DAMAGED)),
+/// The files that are only in memory, by name. Any other name is a path on this machine.
+#[derive(Clone, Default)]
+pub(crate) struct PemFiles(BTreeMap<PathBuf, Vec<u8>>);
+
+impl PemFiles {
+    /// Adds a file, and returns its name as a path.
+    pub(crate) fn add(&mut self, name: String, text: &[u8]) -> PathBuf {
+        self.0.insert(name.clone().into(), text.to_vec());
+        name.into()
+    }
+
+    /// The certificates in a file: at least one.
+    pub(super) fn certificates_in(
+        &self,
+        file: &Path,
+    ) -> Result<Vec<CertificateDer<'static>>, Finding> {
+        let text = self.read(file)?;
+        let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
+        match found {
+            Ok(found) if !found.is_empty() => Ok(found),
+            Ok(_) if has(&text, "PRIVATE KEY-----") => {
+                Err(mixed_up(file, "a key, and no certificate"))
+            }
+            Ok(_) => Err(unusable(file, "it has no certificate")),
+            Err(_) => Err(unusable(file, DAMAGED)),
+        }
+    }
+
+    /// Loads a certificate with its key, and checks that they match. rustls would check that with webpki, which
+    /// reads only X.509 version 3.
+    pub(in crate::etcd) fn identity(
+        &self,
+        certificate: &Path,
+        key: &Path,
+    ) -> Result<CertifiedKey, Finding> {
+        let (chain, secret) =
+            (self.certificates_in(certificate)?, private_key(key, &self.read(key)?)?);
+        let own = chain.first().and_then(|der| parse_x509_certificate(der).ok());
+        let (_, own) = own.ok_or_else(|| unusable(certificate, "its certificate is damaged"))?;
+        if secret.public_key().is_some_and(|public| public.as_ref() != own.public_key().raw) {
+            let files = format!("`{}` and `{}`", certificate.display(), key.display());
+            return Err(Finding::error("E0452", format!("cannot use {files} together"))
+                .detail("the certificate is for another key")
+                .help("name the certificate and the key that belong together"));
+        }
+        Ok(CertifiedKey::new(chain, secret))
+    }
+
+    fn read(&self, file: &Path) -> Result<Vec<u8>, Finding> {
+        self.0
+            .get(file)
+            .cloned()
+            .map_or_else(|| fs::read(file), Ok)
+            .map_err(|error| unusable(file, error))
     }
 }
 
-/// Loads a certificate with its key, and checks that they match. rustls would check that with webpki, which
-/// reads only X.509 version 3.
-pub(in crate::etcd) fn identity(certificate: &Path, key: &Path) -> Result<CertifiedKey, Finding> {
-    let (chain, secret) = (certificates_in(certificate)?, private_key(key)?);
-    let own = chain.first().and_then(|der| parse_x509_certificate(der).ok());
-    let (_, own) = own.ok_or_else(|| unusable(certificate, "its certificate is damaged"))?;
-    if secret.public_key().is_some_and(|public| public.as_ref() != own.public_key().raw) {
-        let files = format!("`{}` and `{}`", certificate.display(), key.display());
-        return Err(Finding::error("E0452", format!("cannot use {files} together"))
-            .detail("the certificate is for another key")
-            .help("name the certificate and the key that belong together"));
+impl fmt::Debug for PemFiles {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.0.keys()).finish()
     }
-    Ok(CertifiedKey::new(chain, secret))
 }
 
-fn private_key(file: &Path) -> Result<Arc<dyn SigningKey>, Finding> {
-    let (text, path) = (read(file)?, file.display());
+fn private_key(file: &Path, text: &[u8]) -> Result<Arc<dyn SigningKey>, Finding> {
+    let path = file.display();
     // PKCS #8, and OpenSSL's older format.
-    if has(&text, "BEGIN ENCRYPTED PRIVATE KEY") || has(&text, "Proc-Type: 4,ENCRYPTED") {
+    if has(text, "BEGIN ENCRYPTED PRIVATE KEY") || has(text, "Proc-Type: 4,ENCRYPTED") {
         return Err(Finding::error("E0444", format!("the key `{path}` is encrypted")).help(
             format!("name a copy without a passphrase: `openssl pkey -in {path} -out FILE`"),
         ));
     }
-    let der = PrivateKeyDer::from_pem_slice(&text).map_err(|error| match error {
-        pem::Error::NoItemsFound if has(&text, "BEGIN CERTIFICATE") => {
+    let der = PrivateKeyDer::from_pem_slice(text).map_err(|error| match error {
+        pem::Error::NoItemsFound if has(text, "BEGIN CERTIFICATE") => {
             mixed_up(file, "a certificate, and no key")
         }
         pem::Error::NoItemsFound => unusable(file, "it has no private key"),
@@ -71,10 +108,6 @@ fn private_key(file: &Path) -> Result<Arc<dyn SigningKey>, Finding> {
         .help("use RSA with 2048 to 4096 bits, ECDSA on P-256, P-384 or P-521, or Ed25519")
     })?;
     Ok(Arc::new(key))
-}
-
-fn read(file: &Path) -> Result<Vec<u8>, Finding> {
-    fs::read(file).map_err(|error| unusable(file, error))
 }
 
 fn has(text: &[u8], marker: &str) -> bool {

@@ -4,7 +4,7 @@ use rustls::{AlertDescription as Alert, CertificateError as Reason};
 
 use super::Tls;
 use crate::base::amount::{date, now, seconds};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::url::Url;
 
 impl Tls {
@@ -38,7 +38,7 @@ impl Tls {
         let problem =
             format!("`{endpoint}` closes the connection once it has seen your client certificate");
         let own = self.own.first();
-        Finding::error("E0417", problem)
+        Finding::error(code::CERTIFICATE_REJECTED, problem)
             .detail("etcd does this if the certificate is revoked, or if it cannot read its --client-crl-file; its log says which")
             .details(own.map(|own| format!("the certificate is for `{}`", own.subject.name)))
             .help("use a client certificate that is not revoked: `--cert` and `--key`")
@@ -47,7 +47,9 @@ impl Tls {
     /// Explains why a server rejected the client certificate. Older servers send the same alert for every
     /// fault, so the cause is derived from the certificate itself.
     fn not_accepted(&self, endpoint: &Url) -> Finding {
-        let refusal = |problem: &str| Finding::error("E0417", format!("`{endpoint}` {problem}"));
+        let refusal = |problem: &str| {
+            Finding::error(code::CERTIFICATE_REJECTED, format!("`{endpoint}` {problem}"))
+        };
         let help = "use a client certificate signed by a CA in the server's --trusted-ca-file: `--cert` and `--key`";
         let Some(own) = self.own.first() else {
             return refusal("requires a client certificate").help(help);

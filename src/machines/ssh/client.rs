@@ -1,26 +1,23 @@
 //! Runs scripts on hosts, over one connection to each. So a command logs in once, and sudo asks once.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::base::finding::Finding;
-use crate::machines::Terminal;
 use crate::machines::script::{Script, UNLIMITED, with_stderr};
-use crate::machines::ssh::login::Login;
+use crate::machines::ssh::login::{Login, lost_connection};
 use crate::machines::ssh::recent_answers::RecentAnswers;
 use crate::machines::ssh::shell::{Broken, SSH_FAILED, Shell};
-use crate::topology::Ssh;
 
 /// How long a shell may take to begin a script.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(super) struct SshClient {
-    login: Login,
+    pub login: Login,
     pub recent: RecentAnswers,
     /// The shell of each host. It is locked, and taken out, while it runs a script.
     shells: std::sync::Mutex<BTreeMap<String, Arc<Mutex<Option<Shell>>>>>,
@@ -39,17 +36,8 @@ pub(super) struct Call {
 }
 
 impl SshClient {
-    /// `folder` is the folder of the topology file.
-    pub(super) fn new(settings: Ssh, folder: &Path) -> Self {
-        Self {
-            login: Login::new(settings, folder),
-            recent: RecentAnswers::default(),
-            shells: std::sync::Mutex::default(),
-        }
-    }
-
-    pub(super) fn set_terminal(&mut self, terminal: Arc<dyn Terminal>) {
-        self.login.terminal = Some(terminal);
+    pub(super) fn new(login: Login) -> Self {
+        Self { login, recent: RecentAnswers::default(), shells: std::sync::Mutex::default() }
     }
 
     /// Runs a script on its host, and passes each line of its stdout to `on_line`.
@@ -139,10 +127,10 @@ impl Call {
         let failed = self.failed.clone();
         match broken {
             Broken::Stalled(limit) => failed.detail(format!("no answer within {limit:?}")),
+            Broken::Asks => lost_connection(&self.host),
             // The script may still be running.
             Broken::Ended { status: SSH_FAILED, stderr } => {
-                Finding::not_yet("E0510", format!("lost the connection to `{}`", self.host))
-                    .details(stderr)
+                lost_connection(&self.host).details(stderr)
             }
             Broken::Ended { status, stderr } => {
                 let told = with_stderr(Finding { help: Vec::new(), ..failed.clone() }, &stderr);

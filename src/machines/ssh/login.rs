@@ -1,15 +1,20 @@
 //! Gets a root shell on a host with the system's `ssh`. If `ssh HOST sudo sh -c true` works, this does.
 
+mod aliases;
 mod config;
 mod failure;
+mod master;
 mod password;
 
 use std::collections::BTreeSet;
-use std::mem;
-use std::path::Path;
+use std::fs::Permissions;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf, absolute};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+use std::{env, io, mem};
 
+use tempfile::TempDir;
 use tokio::process::Command;
 
 use crate::base::finding::Finding;
@@ -22,41 +27,59 @@ use config::HostConfig;
 use failure::{cannot_work, needs_password, rejects_password};
 use password::{PASSWORD, SudoPassword};
 
+pub(super) use failure::{is_rejected_login, lost_connection};
+pub(super) use master::{Master, NotForwarded};
+
 /// How long a host may take from accepting the connection to running the shell.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The same through a master. That takes the request even if its host is off, and no timeout of ssh applies.
 const MASTER_TIMEOUT: Duration = Duration::from_secs(15);
 
+const CHECK_THE_KEY: &str = "set `StrictHostKeyChecking` to `accept-new` or `yes` for this host, with a `UserKnownHostsFile` that keeps its key";
+
+/// The hosts whose unchecked key the operator was warned of. A command may log in to a host more than once.
+static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
 /// How to log in, for all hosts of a command.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Login {
-    /// The arguments of ssh for the user and the configuration file.
-    arguments: Vec<String>,
+    user: Option<String>,
+    config_file: Option<PathBuf>,
+    /// The socket of a master that this command has opened.
+    socket: Option<PathBuf>,
+    /// The alias of one host of the cluster. Hosts that the configuration does not know are reached like it.
+    pub sibling: Option<String>,
     pub terminal: Option<Arc<dyn Terminal>>,
-    /// The hosts whose unchecked key the operator was warned of.
-    warned: Mutex<BTreeSet<String>>,
 }
 
 /// A host, and how ssh gets there.
 struct Destination<'a> {
     host: &'a str,
-    arguments: &'a [String],
+    /// The name that ssh is given.
+    name: String,
+    arguments: Vec<String>,
+    /// The arguments for a person who tries the same login.
+    shown: Vec<String>,
     config: HostConfig,
+    /// Has a link to the configuration file, if that needs one.
+    _folder: Option<TempDir>,
 }
 
 impl Login {
     /// `folder` is the folder of the topology file.
     pub(super) fn new(settings: Ssh, folder: &Path) -> Self {
-        let file = settings.config_file.map(|file| folder.join(file).display().to_string());
-        let named = [("-F", file), ("-l", settings.user)].into_iter();
-        let arguments = named.filter_map(|(flag, value)| Some([flag.to_owned(), value?]));
-        Self { arguments: arguments.flatten().collect(), terminal: None, warned: Mutex::default() }
+        let config_file = settings.config_file.map(|file| folder.join(file));
+        Self { user: settings.user, config_file, socket: None, sibling: None, terminal: None }
+    }
+
+    /// The same login, for the one host that the master at this socket leads to.
+    pub(super) fn through(&self, socket: Option<PathBuf>) -> Self {
+        Self { socket, ..self.clone() }
     }
 
     pub(super) async fn open(&self, host: &str) -> Result<Shell, Finding> {
-        let (arguments, config) = (&self.arguments, HostConfig::read(&self.arguments, host).await);
-        let to = Destination { host, arguments, config };
+        let to = self.destination(host).await?;
         // sudo may ask only once there is a password: PAM counts an unanswered question as a wrong answer.
         let mut shell = to.spawn("-n")?;
         let shell = match shell.greeting(to.limit()).await {
@@ -69,10 +92,12 @@ impl Login {
     }
 
     async fn open_with_password(&self, to: &Destination<'_>) -> Result<Shell, Finding> {
-        if !to.config.checks_host_key() {
+        if let Some(setting) = to.config.skips_host_key() {
             return Err(cannot_work(to.host, "sudo asks for a password")
-                .detail("no password is sent, because `StrictHostKeyChecking no` lets any machine pose as this host")
-                .help("set `StrictHostKeyChecking` to `accept-new` or `yes` for this host"));
+                .detail(format!(
+                    "no password is sent, because {setting} lets any machine pose as this host"
+                ))
+                .help(CHECK_THE_KEY));
         }
         let mut state = PASSWORD.lock().await;
         let password = state.get(to.host, self.terminal.as_ref()).await;
@@ -102,9 +127,11 @@ impl Login {
             }
             Ok(Greeting::AsksForPassword) => Err(state.reject_for(to.host)),
             Err(broken) if rejects_password(&broken) => Err(state.reject_for(to.host)),
-            Err(broken @ (Broken::Stalled(_) | Broken::Ended { status: SSH_FAILED, .. })) => {
-                Err(to.explain(broken))
-            }
+            Err(
+                broken @ (Broken::Stalled(_)
+                | Broken::Asks
+                | Broken::Ended { status: SSH_FAILED, .. }),
+            ) => Err(to.explain(broken)),
             // sudo has failed for another reason, which must not close the other hosts too.
             Err(broken @ Broken::Ended { .. }) => {
                 *state = before;
@@ -113,18 +140,57 @@ impl Login {
         }
     }
 
-    fn warn_of_unchecked_key(&self, to: &Destination<'_>) {
-        let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(terminal) = &self.terminal
-            && !to.config.checks_host_key()
-            && warned.insert(to.host.to_owned())
-        {
-            let message = format!("the host key of `{}` is not checked", to.host);
-            terminal.warn(
-                Finding::warning("W0550", message)
-                    .help("set `StrictHostKeyChecking` to `accept-new` or `yes` for this host"),
-            );
+    /// The CA comes from the host too, so only its key shows that this is the right cluster.
+    pub(super) async fn require_checked_key(&self, host: &str) -> Result<(), Finding> {
+        let Some(setting) = self.destination(host).await?.config.skips_host_key() else {
+            return Ok(());
+        };
+        let message = format!(
+            "no certificate is read from `{host}`, because {setting} lets any machine pose as it"
+        );
+        Err(Finding::error("E0571", message).help(CHECK_THE_KEY))
+    }
+
+    pub(super) fn warn(&self, warning: Finding) {
+        if let Some(terminal) = &self.terminal {
+            terminal.warn(warning);
         }
+    }
+
+    fn warn_of_unchecked_key(&self, to: &Destination<'_>) {
+        let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
+        if to.config.skips_host_key().is_some() && warned.insert(to.host.to_owned()) {
+            let message = format!("the host key of `{}` is not checked", to.host);
+            self.warn(Finding::warning("W0550", message).help(CHECK_THE_KEY));
+        }
+    }
+
+    /// The way to `host` that the configuration has for `name`, changed by `options`.
+    async fn configured<'a>(
+        &self,
+        host: &'a str,
+        name: &str,
+        options: &[String],
+    ) -> Result<Destination<'a>, Finding> {
+        let with = |file: Option<&PathBuf>, socket: Option<&PathBuf>| -> Vec<String> {
+            let [file, socket] =
+                [file, socket].map(|path| path.map(|path| path.display().to_string()));
+            let named = [("-F", file), ("-l", self.user.clone()), ("-S", socket)].into_iter();
+            let named = named.filter_map(|(flag, value)| Some([flag.to_owned(), value?]));
+            named.flatten().chain(options.iter().cloned()).collect()
+        };
+        let shown = with(self.config_file.as_ref(), None);
+        let config = HostConfig::read(&shown, name).await;
+        // For `ProxyJump`, ssh puts the path into a shell command without quotes.
+        let unsafe_path = self
+            .config_file
+            .as_deref()
+            .filter(|file| config.jump_host().is_some() && !is_plain(file));
+        let link = unsafe_path.map(plain_link).transpose();
+        let (folder, link) =
+            link.map_err(|error| cannot_work(host, "cannot run `ssh`").detail(error))?.unzip();
+        let arguments = with(link.as_ref().or(self.config_file.as_ref()), self.socket.as_ref());
+        Ok(Destination { host, name: name.to_owned(), arguments, shown, config, _folder: folder })
     }
 }
 
@@ -136,14 +202,38 @@ impl Destination<'_> {
             r#"cd /; export LC_ALL=C; [ "$(id -u)" = 0 ] && exec sh -c "$0"; exec sudo {sudo_options} sh -c "$0""#
         );
         let mut ssh = Command::new("ssh");
-        ssh.args(self.arguments).args(self.config.overrides()).args(["-T", "-x", "--", self.host]);
+        ssh.args(self.options()).args(["--", &self.name]);
         ssh.arg(format!("sh -c '{as_root}' '{FIRST_COMMAND}'"));
         Shell::spawn(without_password(&mut ssh))
             .map_err(|error| cannot_work(self.host, "cannot run `ssh`").detail(error))
+    }
+
+    fn options(&self) -> Vec<String> {
+        [self.arguments.clone(), self.config.overrides(), ["-T", "-x"].map(str::to_owned).into()]
+            .concat()
     }
 
     fn limit(&self) -> Duration {
         let login = if self.config.has_master() { MASTER_TIMEOUT } else { LOGIN_TIMEOUT };
         self.config.connect_timeout().saturating_add(login)
     }
+}
+
+/// Whether neither a shell nor ssh gives a meaning to any character of a path.
+fn is_plain(path: &Path) -> bool {
+    path.to_string_lossy().chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
+}
+
+fn plain_link(file: &Path) -> io::Result<(TempDir, PathBuf)> {
+    let folder = private_folder()?;
+    let link = folder.path().join("config");
+    symlink(absolute(file)?, &link).map(|()| (folder, link))
+}
+
+/// A folder that only this user may enter. Its path is plain, and short enough for a socket.
+fn private_folder() -> io::Result<TempDir> {
+    let usual = Some(env::temp_dir()).filter(|path| is_plain(path) && path.as_os_str().len() <= 56);
+    let mut folder = tempfile::Builder::new();
+    folder.prefix("etcdplan-ssh-").permissions(Permissions::from_mode(0o700));
+    folder.tempdir_in(usual.unwrap_or_else(|| "/tmp".into()))
 }

@@ -8,6 +8,7 @@
 //! and then each host is checked against the settings that its member will get.
 
 mod boot;
+mod credentials;
 mod facts;
 mod find_member;
 mod first_pod;
@@ -45,6 +46,7 @@ use parse::Directories;
 use session::{Session, question};
 
 pub(super) use boot::boot_id;
+pub(super) use credentials::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
 pub(super) use installation::Template;
 pub(super) use recovery_questions::Tool;
 pub(super) use target::Target;

@@ -10,14 +10,16 @@
 //! The shell outlives a script that succeeds, because sudo with an I/O log drops the last output of a command that
 //! exits. A script that fails ends the shell, and so does any line but the last mark: input never runs as a command.
 
+use std::future::pending;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::process::Stdio;
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// What the root shell runs first. The words that it prints are not in it, so that a message which quotes the command
 /// is not taken for them.
@@ -58,6 +60,8 @@ pub(super) enum Broken {
     Ended { status: i32, stderr: Vec<String> },
     /// Nothing has moved for this long.
     Stalled(Duration),
+    /// The ssh of a jump host, or another proxy, wanted to ask something on the terminal.
+    Asks,
 }
 
 /// What a host answers to a login.
@@ -85,6 +89,7 @@ impl Shell {
 
     /// Skips the output of login scripts, until the shell runs or sudo asks.
     pub(super) async fn greeting(&mut self, limit: Duration) -> Result<Greeting, Broken> {
+        let asks = end_if_it_asks(&self.ssh);
         let answer = async {
             let mut line = Vec::new();
             loop {
@@ -103,7 +108,11 @@ impl Shell {
                 }
             }
         };
-        match timeout(limit, answer).await {
+        let answer = tokio::select! {
+            answer = timeout(limit, answer) => answer,
+            asks = asks => return Err(asks),
+        };
+        match answer {
             Ok(Some(greeting)) => Ok(greeting),
             Ok(None) => Err(self.ended(limit).await),
             Err(_) => Err(Broken::Stalled(limit)),
@@ -185,11 +194,32 @@ impl Shell {
         };
         // Use what has arrived by the timeout.
         let _ = timeout(DRAIN, self.errors.read_to_end(&mut self.stderr)).await;
-        let text = String::from_utf8_lossy(&self.stderr);
-        let lines = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
-        let mut stderr: Vec<_> = lines.map(str::to_owned).collect();
-        stderr.drain(..stderr.len().saturating_sub(MAX_STDERR_LINES));
         let status = status.ok().and_then(|status| status.code()).unwrap_or(SSH_FAILED);
-        Broken::Ended { status, stderr }
+        Broken::Ended { status, stderr: last_lines(&self.stderr) }
+    }
+}
+
+/// The end of what ssh has written to stderr.
+pub(super) fn last_lines(stderr: &[u8]) -> Vec<String> {
+    let text = String::from_utf8_lossy(stderr);
+    let lines = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
+    let mut lines: Vec<_> = lines.map(str::to_owned).collect();
+    lines.drain(..lines.len().saturating_sub(MAX_STDERR_LINES));
+    lines
+}
+
+/// A proxy does not inherit `BatchMode`. If it turns to the terminal, the kernel stops the whole process group of ssh.
+/// This waits for that, and ends the group.
+pub(super) fn end_if_it_asks(ssh: &Child) -> impl Future<Output = Broken> + use<> {
+    let group = ssh.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
+    async move {
+        let Some(group) = group else { return pending().await };
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        while !matches!(waitid(WaitId::Pid(group), options), Ok(Some(status)) if status.stopped()) {
+            sleep(Duration::from_millis(100)).await;
+        }
+        // A group that is gone already needs no signal.
+        let _ = kill_process_group(group, Signal::KILL);
+        Broken::Asks
     }
 }

@@ -1,19 +1,28 @@
 //! What `adopt --hosts` adds to the file: the driver, and the host fields that cannot be discovered automatically.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::text::Text;
+use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::config::Key;
 use crate::evidence::hosts::{HostFacts, Hosts, Supervisor, unchecked};
 use crate::report::adopt::{File, scalar};
-use crate::topology::Ssh;
+use crate::topology::{Ssh, SshAccess};
 
 /// How the hosts are reached, and what was seen there.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reached<'a> {
     pub ssh: &'a Ssh,
     pub hosts: &'a Hosts,
+}
+
+/// What `--from-host` has found out about the way to a cluster.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Route {
+    pub access: SshAccess,
+    /// The `host.address` of each member that needs one.
+    pub aliases: BTreeMap<MemberId, String>,
 }
 
 impl File {
@@ -41,17 +50,15 @@ impl File {
     }
 
     /// The end of a member's entry.
-    pub(super) fn host(&mut self, member: &LiveMember, hosts: &Hosts) {
-        match hosts.of_member(member.id).map(|site| site.facts()) {
-            Some(Ok(facts)) => {
-                let shared = shared_needs(hosts);
-                if let Some(fields) =
-                    flow(needs(facts).into_iter().filter(|setting| !shared.contains(setting)))
-                {
-                    self.line(&format!("    host: {fields}"));
-                }
-                self.comment("    ", description(facts));
-            }
+    pub(super) fn host(&mut self, member: &LiveMember, route: &Route, hosts: &Hosts) {
+        let facts = hosts.of_member(member.id).map(|site| site.facts());
+        let own = &facts.and_then(Result::ok).map(needs).unwrap_or_default() - &shared_needs(hosts);
+        let alias = route.aliases.get(&member.id).map(|alias| ("address", alias.as_str()));
+        if let Some(fields) = flow(alias.into_iter().chain(own)) {
+            self.line(&format!("    host: {fields}"));
+        }
+        match facts {
+            Some(Ok(facts)) => self.comment("    ", description(facts)),
             Some(Err(why)) => self.warnings.push(unchecked(why)),
             None => {}
         }

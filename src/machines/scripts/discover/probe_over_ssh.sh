@@ -14,12 +14,14 @@ machine() {
   printf 'name %s\nid %s\nuptime %s\n' "$name" "$id" "$uptime"
   date '+time %s.%N'
   [ ! -d /run/systemd/system ] || echo systemd
-  # sudo stands between this shell and ssh only if it logs what passes.
+  if is_logged 0 || is_logged 1; then echo logged; fi
+}
+
+# is_logged DESCRIPTOR: sudo stands between this shell and ssh only if it logs what passes.
+is_logged() {
   read -r parent <"/proc/$PPID/comm"
-  for stream in 0 1; do
-    # shellcheck disable=SC3013 # dash, bash and busybox all have -ef
-    case $parent in sudo*) [ "/proc/$$/fd/$stream" -ef "/proc/$PPID/fd/$stream" ] || echo logged ;; esac
-  done
+  # shellcheck disable=SC3013 # dash, bash and busybox all have -ef
+  case $parent in sudo*) ! [ "/proc/$$/fd/$1" -ef "/proc/$PPID/fd/$1" ] ;; *) false ;; esac
 }
 
 # The programs that are missing or lack an option, each after the kind of work that needs it.
@@ -79,7 +81,7 @@ units() {
   systemctl show --property Id,Names,LoadState,ActiveState,UnitFileState,MainPID,WantedBy,RequiredBy -- "$@"
 }
 
-# No private key leaves the host.
+# A file that holds a private key is not sent.
 files() {
   for file; do
     # shellcheck disable=SC3013 # as above
@@ -196,6 +198,32 @@ public_key() {
   public=$(openssl pkey -in "$1" -pubout -outform DER | base64 -w 0)
   [ -n "$public" ] || public=$(sed -n '/BEGIN.*PRIVATE KEY/,$p' "$1" | ssh-keygen -y -P '' -f /dev/stdin | cut -d ' ' -f 2)
   [ -z "$public" ] || printf 'public %s\n' "$public"
+}
+
+# The certificates in these files, and those in their folders that have a key or are called like a CA.
+certificates_beside() {
+  folders=
+  for named; do
+    certificates_in "$named"
+    folder=${named%/*}
+    case $folders in *"|$folder|"*) continue ;; esac
+    folders="$folders|$folder|"
+    for file in "$folder"/*.crt "$folder"/*.pem; do
+      case ${file##*/} in ca.* | *[-_]ca.*) certificates_in "$file" && continue ;; esac
+      for key in "${file%.*}.key" "${file%.*}-key.pem" "${file%.*}.key.pem" "${file%[-_.]cert.pem}"[-_.]key.pem; do
+        [ -f "$key" ] && certificates_in "$file" && printf 'key %s\n' "$key" && break
+      done
+    done
+  done
+}
+
+certificates_in() {
+  [ -f "$1" ] && printf 'path %s\n' "$1" && sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/s/^/pem /p' "$1" && echo
+}
+
+# Only `connect.credentials: host` and `--from-host` ask for this.
+private_key() {
+  if is_logged 1; then echo logged; else encoded text "$1"; fi
 }
 
 # version PROGRAM [FLAG...]: etcd parses its flags, prints its version and exits.

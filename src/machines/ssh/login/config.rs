@@ -76,14 +76,41 @@ impl HostConfig {
         self.get("proxyjump").or_else(|| self.get("proxycommand")?.split(' ').next())
     }
 
-    /// Without the configuration, that is not known.
-    pub(super) fn checks_host_key(&self) -> bool {
-        matches!(self.get("stricthostkeychecking"), Some("true" | "yes" | "ask" | "accept-new"))
+    /// Whether its proxy would lead to another host too, and the key of that host would be checked under its own name.
+    pub(super) fn jumps_to_any_host(&self) -> bool {
+        let follows_name = self.get("proxycommand").is_some_and(|command| command.contains("%h"));
+        (self.get("proxyjump").is_some() || follows_name) && self.get("hostkeyalias").is_none()
+    }
+
+    /// Whether ssh connects to this name or address.
+    pub(super) fn is_at(&self, host: &str) -> bool {
+        self.get("hostname").is_some_and(|name| name.eq_ignore_ascii_case(host))
+    }
+
+    pub(super) fn port(&self) -> u16 {
+        self.get("port").and_then(|port| port.parse().ok()).unwrap_or(22)
+    }
+
+    /// The setting that lets any machine pose as the host. Without the configuration, the key counts as unchecked.
+    pub(super) fn skips_host_key(&self) -> Option<&'static str> {
+        // A new key is written to the first file. If that keeps nothing, every key is new.
+        let first_file = self.get("userknownhostsfile").and_then(|files| files.split(' ').next());
+        match (self.get("stricthostkeychecking"), first_file) {
+            (Some("accept-new"), Some("/dev/null" | "none") | None) => {
+                Some("`accept-new` without a `UserKnownHostsFile`")
+            }
+            (Some("true" | "yes" | "ask" | "accept-new"), _) => None,
+            _ => Some("`StrictHostKeyChecking no`"),
+        }
+    }
+
+    pub(super) fn control_path(&self) -> Option<&Path> {
+        self.get("controlpath").map(Path::new)
     }
 
     /// Whether the socket of a master is there.
     pub(super) fn has_master(&self) -> bool {
-        self.get("controlpath").is_some_and(|path| Path::new(path).exists())
+        self.control_path().is_some_and(Path::exists)
     }
 
     pub(super) fn forwards_agent(&self) -> bool {
@@ -98,6 +125,17 @@ impl HostConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_key_that_is_never_stored_is_never_checked() {
+        let is_checked = |mode, files| {
+            let text = format!("stricthostkeychecking {mode}\nuserknownhostsfile {files}");
+            HostConfig::parse(&text).skips_host_key().is_none()
+        };
+        assert!(is_checked("accept-new", "/a /b") && is_checked("true", "/dev/null"));
+        assert!(!is_checked("accept-new", "/dev/null") && !is_checked("accept-new", "none"));
+        assert!(!is_checked("false", "/a"));
+    }
 
     #[test]
     fn the_users_timeout_stays_and_an_older_ssh_gets_no_newer_option() {

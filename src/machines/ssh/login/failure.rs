@@ -74,8 +74,21 @@ const REJECTS_PASSWORD: [&str; 4] =
 /// What ssh says if its jump host or its proxy ends the connection.
 const PROXY_FAILS: [&str; 2] = ["kex_exchange_identification", "UNKNOWN port 65535"];
 
+const ASKS: &str = "asks a question, which etcdplan cannot pass on";
+
 pub(super) fn cannot_work(host: &str, problem: &str) -> Finding {
     Finding::error("E0510", format!("cannot work on `{host}`: {problem}"))
+}
+
+pub(in crate::machines::ssh) fn lost_connection(host: &str) -> Finding {
+    Finding::not_yet("E0510", format!("lost the connection to `{host}`"))
+}
+
+/// Whether a host or its jump host has seen a login fail, which it may hold against the user.
+pub(in crate::machines::ssh) fn is_rejected_login(why: &Finding) -> bool {
+    let signs = ["Permission denied", "authentication failures", ASKS];
+    let mut lines = why.details.iter().chain([&why.message]);
+    lines.any(|line| signs.iter().any(|sign| line.as_str().contains(sign)))
 }
 
 pub(super) fn needs_password(broken: &Broken) -> bool {
@@ -89,13 +102,18 @@ pub(super) fn rejects_password(broken: &Broken) -> bool {
 impl Destination<'_> {
     pub(super) fn explain(&self, broken: Broken) -> Finding {
         let host = self.host;
-        let login = shell_words::join(self.arguments.iter().map(String::as_str).chain([host]));
+        let login = shell_words::join(self.shown.iter().chain([&self.name]));
         let no_shell = |problem| {
             let help = format!("check that this command works: `ssh {login} sudo sh -c true`");
             cannot_work(host, problem).help(help)
         };
         let (status, stderr) = match broken {
             Broken::Ended { status, stderr } => (status, stderr),
+            Broken::Asks => {
+                let jump = self.config.jump_host().unwrap_or(host);
+                return cannot_work(host, &format!("the login to its jump host `{jump}` {ASKS}"))
+                    .help(format!("see the question: `ssh {login} true`; accept a host key once, and for a password or a second factor keep a `ControlMaster` to the jump host open"));
+            }
             Broken::Stalled(limit) => {
                 let through = if self.config.has_master() {
                     ", perhaps through an ssh `ControlMaster` connection that hangs"
@@ -121,8 +139,7 @@ impl Destination<'_> {
             }
         }
         if status == SSH_FAILED {
-            return Finding::not_yet("E0510", format!("lost the connection to `{host}`"))
-                .details(stderr);
+            return lost_connection(host).details(stderr);
         }
         no_shell("the login gives no root shell").details(stderr)
     }

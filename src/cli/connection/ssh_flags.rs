@@ -1,0 +1,33 @@
+//! The flags that say how to log in to the hosts of a cluster that has no file yet.
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{ArgGroup, Args, ValueHint};
+
+use crate::topology::Ssh;
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Machines", group(ArgGroup::new("over_ssh").multiple(true)))]
+pub(in crate::cli) struct SshFlags {
+    /// Find the cluster and a client certificate on this host, and reach etcd through ssh
+    #[arg(long, value_name = "HOST", group = "over_ssh", value_hint = ValueHint::Hostname)]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    from_host: Option<String>,
+    /// User name for ssh
+    #[arg(long, value_name = "USER", requires = "over_ssh")]
+    ssh_user: Option<String>,
+    /// Configuration file for ssh, instead of ~/.ssh/config
+    #[arg(long, value_name = "FILE", requires = "over_ssh")]
+    ssh_config: Option<String>,
+}
+
+impl SshFlags {
+    /// The host of `--from-host`, which may be written as `USER@HOST`.
+    pub(in crate::cli) fn host(&self) -> Option<&str> {
+        self.from_host.as_ref()?.rsplit('@').next()
+    }
+
+    pub(in crate::cli) fn settings(&self) -> Ssh {
+        let with_host = || Some(self.from_host.as_ref()?.rsplit_once('@')?.0.to_owned());
+        Ssh { user: self.ssh_user.clone().or_else(with_host), config_file: self.ssh_config.clone() }
+    }
+}

@@ -1,0 +1,217 @@
+//! How bytes get to a member's port: directly, or through a tunnel. Every connection to etcd is opened here.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
+use std::fmt;
+use std::io::{self, ErrorKind};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use http::Uri;
+use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+use tower::{BoxError, Service, ServiceExt as _};
+
+use super::timeouts::{self, CONNECT};
+use crate::base::finding::Finding;
+use crate::base::url::Url;
+
+/// How hyper's error for a connection that could not be made begins.
+pub(super) const CONNECT_ERROR: &str = "tcp connect error";
+
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// Carries connections to ports that this machine cannot reach.
+pub(crate) trait Tunnels: fmt::Debug + Send + Sync {
+    /// Does the slow work, such as a login, so that it does not count against the time limit of a request.
+    fn prepare<'a>(&'a self, url: &'a Url) -> BoxFuture<'a, ()>;
+
+    /// Connects to the port of a URL. Each way there may take `limit`.
+    fn open<'a>(
+        &'a self,
+        url: &'a Url,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Box<dyn Stream>, TunnelError>>;
+
+    /// The addresses of a host name, as the far side sees them. `None`: they are unknown.
+    fn resolve<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Option<BTreeSet<IpAddr>>>;
+}
+
+/// Why a tunnel gives no connection.
+#[derive(Clone, Debug)]
+pub(crate) enum TunnelError {
+    /// The member's host says that nothing listens on the port.
+    Refused,
+    /// The tunnel itself fails, which says nothing about etcd.
+    Broken(Finding),
+}
+
+/// What an attempt to connect has found. Of several addresses, the last in this order counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Port {
+    /// Nothing has answered in time, or the tunnel is broken.
+    Silent,
+    /// The connection was refused, or could not be tried.
+    Closed,
+    Open,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Network {
+    /// `None`: connections are direct.
+    tunnels: Option<Arc<dyn Tunnels>>,
+    /// The URLs whose tunnel was broken at the last attempt.
+    broken: Arc<Mutex<BTreeMap<Url, Finding>>>,
+}
+
+impl Network {
+    pub(super) fn new(tunnels: Option<Arc<dyn Tunnels>>) -> Self {
+        Self { tunnels, broken: Arc::default() }
+    }
+
+    pub(super) const fn is_tunnelled(&self) -> bool {
+        self.tunnels.is_some()
+    }
+
+    /// See [`Tunnels::prepare`].
+    pub(super) async fn prepare(&self, url: &Url) {
+        if let Some(tunnels) = &self.tunnels {
+            tunnels.prepare(url).await;
+        }
+    }
+
+    /// Why the last attempt has not got as far as the port of a URL, if a tunnel is the cause.
+    pub(super) fn broken_tunnel(&self, url: &Url) -> Option<Finding> {
+        self.broken().get(url).cloned()
+    }
+
+    pub(super) async fn try_port(&self, url: &Url) -> Port {
+        self.open(url, CONNECT).await.err().unwrap_or(Port::Open)
+    }
+
+    /// Opens a plain connection. `wait` is for a firewall that hides the port, which a tunnel passes.
+    pub(super) async fn open(&self, url: &Url, wait: Duration) -> Result<Box<dyn Stream>, Port> {
+        let Some(tunnels) = &self.tunnels else { return open_directly(url, wait).await };
+        self.open_through(&**tunnels, url).await.map_err(|error| match error {
+            TunnelError::Refused => Port::Closed,
+            TunnelError::Broken(_) => Port::Silent,
+        })
+    }
+
+    pub(super) async fn resolve(&self, name: &str) -> Option<BTreeSet<IpAddr>> {
+        if let Some(tunnels) = &self.tunnels {
+            return tunnels.resolve(name).await;
+        }
+        let found = timeout(timeouts::ANSWER, lookup_host((name, 0))).await.ok()?.ok()?;
+        Some(found.map(|found| found.ip()).collect())
+    }
+
+    async fn open_through(
+        &self,
+        tunnels: &dyn Tunnels,
+        url: &Url,
+    ) -> Result<Box<dyn Stream>, TunnelError> {
+        let opened = tunnels.open(url, CONNECT).await;
+        match &opened {
+            Err(TunnelError::Broken(why)) => self.broken().insert(url.clone(), why.clone()),
+            Ok(_) | Err(TunnelError::Refused) => self.broken().remove(url),
+        };
+        opened
+    }
+
+    /// A connection for requests.
+    async fn connect(self, uri: Uri) -> Result<Box<dyn Stream>, BoxError> {
+        if let Some(tunnels) = &self.tunnels {
+            let opened = self.open_through(&**tunnels, &Url::observed(&uri.to_string())).await;
+            return Ok(opened.map_err(NotConnected::from)?);
+        }
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(CONNECT));
+        // Without this timeout the kernel retransmits a request for minutes, until the network recovers. A
+        // membership change could then take effect long after another apply has started. macOS lacks the option.
+        #[cfg(target_os = "linux")]
+        tcp.set_tcp_user_timeout(Some(timeouts::CHANGE));
+        Ok(Box::new(tcp.oneshot(uri).await?.into_inner()))
+    }
+
+    fn broken(&self) -> MutexGuard<'_, BTreeMap<Url, Finding>> {
+        self.broken.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn open_directly(url: &Url, wait: Duration) -> Result<Box<dyn Stream>, Port> {
+    let port = url.port().ok_or(Port::Closed)?;
+    let Ok(Ok(addresses)) = timeout(CONNECT, lookup_host((url.host(), port))).await else {
+        return Err(Port::Closed);
+    };
+    let mut attempts: FuturesUnordered<_> =
+        addresses.map(|address| timeout(wait, TcpStream::connect(address))).collect();
+    let mut port = if attempts.is_empty() { Port::Closed } else { Port::Silent };
+    while let Some(attempt) = attempts.next().await {
+        match attempt {
+            Ok(Ok(stream)) => return Ok(Box::new(stream)),
+            // On the local network, the kernel gives up on a host that is off after three seconds.
+            Ok(Err(error)) if error.kind() != ErrorKind::HostUnreachable => port = Port::Closed,
+            Ok(Err(_)) | Err(_) => {}
+        }
+    }
+    Err(port)
+}
+
+impl Service<Uri> for Network {
+    type Response = TokioIo<Box<dyn Stream>>;
+    type Error = BoxError;
+    type Future = BoxFuture<'static, Result<Self::Response, BoxError>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        let connection = self.clone().connect(uri);
+        Box::pin(async { connection.await.map(TokioIo::new) })
+    }
+}
+
+impl Connection for Box<dyn Stream> {
+    fn connected(&self) -> Connected {
+        Connected::new()
+    }
+}
+
+/// A tunnel's error in the shape of hyper's, so that both are diagnosed alike.
+#[derive(Debug)]
+struct NotConnected(io::Error);
+
+impl From<TunnelError> for NotConnected {
+    fn from(error: TunnelError) -> Self {
+        Self(match error {
+            TunnelError::Refused => ErrorKind::ConnectionRefused.into(),
+            TunnelError::Broken(why) => io::Error::new(ErrorKind::TimedOut, why.message.as_str()),
+        })
+    }
+}
+
+impl fmt::Display for NotConnected {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{CONNECT_ERROR}: {}", self.0)
+    }
+}
+
+impl Error for NotConnected {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        Some(&self.0)
+    }
+}

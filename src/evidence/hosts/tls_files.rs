@@ -1,0 +1,198 @@
+//! The certificates on a member's host, and which of them a client should try first.
+
+use x509_parser::pem::Pem;
+
+use crate::config::{Key, Values};
+use crate::evidence::hosts::Certificate;
+
+/// Words in the names that installers give to a client's certificate: kubeadm's `healthcheck-client.crt`, and
+/// kubespray's `admin-HOST.pem`.
+const CLIENT_WORDS: [&str; 3] = ["client", "admin", "etcdctl"];
+
+#[derive(Debug, Default)]
+pub(crate) struct TlsFiles {
+    /// The CAs whose clients the member accepts. Without them, it asks for no certificate.
+    trusted: Option<String>,
+    server: Option<KeyPair>,
+    peer: Option<KeyPair>,
+    /// Those files, and the others in their folders.
+    pub found: Vec<CertificateFile>,
+}
+
+#[derive(Debug)]
+struct KeyPair {
+    certificate: String,
+    key: String,
+}
+
+#[derive(Debug)]
+pub(crate) struct CertificateFile {
+    pub path: String,
+    /// Its certificates in PEM format, without anything else that the file has.
+    pub text: String,
+    /// The file that has its key, to judge by the names.
+    key: Option<String>,
+    certificate: Certificate,
+    is_authority: bool,
+}
+
+/// What a certificate is meant for, in the order of preference. A peer's key could pose as a member, so it comes last.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Purpose {
+    /// With authentication on, the name `root` has all rights.
+    Root,
+    Client,
+    Server,
+    Peer,
+}
+
+impl CertificateFile {
+    /// `None`: the text has no certificate.
+    pub(crate) fn new(path: &str, key: Option<&str>, text: String) -> Option<Self> {
+        let first = Pem::iter_from_buffer(text.as_bytes()).next()?.ok()?;
+        let is_authority = first.parse_x509().ok()?.is_ca();
+        let certificate = Certificate::from_pem(&text)?;
+        Some(Self {
+            path: path.to_owned(),
+            key: key.map(str::to_owned),
+            text,
+            certificate,
+            is_authority,
+        })
+    }
+
+    fn has_signed(&self, other: &Self) -> bool {
+        other
+            .certificate
+            .all()
+            .any(|link| self.certificate.all().any(|own| own.subject.may_be(&link.issuer)))
+    }
+}
+
+impl TlsFiles {
+    /// The files in a member's settings. `on_host` translates their paths.
+    pub(crate) fn named_in(settings: &Values, on_host: impl Fn(&str) -> Option<String>) -> Self {
+        let path = |name| on_host(settings.get(&Key::named(name)).filter(|path| !path.is_empty())?);
+        let pair =
+            |certificate, key| Some(KeyPair { certificate: path(certificate)?, key: path(key)? });
+        Self {
+            trusted: path("ETCD_TRUSTED_CA_FILE"),
+            server: pair("ETCD_CERT_FILE", "ETCD_KEY_FILE"),
+            peer: pair("ETCD_PEER_CERT_FILE", "ETCD_PEER_KEY_FILE"),
+            found: Vec::new(),
+        }
+    }
+
+    pub(crate) fn named(&self) -> impl Iterator<Item = &String> {
+        self.trusted
+            .iter()
+            .chain(self.server.iter().chain(&self.peer).map(|pair| &pair.certificate))
+    }
+
+    pub(crate) const fn asks_for_certificate(&self) -> bool {
+        self.trusted.is_some()
+    }
+
+    pub(crate) fn server(&self) -> Option<&CertificateFile> {
+        self.file(&self.server.as_ref()?.certificate)
+    }
+
+    /// The file with the CA of the member's own certificate. `None`: the system's CAs have to do.
+    pub(crate) fn authority(&self) -> Option<&CertificateFile> {
+        let server = self.server()?;
+        let others = self.found.iter().filter(|file| file.is_authority);
+        self.trusted_file().into_iter().chain(others).find(|file| file.has_signed(server))
+    }
+
+    /// The certificates that the member may accept at the time `now`, the best first, each with the path of its key.
+    pub(crate) fn for_clients(&self, now: i64) -> Vec<(&CertificateFile, &str)> {
+        let Some(trusted) = self.trusted_file() else { return Vec::new() };
+        let usable = self
+            .found
+            .iter()
+            .filter(|file| file.certificate.is_for_clients && trusted.has_signed(file));
+        let mut all: Vec<_> =
+            usable.filter_map(|file| Some((file, self.purpose_and_key(file)?))).collect();
+        // One that has expired is the last resort, because its rejection says so.
+        let is_invalid = |file: &CertificateFile| {
+            !(file.certificate.begins..=file.certificate.expires).contains(&now)
+        };
+        all.sort_by(|(a, of_a), (b, of_b)| (is_invalid(a), of_a).cmp(&(is_invalid(b), of_b)));
+        all.dedup_by_key(|(file, _)| file.path.clone());
+        all.into_iter().map(|(file, (_, key))| (file, key)).collect()
+    }
+
+    /// `None`: its key is unknown, or must stay on the host, as that of a CA or of another service.
+    fn purpose_and_key<'a>(&'a self, file: &'a CertificateFile) -> Option<(Purpose, &'a str)> {
+        for (purpose, pair) in [(Purpose::Server, &self.server), (Purpose::Peer, &self.peer)] {
+            if let Some(pair) = pair.as_ref().filter(|pair| pair.certificate == file.path) {
+                return Some((purpose, &pair.key));
+            }
+        }
+        let Certificate { subject, issuer, names, .. } = &file.certificate;
+        let key =
+            file.key.as_deref().filter(|_| !file.is_authority && subject.name != issuer.name)?;
+        if subject.common_name() == Some("root") {
+            return Some((Purpose::Root, key));
+        }
+        let name = file.path.rsplit('/').next()?;
+        (names.is_empty() || CLIENT_WORDS.iter().any(|word| name.contains(word)))
+            .then_some((Purpose::Client, key))
+    }
+
+    fn trusted_file(&self) -> Option<&CertificateFile> {
+        self.file(self.trusted.as_ref()?)
+    }
+
+    fn file(&self, path: &str) -> Option<&CertificateFile> {
+        self.found.iter().find(|file| file.path == path)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn file(name: &str, change: fn(&mut CertificateFile)) -> CertificateFile {
+        let mut certificate = Certificate {
+            expires: 10,
+            is_for_clients: true,
+            names: vec!["cp1".into()],
+            ..Certificate::default()
+        };
+        (certificate.subject.name, certificate.issuer.name) =
+            (format!("CN={name}"), "CN=ca".into());
+        let (path, key) = (format!("/{name}"), Some(name.to_owned()));
+        let mut file =
+            CertificateFile { path, text: String::new(), key, certificate, is_authority: false };
+        change(&mut file);
+        file
+    }
+
+    #[test]
+    fn a_client_comes_before_a_peer_and_no_authority_gives_its_key() {
+        let pair = |name: &str| Some(KeyPair { certificate: format!("/{name}"), key: name.into() });
+        let found = vec![
+            file("ca", |it| it.certificate.names.clear()),
+            file("client-ca", |it| it.is_authority = true),
+            file("a-client", |it| it.certificate.expires = 1),
+            file("foreign-client", |it| it.certificate.issuer.name.clear()),
+            file("keyless-client", |it| it.key = None),
+            file("server", |it| it.certificate.is_for_clients = false),
+            file("member-cp2", |_| {}),
+            file("peer", |_| {}),
+            file("healthcheck-client", |_| {}),
+            file("root", |_| {}),
+            file("peer", |_| {}),
+        ];
+        let files = TlsFiles {
+            trusted: Some("/ca".into()),
+            server: pair("server"),
+            peer: pair("peer"),
+            found,
+        };
+        let keys: Vec<_> = files.for_clients(5).into_iter().map(|(_, key)| key).collect();
+        assert_eq!(keys, ["root", "healthcheck-client", "peer", "a-client"]);
+        assert_eq!(files.authority().unwrap().path, "/ca");
+    }
+}

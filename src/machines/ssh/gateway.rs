@@ -1,0 +1,287 @@
+//! Makes a client for a cluster that is reached with the help of its hosts: through ssh, or with a key from a host.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+
+use crate::base::amount::{now, seconds};
+use crate::base::finding::{Finding, Severity};
+use crate::base::url::{Scheme, Url, Urls};
+use crate::cluster::member::MemberId;
+use crate::etcd::{Cluster, PemFiles, Settings, Tunnels};
+use crate::evidence::hosts::variables;
+use crate::machines::Terminal;
+use crate::machines::ssh::client::SshClient;
+use crate::machines::ssh::login::Login;
+use crate::machines::ssh::probe::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
+use crate::machines::ssh::tunnels::SshTunnels;
+use crate::topology::{Ssh, SshAccess, Topology};
+
+/// The hosts of one cluster, as the way to its members.
+#[derive(Debug)]
+pub(crate) struct Gateway {
+    login: Arc<Login>,
+    tunnels: Arc<SshTunnels>,
+    is_tunnelled: bool,
+}
+
+/// The cluster of a host.
+#[derive(Debug)]
+pub(crate) struct Discovered {
+    pub cluster: Cluster,
+    pub access: SshAccess,
+    /// What ssh calls a member's host, unless that is the host of its client URL.
+    pub aliases: BTreeMap<MemberId, String>,
+}
+
+impl Gateway {
+    /// A client for the cluster of a topology file in `folder`.
+    pub(crate) async fn connect(
+        topology: &Topology,
+        folder: &Path,
+        access: SshAccess,
+        settings: Settings,
+        terminal: Arc<dyn Terminal>,
+    ) -> Result<Cluster, Finding> {
+        let mut login = Login::new(topology.driver.ssh.clone().unwrap_or_default(), folder);
+        (login.terminal, login.sibling) =
+            (Some(terminal), topology.first_alias().filter(|_| access.tunnels));
+        let gateway = Self::new(login, access.tunnels);
+        for entry in &topology.members {
+            gateway
+                .tunnels
+                .add_host(entry.address(), entry.client_urls.iter().chain(&entry.peer_urls));
+        }
+        if access.credentials && needs_credentials(&settings) {
+            return gateway
+                .with_credentials_of_any_host(topology, &settings)
+                .await
+                .map_err(with_way_out);
+        }
+        gateway.client(settings, PemFiles::default())
+    }
+
+    /// `--from-host`. If the host has several members, the endpoints in `settings` choose one.
+    pub(crate) async fn discover(
+        host: &str,
+        ssh: Ssh,
+        settings: Settings,
+        terminal: Arc<dyn Terminal>,
+    ) -> Result<Discovered, Finding> {
+        let mut login = Login::new(ssh, Path::new(""));
+        (login.terminal, login.sibling) = (Some(terminal), Some(host.to_owned()));
+        let gateway = Self::new(login, true);
+        // The member's own URL is not known yet.
+        let usual = Url::observed("http://127.0.0.1:2379");
+        gateway.tunnels.add_host(host, [&usual]);
+        let root = gateway.root_shell(&usual).await?;
+        let etcd =
+            only_member(&CredentialProbe::new(&root, host), host, &settings.endpoints).await?;
+        let settings = Settings { endpoints: etcd.client_urls(), ..settings };
+        gateway.tunnels.add_host(host, &settings.endpoints);
+        let access = SshAccess { tunnels: true, credentials: needs_credentials(&settings) };
+        let cluster = if access.credentials {
+            gateway.with_credentials(&root, host, &etcd, &settings).await.map_err(with_way_out)?
+        } else {
+            gateway.client(settings, PemFiles::default())?
+        };
+        let aliases = gateway.learn_aliases(&cluster, host, &etcd).await;
+        Ok(Discovered { cluster, access, aliases })
+    }
+
+    fn new(login: Login, is_tunnelled: bool) -> Self {
+        let login = Arc::new(login);
+        Self { tunnels: Arc::new(SshTunnels::new(Arc::clone(&login))), login, is_tunnelled }
+    }
+
+    fn client(&self, settings: Settings, files: PemFiles) -> Result<Cluster, Finding> {
+        let tunnels: Arc<dyn Tunnels> = self.tunnels.clone();
+        Cluster::through(self.is_tunnelled.then_some(tunnels), settings, files)
+    }
+
+    /// Runs scripts as root on the host of a URL, without a second login.
+    async fn root_shell(&self, url: &Url) -> Result<SshClient, Finding> {
+        let socket = if self.is_tunnelled {
+            Some(self.tunnels.master_for(url).await?.socket.clone())
+        } else {
+            None
+        };
+        Ok(SshClient::new(self.login.through(socket)))
+    }
+
+    async fn learn_aliases(
+        &self,
+        cluster: &Cluster,
+        host: &str,
+        own: &EtcdOnHost,
+    ) -> BTreeMap<MemberId, String> {
+        let members = cluster.member_list().await;
+        let aliases = members.iter().map(async |member| {
+            let (peers, clients) =
+                (Urls::observed(&member.peer_ur_ls), Urls::observed(&member.client_ur_ls));
+            let alias = if member.name == own.name() && clients.shares_any(&own.client_urls()) {
+                host.to_owned()
+            } else {
+                self.login.alias(&member.name, peers.first_host(), own.name()).await?
+            };
+            self.tunnels.add_host(&alias, clients.iter().chain(&peers));
+            (alias != clients.first_host()).then_some((MemberId(member.id), alias))
+        });
+        join_all(aliases).await.into_iter().flatten().collect()
+    }
+
+    /// Takes the hosts in the order of the file. Those without a member come last: their files are not proven to work.
+    async fn with_credentials_of_any_host(
+        &self,
+        topology: &Topology,
+        settings: &Settings,
+    ) -> Result<Cluster, Finding> {
+        let all: Urls = settings
+            .members
+            .iter()
+            .chain(&settings.endpoints)
+            .filter(|url| !url.is_socket())
+            .cloned()
+            .collect();
+        all.iter().filter(|_| self.is_tunnelled).for_each(|url| self.tunnels.begin_login(url));
+        let (mut tried, mut spare, mut failures) = (BTreeSet::new(), Vec::new(), Vec::new());
+        for url in all.iter().filter(|url| tried.insert(self.tunnels.host_of(url))) {
+            let host = self.tunnels.host_of(url);
+            let attempt = async {
+                let root = self.root_shell(url).await?;
+                let Some(etcd) = member_at(&CredentialProbe::new(&root, &host), &all).await? else {
+                    spare.push((root, host.clone()));
+                    return Err(no_member(&host));
+                };
+                self.with_credentials(&root, &host, &etcd, settings).await
+            };
+            match Box::pin(attempt).await {
+                Ok(cluster) => return Ok(cluster),
+                Err(why) => failures.push(why),
+            }
+        }
+        for (root, host) in &spare {
+            let entries = topology.members.iter().filter(|entry| entry.address() == host);
+            let installed =
+                CredentialProbe::new(root, host).installed(false).await.unwrap_or_default();
+            let planned = entries.map(variables).map(EtcdOnHost::planned);
+            for etcd in
+                planned.chain(installed).chain([EtcdOnHost::planned(kubeadm_certificates())])
+            {
+                match self.with_credentials(root, host, &etcd, settings).await {
+                    Ok(cluster) => return Ok(cluster),
+                    Err(why) => failures.push(why),
+                }
+            }
+        }
+        Err(Finding::error("E0571", "no host gives a client certificate").with_causes(failures))
+    }
+
+    /// Tries the certificates of one member, the best first. A key is fetched only when its turn has come.
+    async fn with_credentials(
+        &self,
+        root: &SshClient,
+        host: &str,
+        etcd: &EtcdOnHost,
+        settings: &Settings,
+    ) -> Result<Cluster, Finding> {
+        self.login.require_checked_key(host).await?;
+        let (probe, mut settings, mut files) =
+            (CredentialProbe::new(root, host), settings.clone(), PemFiles::default());
+        let found = probe.certificates(etcd).await?;
+        let name = |path: &str| format!("{host}:{}", etcd.shown(path));
+        if let Some(authority) = found.authority().filter(|_| settings.ca_file.is_none()) {
+            settings.ca_file = Some(files.add(name(&authority.path), authority.text.as_bytes()));
+        }
+        if found.server().is_some() && !found.asks_for_certificate() {
+            return self.client(settings, files);
+        }
+        let mut rejections = Vec::new();
+        for (certificate, key) in found.for_clients(seconds(&now()).unwrap_or_default()) {
+            let mut files = files.clone();
+            settings.cert_file =
+                Some(files.add(name(&certificate.path), certificate.text.as_bytes()));
+            settings.key_file = Some(files.add(name(key), &probe.private_key(key).await?));
+            let attempt = async {
+                let cluster = self.client(settings.clone(), files)?;
+                cluster.check_certificate(&etcd.client_urls()).await.map(|()| cluster)
+            };
+            match Box::pin(attempt).await {
+                Ok(cluster) => return Ok(cluster),
+                Err(why) => {
+                    let message =
+                        format!("`{}`: {}", name(&certificate.path), why.message.as_str());
+                    rejections.push(Finding { message: message.into(), ..why });
+                }
+            }
+        }
+        Err(Finding::error(
+            "E0571",
+            format!("`{host}` has no client certificate that etcd accepts"),
+        )
+        .with_causes(rejections))
+    }
+}
+
+/// A certificate that the operator has named overrides that of a host.
+fn needs_credentials(settings: &Settings) -> bool {
+    let mut urls = settings.endpoints.iter().chain(&settings.members);
+    settings.cert_file.is_none()
+        && settings.key_file.is_none()
+        && urls.any(|url| url.scheme() == Some(Scheme::Https))
+}
+
+fn with_way_out(why: Finding) -> Finding {
+    Finding { severity: Severity::Error, ..why }
+        .help("to use a certificate on this machine: `--cacert`, `--cert` and `--key`")
+}
+
+/// The member of a host that has one of these client URLs.
+async fn member_at(
+    probe: &CredentialProbe<'_>,
+    urls: &Urls,
+) -> Result<Option<EtcdOnHost>, Finding> {
+    let is_meant =
+        |etcd: &EtcdOnHost| etcd.client_urls().iter().any(|own| urls.iter().any(|url| url == own));
+    match probe.running().await?.into_iter().find(is_meant) {
+        Some(running) => Ok(Some(running)),
+        None => Ok(probe.installed(false).await?.into_iter().find(is_meant)),
+    }
+}
+
+async fn only_member(
+    probe: &CredentialProbe<'_>,
+    host: &str,
+    endpoints: &Urls,
+) -> Result<EtcdOnHost, Finding> {
+    let (mut all, mut seen) = (probe.running().await?, BTreeSet::new());
+    all.extend(probe.installed(true).await?);
+    all.retain(|etcd| {
+        !etcd.client_urls().is_empty()
+            && seen.insert(etcd.name().to_owned() + &etcd.client_urls().to_string())
+    });
+    let listed: Vec<_> = all
+        .iter()
+        .map(|etcd| {
+            format!("{}: `--endpoints {}`", etcd.name(), etcd.client_urls().to_strings().join(","))
+        })
+        .collect();
+    if listed.is_empty() {
+        return Err(no_member(host).help("name a host on which etcd runs"));
+    }
+    all.retain(|etcd| endpoints.is_empty() || etcd.client_urls().shares_any(endpoints));
+    let problem = match (all.pop(), all.is_empty()) {
+        (Some(only), true) => return Ok(only),
+        (Some(_), false) => format!("`{host}` has more than one member"),
+        (None, _) => format!("`{host}` has no member at `{endpoints}`"),
+    };
+    Err(Finding::error("E0572", problem)
+        .details(listed)
+        .help("choose one of these with `--endpoints`"))
+}
+
+fn no_member(host: &str) -> Finding {
+    Finding::error("E0572", format!("no member was found on `{host}`"))
+}

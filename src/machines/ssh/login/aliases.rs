@@ -1,0 +1,64 @@
+//! etcd knows a host by its address, and the user's ssh configuration often only by an alias.
+
+use futures_util::future::join_all;
+
+use crate::base::finding::Finding;
+use crate::machines::ssh::login::{Destination, Login};
+
+impl Login {
+    /// How to reach a host. If the configuration has no jump host for it, it is reached like the sibling.
+    pub(super) async fn destination<'a>(&self, host: &'a str) -> Result<Destination<'a>, Finding> {
+        let own = self.configured(host, host, &[]).await?;
+        let is_unconfigured = own.config.jump_host().is_none() && own.config.is_at(host);
+        let Some(sibling) = self.sibling.as_ref().filter(|_| is_unconfigured) else {
+            return Ok(own);
+        };
+        // The sibling's own master would lead to the sibling.
+        let elsewhere =
+            [format!("-oHostName={}", host.replace('%', "%%")), "-oControlPath=none".to_owned()];
+        let like_sibling = self.configured(host, sibling, &elsewhere).await?;
+        Ok(if like_sibling.config.jumps_to_any_host() { like_sibling } else { own })
+    }
+
+    /// Guesses the alias of a member's host from that of its sibling, whose member is called `siblings_name`. A guess
+    /// counts only if the configuration bears it out.
+    pub(in crate::machines::ssh) async fn alias(
+        &self,
+        name: &str,
+        address: &str,
+        siblings_name: &str,
+    ) -> Option<String> {
+        let sibling = self
+            .sibling
+            .as_deref()
+            .filter(|sibling| sibling.parse::<std::net::IpAddr>().is_err())?;
+        let config_of =
+            async |alias: &str| Some(self.configured(alias, alias, &[]).await.ok()?.config);
+        let model = config_of(sibling).await?;
+        let is_word = |name: &str| {
+            !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+        };
+        if is_word(name) && is_word(siblings_name) && sibling.contains(siblings_name) {
+            let renamed = sibling.replacen(siblings_name, name, 1);
+            let config = config_of(&renamed).await?;
+            if config.jump_host() == model.jump_host()
+                && config.is_at(&renamed) == model.is_at(sibling)
+            {
+                return Some(renamed);
+            }
+        }
+        let guesses = renumbered(sibling).into_iter().map(async |guess| {
+            let config = config_of(&guess).await?;
+            (config.is_at(address) && config.jump_host() == model.jump_host()).then_some(guess)
+        });
+        join_all(guesses).await.into_iter().flatten().next()
+    }
+}
+
+/// An alias with every digit in place of its last one.
+fn renumbered(alias: &str) -> Vec<String> {
+    let Some((before, after)) = alias.rsplit_once(|c: char| c.is_ascii_digit()) else {
+        return Vec::new();
+    };
+    (0..10).map(|digit| format!("{before}{digit}{after}")).collect()
+}

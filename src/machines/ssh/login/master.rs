@@ -1,0 +1,252 @@
+//! One login to a host, which carries any number of connections: a master of ssh. It needs neither a shell nor sudo.
+
+use std::fs;
+use std::io;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
+
+use tempfile::TempDir;
+use tokio::process::{Child, ChildStdin, Command};
+use tokio::sync::OnceCell;
+use tokio::time::{sleep, timeout};
+
+use crate::base::finding::Finding;
+use crate::etcd::Stream;
+use crate::machines::ssh::login::failure::cannot_work;
+use crate::machines::ssh::login::{Destination, Login, private_folder};
+use crate::machines::ssh::mux::Control;
+use crate::machines::ssh::shell::{Broken, SSH_FAILED, end_if_it_asks, last_lines};
+use crate::machines::subprocess::{self, Pipe, without_password};
+
+/// Runs its arguments. When its input ends, as it does even if etcdplan is killed, it deletes the folder `$0` and ends
+/// its process group.
+const UNTIL_INPUT_ENDS: &str = r#"exec 3<&0
+{ trap '' HUP; read -r _ <&3; rm -rf -- "$0"; kill -s KILL 0; } &
+exec "$@" </dev/null 3<&-"#;
+
+/// The first value of an option counts, so these go before the others. `INFO` has the reason for a failed forwarding.
+const AS_MASTER: [&str; 4] =
+    ["-N", "-oControlMaster=yes", "-oControlPersist=no", "-oLogLevel=INFO"];
+
+/// The files in the folder of a master.
+const SOCKET: &str = "socket";
+const LOG: &str = "log";
+
+/// How long sshd may take from accepting the user to serving requests. PAM opens its session in between.
+const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How often to look for the socket, which appears when ssh has logged in.
+const POLL: Duration = Duration::from_millis(2);
+
+#[derive(Debug)]
+pub(in crate::machines::ssh) struct Master {
+    pub socket: PathBuf,
+    owner: Owner,
+}
+
+#[derive(Debug)]
+enum Owner {
+    Etcdplan(OwnMaster),
+    /// The operator has opened it, so its log cannot be read.
+    Operator {
+        ssh_port: u16,
+        /// Whether its host allows forwarding, once that is known.
+        forwards: OnceCell<bool>,
+    },
+}
+
+/// ssh ends when this is dropped.
+#[derive(Debug)]
+struct OwnMaster {
+    /// Has the socket and the log. Only this user may enter it.
+    folder: TempDir,
+    _input: Option<ChildStdin>,
+}
+
+/// Why a master gives no connection.
+#[derive(Debug, PartialEq, Eq)]
+pub(in crate::machines::ssh) enum NotForwarded {
+    /// Nothing listens on the port.
+    Refused,
+    /// sshd does not allow it.
+    Forbidden,
+    /// The host could not connect, for this reason.
+    Failed(String),
+    /// The master has ended.
+    Lost,
+    /// Neither a connection nor a reason has come in time.
+    Unanswered,
+}
+
+impl Login {
+    /// Uses the operator's master if there is one, and logs in otherwise. The connection closes when the master ends.
+    pub(in crate::machines::ssh) async fn master(
+        &self,
+        host: &str,
+    ) -> Result<(Master, Control), Finding> {
+        let to = self.destination(host).await?;
+        if let Some(socket) = to.config.control_path()
+            && let Ok(Ok(control)) = timeout(to.limit(), Control::connect(socket)).await
+        {
+            let owner = Owner::Operator { ssh_port: to.config.port(), forwards: OnceCell::new() };
+            return Ok((Master { socket: socket.to_owned(), owner }, control));
+        }
+        let (mut ssh, own) = OwnMaster::spawn(&to)
+            .map_err(|error| cannot_work(host, "cannot run `ssh`").detail(error))?;
+        let (socket, asks) = (own.socket(), end_if_it_asks(&ssh));
+        let logged_in = async {
+            loop {
+                match Control::connect(&socket).await {
+                    Ok(control) => return control,
+                    Err(_) => sleep(POLL).await,
+                }
+            }
+        };
+        let control = tokio::select! {
+            control = timeout(to.limit(), logged_in) => control.map_err(|_| Broken::Stalled(to.limit())),
+            _ = ssh.wait() => Err(Broken::Ended { status: SSH_FAILED, stderr: last_lines(&own.log()) }),
+            asks = asks => Err(asks),
+        };
+        let control = control.map_err(|broken| to.explain(broken))?;
+        self.warn_of_unchecked_key(&to);
+        Ok((Master { socket, owner: Owner::Etcdplan(own) }, control))
+    }
+}
+
+impl Master {
+    /// Waits until sshd serves requests, which any answer shows. No firewall hides a port of the loopback address.
+    pub(in crate::machines::ssh) async fn await_session(&self, port: u16) {
+        if let Owner::Etcdplan(_) = self.owner {
+            drop(timeout(SESSION_TIMEOUT, self.request("127.0.0.1", port)).await);
+        }
+    }
+
+    /// Connects to a port, as this master's host sees it.
+    pub(in crate::machines::ssh) async fn forward(
+        &self,
+        host: &str,
+        port: u16,
+        limit: Duration,
+    ) -> Result<Box<dyn Stream>, NotForwarded> {
+        let attempt = async {
+            match &self.owner {
+                Owner::Etcdplan(own) => {
+                    let before = own.log().len();
+                    let stream = self.request(host, port).await?;
+                    stream.ok_or_else(|| {
+                        reason(&last_lines(own.log().get(before..).unwrap_or_default()))
+                    })
+                }
+                Owner::Operator { ssh_port, forwards } => {
+                    if let Some(stream) = self.request(host, port).await? {
+                        forwards.get_or_init(async || true).await;
+                        return Ok(stream);
+                    }
+                    // sshd's own port is open for certain.
+                    let try_sshd = async || Ok(self.request(host, *ssh_port).await?.is_some());
+                    let forwards = *forwards.get_or_try_init(try_sshd).await?;
+                    Err(if forwards { NotForwarded::Refused } else { NotForwarded::Forbidden })
+                }
+            }
+        };
+        timeout(limit, attempt).await.unwrap_or(Err(NotForwarded::Unanswered))
+    }
+
+    /// The lines that a script prints, run as the user who has logged in. An account without a shell prints none.
+    pub(in crate::machines::ssh) async fn output_of(
+        &self,
+        script: &str,
+        limit: Duration,
+    ) -> Vec<String> {
+        let (mut ssh, mut lines) = (Command::new("ssh"), Vec::new());
+        // The proxy keeps ssh from making a connection of its own if the master has ended.
+        ssh.args(["-F", "/dev/null", "-oProxyCommand=false", "-S"])
+            .arg(&self.socket)
+            .args(["master", "sh"]);
+        let mut on_line = |pipe, line| lines.extend((pipe == Pipe::Out).then_some(line));
+        subprocess::run(&mut ssh, script, limit, &mut on_line)
+            .await
+            .map(|_| lines)
+            .unwrap_or_default()
+    }
+
+    async fn request(
+        &self,
+        host: &str,
+        port: u16,
+    ) -> Result<Option<Box<dyn Stream>>, NotForwarded> {
+        let request = async { Control::connect(&self.socket).await?.forward(host, port).await };
+        request.await.map_err(|_| NotForwarded::Lost)
+    }
+}
+
+impl OwnMaster {
+    fn spawn(to: &Destination<'_>) -> io::Result<(Child, Self)> {
+        let folder = private_folder()?;
+        let mut ssh = Command::new("sh");
+        ssh.args(["-c", UNTIL_INPUT_ENDS])
+            .arg(folder.path())
+            .arg("ssh")
+            .args(AS_MASTER)
+            .args(to.options());
+        ssh.arg("-S").arg(folder.path().join(SOCKET)).args(["--", &to.name]);
+        ssh.stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(fs::File::create(folder.path().join(LOG))?);
+        let mut ssh = without_password(&mut ssh).process_group(0).spawn()?;
+        let input = ssh.stdin.take();
+        Ok((ssh, Self { folder, _input: input }))
+    }
+
+    fn socket(&self) -> PathBuf {
+        self.folder.path().join(SOCKET)
+    }
+
+    fn log(&self) -> Vec<u8> {
+        fs::read(self.folder.path().join(LOG)).unwrap_or_default()
+    }
+}
+
+/// Reads what a master has logged during a failed forwarding. The lines may be about others too, so the port counts as
+/// closed only if all of them say so.
+fn reason(log: &[String]) -> NotForwarded {
+    let reasons: Vec<_> =
+        log.iter().filter_map(|line| Some(line.split_once("open failed: ")?.1)).collect();
+    match reasons.iter().find(|reason| !reason.ends_with("Connection refused")) {
+        Some(reason) if reason.starts_with("administratively prohibited") => {
+            NotForwarded::Forbidden
+        }
+        Some(reason) => {
+            NotForwarded::Failed(reason.trim_start_matches("connect failed: ").to_owned())
+        }
+        None if reasons.is_empty() => NotForwarded::Failed("ssh gives no reason".to_owned()),
+        None => NotForwarded::Refused,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_port_is_closed_only_if_the_log_has_no_other_reason() {
+        let of = |reasons: &[&str]| {
+            reason(
+                &reasons
+                    .iter()
+                    .map(|it| format!("channel 2: open failed: {it}"))
+                    .collect::<Vec<_>>(),
+            )
+        };
+        let (refused, forbidden) =
+            ("connect failed: Connection refused", "administratively prohibited: open failed");
+        assert_eq!(of(&[refused, refused]), NotForwarded::Refused);
+        assert_eq!(of(&[refused, forbidden]), NotForwarded::Forbidden);
+        assert_eq!(
+            of(&["connect failed: No route to host"]),
+            NotForwarded::Failed("No route to host".into())
+        );
+        assert_ne!(of(&[]), NotForwarded::Refused);
+    }
+}

@@ -1,0 +1,137 @@
+//! Finds the members on a host, and the certificates that a client could use. This is the only code that fetches a
+//! private key.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::Finding;
+use crate::base::url::{Url, Urls};
+use crate::config::{self, Key, Values};
+use crate::evidence::hosts::{CertificateFile, Supervisor, TlsFiles};
+use crate::machines::ssh::client::SshClient;
+use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::parse;
+use crate::machines::ssh::probe::session::{Session, question};
+
+/// The settings of one etcd on a host.
+pub(in crate::machines::ssh) struct EtcdOnHost {
+    settings: Values,
+    paths: Paths,
+}
+
+/// How the paths in the settings are found on the host.
+enum Paths {
+    /// As this process sees them, which holds in any container too.
+    OfProcess(u32),
+    OfSupervisor(Box<Supervisor>),
+}
+
+/// A host, as root sees it.
+pub(in crate::machines::ssh) struct CredentialProbe<'a>(Session<'a>);
+
+impl<'a> CredentialProbe<'a> {
+    pub(in crate::machines::ssh) fn new(ssh: &'a SshClient, host: &str) -> Self {
+        Self(Session { ssh, host: host.to_owned() })
+    }
+
+    /// The running members whose settings are in flags or variables. This takes one question.
+    pub(in crate::machines::ssh) async fn running(&self) -> Result<Vec<EtcdOnHost>, Finding> {
+        let [databases] = self.0.recall_each(["databases".to_owned()]).await?;
+        let all = parse::processes(&databases, None).into_iter().map(|process| EtcdOnHost {
+            settings: config::of_process(&process.arguments, &process.environment, |_| false),
+            paths: Paths::OfProcess(process.pid),
+        });
+        Ok(all.filter(|etcd| !etcd.client_urls().is_empty()).collect())
+    }
+
+    /// The members that a supervisor has settings for. With `only_in_use`, those that are disabled are left out.
+    pub(in crate::machines::ssh) async fn installed(
+        &self,
+        only_in_use: bool,
+    ) -> Result<Vec<EtcdOnHost>, Finding> {
+        let session = Session { ssh: self.0.ssh, host: self.0.host.clone() };
+        let inventory = Box::pin(Inventory::take(session, BTreeSet::new())).await?;
+        let all = inventory.installations.iter().filter(|own| own.is_in_use() || !only_in_use);
+        let all = all.filter_map(|own| {
+            let paths = Paths::OfSupervisor(own.supervisor().into());
+            Some(EtcdOnHost { settings: own.stored()?.ok()?.values(), paths })
+        });
+        Ok(all.collect())
+    }
+
+    /// The certificates that a member's settings name, and those beside them.
+    pub(in crate::machines::ssh) async fn certificates(
+        &self,
+        etcd: &EtcdOnHost,
+    ) -> Result<TlsFiles, Finding> {
+        let mut files = TlsFiles::named_in(&etcd.settings, |path| etcd.on_host(path));
+        let asked = [question("certificates_beside", files.named())];
+        for record in self.0.ask(&asked).await?.pop().unwrap_or_default().records("path") {
+            let (path, key) = (record.get("path").unwrap_or_default(), record.get("key"));
+            let text = record.all("pem").flat_map(|line| [line, "\n"]).collect();
+            files.found.extend(CertificateFile::new(path, key, text));
+        }
+        Ok(files)
+    }
+
+    pub(in crate::machines::ssh) async fn private_key(
+        &self,
+        path: &str,
+    ) -> Result<Vec<u8>, Finding> {
+        let answer =
+            self.0.ask(&[question("private_key", [path])]).await?.pop().unwrap_or_default();
+        if answer.get("logged").is_some() {
+            let message = format!(
+                "no key is read from `{}`, because sudo would write it to its I/O log",
+                self.0.host
+            );
+            return Err(Finding::error("E0571", message));
+        }
+        Ok(answer.bytes("text").unwrap_or_default())
+    }
+}
+
+impl EtcdOnHost {
+    /// A member that is yet to get these settings.
+    pub(in crate::machines::ssh) fn planned(settings: Values) -> Self {
+        Self { settings, paths: Paths::OfSupervisor(Box::default()) }
+    }
+
+    pub(in crate::machines::ssh) fn name(&self) -> &str {
+        self.settings.get(&Key::NAME).map_or("default", String::as_str)
+    }
+
+    pub(in crate::machines::ssh) fn client_urls(&self) -> Urls {
+        let all = self
+            .settings
+            .get(&Key::ADVERTISE_CLIENT_URLS)
+            .into_iter()
+            .flat_map(|urls| urls.split(','));
+        all.filter_map(|url| Url::parse(url.trim()).ok()).collect()
+    }
+
+    /// A path from [`CredentialProbe::certificates`], as people know it.
+    pub(in crate::machines::ssh) fn shown<'p>(&self, path: &'p str) -> &'p str {
+        let Paths::OfProcess(pid) = self.paths else { return path };
+        path.strip_prefix(&format!("/proc/{pid}/root")).unwrap_or(path)
+    }
+
+    fn on_host(&self, path: &str) -> Option<String> {
+        match &self.paths {
+            Paths::OfProcess(pid) if path.starts_with('/') => {
+                Some(format!("/proc/{pid}/root{path}"))
+            }
+            Paths::OfProcess(pid) => Some(format!("/proc/{pid}/cwd/{path}")),
+            Paths::OfSupervisor(supervisor) => supervisor.host_path(path),
+        }
+    }
+}
+
+/// Where kubeadm keeps the files, for a host that has no manifest yet.
+pub(in crate::machines::ssh) fn kubeadm_certificates() -> Values {
+    let files = [
+        ("ETCD_TRUSTED_CA_FILE", "ca.crt"),
+        ("ETCD_CERT_FILE", "server.crt"),
+        ("ETCD_KEY_FILE", "server.key"),
+    ];
+    files.map(|(key, file)| (Key::named(key), format!("/etc/kubernetes/pki/etcd/{file}"))).into()
+}

@@ -1,0 +1,244 @@
+//! `connect.via: ssh`: carries each connection through ssh to the host of its member.
+//!
+//! Only that host can show that a port is closed. If ssh does not get there, the connection takes a detour through
+//! another member's host, so that a member whose sshd is down is still seen to run.
+
+mod logins;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tokio::sync::OnceCell;
+use tokio::time::Instant;
+
+use crate::base::finding::Finding;
+use crate::base::url::Url;
+use crate::etcd::{Stream, TunnelError, Tunnels};
+use crate::machines::script::quote;
+use crate::machines::ssh::login::{Login, Master, NotForwarded, lost_connection};
+
+use logins::Logins;
+
+/// For how long a detour without an answer is not tried again. sshd keeps each such attempt for two minutes.
+const DETOUR_PAUSE: Duration = Duration::from_secs(30);
+
+/// How long a host may take to resolve a name.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub(super) struct SshTunnels {
+    login: Arc<Login>,
+    logins: Logins,
+    known: Mutex<Known>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    /// What ssh calls the host of a URL.
+    hosts: Vec<(Url, String)>,
+    /// The addresses of each host name.
+    addresses: BTreeMap<String, Arc<OnceCell<BTreeSet<IpAddr>>>>,
+    /// When a detour through a host to a URL was last left unanswered.
+    unanswered: BTreeMap<(String, Url), Instant>,
+    /// The hosts that need no warning of a detour, because they have had one or have worked before.
+    settled: BTreeSet<String>,
+}
+
+impl SshTunnels {
+    pub(super) fn new(login: Arc<Login>) -> Self {
+        Self { logins: Logins::new(Arc::clone(&login)), login, known: Mutex::default() }
+    }
+
+    /// Records that these URLs are on a host.
+    pub(super) fn add_host<'a>(&self, host: &str, urls: impl IntoIterator<Item = &'a Url>) {
+        self.known().hosts.extend(urls.into_iter().map(|url| (url.clone(), host.to_owned())));
+    }
+
+    /// What ssh calls the host of a URL. A loopback address that no member has means the first host, never this machine.
+    pub(super) fn host_of(&self, url: &Url) -> String {
+        let hosts = &self.known().hosts;
+        let exact = hosts.iter().find(|(known, _)| known.is_at(url));
+        let beside = hosts.iter().find(|(known, _)| known.canonical_host() == url.canonical_host());
+        let first = hosts.first().filter(|_| url.is_localhost() || url.is_wildcard());
+        exact.or(beside).or(first).map_or(url.host(), |(_, host)| host).to_owned()
+    }
+
+    /// The master that `url` goes through, after its login.
+    pub(super) async fn master_for(&self, url: &Url) -> Result<Arc<Master>, Finding> {
+        // The member list may hold any text, and ssh passes a host's name to the shell of a `ProxyCommand`.
+        Url::parse(url.as_str()).map_err(|problem| Finding::error("E0510", problem))?;
+        let host = self.host_of(url);
+        self.logins.log_in(&host, url).await;
+        self.logins.master(&host)
+    }
+
+    /// Begins the login for a valid URL in the background.
+    pub(super) fn begin_login(&self, url: &Url) {
+        self.logins.begin(&self.host_of(url), url);
+    }
+
+    async fn connect(&self, url: &Url, limit: Duration) -> Result<Box<dyn Stream>, TunnelError> {
+        let host = self.host_of(url);
+        let why = match self.master_for(url).await {
+            Ok(master) => match self.forward_on_own_host(&master, url, limit).await {
+                Ok(stream) => {
+                    self.known().settled.insert(host);
+                    return Ok(stream);
+                }
+                // Without its addresses, a name may have led to the wrong interface.
+                Err(NotForwarded::Refused)
+                    if url.has_host_name() && self.addresses(&master, url).await.is_empty() =>
+                {
+                    return self
+                        .detour(&host, url, limit)
+                        .await
+                        .map(|(_, stream)| stream)
+                        .ok_or(TunnelError::Refused);
+                }
+                Err(NotForwarded::Refused) => return Err(TunnelError::Refused),
+                Err(NotForwarded::Lost) => lost_connection(&host),
+                Err(NotForwarded::Forbidden) => forbidden(&host, url),
+                Err(NotForwarded::Failed(why)) => {
+                    Finding::not_yet("E0510", format!("`{host}` cannot connect to it: {why}"))
+                }
+                Err(NotForwarded::Unanswered) => {
+                    Finding::not_yet("E0510", format!("the connection to `{host}` hangs"))
+                }
+            },
+            Err(why) => why,
+        };
+        let Some((other, stream)) = self.detour(&host, url, limit).await else {
+            let message = format!("ssh does not reach `{url}`: {}", why.message.as_str());
+            return Err(TunnelError::Broken(Finding { message: message.into(), ..why }));
+        };
+        if self.known().settled.insert(host) {
+            let warning =
+                Finding::warning("W0570", format!("ssh reaches `{url}` only by way of `{other}`"));
+            self.login.warn(Finding {
+                help: why.help,
+                ..warning.detail(why.message).details(why.details)
+            });
+        }
+        Ok(stream)
+    }
+
+    /// Debian resolves a host's own name to 127.0.1.1, where etcd does not listen.
+    async fn forward_on_own_host(
+        &self,
+        master: &Master,
+        url: &Url,
+        limit: Duration,
+    ) -> Result<Box<dyn Stream>, NotForwarded> {
+        let by_name = forward(master, url.host(), url, limit).await;
+        if by_name.as_ref().err() == Some(&NotForwarded::Refused) {
+            for address in self.addresses(master, url).await {
+                if let Ok(stream) = forward(master, &address.to_string(), url, limit).await {
+                    return Ok(stream);
+                }
+            }
+        }
+        by_name
+    }
+
+    /// A connection through any other host, and that host. On another host, a loopback address is another member.
+    async fn detour(
+        &self,
+        own: &str,
+        url: &Url,
+        limit: Duration,
+    ) -> Option<(String, Box<dyn Stream>)> {
+        if url.is_localhost() || url.is_wildcard() {
+            return None;
+        }
+        self.logins.any().await;
+        for (host, master) in self.logins.all() {
+            let way = (host.clone(), url.clone());
+            if host == own
+                || self.known().unanswered.get(&way).is_some_and(|at| at.elapsed() < DETOUR_PAUSE)
+            {
+                continue;
+            }
+            match forward(&master, url.host(), url, limit).await {
+                Ok(stream) => return Some((host, stream)),
+                Err(NotForwarded::Forbidden | NotForwarded::Lost) => {}
+                Err(NotForwarded::Refused | NotForwarded::Failed(_)) => break,
+                Err(NotForwarded::Unanswered) => {
+                    self.known().unanswered.insert(way, Instant::now());
+                    break;
+                }
+            }
+        }
+        None
+    }
+
+    /// The addresses of the host name in a URL, if it has one. A host is asked once for each name.
+    async fn addresses(&self, master: &Master, url: &Url) -> BTreeSet<IpAddr> {
+        if !url.has_host_name() {
+            return BTreeSet::new();
+        }
+        let script = format!(
+            "echo; echo \"connection $SSH_CONNECTION\"; getent ahosts -- {}\n",
+            quote(url.host())
+        );
+        let ask = async || addresses_in(&master.output_of(&script, RESOLVE_TIMEOUT).await);
+        let known = Arc::clone(self.known().addresses.entry(url.canonical_host()).or_default());
+        known.get_or_init(ask).await.clone()
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Tunnels for SshTunnels {
+    fn prepare<'a>(&'a self, url: &'a Url) -> BoxFuture<'a, ()> {
+        Box::pin(async {
+            if self.master_for(url).await.is_err() {
+                self.logins.any().await;
+            }
+        })
+    }
+
+    fn open<'a>(
+        &'a self,
+        url: &'a Url,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Box<dyn Stream>, TunnelError>> {
+        Box::pin(self.connect(url, limit))
+    }
+
+    fn resolve<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Option<BTreeSet<IpAddr>>> {
+        Box::pin(async move {
+            let url = Url::parse(&format!("http://{name}:2379")).ok()?;
+            let any = || self.logins.all().pop().map(|(_, master)| master);
+            let master = self.logins.master(&self.host_of(&url)).ok().or_else(any)?;
+            Some(self.addresses(&master, &url).await).filter(|found| !found.is_empty())
+        })
+    }
+}
+
+async fn forward(
+    master: &Master,
+    address: &str,
+    url: &Url,
+    limit: Duration,
+) -> Result<Box<dyn Stream>, NotForwarded> {
+    let port = url.port().ok_or_else(|| NotForwarded::Failed("the URL has no port".to_owned()))?;
+    master.forward(address, port, limit).await
+}
+
+fn forbidden(host: &str, url: &Url) -> Finding {
+    Finding::error("E0510", format!("sshd on `{host}` forbids forwarding to `{}`", url.authority()))
+        .help("set `AllowTcpForwarding local` in its sshd_config, and check `PermitOpen` and the options of your key")
+}
+
+/// Reads the output of `getent`. A loopback address stands for the one at which ssh has reached the host.
+fn addresses_in(lines: &[String]) -> BTreeSet<IpAddr> {
+    let word = |line: &str, index| line.split_whitespace().nth(index)?.parse::<IpAddr>().ok();
+    let own = lines.iter().find_map(|line| word(line.strip_prefix("connection ")?, 2));
+    let found = lines.iter().filter_map(|line| word(line, 0));
+    found.filter_map(|address| if address.is_loopback() { own } else { Some(address) }).collect()
+}

@@ -1,0 +1,151 @@
+//! Keeps a master for each host that is asked for. Logins run in the background, so a host that is off delays only the
+//! first observation.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::base::finding::Finding;
+use crate::base::url::Url;
+use crate::machines::ssh::login::{Login, Master, is_rejected_login, lost_connection};
+
+/// How much longer than three logins to another host a first login is waited for.
+const GRACE: Duration = Duration::from_secs(2);
+
+/// The pause before another login.
+const RETRY: Duration = Duration::from_secs(2);
+
+/// The same if a key was not accepted. Tools such as fail2ban count those attempts.
+const RETRY_REJECTED: Duration = Duration::from_secs(300);
+
+/// By default, sshd on a jump host drops logins once ten are under way. One command may serve many clusters.
+static TURNS: Semaphore = Semaphore::const_new(8);
+
+/// After this time a login gives up its turn. It has passed the jump host by then, and waits for a host that is off.
+const TURN: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(super) struct Logins {
+    login: Arc<Login>,
+    states: watch::Sender<States>,
+    /// Each keeps one master.
+    tasks: Mutex<JoinSet<()>>,
+}
+
+type States = BTreeMap<String, State>;
+
+#[derive(Debug)]
+enum State {
+    FirstLogin { began: Instant },
+    Open { master: Arc<Master>, took: Duration },
+    Failed { why: Finding, retry_at: Instant },
+    Retrying { why: Finding },
+}
+
+impl Logins {
+    pub(super) fn new(login: Arc<Login>) -> Self {
+        Self { login, states: watch::Sender::default(), tasks: Mutex::default() }
+    }
+
+    /// Begins a login if the host needs one, and waits for a first login unless that is much slower than the others.
+    /// `url` is what the host is needed for.
+    pub(super) async fn log_in(&self, host: &str, url: &Url) {
+        self.begin(host, url);
+        let first_began = |states: &States| match states.get(host) {
+            Some(State::FirstLogin { began }) => Some(*began),
+            _ => None,
+        };
+        let deadline = |states: &States| Some(first_began(states)? + GRACE + 3 * slowest(states)?);
+        let mut states = self.states.subscribe();
+        let known =
+            states.wait_for(|states| first_began(states).is_none() || deadline(states).is_some());
+        if let Some(deadline) = known.await.ok().and_then(|states| deadline(&states)) {
+            // `master` reports how far the login has come.
+            let _ =
+                timeout_at(deadline, states.wait_for(|states| first_began(states).is_none())).await;
+        }
+    }
+
+    /// Waits until any host has a master, or all first logins have failed.
+    pub(super) async fn any(&self) {
+        let is_first = |state: &State| matches!(state, State::FirstLogin { .. });
+        let is_decided =
+            |states: &States| slowest(states).is_some() || !states.values().any(is_first);
+        // The sender lives as long as this call.
+        let _ = self.states.subscribe().wait_for(is_decided).await;
+    }
+
+    pub(super) fn master(&self, host: &str) -> Result<Arc<Master>, Finding> {
+        match self.states.borrow().get(host) {
+            Some(State::Open { master, .. }) => Ok(Arc::clone(master)),
+            Some(State::Failed { why, .. } | State::Retrying { why }) => Err(why.clone()),
+            Some(State::FirstLogin { .. }) | None => {
+                Err(Finding::not_yet("E0510", format!("`{host}` has not answered the login yet")))
+            }
+        }
+    }
+
+    /// The hosts that have a master.
+    pub(super) fn all(&self) -> Vec<(String, Arc<Master>)> {
+        let hosts: Vec<_> = self.states.borrow().keys().cloned().collect();
+        hosts
+            .into_iter()
+            .filter_map(|host| self.master(&host).ok().map(|master| (host, master)))
+            .collect()
+    }
+
+    pub(super) fn begin(&self, host: &str, url: &Url) {
+        let next = match self.states.borrow().get(host) {
+            None => State::FirstLogin { began: Instant::now() },
+            Some(State::Failed { why, retry_at }) if *retry_at <= Instant::now() => {
+                State::Retrying { why: why.clone() }
+            }
+            Some(_) => return,
+        };
+        let (login, states, host, url) =
+            (Arc::clone(&self.login), self.states.clone(), host.to_owned(), url.clone());
+        set(&states, &host, next);
+        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        while tasks.try_join_next().is_some() {}
+        tasks.spawn(async move {
+            let why = keep(&login, &states, &host, &url).await;
+            let retry_at =
+                Instant::now() + if is_rejected_login(&why) { RETRY_REJECTED } else { RETRY };
+            set(&states, &host, State::Failed { why, retry_at });
+        });
+    }
+}
+
+/// Logs in, and returns why the host has no master once it has none.
+async fn keep(login: &Login, states: &watch::Sender<States>, host: &str, url: &Url) -> Finding {
+    let (began, mut attempt) = (Instant::now(), Box::pin(login.master(host)));
+    let turn = TURNS.acquire().await;
+    let early = timeout(TURN, &mut attempt).await;
+    drop(turn);
+    let (master, control) = match if let Ok(early) = early { early } else { attempt.await } {
+        Ok(opened) => opened,
+        Err(why) => return why,
+    };
+    if let Some(port) = url.port() {
+        master.await_session(port).await;
+    }
+    set(states, host, State::Open { master: Arc::new(master), took: began.elapsed() });
+    control.closed().await;
+    lost_connection(host)
+}
+
+fn set(states: &watch::Sender<States>, host: &str, state: State) {
+    states.send_modify(|states| drop(states.insert(host.to_owned(), state)));
+}
+
+/// The longest that a successful login has taken.
+fn slowest(states: &States) -> Option<Duration> {
+    states
+        .values()
+        .filter_map(|state| if let State::Open { took, .. } = state { Some(*took) } else { None })
+        .max()
+}

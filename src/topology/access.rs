@@ -1,0 +1,56 @@
+//! `connect.via` and `connect.credentials`: what etcdplan needs the hosts for in order to reach etcd.
+//!
+//! The released [`Connect`](super::Connect) cannot get a field, so these keys are read apart from it.
+
+use schemars::{JsonSchema, Schema};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::topology::findings::Findings;
+use crate::topology::older_keys::{add_property, report_misspelt, take_word};
+
+const VIA: [&str; 2] = ["direct", "ssh"];
+const CREDENTIALS: [&str; 2] = ["local", "host"];
+
+/// How connections get to the members, and where the client certificate comes from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct SshAccess {
+    /// `connect.via: ssh`.
+    pub(crate) tunnels: bool,
+    /// `connect.credentials: host`.
+    pub(crate) credentials: bool,
+}
+
+impl SshAccess {
+    pub(crate) const fn is_needed(self) -> bool {
+        self.tunnels || self.credentials
+    }
+}
+
+/// Takes the keys out of a file's values, and validates them.
+pub(super) fn take(file: &mut Value, out: &mut Findings) -> SshAccess {
+    let access = SshAccess {
+        tunnels: take_word(file, "/connect", "via", VIA, out) == Some("ssh"),
+        credentials: take_word(file, "/connect", "credentials", CREDENTIALS, out) == Some("host"),
+    };
+    report_misspelt(file, "/connect", &["via", "credentials"], out);
+    let files = ["/connect/certFile", "/connect/keyFile"];
+    let local = files.into_iter().find(|at| file.pointer(at).is_some_and(Value::is_string));
+    if let Some(at) = local.filter(|_| access.credentials) {
+        let message = "the file names two sources of the client certificate";
+        let help = "delete `credentials`, or `certFile` and `keyFile`";
+        out.report("E0124", ["/connect/credentials", at], message, help);
+    }
+    access
+}
+
+/// Adds the keys to the schema of `connect`.
+pub(super) fn add_to_schema(schema: &mut Schema) {
+    let about =
+        "With `ssh`, each member is reached through ssh to its host. A plan has it in `requires`.";
+    add_property(schema, "via", json!({ "description": about, "enum": VIA }));
+    let about = "With `host`, each command reads a client certificate and its key from a member's host, with sudo. \
+                 A plan has it in `requires`.";
+    add_property(schema, "credentials", json!({ "description": about, "enum": CREDENTIALS }));
+}

@@ -1,0 +1,7 @@
+apiVersion: etcdplan/v1
+cluster: { name: prod-eu }
+connect:
+  via: tunnel
+  credential: host
+members:
+  - { name: infra0, peerURLs: [https://10.0.4.11:2380], clientURLs: [https://10.0.4.11:2379] }

@@ -1,0 +1,8 @@
+apiVersion: etcdplan/v1
+cluster: { name: prod-eu }
+connect:
+  credentials: host
+  certFile: client.crt
+  keyFile: client.key
+members:
+  - { name: infra0, peerURLs: [https://10.0.4.11:2380], clientURLs: [https://10.0.4.11:2379] }
