@@ -75,7 +75,7 @@ pub(crate) use lock::LockAttempt;
 pub use lock::{Lock, lock_holder, lock_machine};
 pub(crate) use lock::{check_lock_age, key_unavailable};
 pub(crate) use login::is_auth_error;
-pub(crate) use network::{Stream, TunnelError, Tunnels};
+pub(crate) use network::{Stream, TunnelError, Tunnels, no_tunnel};
 pub(crate) use snapshot_room::with_warning;
 pub(crate) use tls::PemFiles;
 

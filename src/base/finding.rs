@@ -6,6 +6,7 @@
 pub(crate) mod code;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
@@ -121,16 +122,15 @@ impl Finding {
         self
     }
 
-    /// Adds other findings as details, and their help. No line is added twice.
+    /// Adds other findings as details. Of their help, lines that differ only in the command are added once.
     pub(crate) fn with_causes(mut self, causes: impl IntoIterator<Item = Self>) -> Self {
-        let add = |lines: &mut Vec<Text>, line| {
-            lines.extend(Some(line).filter(|line| !lines.contains(line)))
-        };
+        let (mut told, mut advised) = (BTreeSet::new(), BTreeSet::new());
+        let gist = |help: &Text| help.as_str().split(": `").next().map(str::to_owned);
         for Self { message, details, help, .. } in causes {
-            [message].into_iter().chain(details).for_each(|line| add(&mut self.details, line));
-            for line in help {
-                add(&mut self.help, line);
-            }
+            self.details.extend(
+                [message].into_iter().chain(details).filter(|line| told.insert(line.clone())),
+            );
+            self.help.extend(help.into_iter().filter(|line| advised.insert(gist(line))));
         }
         self
     }

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use tower::{BoxError, Service, ServiceExt as _};
 
 use super::timeouts::{self, CONNECT};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::url::Url;
 
 /// How hyper's error for a connection that could not be made begins.
@@ -149,6 +149,12 @@ impl Network {
     fn broken(&self) -> MutexGuard<'_, BTreeMap<Url, Finding>> {
         self.broken.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The error for a cluster all of whose tunnels are broken.
+pub(crate) fn no_tunnel(causes: impl IntoIterator<Item = Finding>) -> Finding {
+    let message = "ssh reaches no member, so nothing is known about the cluster";
+    Finding::not_yet(code::NO_TUNNEL, message).with_causes(causes)
 }
 
 async fn open_directly(url: &Url, wait: Duration) -> Result<Box<dyn Stream>, Port> {

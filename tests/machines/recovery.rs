@@ -213,7 +213,7 @@ pub(crate) fn put(key: &str) {
 /// Every member has exactly these keys.
 pub(crate) fn assert_has(keys: &[&str]) {
     use base64::Engine as _;
-    assert_eq!(voters(1), operator::hosts());
+    assert_eq!(voters(operator::hosts()[0]), operator::hosts());
     for host in operator::hosts() {
         let found = wait_for("the keys", || etcdctl(host, &["get", "--prefix", "key/"]));
         let decode = |pair: &serde_json::Value| {

@@ -100,7 +100,7 @@ fn the_leader_is_replaced_in_spite_of_a_cut() {
     run(4, "touch /go");
     let ended = first.finish();
     assert_ne!(ended.code, Some(0));
-    ended.mentions(&["ssh"]);
+    ended.mentions(&["ssh reaches no member"]);
     assert!(!ended.all.contains("etcdplan recover"));
     [1, 2, 3].into_iter().for_each(await_health);
 
@@ -116,7 +116,10 @@ fn a_lost_quorum_is_recovered() {
     cut(4);
     run(survivor, "systemctl stop etcd");
     operator::edit(|file| {
-        file["members"].as_sequence_mut().unwrap().retain(|it| it["name"] == format!("h{survivor}"))
+        file["members"]
+            .as_sequence_mut()
+            .unwrap()
+            .retain(|it| it["name"] == format!("h{survivor}"));
     });
     etcdplan(&format!("recover -f {TOPOLOGY} -o lost.json"), 3).mentions(&["--lost h4"]);
     etcdplan(&format!("recover -f {TOPOLOGY} --lost h{lost} --lost h4 -o lost.json"), 0);

@@ -3,7 +3,7 @@
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
 use crate::backend::{Backend, Etcd as _};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::member::Health;
 use crate::cluster::model::is_same_process;
 use crate::cluster::observation::LiveMember;
@@ -14,7 +14,7 @@ use crate::cluster::quorum::Standing;
 pub struct Aftermath {
     /// The standing after a run that has stopped early. Absent if the cluster could not be observed then.
     pub standing: Option<Standing>,
-    /// Names the members that went down although no step stops them.
+    /// Names the members that went down although no step stops them, or says that ssh hides them all.
     pub warning: Option<Finding>,
 }
 
@@ -38,7 +38,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Ok(cluster) => cluster.standing(),
             // The plan is stale, but the cluster was seen.
             Err(_) if has_answered => self.progress.seen.standing(),
-            Err(_) => return Aftermath::default(),
+            Err(why) => {
+                let hidden = why.into_iter().find(|why| why.code == code::NO_TUNNEL);
+                let warning = hidden.map(|why| Finding { severity: Severity::Warning, ..why });
+                return Aftermath { standing: None, warning };
+            }
         };
         Aftermath { standing: Some(standing), warning: self.who_went_down() }
     }

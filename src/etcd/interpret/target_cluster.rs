@@ -8,6 +8,7 @@ use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
 use crate::etcd::answers::Answers;
 use crate::etcd::endpoint_error::{EndpointError, Presence, RECOVER_HELP};
+use crate::etcd::network::no_tunnel;
 
 /// Selects the target cluster by id, or else by endpoints. Another cluster may run at a new member's URL.
 pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
@@ -53,8 +54,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
         && answers.clients.values().all(|answer| answer.as_ref().is_err_and(is_hidden))
     {
         let causes = endpoint_errors.iter().map(|(_, error)| error.finding.clone());
-        let message = "ssh reaches no member, so nothing is known about the cluster";
-        return vec![Finding::not_yet(code::NO_TUNNEL, message).with_causes(causes)];
+        return vec![no_tunnel(causes)];
     }
     let is_final = endpoint_errors.iter().all(|(_, error)| rejects_us(error));
     // A login error is final too: the unreachable members would require the same credentials.

@@ -10,7 +10,7 @@ use crate::base::amount::{now, seconds};
 use crate::base::finding::{Finding, Severity};
 use crate::base::url::{Scheme, Url, Urls};
 use crate::cluster::member::MemberId;
-use crate::etcd::{Cluster, PemFiles, Settings, Tunnels};
+use crate::etcd::{Cluster, PemFiles, Settings, Tunnels, no_tunnel};
 use crate::evidence::hosts::variables;
 use crate::machines::Terminal;
 use crate::machines::ssh::client::SshClient;
@@ -55,10 +55,7 @@ impl Gateway {
                 .add_host(entry.address(), entry.client_urls.iter().chain(&entry.peer_urls));
         }
         if access.credentials && needs_credentials(&settings) {
-            return gateway
-                .with_credentials_of_any_host(topology, &settings)
-                .await
-                .map_err(with_way_out);
+            return gateway.with_credentials_of_any_host(topology, &settings).await;
         }
         gateway.client(settings, PemFiles::default())
     }
@@ -176,7 +173,12 @@ impl Gateway {
                 }
             }
         }
-        Err(Finding::error("E0571", "no host gives a client certificate").with_causes(failures))
+        if self.is_tunnelled && !self.tunnels.reaches_any_host() {
+            return Err(Finding { severity: Severity::Error, ..no_tunnel(failures) });
+        }
+        Err(with_way_out(
+            Finding::error("E0571", "no host gives a client certificate").with_causes(failures),
+        ))
     }
 
     /// Tries the certificates of one member, the best first. A key is fetched only when its turn has come.

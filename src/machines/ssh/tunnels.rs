@@ -75,6 +75,10 @@ impl SshTunnels {
         self.logins.master(&host)
     }
 
+    pub(super) fn reaches_any_host(&self) -> bool {
+        !self.logins.all().is_empty()
+    }
+
     /// Begins the login for a valid URL in the background.
     pub(super) fn begin_login(&self, url: &Url) {
         self.logins.begin(&self.host_of(url), url);
