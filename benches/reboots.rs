@@ -46,6 +46,10 @@ use writers::runtime;
 const ADOPT: &str = r#""$ETCDPLAN" adopt --hosts --ssh-config ssh/config --name bed -o bed.yaml \
   --endpoints https://10.77.0.11:2379 --cacert ca.crt --cert client.crt --key client.key"#;
 
+/// The proxy refuses a certificate that has a common name.
+const CERTIFY: &str = "openssl req -config /dev/null -x509 -key client.key -subj /O=proxy \
+  -CA ca.crt -CAkey ca.key -addext extendedKeyUsage=clientAuth -out proxy.crt";
+
 const PROXY: &str = "127.0.0.1:23790";
 
 /// etcd drops a write that arrives while leadership moves. With a longer limit, that would hide all other waits.
@@ -73,6 +77,7 @@ fn main() {
 /// Runs on the hosts' network.
 fn measure() {
     bed::succeed(&mut shell(ADOPT));
+    bed::succeed(&mut shell(CERTIFY));
     let mut commands = ["--restart", "--reboot"].map(|flag| (flag, Rounds::default()));
     for _ in 0..env::var("ROUNDS").map_or(5, |text| text.parse().unwrap()) {
         for (flag, rounds) in &mut commands {
@@ -94,7 +99,8 @@ async fn write_during(flag: &str, rounds: &mut Rounds) {
         sleep(Duration::from_millis(10)).await;
         matches!(timeout(WRITE_TIMEOUT, client.put("key", "", None)).await, Ok(Ok(_)))
     };
-    while !write().await {}
+    let first = async { while !write().await {} };
+    assert!(timeout(Duration::from_secs(30), first).await.is_ok(), "the proxy takes no write");
     let mut apply = shell(&format!(r#""$ETCDPLAN" apply -f bed.yaml --yes {flag} all"#));
     let (began, apply) = (Instant::now(), thread::spawn(move || bed::succeed(&mut apply)));
     let (mut longest, mut failed) = (Duration::ZERO, 0);
@@ -116,7 +122,8 @@ impl Proxy {
         let mut proxy = Command::new(Program::release("3.6.").path("etcd"));
         proxy.args(["grpc-proxy", "start", "--listen-addr", PROXY, "--endpoints"]);
         proxy.arg([1, 2, 3].map(cluster::endpoint).join(",")).current_dir(bed::folder());
-        Self(cluster::with_certificates(&mut proxy).stderr(Stdio::null()).spawn().unwrap())
+        proxy.args(["--cacert", "ca.crt", "--cert", "proxy.crt", "--key", "client.key"]);
+        Self(proxy.env_clear().stderr(Stdio::null()).spawn().unwrap())
     }
 }
 
