@@ -6,6 +6,7 @@
 //! reading the result gives the expected settings.
 
 mod config_file;
+mod container;
 mod disk_overlay;
 mod flag_types;
 mod flags;
@@ -28,6 +29,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use container::{ContainerSpec, Engine, Volume};
 pub(crate) use flags::of_process;
 pub(crate) use host_files::{File, FileEdit, Files};
 pub(crate) use pod::Pod;
