@@ -2,9 +2,10 @@
 //! there.
 //!
 //! Everything here is a pure function of [`Files`], which the probe has fetched. [`Service`] reads a systemd
-//! unit, and [`Pod`] reads the manifest of a static pod. An edit replaces byte ranges, and is accepted only if
-//! reading the result gives the expected settings.
+//! unit, [`Pod`] the manifest of a static pod, and [`ComposeProject`] the files of Docker Compose. An edit
+//! replaces byte ranges, and is accepted only if reading the result gives the expected settings.
 
+mod compose;
 mod config_file;
 mod container;
 mod disk_overlay;
@@ -29,6 +30,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use compose::{ComposeProject, ComposeService};
 pub(crate) use container::{ContainerSpec, Engine, Volume};
 pub(crate) use flags::of_process;
 pub(crate) use host_files::{File, FileEdit, Files};

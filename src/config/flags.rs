@@ -106,6 +106,16 @@ impl Flags {
 }
 
 impl Flag {
+    /// What replaces `old`, the argument that has the flag's value.
+    pub(super) fn argument_with(&self, old: &str, value: &str) -> String {
+        match self.form {
+            Form::Separate => value.to_owned(),
+            Form::Joined | Form::Bare => {
+                format!("{}={value}", old.split('=').next().unwrap_or(old))
+            }
+        }
+    }
+
     /// The index of the argument that has the flag's value.
     pub(super) fn last_index(&self) -> usize {
         self.index + usize::from(self.form == Form::Separate)

@@ -100,6 +100,40 @@ proptest! {
     }
 
     #[test]
+    fn a_compose_service_takes_any_value(value in DENSE) {
+        prop_assume!(!value.is_empty());
+        for lines in [
+            "environment:\n- ETCD_NAME=old",
+            "environment: {ETCD_NAME: 'old'}",
+            "env_file: /plain",
+            "env_file: /quoted",
+            "command: [etcd, --name, old]",
+            "command: etcd --name=old --cors a",
+            "command: >\n  etcd\n  --name old\n  --cors a",
+        ] {
+            let mut host = Host::with_compose(lines).and("/plain", "ETCD_NAME=old").and("/quoted", "ETCD_NAME='old'");
+            let files = host.write_compose(&[&format!("name={value}")]);
+            prop_assert!(files.is_ok(), "{files:?} {lines}");
+            let stored = host.composed().unwrap().remove(0).stored.unwrap();
+            prop_assert_eq!(stored.get(&key("name")), Some(value.as_str()));
+        }
+    }
+
+    #[test]
+    fn any_compose_text_is_refused_or_takes_a_write(text in DENSE) {
+        for mut host in [
+            Host::with_compose(&format!("command: etcd --name {text}")),
+            Host::with_compose(&format!("environment: {text}")),
+            Host::with_compose("env_file: /e").and("/e", &format!("ETCD_NAME={text}")),
+        ] {
+            if host.composed().is_ok() && host.write_compose(&["name=b"]).is_ok() {
+                let stored = host.composed().unwrap().remove(0).stored.unwrap();
+                prop_assert_eq!(stored.get(&key("name")), Some("b"));
+            }
+        }
+    }
+
+    #[test]
     fn an_edit_changes_only_the_files_that_were_planned(seed in any::<u64>()) {
         let mut generator = Generator::new(seed);
         let mut host = generator.host();

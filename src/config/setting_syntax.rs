@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Key;
+use crate::config::compose::env_file;
 use crate::config::config_file::keys;
 use crate::config::text::quoting::{Quote, Quoting};
 use crate::config::text::yaml;
@@ -49,6 +50,12 @@ pub(crate) enum Syntax {
     Manifest,
     /// An item of `env` in the manifest of a static pod.
     ManifestVariable,
+    /// `--name=m1` in `command` or `entrypoint` of a compose service, or its `image`.
+    Compose,
+    /// An entry of `environment` in a compose service.
+    ComposeVariable,
+    /// `ETCD_NAME=m1` in a file that `env_file` of a compose service names.
+    ComposeEnvFile,
 }
 
 impl Place {
@@ -88,6 +95,9 @@ impl Syntax {
             Self::Manifest | Self::ManifestVariable => {
                 format!("- {{ name: {key}, value: {} }}", yaml::double_quoted(&unexpanded))
             }
+            Self::Compose => Self::Manifest.line(key, value),
+            Self::ComposeVariable => format!("- {}", yaml::string(&format!("{key}={unexpanded}"))),
+            Self::ComposeEnvFile => format!("{key}={}", env_file::quoted(Quote::None, value)),
         }
     }
 

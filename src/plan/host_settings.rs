@@ -225,7 +225,14 @@ pub(crate) const fn is_flag(syntax: &Syntax) -> bool {
         Syntax::ExecStart
         | Syntax::Variable { .. }
         | Syntax::FlagInVariable { .. }
+        | Syntax::Compose
         | Syntax::Manifest => true,
-        EnvironmentFile | Environment | Assignment | ConfigFile | ManifestVariable => false,
+        EnvironmentFile
+        | Environment
+        | Assignment
+        | ConfigFile
+        | ManifestVariable
+        | Syntax::ComposeVariable
+        | Syntax::ComposeEnvFile => false,
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::config::disk_overlay::DiskOverlay;
-use crate::config::flags::{Flag, Form};
+use crate::config::flags::Flag;
 use crate::config::pod::container::{Container, command_line};
 use crate::config::text::quoting::{Quote, Quoting};
 use crate::config::text::yaml::{Node, YamlDocument};
@@ -121,10 +121,7 @@ fn change_flag(
         return Some(document.remove_items(items, first.checked_sub(offset)?..last - offset + 1));
     };
     let old = command_line(container).nth(last)?;
-    let new = match flag.form {
-        Form::Separate => new,
-        Form::Joined | Form::Bare => format!("{}={new}", old.text()?.split('=').next()?),
-    };
+    let new = flag.argument_with(old.text()?, &new);
     Some(document.replace(items, old, &new.into()))
 }
 

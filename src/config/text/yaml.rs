@@ -1,8 +1,11 @@
 //! Parses YAML and JSON with the byte range of each value. It follows YAML 1.1, as etcd and the kubelet do.
 
 mod edit;
+mod resolved;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
+use std::rc::Rc;
 
 use granit_parser::{Event, Parser, ScalarStyle, StrInput, StructureStyle};
 
@@ -10,19 +13,21 @@ pub(in crate::config) use edit::{double_quoted, inline, string};
 
 /// The nesting limit. A manifest has about ten levels.
 const MAX_DEPTH: usize = 64;
+/// The limit for a document with its aliases expanded, which can grow exponentially.
+const MAX_NODES: usize = 50_000;
 
 pub(in crate::config) struct YamlDocument<'t> {
     text: &'t str,
     pub root: Node,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(in crate::config) struct Node {
     range: Range<usize>,
     pub content: Content,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(in crate::config) enum Content {
     #[default]
     Null,
@@ -38,8 +43,11 @@ pub(in crate::config) enum Content {
         fields: Vec<Field>,
         is_flow: bool,
     },
+    /// `*name`. It shows no text, items or fields, so that no edit reaches the anchor through it.
+    Alias(Rc<Node>),
 }
 
+#[derive(Clone)]
 pub(in crate::config) struct Field {
     key: Node,
     pub value: Node,
@@ -63,16 +71,19 @@ pub(in crate::config) enum Error {
 impl<'t> YamlDocument<'t> {
     /// Reads the first document. Go ignores the others.
     pub(in crate::config) fn read(text: &'t str) -> Result<Self, Error> {
-        let mut reader = Reader { text, parser: Parser::new_from_str(text) };
-        loop {
-            match reader.next()? {
-                (Event::StreamEnd { .. }, _) => return Ok(Self { text, root: Node::default() }),
-                (event, at) if event.is_node() => {
-                    return Ok(Self { text, root: reader.node(event, at, 0)? });
-                }
-                _ => {}
+        Ok(Self { text, root: Reader::new(text, None).document()?.unwrap_or_default() })
+    }
+
+    /// Reads the only document, which may have aliases and merge keys. [`Node::resolved`] follows them.
+    pub(in crate::config) fn read_with_aliases(text: &'t str) -> Result<Self, Error> {
+        let mut reader = Reader::new(text, Some(BTreeMap::new()));
+        let root = reader.document()?.unwrap_or_default();
+        while let Some(further) = reader.document()? {
+            if !matches!(further.content, Content::Null) {
+                return Err(Error::Unsupported("several YAML documents"));
             }
         }
+        Ok(Self { text, root })
     }
 }
 
@@ -166,9 +177,32 @@ impl Error {
 struct Reader<'t> {
     text: &'t str,
     parser: Parser<'t, StrInput<'t>>,
+    /// `None`: aliases and merge keys are refused.
+    anchors: Option<BTreeMap<usize, Anchor>>,
+    /// The number of nodes so far, with aliases expanded.
+    nodes: usize,
+}
+
+struct Anchor {
+    node: Rc<Node>,
+    nodes: usize,
 }
 
 impl<'t> Reader<'t> {
+    fn new(text: &'t str, anchors: Option<BTreeMap<usize, Anchor>>) -> Self {
+        Self { text, parser: Parser::new_from_str(text), anchors, nodes: 0 }
+    }
+
+    fn document(&mut self) -> Result<Option<Node>, Error> {
+        loop {
+            match self.next()? {
+                (Event::StreamEnd { .. }, _) => return Ok(None),
+                (event, at) if event.is_node() => return self.node(event, at, 0).map(Some),
+                _ => {}
+            }
+        }
+    }
+
     fn next(&mut self) -> Result<(Event<'t>, Range<usize>), Error> {
         let end = self.text.len();
         match self.parser.next_event() {
@@ -185,6 +219,8 @@ impl<'t> Reader<'t> {
         if event.tag().is_some() {
             return Err(Error::Unsupported("a YAML tag"));
         }
+        let (anchor_id, nodes_before) = (event.anchor_id(), self.nodes);
+        self.nodes += 1;
         let content = match event {
             Event::Scalar { value, style, .. } => {
                 let written = self.text.get(range.clone()).unwrap_or_default();
@@ -200,14 +236,31 @@ impl<'t> Reader<'t> {
                 let mut nodes = self.children(&mut range, is_flow, depth)?.into_iter();
                 let next = || Some(Field { key: nodes.next()?, value: nodes.next()? });
                 let fields: Vec<Field> = std::iter::from_fn(next).collect();
-                if fields.iter().any(|field| field.name() == "<<") {
+                if self.anchors.is_none() && fields.iter().any(|field| field.name() == "<<") {
                     return Err(Error::Unsupported("a YAML merge key"));
                 }
                 Content::Mapping { fields, is_flow }
             }
-            _ => return Err(Error::Unsupported("a YAML alias")),
+            _ => self.alias(&event)?,
         };
-        Ok(Node { range, content })
+        let node = Node { range, content };
+        if let Some((anchors, id)) = self.anchors.as_mut().zip(anchor_id) {
+            anchors.insert(
+                id,
+                Anchor { node: Rc::new(node.clone()), nodes: self.nodes - nodes_before },
+            );
+        }
+        Ok(node)
+    }
+
+    fn alias(&mut self, event: &Event) -> Result<Content, Error> {
+        let anchor = event.alias_id().and_then(|id| self.anchors.as_ref()?.get(&id));
+        let anchor = anchor.ok_or(Error::Unsupported("a YAML alias"))?;
+        self.nodes += anchor.nodes;
+        if self.nodes > MAX_NODES {
+            return Err(Error::Unsupported("too many YAML aliases"));
+        }
+        Ok(Content::Alias(Rc::clone(&anchor.node)))
     }
 
     /// Reads the children of a collection. Also extends the collection's range to its closing bracket, or to

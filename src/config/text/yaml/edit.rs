@@ -58,6 +58,39 @@ impl YamlDocument<'_> {
         self.remove(&ranges, indices, list.is_flow())
     }
 
+    /// Replaces whole words, the range `part` of a scalar's value, and keeps the way its lines are folded. `new`
+    /// is not escaped, so the caller must read the result again.
+    pub(in crate::config) fn splice(
+        &self,
+        scalar: &Node,
+        part: Range<usize>,
+        new: &str,
+    ) -> Option<String> {
+        let start = self.position(scalar, part.start)?;
+        Some(self.with(start..self.position(scalar, part.end)?, new))
+    }
+
+    /// A line break with its indentation if the word at this offset of a scalar's value begins a line, or else
+    /// a space.
+    pub(in crate::config) fn gap_before(&self, scalar: &Node, offset: usize) -> Option<String> {
+        let head = lines::last_line(self.part(0..self.position(scalar, offset)?));
+        let newline = lines::newline(self.text);
+        Some(if head.trim().is_empty() { format!("{newline}{head}") } else { " ".to_owned() })
+    }
+
+    /// Where the start or the end of a word of a scalar's value is in the document. Folding changes only
+    /// whitespace, so the other characters are matched: from the end, since a block has a header.
+    fn position(&self, scalar: &Node, offset: usize) -> Option<usize> {
+        let is_quoted = matches!(scalar.style()?, Style::SingleQuoted | Style::DoubleQuoted);
+        let rest = scalar.text()?.get(offset..)?;
+        let mut at = scalar.range.end - usize::from(is_quoted);
+        for c in rest.chars().rev().filter(|c| !c.is_whitespace()) {
+            at = self.part(0..at).rfind(c)?;
+        }
+        let is_start = rest.starts_with(|c: char| !c.is_whitespace());
+        Some(if is_start { at } else { self.part(0..at).trim_end().len() })
+    }
+
     fn replace_field(&self, mapping: &Node, old: &Field, value: &Value) -> String {
         let is_scalar = old.value.style().is_some_and(|style| style != Style::Block);
         if is_scalar && !value.is_object() || old.value.is_flow() && !old.value.items().is_empty() {
@@ -135,7 +168,7 @@ impl YamlDocument<'_> {
     fn block_value(&self, value: &Value, indentation: &str, style: Option<Style>) -> String {
         let newline = lines::newline(self.text);
         let lines: Vec<String> = match value {
-            Value::Array(items) => {
+            Value::Array(items) if !items.is_empty() => {
                 items.iter().map(|item| self.block_item(item, indentation, style)).collect()
             }
             Value::Object(fields) => self.block_fields(fields, &format!("{indentation}  "), style),

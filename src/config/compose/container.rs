@@ -1,0 +1,132 @@
+//! What a service says about its container: mounts, ports and the restart policy.
+
+use std::ops::RangeInclusive;
+
+use serde_json::Value;
+
+use crate::config::compose::model::{Definition, Model};
+use crate::config::compose::values::{items, path_in, text, text_of};
+use crate::config::{ContainerSpec, Engine, Mount, Volume};
+
+/// An item of a service's `volumes`, `tmpfs`, `secrets` or `configs`, in the short or the long form.
+pub(super) struct Attachment {
+    pub source: Option<String>,
+    pub target: String,
+    is_bind: bool,
+}
+
+impl Attachment {
+    pub(super) fn read(field: &str, item: &Value) -> Self {
+        let (source, target) = match item.as_str() {
+            None => (text_of(item, "source"), text_of(item, "target")),
+            Some(short) => {
+                let mut parts = short.split(':').map(str::to_owned);
+                match (field, parts.next(), parts.next()) {
+                    ("tmpfs", target, _) | ("volumes", target, None) => (None, target),
+                    (_, source, target) => (source, target),
+                }
+            }
+        };
+        let is_bind = text_of(item, "type").as_deref() == Some("bind")
+            || source.as_ref().is_some_and(|source| source.starts_with(['.', '/', '~']));
+        let folder = if field == "secrets" { "/run/secrets" } else { "/" };
+        let target = path_in(folder, &target.or(source.clone()).unwrap_or_default());
+        Self { source, target, is_bind }
+    }
+}
+
+impl Definition {
+    /// A mount that is not understood is left out, and the reason is added to `unknown`.
+    pub(super) fn container(
+        &self,
+        model: &Model,
+        unknown: &mut Vec<&'static str>,
+    ) -> ContainerSpec {
+        let has_host_network = self.get("network_mode") == "host";
+        let ports = if has_host_network { &[] } else { items(self.get("ports")) };
+        let mut container = ContainerSpec {
+            engine: Engine::Docker,
+            name: text(self.get("container_name")),
+            mounts: Vec::new(),
+            volumes: Vec::new(),
+            user: text(self.get("user")).filter(|user| !user.is_empty()),
+            has_host_network,
+            published_ports: ports.iter().filter_map(published).flatten().collect(),
+            entrypoint: self.words("entrypoint").into_iter().next(),
+            command: self.words("command").into_iter().next().filter(|word| !word.starts_with('-')),
+        };
+        for field in ["volumes", "tmpfs", "secrets", "configs"] {
+            for item in items(self.get(field)) {
+                unknown.extend(attach(&mut container, model, field, item).err());
+            }
+        }
+        container
+    }
+
+    pub(super) fn restart(&self) -> String {
+        let Some(policy) = self.get("deploy").get("restart_policy") else {
+            return self.get("restart").as_str().unwrap_or("no").to_owned();
+        };
+        match (text_of(policy, "condition").as_deref(), text_of(policy, "max_attempts")) {
+            (None | Some("none"), _) => "no".to_owned(),
+            (Some("any"), _) => "always".to_owned(),
+            (Some("on-failure"), Some(attempts)) => format!("on-failure:{attempts}"),
+            (Some(condition), _) => condition.to_owned(),
+        }
+    }
+}
+
+fn attach(
+    spec: &mut ContainerSpec,
+    model: &Model,
+    field: &str,
+    item: &Value,
+) -> Result<(), &'static str> {
+    let Attachment { source, target: container, is_bind } = Attachment::read(field, item);
+    if item.pointer("/volume/subpath").is_some() {
+        return Err("mounts a volume with `subpath`");
+    }
+    let (path, name) = match source {
+        Some(source) if !is_bind => {
+            let declared = model
+                .declared(field, &source)
+                .ok_or("mounts something that the project does not declare")?;
+            let is_lasting = field == "volumes"
+                && declared.pointer("/driver_opts/type").is_none_or(|kind| kind != "tmpfs");
+            (
+                text_of(declared, "file"),
+                is_lasting.then(|| volume_name(&model.project.name, source, declared)),
+            )
+        }
+        path => (path, None),
+    };
+    match path {
+        Some(path) if path.starts_with('~') => {
+            return Err("mounts a path below `~`, which depends on who runs compose");
+        }
+        Some(path) if path.contains('$') => return Err("mounts a path with `$` in it"),
+        Some(path) => {
+            spec.mounts.push(Mount { host: path_in(&model.project.directory, &path), container });
+        }
+        None => spec.volumes.push(Volume { name, container }),
+    }
+    Ok(())
+}
+
+fn volume_name(project: &str, key: String, declared: &Value) -> String {
+    let external = declared.get("external").filter(|value| text(value).as_deref() != Some("false"));
+    text_of(declared, "name").unwrap_or_else(|| match external {
+        Some(external) => text_of(external, "name").unwrap_or(key),
+        None => format!("{project}_{key}"),
+    })
+}
+
+/// The host's ports in `[ADDRESS:]HOST:CONTAINER`. `None`: the engine picks one.
+fn published(item: &Value) -> Option<RangeInclusive<u16>> {
+    let ports = match item.as_str() {
+        Some(short) => short.rsplit(':').nth(1)?.to_owned(),
+        None => text_of(item, "published")?,
+    };
+    let (first, last) = ports.split_once('-').unwrap_or((&ports, &ports));
+    Some(first.parse().ok().filter(|&port| port != 0)?..=last.parse().ok()?)
+}

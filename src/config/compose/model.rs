@@ -1,0 +1,271 @@
+//! A project with its files interpolated and merged, as `docker compose config` prints it.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value};
+
+use crate::config::compose::container::Attachment;
+use crate::config::compose::interpolation::Variables;
+use crate::config::compose::values::{items, map_strings, mapping, path_in, text, text_of};
+use crate::config::compose::{ComposeProject, PROJECT_NAME, env_file};
+use crate::config::disk_overlay::DiskOverlay;
+use crate::config::text::yaml::YamlDocument;
+use crate::config::{File, NotUnderstood, Place, Setting, Syntax};
+
+/// The sections at the top of a file that declare what services refer to by name.
+pub(super) const SECTIONS: [&str; 4] = ["configs", "networks", "secrets", "volumes"];
+
+pub(super) struct Model<'p> {
+    pub project: &'p ComposeProject,
+    pub files: Vec<File>,
+    pub variables: Variables,
+    pub services: BTreeMap<String, Definition>,
+    /// The project's name and the [`SECTIONS`].
+    pub shared: Map<String, Value>,
+}
+
+/// A service, whether or not it runs etcd.
+#[derive(Default)]
+pub(super) struct Definition {
+    pub name: String,
+    pub fields: Map<String, Value>,
+    /// The variables of the container, from `env_file` and `environment`.
+    pub environment: BTreeMap<String, Setting>,
+    pub env_files: Vec<File>,
+    /// Why this may not be what compose makes of the service.
+    pub doubts: Vec<NotUnderstood>,
+    /// The first file that has the service.
+    file: String,
+    /// The last file that has each field, and each `environment.NAME`.
+    origins: BTreeMap<String, String>,
+}
+
+impl<'p> Model<'p> {
+    pub(super) fn read(
+        project: &'p ComposeProject,
+        disk: &DiskOverlay,
+    ) -> Result<Self, NotUnderstood> {
+        // All files are asked for before a missing one ends the reading.
+        let files: Vec<_> = project.files.iter().map(|path| required(disk, path)).collect();
+        let mut variables = project.variables(disk)?;
+        variables.0.insert(PROJECT_NAME.to_owned(), Ok(project.name.clone()));
+        let mut model = Self {
+            project,
+            files: Vec::new(),
+            variables,
+            services: BTreeMap::new(),
+            shared: Map::new(),
+        };
+        let mut roots = Vec::new();
+        for file in files {
+            let file = file?;
+            let root = parse(&file)?.root.resolved();
+            model.add(&file.path, &root)?;
+            model.files.push(file);
+            roots.push(root);
+        }
+        for service in model.services.values_mut() {
+            service.read_environment(&project.directory, &model.variables, disk);
+            for root in &roots {
+                service.check_declarations(root, &model.variables);
+            }
+        }
+        Ok(model)
+    }
+
+    pub(super) fn service(&self, name: &str) -> Result<&Definition, NotUnderstood> {
+        let file = self.project.files.first().unwrap_or(&self.project.directory);
+        self.services
+            .get(name)
+            .ok_or_else(|| NotUnderstood::new(file, format!("it has no service `{name}`")))
+    }
+
+    pub(super) fn declared(&self, section: &str, name: &str) -> Option<&Value> {
+        self.shared.get(section)?.get(name)
+    }
+
+    fn add(&mut self, path: &str, root: &Value) -> Result<(), NotUnderstood> {
+        if root.get("include").is_some() {
+            return Err(NotUnderstood::new(
+                path,
+                "it has `include`, which etcdplan does not follow",
+            ));
+        }
+        for name in SECTIONS.into_iter().chain(["name"]) {
+            if let Some(value) = root.get(name) {
+                let value = interpolated(value, &self.variables, &mut Vec::new());
+                merge(self.shared.entry(name).or_insert(Value::Null), value);
+            }
+        }
+        for (name, fields) in root.get("services").map(mapping).unwrap_or_default() {
+            let new =
+                Definition { name: name.clone(), file: path.to_owned(), ..Definition::default() };
+            let service = self.services.entry(name).or_insert(new);
+            for (field, value) in mapping(&fields) {
+                service.add(path, field, &value, &self.variables);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Definition {
+    pub(super) fn get(&self, field: &str) -> &Value {
+        self.fields.get(field).unwrap_or(&Value::Null)
+    }
+
+    /// The file in which a field takes effect.
+    pub(super) fn file_of(&self, field: &str) -> &str {
+        self.origins.get(field).unwrap_or(&self.file)
+    }
+
+    pub(super) fn refusal(&self, predicate: &str) -> NotUnderstood {
+        NotUnderstood::new(&self.file, format!("the service `{}` {predicate}", self.name))
+    }
+
+    /// The names in one of the [`SECTIONS`] that the service may refer to.
+    pub(super) fn names_in(&self, section: &str) -> Vec<String> {
+        let value = self.get(section);
+        match section {
+            "networks" if value.is_null() && self.get("network_mode").is_null() => {
+                vec!["default".to_owned()]
+            }
+            "networks" => mapping(value).keys().cloned().collect(),
+            _ => items(value)
+                .iter()
+                .filter_map(|item| Attachment::read(section, item).source)
+                .collect(),
+        }
+    }
+
+    fn doubt(&mut self, file: &str, predicate: &str) {
+        self.doubts.push(NotUnderstood::new(file, self.refusal(predicate).why));
+    }
+
+    fn add(&mut self, path: &str, field: String, value: &Value, variables: &Variables) {
+        let mut unknown = Vec::new();
+        let mut value = interpolated(value, variables, &mut unknown);
+        for why in unknown {
+            self.doubt(path, &format!("{why} (in `{field}`)"));
+        }
+        if field == "environment" {
+            let origin = |name| (format!("environment.{name}"), path.to_owned());
+            self.origins.extend(mapping(&value).keys().map(origin));
+        }
+        let old = self.fields.entry(&field).or_insert(Value::Null);
+        match field.as_str() {
+            "command" | "entrypoint" => *old = Value::Null,
+            "environment" | "labels" | "networks" | "sysctls" => value = mapping(&value).into(),
+            "dns" | "env_file" | "tmpfs" => value = items(&value).into(),
+            "configs" | "secrets" | "volumes" => {
+                let target = |item: &Value| Attachment::read(&field, item).target;
+                let replaced: Vec<_> = items(&value).iter().map(target).collect();
+                *old = items(old)
+                    .iter()
+                    .filter(|item| !replaced.contains(&target(item)))
+                    .cloned()
+                    .collect();
+            }
+            _ => {}
+        }
+        merge(old, value);
+        self.origins.insert(field, path.to_owned());
+    }
+
+    fn read_environment(&mut self, directory: &str, variables: &Variables, disk: &DiskOverlay) {
+        let mut known = variables.clone();
+        for item in items(&self.get("env_file").clone()) {
+            let path =
+                path_in(directory, &text(item).or(text_of(item, "path")).unwrap_or_default());
+            if item.get("format").is_some() {
+                self.doubts.push(self.refusal("has an `env_file` with a `format`"));
+            }
+            let file = required(disk, &path);
+            if file.is_err() && text_of(item, "required").as_deref() == Some("false") {
+                continue;
+            }
+            let entries = file.clone().and_then(|file| env_file::entries(&file));
+            self.env_files.extend(file);
+            self.doubts.extend(entries.as_ref().err().cloned());
+            for entry in entries.unwrap_or_default() {
+                let value = entry.value(&known);
+                // The project's own variables win in a reference.
+                if !variables.0.contains_key(&entry.name) {
+                    known.0.insert(entry.name.clone(), value.clone());
+                }
+                self.set(entry.name, value, Place::new(&path, Syntax::ComposeEnvFile));
+            }
+        }
+        for (name, value) in mapping(self.get("environment")) {
+            let value = text(&value).map_or_else(|| variables.required(&name), Ok);
+            let place =
+                Place::new(self.file_of(&format!("environment.{name}")), Syntax::ComposeVariable);
+            self.set(name, value, place);
+        }
+    }
+
+    fn set(&mut self, name: String, value: Result<String, String>, place: Place) {
+        match value {
+            Ok(value) => {
+                self.environment.insert(name, Setting { value, file: place.file.clone(), place });
+            }
+            Err(why) => self.doubt(&place.file, &why),
+        }
+    }
+
+    /// An unknown variable in a volume or a network concerns only the services that use it.
+    fn check_declarations(&mut self, root: &Value, variables: &Variables) {
+        for section in SECTIONS {
+            let mut unknown = Vec::new();
+            for declared in
+                self.names_in(section).iter().filter_map(|name| root.get(section)?.get(name))
+            {
+                interpolated(declared, variables, &mut unknown);
+            }
+            for why in unknown {
+                self.doubts.push(self.refusal(&format!("{why} (in `{section}`)")));
+            }
+        }
+    }
+}
+
+pub(super) fn required(disk: &DiskOverlay, path: &str) -> Result<File, NotUnderstood> {
+    disk.get(path).ok_or_else(|| {
+        NotUnderstood::new(path, "the compose project needs this file, which does not exist")
+    })
+}
+
+pub(super) fn parse(file: &File) -> Result<YamlDocument<'_>, NotUnderstood> {
+    YamlDocument::read_with_aliases(file.readable()?)
+        .map_err(|error| NotUnderstood::new(&file.path, error.why()))
+}
+
+/// A string that cannot be expanded stays as it is written, and the reason is added to `unknown`.
+fn interpolated(value: &Value, variables: &Variables, unknown: &mut Vec<String>) -> Value {
+    map_strings(value, &mut |text| {
+        variables.expand(text).unwrap_or_else(|why| {
+            unknown.push(why);
+            text.to_owned()
+        })
+    })
+}
+
+fn merge(old: &mut Value, new: Value) {
+    match (old, new) {
+        (Value::Object(old), Value::Object(new)) => {
+            for (name, value) in new {
+                // The command of a health check is replaced as a whole.
+                if name == "test" && value.is_array() {
+                    old.remove(&name);
+                }
+                merge(old.entry(name).or_insert(Value::Null), value);
+            }
+        }
+        (Value::Array(old), Value::Array(mut new)) => {
+            new.retain(|item| !old.contains(item));
+            old.extend(new);
+        }
+        (Value::Object(_) | Value::Array(_), Value::Null) => {}
+        (old, new) => *old = new,
+    }
+}

@@ -1,0 +1,153 @@
+//! The settings that etcd gets from its service, and where each is written.
+
+use std::collections::BTreeMap;
+
+use crate::config::compose::command::split;
+use crate::config::compose::interpolation::refers_to;
+use crate::config::compose::model::{Definition, Model};
+use crate::config::compose::values::{path_in, text, text_of};
+use crate::config::config_file::ConfigFile;
+use crate::config::disk_overlay::{DiskOverlay, file_name};
+use crate::config::flags::Flags;
+use crate::config::program_names::Program;
+use crate::config::{Key, Mount, NotUnderstood, Place, Setting, Stored, Syntax};
+
+pub(super) struct Etcd {
+    pub flags: Flags,
+    pub config: Option<ConfigFile>,
+    pub stored: Stored,
+    pub faults: Vec<NotUnderstood>,
+}
+
+impl Etcd {
+    pub(super) fn read(
+        model: &Model,
+        service: &Definition,
+        disk: &DiskOverlay,
+    ) -> Result<Self, NotUnderstood> {
+        if let Some(doubt) = service.doubts.first() {
+            return Err(doubt.clone());
+        }
+        let mut unknown = Vec::new();
+        let container = service.container(model, &mut unknown);
+        if let Some(why) = unsupported(service).as_deref().or(unknown.first().copied()) {
+            return Err(service.refusal(why));
+        }
+        let flags = Flags::parse(
+            &service.command_line().split_off(usize::from(service.program().is_some())),
+        );
+        let mut stored = stored(model, service, &flags);
+        let fault = |why: String| NotUnderstood::new(service.file_of("command"), why);
+        let mut faults: Vec<_> = flags.faults.iter().cloned().map(fault).collect();
+
+        let variable = service.environment.get(Key::CONFIG_FILE.as_str());
+        let Some(path) = flags.config_file(variable.map(|set| set.value.clone())) else {
+            let conflicts = flags.conflicts(|key| service.environment.contains_key(key.as_str()));
+            faults.extend(conflicts.into_values().map(fault));
+            return Ok(Self { flags, config: None, stored, faults });
+        };
+        let path = path_in(service.get("working_dir").as_str().unwrap_or("/"), &path);
+        let path = Mount::on_host(&container.mounts, &path).ok_or_else(|| {
+            service.refusal("does not mount etcd's configuration file from the host")
+        })?;
+        let config = ConfigFile::read(&path, disk)?;
+        config.take_over(&mut stored);
+        faults.extend(config.faults.clone());
+        Ok(Self { flags, config: Some(config), stored, faults })
+    }
+}
+
+impl Definition {
+    /// The field that has an argument of etcd, and its index among the words of that field.
+    pub(super) fn locate(&self, argument: usize) -> (&'static str, usize) {
+        let index = argument + usize::from(self.program().is_some());
+        match index.checked_sub(self.words("entrypoint").len()) {
+            Some(index) => ("command", index),
+            None => ("entrypoint", index),
+        }
+    }
+
+    /// The field that takes a new flag. `None`: a flag would replace the image's own command.
+    pub(super) fn field_for_flags(&self) -> Option<&'static str> {
+        ["command", "entrypoint"].into_iter().find(|field| !self.words(field).is_empty())
+    }
+
+    /// `None`: the image decides.
+    fn program(&self) -> Option<String> {
+        self.command_line().into_iter().next().filter(|word| !word.starts_with('-'))
+    }
+}
+
+fn unsupported(service: &Definition) -> Option<String> {
+    if let Some(field) =
+        ["extends", "volumes_from"].iter().find(|field| !service.get(field).is_null())
+    {
+        return Some(format!("has `{field}`, which etcdplan does not follow"));
+    }
+    if let Some(program) =
+        service.program().filter(|program| Program::named(program) != Program::Etcd)
+    {
+        let program = program.split([' ', '=']).next().unwrap_or_default();
+        return Some(format!("starts etcd through `{}`", file_name(program)));
+    }
+    let replicas = text(service.get("scale")).or(text_of(service.get("deploy"), "replicas"));
+    let lines =
+        ["entrypoint", "command"].into_iter().filter_map(|field| service.get(field).as_str());
+    let why = if replicas.is_some_and(|replicas| replicas != "1") {
+        "does not have exactly one replica"
+    } else if service.get("image").as_str().is_none_or(str::is_empty) {
+        "has no `image`"
+    } else if service.get("network_mode").as_str().is_some_and(|mode| mode.contains(':')) {
+        "uses the network of another container"
+    } else if lines.flat_map(split).any(|word| word.is_doubtful) {
+        "has an open quote or an operator of the shell in its command"
+    } else {
+        return None;
+    };
+    Some(why.to_owned())
+}
+
+fn stored(model: &Model, service: &Definition, flags: &Flags) -> Stored {
+    let in_service = Place::new(service.file_of("environment"), Syntax::ComposeVariable);
+    let mut settings = BTreeMap::new();
+    for (name, setting) in &service.environment {
+        let is_overridden = setting.place.syntax == Syntax::ComposeEnvFile
+            && is_shared(model, service, &setting.file, name);
+        let place = if is_overridden { &in_service } else { &setting.place }.clone();
+        settings.insert(Key::from_variable(name), Setting { place, ..setting.clone() });
+    }
+    // A new variable goes where most of etcd's variables are.
+    let places: Vec<_> =
+        settings.iter().filter(|(key, _)| key.is_known()).map(|(_, set)| &set.place).collect();
+    let usual = places
+        .iter()
+        .copied()
+        .max_by_key(|&place| places.iter().filter(|&&other| other == place).count());
+    let for_variables = usual.unwrap_or(&in_service).clone();
+    let place_of = |field: &str| Place::new(service.file_of(field), Syntax::Compose);
+    let mut for_flags = vec![for_variables.clone()];
+    for_flags.extend(service.field_for_flags().map(place_of));
+    if flags.all.len() > places.len() {
+        for_flags.reverse();
+    }
+
+    let mut add = |key: Key, value: &str, field: &str| {
+        let place = place_of(field);
+        settings.insert(key, Setting { value: value.to_owned(), file: place.file.clone(), place });
+    };
+    for flag in &flags.all {
+        add(flag.key.clone(), &flag.value, service.locate(flag.last_index()).0);
+    }
+    add(Key::IMAGE, service.get("image").as_str().unwrap_or_default(), "image");
+    Stored { settings, for_flags, for_variables }
+}
+
+/// Whether a variable of an `env_file` also reaches another service, or another value through a reference.
+fn is_shared(model: &Model, service: &Definition, path: &str, variable: &str) -> bool {
+    let env_files = || model.services.values().flat_map(|service| &service.env_files);
+    let real_path =
+        service.env_files.iter().find(|file| file.path == path).map(|file| &file.real_path);
+    let mut texts = env_files().chain(&model.files).filter_map(|file| file.text.as_deref());
+    env_files().filter(|file| Some(&file.real_path) == real_path).count() > 1
+        || texts.any(|text| refers_to(text, variable))
+}
