@@ -173,7 +173,13 @@ impl Definition {
     }
 
     fn read_environment(&mut self, directory: &str, variables: &Variables, disk: &DiskOverlay) {
-        let mut known = variables.clone();
+        let mut outer = variables.clone();
+        // Compose may resolve a reference in an `env_file` with the value in `environment`.
+        for (name, _) in mapping(self.get("environment")) {
+            let why = format!("sets `{name}` in `environment`, and refers to it in an `env_file`");
+            outer.0.entry(name).or_insert(Err(why));
+        }
+        let mut known = outer.clone();
         for item in items(&self.get("env_file").clone()) {
             let path =
                 path_in(directory, &text(item).or(text_of(item, "path")).unwrap_or_default());
@@ -190,7 +196,7 @@ impl Definition {
             for entry in entries.unwrap_or_default() {
                 let value = entry.value(&known);
                 // The project's own variables win in a reference.
-                if !variables.0.contains_key(&entry.name) {
+                if !outer.0.contains_key(&entry.name) {
                     known.0.insert(entry.name.clone(), value.clone());
                 }
                 self.set(entry.name, value, Place::new(&path, Syntax::ComposeEnvFile));

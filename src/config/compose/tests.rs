@@ -84,14 +84,14 @@ fn each_form_gives_what_etcd_gets() {
             "A=yes | B=true | C=16 | D=1.5 | N=m1",
         ),
         ("environment:\n- A=\"$$N\"\n- B=${E:-${N}}${E-x}${U:+y}$N", "A=\"$N\" | B=m1m1"),
-        ("env_file: e\nenvironment: [A=1]", "A=1 | B=$N | C=m1\na#b"),
+        ("env_file: e\nenvironment: [D=1]", "A=a#b | B=$N | C=m1\na#b | D=1"),
         ("env_file: [{path: gone, required: false}]\ncommand: --name a", "name=a"),
         ("entrypoint: etcd -name 'a b'\ncommand: [--max-wals, '3']", "max-wals=3 | name=a b"),
         ("command: etcd --config-file /in/c\nvolumes: [.:/in]", "config-file=/in/c | name=c"),
     ] {
         let host = Host::with_compose(lines)
             .and(DOT_ENV, "N=m1\nE=\n")
-            .and(ENV, "# note\nexport A=a#b # note\r\nB='$N'\nC: \"$N\\n${A}\"")
+            .and(ENV, "# note\nD=0\nexport A=a#b # note\r\nB='$N'\nC: \"$N\\n${A}\"")
             .and("/srv/kv/c", "name: c");
         assert_eq!(host.settings(), expected);
     }
@@ -124,9 +124,11 @@ fn what_is_uncertain_is_refused_without_its_value() {
         ("volumes_from: [secret]", "`volumes_from`"),
         ("volumes: ['~/secret:/d']", "`~`"),
         ("deploy: {replicas: 3}", "replica"),
+        ("env_file: e\nenvironment: [A=secret]", "refers to it"),
         ("env_file: gone", "does not exist"),
     ] {
-        let refusal = Host::with_compose(lines).first().stored.unwrap_err().why;
+        let refusal =
+            Host::with_compose(lines).and(ENV, "A=1\nB=$A").first().stored.unwrap_err().why;
         assert!(refusal.contains(why) && !refusal.contains("secret"), "{refusal}");
     }
     let built = Host::new(&[(FILE, "services: {etcd: {build: .}}")]);
