@@ -2,7 +2,7 @@
 //!
 //! The functions work on the bed that `HOSTS` names, so each bed has a test process of its own.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -119,6 +119,17 @@ pub(crate) fn outside() -> Command {
 /// Runs the script `static-pods`.
 pub(crate) fn static_pods(arguments: &[&str]) {
     succeed(script("static-pods", &folder()).args(arguments));
+}
+
+/// Runs the script `engines`.
+pub(crate) fn engines(arguments: &[&str]) {
+    succeed(script("engines", &folder()).args(arguments));
+}
+
+/// The versions of etcd that the hosts have as images. Members begin with the first.
+pub(crate) fn image_versions() -> [String; 2] {
+    let versions = fs::read_to_string(folder().join("versions")).unwrap();
+    versions.lines().map(str::to_owned).collect::<Vec<_>>().try_into().unwrap()
 }
 
 /// Asks again and again, until there is an answer.

@@ -63,6 +63,14 @@ pub(crate) fn leader(hosts: &[usize]) -> usize {
     wait_for("a leader", || hosts.iter().copied().find(|&host| status(host).is_leader))
 }
 
+pub(crate) fn make_leader(host: usize, members: &[usize]) {
+    let id = format!("{:x}", status(host).id);
+    wait_for(&format!("h{host} to lead"), || {
+        etcdctl(leader(members), &["move-leader", &id]);
+        status(host).is_leader.then_some(())
+    });
+}
+
 /// The quota that a member's `/metrics` show.
 pub(crate) fn quota(host: usize) -> u64 {
     let page = wait_for("the metrics", || {
@@ -75,9 +83,10 @@ pub(crate) fn quota(host: usize) -> u64 {
     value.unwrap().parse::<f64>().unwrap().to_string().parse().unwrap()
 }
 
-/// The ids of the etcd servers on a host. `etcd --version` is not a server.
+/// The ids of the etcd servers on a host. `etcd --version`, a gateway and a script named `etcd` are not servers.
 pub(crate) fn processes(host: usize) -> Vec<u32> {
-    let listed = run(host, "ps -C etcd -o pid=,stat=,args= | grep -v -e --version -e ' Z' || true");
+    let others = "-e --version -e ' Z' -e 'etcd gateway' -e ' /bin/bash '";
+    let listed = run(host, &format!("ps -C etcd -o pid=,stat=,args= | grep -v {others} || true"));
     listed.lines().map(|line| line.split_whitespace().next().unwrap().parse().unwrap()).collect()
 }
 

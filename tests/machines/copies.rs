@@ -10,7 +10,7 @@ use crate::recovery::assert_has;
 
 const ORIGINAL: usize = 5;
 const COPY: [usize; 3] = [1, 2, 3];
-const DESTROY: &str = "--destroy --allow-outage --confirm-destroy bed";
+pub(crate) const DESTROY: &str = "--destroy --allow-outage --confirm-destroy bed";
 
 pub(crate) fn run(layout: &Layout) {
     operator::adopt();

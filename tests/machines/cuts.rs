@@ -6,9 +6,9 @@ use crate::bed::{self, run, wait_for, write};
 use crate::cluster::{await_health, process, processes, quota, status, voters};
 use crate::layouts::{HostFile, Layout, QUOTA, Syntax};
 use crate::lifecycle::assert_is_like_its_peers;
-use crate::moves;
 use crate::operator::{self, Run, TOPOLOGY, assert_no_changes};
 use crate::writers::{Writers, connect, runtime};
+use crate::{engine, moves};
 
 #[derive(Clone, Copy, Debug)]
 enum Cut {
@@ -49,6 +49,7 @@ pub(crate) fn of_an_edit(layout: &Layout) {
             }
             if cuts.is_empty() {
                 assert!(round > 0, "no call was trapped");
+                assert_container_has_survived(layout, 3);
                 break;
             }
         }
@@ -71,6 +72,8 @@ pub(crate) fn of_a_replacement(layout: &Layout) {
         assert_is_like_its_peers(layout, new);
         assert_one_process(new);
         assert_eq!(processes(old), [0; 0]);
+        assert!(!moves::starts_at_boot(layout, old));
+        assert_container_has_survived(layout, new);
         assert!([old, new].iter().all(|&host| cuts.iter().any(|cut| cut.host == host)));
         for Interrupted { host, file } in &cuts {
             let before = if *host == old { &leaving } else { &spare };
@@ -135,6 +138,7 @@ pub(crate) fn set_traps(host: usize) {
     write(host, "/usr/local/sbin/trap", include_str!("trap"));
     let links = "for name in base64 sync mv systemctl; do ln -sf trap $name; done";
     run(host, &format!("cd /usr/local/sbin; chmod +x trap; {links}; rm -f /var/lib/trapped"));
+    run(host, "[ ! -e /usr/bin/docker ] || ln -sf trap /usr/local/sbin/docker");
 }
 
 /// Cuts at every trapped call, and repeats the command until a run finishes without one.
@@ -222,9 +226,17 @@ fn assert_is_whole(layout: &Layout, file: &HostFile, versions: [&HostFile; 2]) {
     assert!(is_stopped || versions.contains(&file), "neither old nor new: {file:?}\n{versions:?}");
 }
 
+/// The calls of Docker were cut too, and the restart policy is still the user's.
+fn assert_container_has_survived(layout: &Layout, host: usize) {
+    if layout.container.is_some() {
+        run(host, "grep '^docker ' /var/lib/trapped");
+        engine::assert_runs(layout, host);
+    }
+}
+
 /// A second etcd of a member fails at once on the first one's ports, so only its log can show it.
 fn assert_one_process(host: usize) {
     process(host);
-    let logs = "{ journalctl -q; cat /var/log/pods/*/etcd/*.log; } 2>/dev/null";
+    let logs = "{ journalctl -q; cat /var/log/pods/*/etcd/*.log /var/lib/docker/containers/*/*.log; } 2>/dev/null";
     assert_eq!(run(host, &format!("{logs} | grep '23[78].: bind: address already' || true")), "");
 }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use crate::bed::{run, write};
+use crate::engine::Container;
 
 /// One way to install etcd.
 #[derive(Debug, PartialEq)]
@@ -16,6 +17,7 @@ pub(crate) struct Layout {
     pub user: &'static str,
     /// The private key for clients. `HOST` stands for the host's name.
     key: &'static str,
+    pub container: Option<Container>,
 }
 
 /// How a file spells a setting.
@@ -34,6 +36,7 @@ pub(crate) const DEBIAN: Layout = Layout {
     data_dir: "/var/lib/etcd/default",
     user: "etcd",
     key: "/etc/etcd/server.key",
+    container: None,
 };
 
 pub(crate) const KUBESPRAY: Layout = Layout {
@@ -43,6 +46,7 @@ pub(crate) const KUBESPRAY: Layout = Layout {
     data_dir: "/var/lib/etcd",
     user: "root",
     key: "/etc/ssl/etcd/ssl/member-HOST-key.pem",
+    container: None,
 };
 
 pub(crate) const HARD_WAY: Layout = Layout {
@@ -52,6 +56,7 @@ pub(crate) const HARD_WAY: Layout = Layout {
     data_dir: "/var/lib/etcd",
     user: "root",
     key: "/etc/etcd/kubernetes-key.pem",
+    container: None,
 };
 
 pub(crate) const CONFIG_FILE: Layout = Layout {
@@ -61,6 +66,7 @@ pub(crate) const CONFIG_FILE: Layout = Layout {
     data_dir: "/data/etcd",
     user: "etcd",
     key: "/etc/etcd/server.key",
+    container: None,
 };
 
 pub(crate) const RPM: Layout =
@@ -73,6 +79,7 @@ pub(crate) const AUTOBASE: Layout = Layout {
     data_dir: "/var/lib/etcd",
     user: "etcd",
     key: "/etc/etcd/tls/server.key",
+    container: None,
 };
 
 pub(crate) const HARDENED: Layout =
@@ -85,7 +92,110 @@ pub(crate) const STATIC_PODS: Layout = Layout {
     data_dir: "/var/lib/etcd",
     user: "root",
     key: "/etc/kubernetes/pki/etcd/server.key",
+    container: None,
 };
+
+pub(crate) const COMPOSE: Layout = Layout {
+    name: "compose",
+    file: "/opt/etcd/compose.yaml",
+    data_dir: "/opt/etcd/data",
+    key: "/opt/etcd/certs/server.key",
+    container: Some(Container {
+        engine: "docker",
+        unit: None,
+        policy: "always",
+        image_file: Some("/opt/etcd/compose.yaml"),
+        mounts: &[("/opt/etcd/data", "/etcd-data"), ("/opt/etcd/certs", "/certs")],
+    }),
+    ..KUBESPRAY
+};
+
+pub(crate) const COMPOSE_BRIDGE: Layout = Layout {
+    name: "compose-bridge",
+    data_dir: "/var/lib/docker/volumes/etcd_data/_data",
+    container: Some(Container {
+        engine: "docker",
+        unit: None,
+        policy: "always",
+        image_file: Some("/opt/etcd/compose.yaml"),
+        mounts: &[
+            ("/var/lib/docker/volumes/etcd_data/_data", "/etcd-data"),
+            ("/opt/etcd/certs", "/certs"),
+        ],
+    }),
+    ..COMPOSE
+};
+
+/// Only Docker's own record has the settings.
+pub(crate) const DOCKER_RUN: Layout = Layout {
+    name: "docker-run",
+    file: "/var/lib/docker/containers/*/config.v2.json",
+    key: "/etc/ssl/etcd/server.key",
+    container: Some(Container {
+        engine: "docker",
+        unit: None,
+        policy: "always",
+        image_file: None,
+        mounts: &[("/var/lib/etcd", "/etcd-data"), ("/etc/ssl/etcd", "/certs")],
+    }),
+    ..HARD_WAY
+};
+
+pub(crate) const KUBESPRAY_DOCKER: Layout = Layout {
+    name: "kubespray-docker",
+    container: Some(Container {
+        engine: "docker",
+        unit: Some("etcd"),
+        policy: "on-failure",
+        image_file: Some("/usr/local/bin/etcd"),
+        mounts: &[],
+    }),
+    ..KUBESPRAY
+};
+
+pub(crate) const PODMAN_UNIT: Layout = Layout {
+    name: "podman-unit",
+    file: "/etc/etcd/etcd.env",
+    data_dir: "/srv/etcd",
+    key: "/etc/ssl/etcd/server.key",
+    container: Some(Container {
+        engine: "podman",
+        unit: Some("etcd-member"),
+        policy: "no",
+        image_file: Some("/etc/systemd/system/etcd-member.service"),
+        mounts: COREOS_MOUNTS,
+    }),
+    ..KUBESPRAY
+};
+
+pub(crate) const QUADLET: Layout = Layout {
+    name: "quadlet",
+    container: Some(Container {
+        engine: "podman",
+        unit: Some("etcd"),
+        policy: "no",
+        image_file: Some("/etc/containers/systemd/etcd.container"),
+        mounts: COREOS_MOUNTS,
+    }),
+    ..PODMAN_UNIT
+};
+
+pub(crate) const FLATCAR: Layout = Layout {
+    name: "flatcar",
+    file: "/etc/systemd/system/etcd-member.service.d/20-cluster.conf",
+    container: Some(Container {
+        engine: "docker",
+        unit: Some("etcd-member"),
+        policy: "no",
+        image_file: Some("/usr/lib/systemd/system/etcd-member.service"),
+        mounts: COREOS_MOUNTS,
+    }),
+    user: "etcd",
+    ..PODMAN_UNIT
+};
+
+const COREOS_MOUNTS: &[(&str, &str)] =
+    &[("/srv/etcd", "/var/lib/etcd"), ("/etc/ssl/etcd", "/etc/ssl/certs")];
 
 /// The quota with which every layout begins, and a larger one.
 pub(crate) const QUOTA: u64 = 4 << 30;
@@ -100,6 +210,22 @@ pub(crate) struct HostFile {
 }
 
 impl Layout {
+    pub(crate) fn container(&self) -> &Container {
+        self.container.as_ref().unwrap()
+    }
+
+    pub(crate) fn needs_micromamba(&self) -> bool {
+        [STATIC_PODS, PODMAN_UNIT, QUADLET].contains(self)
+    }
+
+    /// A path on the host, as etcd sees it.
+    pub(crate) fn inside(&self, path: &str) -> String {
+        let mut mounts = self.container.iter().flat_map(|container| container.mounts);
+        mounts
+            .find_map(|(outside, inside)| Some(format!("{inside}{}", path.strip_prefix(outside)?)))
+            .unwrap_or_else(|| path.to_owned())
+    }
+
     pub(crate) fn key(&self, host: usize) -> String {
         self.key.replace("HOST", &format!("h{host}"))
     }

@@ -5,7 +5,7 @@ use crate::cluster::{
     self, await_health, endpoint, leader, process, processes, quota, started, voters,
 };
 use crate::layouts::{HostFile, Layout, QUOTA, RAISED_QUOTA, Syntax};
-use crate::operator::{self, TOPOLOGY, apply, assert_no_changes, etcdplan, plan};
+use crate::operator::{self, Output, TOPOLOGY, apply, assert_no_changes, etcdplan, plan};
 use crate::writers::Writers;
 
 pub(crate) fn run(layout: &Layout) {
@@ -21,7 +21,7 @@ pub(crate) fn run(layout: &Layout) {
     writers.verify(&members);
 }
 
-fn the_cluster_is_adopted() {
+pub(crate) fn the_cluster_is_adopted() {
     operator::adopt();
     assert_eq!(operator::topology()["driver"]["kind"], "ssh");
     assert_no_changes();
@@ -48,7 +48,7 @@ fn a_dead_member_is_replaced(layout: &Layout) {
 }
 
 /// Replaces a member by a spare host, and leaves the other members alone.
-fn replace(layout: &Layout, old: usize, new: usize) {
+pub(crate) fn replace(layout: &Layout, old: usize, new: usize) -> Output {
     let mut members = operator::hosts();
     members.retain(|&host| host != old);
     let others = |hosts: &[usize]| -> Vec<_> {
@@ -56,12 +56,13 @@ fn replace(layout: &Layout, old: usize, new: usize) {
     };
     let (before, spare) = (others(&members), layout.settings(new));
     operator::replace(old, new);
-    apply("", 0);
+    let output = apply("", 0);
     assert_eq!(others(&members), before);
     members.push(new);
     assert_eq!(voters(new), members);
     assert_is_like_its_peers(layout, new);
     assert_keeps(&spare, &layout.settings(new));
+    output
 }
 
 pub(crate) fn assert_is_like_its_peers(layout: &Layout, host: usize) {
@@ -78,7 +79,7 @@ pub(crate) fn assert_is_like_its_peers(layout: &Layout, host: usize) {
     for (flag, value) in [
         ("quota-backend-bytes", QUOTA.to_string()),
         ("advertise-client-urls", endpoint(host)),
-        ("key-file", layout.key(host)),
+        ("key-file", layout.inside(&layout.key(host))),
     ] {
         let is_set = |line: &str| line.contains(&syntax.spell(flag)) && line.contains(&value);
         assert!(text.lines().any(is_set), "{} lacks {flag}:\n{text}", layout.file);
@@ -98,7 +99,7 @@ pub(crate) fn assert_is_like_its_peers(layout: &Layout, host: usize) {
 /// A file that the spare host had keeps its owner, its mode, and each line that does not set up etcd.
 fn assert_keeps(before: &HostFile, after: &HostFile) {
     assert!(before.access.is_empty() || before.access == after.access, "{before:?} {after:?}");
-    let may_change = ["ExecStart=", "ETCD_NAME=", "localhost:2379"];
+    let may_change = ["ExecStart=", "ETCD_NAME=", "ETCD_INITIAL_CLUSTER=", "localhost:2379"];
     for line in before.text.lines().filter(|line| !may_change.iter().any(|it| line.contains(it))) {
         assert!(after.text.lines().any(|kept| kept == line), "lost `{line}`:\n{}", after.text);
     }

@@ -19,9 +19,12 @@ mod bed;
 mod certificates;
 mod claims;
 mod cluster;
+mod container_refusals;
+mod containers;
 mod copies;
 mod cuts;
 mod downgrades;
+mod engine;
 mod hard_recoveries;
 mod hardened;
 mod interruptions;
@@ -56,7 +59,8 @@ use tokio::time::Instant;
 
 use bed::Bed;
 use layouts::{
-    AUTOBASE, CONFIG_FILE, DEBIAN, HARD_WAY, HARDENED, KUBESPRAY, Layout, RPM, STATIC_PODS,
+    AUTOBASE, COMPOSE, COMPOSE_BRIDGE, CONFIG_FILE, DEBIAN, DOCKER_RUN, FLATCAR, HARD_WAY,
+    HARDENED, KUBESPRAY, KUBESPRAY_DOCKER, Layout, PODMAN_UNIT, QUADLET, RPM, STATIC_PODS,
 };
 
 /// A story, and the layouts on which it is told. Each pair is a trial named `story::layout`.
@@ -69,6 +73,12 @@ struct Story {
 
 /// The slowest come first, so that the others run beside them.
 const STORIES: &[Story] = &[
+    Story {
+        name: "containers",
+        run: containers::life,
+        by_default: &[COMPOSE],
+        by_name: &[KUBESPRAY_DOCKER, PODMAN_UNIT],
+    },
     Story { name: "tasks", run: |_| tasks(stories::EVERYDAY), by_default: &[DEBIAN], by_name: &[] },
     Story { name: "everything", run: hardened::run, by_default: &[HARDENED], by_name: &[] },
     Story { name: "logins", run: |_| logins::run(), by_default: &[HARDENED], by_name: &[] },
@@ -163,13 +173,13 @@ const STORIES: &[Story] = &[
         name: "cut-edit",
         run: cuts::of_an_edit,
         by_default: &[],
-        by_name: &[KUBESPRAY, HARD_WAY, CONFIG_FILE, STATIC_PODS],
+        by_name: &[KUBESPRAY, HARD_WAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
     },
     Story {
         name: "cut-replacement",
         run: cuts::of_a_replacement,
         by_default: &[],
-        by_name: &[KUBESPRAY, HARD_WAY, CONFIG_FILE, STATIC_PODS],
+        by_name: &[KUBESPRAY, HARD_WAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
     },
     Story {
         name: "move",
@@ -214,6 +224,18 @@ const STORIES: &[Story] = &[
         by_default: &[],
         by_name: &[KUBESPRAY, HARD_WAY, STATIC_PODS],
     },
+    Story {
+        name: "container-basics",
+        run: containers::basics,
+        by_default: &[],
+        by_name: &[COMPOSE_BRIDGE, DOCKER_RUN, FLATCAR, QUADLET],
+    },
+    Story {
+        name: "container-refusals",
+        run: container_refusals::run,
+        by_default: &[],
+        by_name: &[COMPOSE],
+    },
     Story { name: "unusual-hosts", run: unusual_hosts::run, by_default: &[DEBIAN], by_name: &[] },
     Story { name: "ansible", run: ansible::run, by_default: &[], by_name: &[KUBESPRAY] },
 ];
@@ -225,7 +247,7 @@ fn main() {
     let mut arguments = Arguments::from_args();
     // A bed mostly waits, so run more of them than there are cores.
     arguments.test_threads.get_or_insert(3);
-    let (inside, has_kubelet) = (env::var(TRIAL).ok(), has_kubelet());
+    let (inside, has_micromamba) = (env::var(TRIAL).ok(), has_micromamba());
     let (is_chosen, shows_output) = (arguments.filter.is_some(), arguments.nocapture);
     let mut trials = Vec::new();
     for story in STORIES {
@@ -235,19 +257,19 @@ fn main() {
                 return (story.run)(layout);
             }
             let is_wanted = is_chosen || story.by_default.contains(layout);
-            let can_run = has_kubelet || *layout != STATIC_PODS;
+            let can_run = has_micromamba || !layout.needs_micromamba();
             let trial = Trial::test(name.clone(), move || run(&name, layout, shows_output));
             trials.push(trial.with_ignored_flag(!is_wanted || !can_run));
         }
     }
-    if !has_kubelet {
-        println!("Static pods are ignored: they need micromamba and x86-64.");
+    if !has_micromamba {
+        println!("Static pods and podman are ignored: they need micromamba and x86-64.");
         trials.push(Trial::test(stories::WITH_KUBELET, || Ok(())).with_ignored_flag(true));
     }
     libtest_mimic::run(&arguments, trials).exit();
 }
 
-fn has_kubelet() -> bool {
+fn has_micromamba() -> bool {
     cfg!(target_arch = "x86_64") && Command::new("micromamba").arg("--version").output().is_ok()
 }
 
@@ -283,7 +305,7 @@ fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
 /// The first `count` of an operator's tasks on Debian's layout. Each one builds on the previous one.
 fn tasks(count: usize) {
     for (name, story) in &stories::ALL[..count] {
-        if *name != stories::WITH_KUBELET || has_kubelet() {
+        if *name != stories::WITH_KUBELET || has_micromamba() {
             println!("== {name}");
             story();
         }

@@ -164,10 +164,10 @@ pub(crate) fn assert_has_moved(
     assert_eq!((status(new).id, quota(new)), (id, QUOTA));
     let log = log.map_or_else(|| format!("{data_dir}/member/wal"), str::to_owned);
     let open = bed::run(new, &format!("ls -l /proc/{}/fd", process(new)));
-    assert!(open.contains(&format!("{log}/0000")), "{open}");
+    assert!(open.contains(&layout.inside(&format!("{log}/0000"))), "{open}");
     let foreign = format!("find {data_dir} '{log}' ! -user {user} -o -name '*.partial'");
     assert_eq!(bed::run(new, &format!("{foreign} | grep -v member\\\\.[mo] || true")), "");
-    assert!(layout.settings(new).text.contains(&layout.key(new)));
+    assert!(layout.settings(new).text.contains(&layout.inside(&layout.key(new))));
     assert!(starts_at_boot(layout, new) && !starts_at_boot(layout, old));
     assert_eq!(processes(old), [0; 0]);
     bed::run(old, &format!("cd {data_dir}; test -s member.moved-away/snap/db -a ! -e member"));
@@ -175,7 +175,9 @@ pub(crate) fn assert_has_moved(
 }
 
 pub(crate) fn starts_at_boot(layout: &Layout, host: usize) -> bool {
-    if layout.syntax == Syntax::Manifest {
+    if let Some(container) = &layout.container {
+        container.starts_at_boot(host)
+    } else if layout.syntax == Syntax::Manifest {
         !layout.settings(host).text.is_empty()
     } else {
         bed::run(host, "systemctl is-enabled etcd || true") == "enabled\n"

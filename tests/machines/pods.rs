@@ -1,8 +1,6 @@
 //! What only static pods have: versions as image tags, and a folder in which every file is a manifest.
 
-use std::fs;
-
-use crate::bed::{self, folder};
+use crate::bed;
 use crate::cluster::{process, status, voters};
 use crate::layouts::{HostFile, Layout};
 use crate::lifecycle::assert_is_like_its_peers;
@@ -12,8 +10,8 @@ use crate::writers::Writers;
 pub(crate) fn run(layout: &Layout) {
     let writers = Writers::start();
     operator::adopt();
-    let versions = fs::read_to_string(folder().join("versions")).unwrap();
-    let (old, new) = versions.trim().split_once('\n').unwrap();
+    let versions = bed::image_versions();
+    let [old, new] = versions.each_ref().map(String::as_str);
     operator::edit(|topology| topology["cluster"]["version"] = new.into());
     a_missing_image_is_refused(layout, new);
     the_image_tag_is_raised(layout, old, new);

@@ -3,8 +3,8 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::bed::{address, cut, run, wait_for};
-use crate::cluster::{await_health, etcdctl, leader, status, voters};
+use crate::bed::{address, cut, run};
+use crate::cluster::{await_health, make_leader, voters};
 use crate::layouts::Layout;
 use crate::operator::{self, Run, TOPOLOGY, etcdplan, plan};
 use crate::recovery::{assert_has, put};
@@ -24,11 +24,8 @@ pub(crate) fn story(_: &Layout) {
 
 fn hidden_hosts_are_not_lost() {
     println!("== a hidden host");
-    let (all, new) = ([1, 2, 3], format!("{:x}", status(2).id));
-    wait_for("h2 to lead", || {
-        etcdctl(leader(&all), &["move-leader", &new]);
-        status(2).is_leader.then_some(())
-    });
+    let all = [1, 2, 3];
+    make_leader(2, &all);
     route(3, "add", OPERATOR);
     operator::replace(3, 4);
     assert_ne!(Run::start(&format!("apply -f {TOPOLOGY} --yes")).finish().code, Some(0));
