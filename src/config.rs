@@ -31,6 +31,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use compose::{ComposeProject, ComposeService};
+pub(crate) use container::existing::{ContainerCommand, is_etcd};
 pub(crate) use container::{ContainerSpec, Engine, Volume};
 pub(crate) use flags::of_process;
 pub(crate) use host_files::{File, FileEdit, Files};

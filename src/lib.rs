@@ -82,7 +82,7 @@
 //! | `diagnosis/` | the verdicts of `doctor` |
 //! | `safety/` | every rule about one step |
 //! | `evidence/` | what was seen besides the member list |
-//! | `config/` | etcd's configuration on a host: units, pods and files |
+//! | `config/` | etcd's configuration on a host: units, pods, containers and files |
 //! | `topology/` | the topology file |
 //! | `cluster/` | members, steps, observations, and the model of a cluster |
 //! | `base/` | findings and their codes, exit codes, URLs, versions, amounts and text |
@@ -125,6 +125,7 @@
 //! | | How does it log in, and become root? | `machines/ssh/login.rs` |
 //! | | How does a connection go through ssh? | `etcd/network.rs`, `machines/ssh/tunnels.rs` |
 //! | | Which certificate is read from a host? | `machines/ssh/gateway.rs`, `evidence/hosts/tls_files.rs` |
+//! | | What makes a container, and where is its data? | `machines/ssh/probe/containers.rs` |
 //! | | Which commands start and stop etcd? | `machines/scripts/start/`, `machines/scripts/stop/` |
 //! | `doctor` | How is speed measured, and space? | `etcd/examine.rs`, `storage/keyspace.rs` |
 //! | | Which limits apply? | `diagnosis/` |

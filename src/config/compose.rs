@@ -51,8 +51,6 @@ pub(crate) struct ComposeProject {
 #[derive(Clone, Debug)]
 pub(crate) struct ComposeService {
     pub name: String,
-    /// The restart policy, as `docker update --restart` takes it.
-    pub restart: String,
     /// It may be incomplete if `stored` is an error.
     pub container: ContainerSpec,
     pub stored: Result<Stored, NotUnderstood>,
@@ -94,7 +92,6 @@ impl ComposeProject {
             let etcd = Etcd::read(&model, service, &disk);
             services.push(ComposeService {
                 name: service.name.clone(),
-                restart: service.restart(),
                 container: service.container(&model, &mut Vec::new()),
                 faults: etcd.as_ref().map(|etcd| etcd.faults.clone()).unwrap_or_default(),
                 stored: etcd.map(|etcd| etcd.stored),
@@ -143,6 +140,17 @@ impl ComposeProject {
         }
         serde_yaml::to_string(&map_strings(&Value::Object(root), &mut escaped))
             .map_err(|_| service.refusal("cannot be written as YAML"))
+    }
+
+    /// The options with which `docker compose` finds exactly this project.
+    pub(crate) fn options(&self) -> Vec<String> {
+        let mut options = vec![
+            format!("--project-name={}", self.name),
+            format!("--project-directory={}", self.directory),
+        ];
+        options.extend(self.files.iter().map(|file| format!("--file={file}")));
+        options.extend(self.env_files.iter().map(|file| format!("--env-file={file}")));
+        options
     }
 
     fn variables(&self, disk: &DiskOverlay) -> Result<Variables, NotUnderstood> {

@@ -1,5 +1,7 @@
 //! A container of Docker or podman, as a unit, a compose file or the engine describes it.
 
+pub(super) mod existing;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +14,8 @@ use crate::config::Mount;
     Debug,
     PartialEq,
     Eq,
+    PartialOrd,
+    Ord,
     Hash,
     Serialize,
     Deserialize,

@@ -13,6 +13,8 @@ use std::{fmt, mem};
 pub(crate) struct Files {
     /// The regular files that each pattern matches, sorted bytewise by path.
     matches: BTreeMap<String, Vec<File>>,
+    /// The paths of files that the host has yet to get.
+    assumed: BTreeSet<String>,
     lacking: Mutex<BTreeSet<String>>,
 }
 
@@ -44,7 +46,7 @@ impl Files {
 
     /// The file at this path, by whichever pattern it was fetched.
     pub(crate) fn fetched(&self, path: &str) -> Option<&File> {
-        self.matches.values().flatten().find(|file| file.path == path)
+        self.matches.values().flatten().find(|file| file.path == path && !self.is_assumed(path))
     }
 
     /// The files that a pattern of the shell matches. `*` does not match a leading dot.
@@ -67,6 +69,16 @@ impl Files {
     /// The patterns that were requested since the last call, and have not been fetched.
     pub(crate) fn take_lacking(&mut self) -> BTreeSet<String> {
         mem::take(self.lacking.get_mut().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Lets [`get`](Self::get) find a file that the host does not have.
+    pub(crate) fn assume(&mut self, file: File) {
+        self.assumed.insert(file.path.clone());
+        self.insert(Self::literal(&file.path), vec![file]);
+    }
+
+    pub(crate) fn is_assumed(&self, path: &str) -> bool {
+        self.assumed.contains(path)
     }
 
     pub(crate) fn insert(&mut self, pattern: String, mut files: Vec<File>) {

@@ -19,7 +19,20 @@ fn places() -> Vec<Host> {
         let unit = format!("# before\nEnvironmentFile=/e\nExecStart={command}\n# after");
         Host::with_unit(&unit).and("/e", &format!("# before\n{text}\n# after\n"))
     };
+    let with_script =
+        |command: &str| with_file("/s", "").and("/s", &format!("#!/bin/sh\n{command}\n# after\n"));
+    let quadlet = |line: &str| {
+        let text = format!("[Container]\nImage=etcd\n{line}\n# after\n");
+        Host::new(&[("/etc/containers/systemd/etcd.container", &text)])
+    };
     vec![
+        with_file("docker run -e ETCD_NAME=old etcd", ""),
+        with_file("docker run --env=ETCD_NAME=${N} etcd", "N=old"),
+        with_file("sh -c 'podman run etcd etcd --name old'", ""),
+        with_script("docker run -e ETCD_NAME=old etcd"),
+        with_script("docker run etcd etcd --name=\"old\" \"$@\""),
+        quadlet("Environment=ETCD_NAME=old"),
+        quadlet("Exec=etcd --name old"),
         with_file("etcd", "ETCD_NAME=old"),
         with_file("etcd", "ETCD_NAME='old'"),
         with_file("etcd", " ETCD_NAME=\"old\" "),
@@ -56,6 +69,8 @@ proptest! {
             Host::with_unit(&format!("ExecStart=sh -c 'etcd {text}'")),
             Host::with_unit("EnvironmentFile=/e\nExecStart=etcd $N").and("/e", &format!("N={text}")),
             Host::with_unit("EnvironmentFile=/e\nExecStart=sh -c ${N}").and("/e", &format!("N=etcd {text}")),
+            Host::with_unit(&format!("ExecStart=docker run {text} etcd")),
+            Host::with_unit("ExecStart=docker run --env-file /e etcd").and("/e", &text),
             Host::with_unit("ExecStart=etcd --config-file /c").and("/c", &text),
         ] {
             if host.service().unwrap().etcd.is_ok() && host.write(&[write]).is_ok() {

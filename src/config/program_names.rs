@@ -1,7 +1,7 @@
 //! Distinguishes etcd from other programs by their names.
 
-use crate::config::File;
 use crate::config::disk_overlay::file_name;
+use crate::config::{Engine, File};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Program {
@@ -33,6 +33,24 @@ impl Program {
 /// Whether this first argument makes etcd a proxy, which is not a member.
 pub(super) fn is_proxy(argument: &str) -> bool {
     matches!(argument, "gateway" | "grpc-proxy")
+}
+
+/// The engine that a program is. podman's package for Docker's users installs a script called `docker`.
+pub(super) fn engine(path: &str, file: Option<&File>) -> Option<Engine> {
+    let named = file_name(path).parse().ok()?;
+    let Some(file) = file else { return Some(named) };
+    let mut words = script(file).into_iter().flat_map(rough_words).chain([file.real_path.as_str()]);
+    Some(if words.any(|word| file_name(word) == "podman") { Engine::Podman } else { named })
+}
+
+/// Whether an image is etcd itself: `etcd`, `etcd-arm64` and `mirrored-coreos-etcd`, but not `etcd-backup`.
+pub(super) fn is_etcd_image(image: &str) -> bool {
+    let name = file_name(image).split([':', '@']).next().unwrap_or_default();
+    let is_platform =
+        |part: &&str| matches!(*part, "amd64" | "arm" | "arm64" | "ppc64le" | "s390x");
+    let origins = ["mirrored", "hardened", "coreos", "bitnami", "docker"];
+    let parts = name.split('-').skip_while(|part| origins.contains(part));
+    is_etcd(&parts.filter(|part| !is_platform(part)).collect::<Vec<_>>().join("-"))
 }
 
 /// The text of a program that is a script.

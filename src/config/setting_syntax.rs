@@ -26,10 +26,33 @@ pub(crate) enum Syntax {
     EnvironmentFile,
     /// `Environment=ETCD_NAME=m1` in a unit or a drop-in.
     Environment,
-    /// `--name=m1` in `ExecStart=`.
+    /// `--name=m1` in `ExecStart=`, or in a quadlet's `Exec=`.
     ExecStart,
     /// `ETCD_NAME=m1` before the program in `ExecStart=`, after `env` or `sh -c`.
     Assignment,
+    /// `--name=m1` in a script that runs a container.
+    Script,
+    /// `ETCD_NAME=m1` in a file that `--env-file` names, which has no quotes.
+    EnvFile,
+    /// `--env ETCD_NAME=m1` in `ExecStart=`.
+    EnvOption,
+    /// `--env ETCD_NAME=m1` in a script.
+    ScriptEnvOption,
+    /// `Environment=ETCD_NAME=m1` in the `[Container]` section of a quadlet.
+    QuadletEnvironment,
+    /// The image in `docker run` or `podman run`.
+    Image,
+    /// `Image=` in a quadlet.
+    QuadletImage,
+    /// `TAG=v3.6.0`, where the image is `etcd:${TAG}`.
+    ImageTag {
+        /// The variable.
+        name: String,
+        /// The part of the image before it.
+        prefix: String,
+        /// How the variable is set.
+        syntax: Box<Self>,
+    },
     /// `NAME=m1`, where `ExecStart=` has `--name=${NAME}`.
     Variable {
         /// The variable.
@@ -56,6 +79,8 @@ pub(crate) enum Syntax {
     ComposeVariable,
     /// `ETCD_NAME=m1` in a file that `env_file` of a compose service names.
     ComposeEnvFile,
+    /// A flag or a variable of an existing container, which no file describes.
+    Engine,
 }
 
 impl Place {
@@ -79,11 +104,25 @@ impl Syntax {
             Self::Environment => format!("Environment={}", in_unit(&format!("{key}={value}"))),
             Self::ExecStart => format!("{flag}={}", in_unit(&unexpanded)),
             Self::Assignment => format!("{key}={}", in_unit(&unexpanded)),
+            Self::Script => format!("{flag}={}", Quoting::ShellWord.word(Quote::None, value)),
+            Self::EnvFile => format!("{key}={value}"),
+            Self::EnvOption => format!("--env {key}={}", in_unit(&unexpanded)),
+            Self::ScriptEnvOption => {
+                format!("--env {key}={}", Quoting::ShellWord.word(Quote::None, value))
+            }
+            Self::QuadletEnvironment => Self::Environment.line(key, &unexpanded),
+            Self::Image => value.to_owned(),
+            Self::QuadletImage => format!("Image={value}"),
+            Self::ImageTag { name, prefix, syntax } => match value.strip_prefix(prefix) {
+                Some(tag) => syntax.line(&Key::from_variable(name), tag),
+                None => value.to_owned(),
+            },
             Self::Variable { name, syntax } => syntax.line(&Key::from_variable(name), value),
             Self::FlagInVariable { name, syntax } => {
                 let flags = format!("... {flag}={}", Quoting::SplitWord.word(Quote::None, value));
                 syntax.line(&Key::from_variable(name), &flags)
             }
+            Self::Engine => format!("{key}={value}"),
             Self::ConfigFile => keys::line(key, value),
             Self::Manifest if *key == Key::IMAGE => format!("image: {}", yaml::string(value)),
             Self::Manifest if *key == Key::STARTUP_FAILURES => {
@@ -104,7 +143,9 @@ impl Syntax {
     /// The variable that `ExecStart=` takes the setting from.
     pub(super) fn variable(&self) -> Option<&str> {
         match self {
-            Self::Variable { name, .. } | Self::FlagInVariable { name, .. } => Some(name),
+            Self::Variable { name, .. }
+            | Self::FlagInVariable { name, .. }
+            | Self::ImageTag { name, .. } => Some(name),
             _ => None,
         }
     }

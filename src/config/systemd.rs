@@ -1,10 +1,12 @@
 //! Reads and edits the systemd unit that runs etcd, with its drop-ins and environment files.
 
+pub(super) mod container;
 mod environment;
 mod environment_file;
 mod exec_start;
 pub(super) mod manager;
 pub(super) mod sandbox;
+mod script;
 pub(super) mod service;
 mod shell;
 mod specifiers;

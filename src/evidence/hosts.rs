@@ -4,6 +4,7 @@
 mod boot;
 mod certificate;
 mod changes;
+mod container;
 mod drift;
 mod facts;
 mod readiness;
@@ -19,6 +20,7 @@ use crate::cluster::member::{MemberId, Name};
 pub(crate) use boot::BootFacts;
 pub(crate) use certificate::Certificate;
 pub(crate) use changes::{MemberChanges, SettingChange};
+pub(crate) use container::{Compose, Container, Standalone, Unsupported};
 pub(crate) use drift::{Drift, covers, has_other_scheme, variables};
 pub(crate) use facts::{
     DataDirectory, DataState, HostFacts, HostIdentity, LackingTools, Owner, RunningEtcd,

@@ -14,6 +14,7 @@ use std::fmt;
 
 use crate::base::text::Text;
 use crate::cluster::op::Op;
+use crate::evidence::hosts::HostFacts;
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
@@ -132,6 +133,13 @@ impl Script {
 /// The shell functions that a probe calls.
 pub(super) fn probe_functions() -> String {
     Part::joined(&parts::PROBE)
+}
+
+/// The assignments that the guards of a stop need, so that a probe can call them.
+pub(super) fn guard_variables(facts: &HostFacts) -> String {
+    let mut all = variables::of_runner(Some(&Runner::of(&facts.supervisor, false)));
+    all.push(("DATA_DIR", facts.data.path.clone()));
+    all.iter().map(|(name, value)| format!("{name}={}", quote(value))).collect::<Vec<_>>().join(" ")
 }
 
 /// Quotes a value for the shell. A single quote must be escaped outside the quotes.

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{Hosts, MemberChanges};
 use crate::machines::Terminal;
@@ -111,7 +112,8 @@ impl SshDriver {
     /// Probes the host of a job, and finds the job's member there.
     async fn probe(&self, job: &Job) -> Result<Probed<'_>, Finding> {
         let found = self.gathered.hosts.of_job(job).and_then(|site| site.facts().ok());
-        let template = self.gathered.templates.get(&job.member).filter(|_| job.starts());
+        let arrives = job.starts() || matches!(job.op(), Op::Restore { .. });
+        let template = self.gathered.templates.get(&job.member).filter(|_| arrives);
         let target = Target::of_job(job, &self.topology, found);
         let mut probed = Box::pin(Probed::find(&self.client, target, template)).await?;
         // The listeners were planned with these addresses.

@@ -20,7 +20,7 @@ use crate::plan::job::Job;
 
 pub(crate) use inheritance::SettingsSource;
 pub(crate) use listeners::{LISTENERS, urls};
-use renaming::Renaming;
+pub(crate) use renaming::Renaming;
 
 /// The settings that etcd reads only at a member's first start. `ETCD_INITIAL_ELECTION_TICK_ADVANCE` has the
 /// same prefix, but is read at every start.
@@ -66,8 +66,8 @@ impl StartSettings {
         let asked = job.entry.iter().flat_map(variables).map(|(key, _)| key).collect();
         let mut wanted =
             Self { values, asked, peer_syntax: model.and_then(SettingsSource::syntax) };
-        if matches!(facts.supervisor, Supervisor::Kubelet(_)) {
-            wanted.add_pod_settings(job, facts);
+        if facts.supervisor.mounts().is_some() {
+            wanted.add_container_settings(job, facts);
         }
         wanted
     }
@@ -102,7 +102,7 @@ impl StartSettings {
         changes.collect()
     }
 
-    fn add_pod_settings(&mut self, job: &Job, facts: &HostFacts) {
+    fn add_container_settings(&mut self, job: &Job, facts: &HostFacts) {
         let effective = self.effective(facts);
         let failures =
             effective.get(&Key::STARTUP_FAILURES).and_then(|value| value.parse::<u32>().ok());
@@ -156,13 +156,13 @@ fn translate_directories(values: &mut Values, facts: &HostFacts) {
     {
         path.clone_from(own);
     }
-    let Supervisor::Kubelet(kubelet) = &facts.supervisor else { return };
+    let Some(mounts) = facts.supervisor.mounts() else { return };
     for key in [Key::DATA_DIR, Key::WAL_DIR] {
         let Some(path) = values.get_mut(&key).filter(|value| Some(&**value) != stored.get(&key))
         else {
             continue;
         };
-        if let Some(inside) = Mount::in_container(&kubelet.mounts, path) {
+        if let Some(inside) = Mount::in_container(mounts, path) {
             *path = inside;
         }
     }
@@ -191,9 +191,9 @@ pub(crate) fn is_same_image(listed: &str, named: &str) -> bool {
     if let Some((_, digest)) = named.split_once('@') {
         return listed.ends_with(digest);
     }
-    listed
-        .strip_suffix(named)
-        .is_some_and(|registry| ["", "docker.io/", "docker.io/library/"].contains(&registry))
+    listed.strip_suffix(named).is_some_and(|registry| {
+        ["", "docker.io/", "docker.io/library/", "localhost/"].contains(&registry)
+    })
 }
 
 /// The files that etcd reads at its start, with their host paths. Files inside a container image are omitted.
@@ -222,17 +222,26 @@ pub(crate) fn names_a_file(key: &Key) -> bool {
 pub(crate) const fn is_flag(syntax: &Syntax) -> bool {
     use Syntax::{Assignment, ConfigFile, Environment, EnvironmentFile, ManifestVariable};
     match syntax {
+        Syntax::EnvFile
+        | Syntax::EnvOption
+        | Syntax::ScriptEnvOption
+        | Syntax::QuadletEnvironment
+        | Syntax::Image
+        | Syntax::QuadletImage
+        | Syntax::ImageTag { .. }
+        | EnvironmentFile
+        | Environment
+        | Assignment
+        | ConfigFile
+        | Syntax::ComposeVariable
+        | Syntax::ComposeEnvFile
+        | Syntax::Engine
+        | ManifestVariable => false,
         Syntax::ExecStart
+        | Syntax::Script
         | Syntax::Variable { .. }
         | Syntax::FlagInVariable { .. }
         | Syntax::Compose
         | Syntax::Manifest => true,
-        EnvironmentFile
-        | Environment
-        | Assignment
-        | ConfigFile
-        | ManifestVariable
-        | Syntax::ComposeVariable
-        | Syntax::ComposeEnvFile => false,
     }
 }

@@ -21,8 +21,7 @@ use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::cluster::survey::same_beginning;
 use crate::evidence::hosts::{
-    DataState, Drift, HostFacts, HostSection, Hosts, MemberChanges, SettingChange, Site,
-    Supervisor, unchecked,
+    DataState, Drift, HostFacts, HostSection, Hosts, MemberChanges, SettingChange, Site, unchecked,
 };
 use crate::evidence::recording::Recording;
 use crate::plan::document::Document;
@@ -86,11 +85,9 @@ pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberCh
             }
         };
         if !changes.is_empty() && plan.topology.host.settings == SettingsPolicy::Write {
-            let pod = reviewer
-                .facts(job)
-                .ok()
-                .filter(|facts| matches!(facts.supervisor, Supervisor::Kubelet(_)));
-            let data_dir = pod.filter(|_| job.is_new()).map(|facts| facts.data.path.clone());
+            let contained =
+                reviewer.facts(job).ok().filter(|facts| facts.supervisor.mounts().is_some());
+            let data_dir = contained.filter(|_| job.is_new()).map(|facts| facts.data.path.clone());
             let (member, host) = (job.member.clone(), job.place().host.clone());
             review.settings.push(MemberChanges { member, host, data_dir, changes });
         }
@@ -249,11 +246,19 @@ impl Reviewer<'_> {
         let mut members = BTreeSet::new();
         let last =
             self.jobs.iter().rev().filter(|job| job.keeps_down() && members.insert(&job.member));
-        let findings = last.filter_map(|job| match self.facts(job) {
-            Ok(facts) => checks::stays_down(job, facts, self.plan.purpose()),
-            Err(why) => Some(unchecked(&why)),
+        let comes_back = |job: &Job| {
+            self.jobs.iter().any(|later| {
+                later.step > job.step && later.starts() && later.place().host == job.origin().host
+            })
+        };
+        let findings = last.flat_map(|job| match self.facts(job) {
+            Ok(facts) => [
+                checks::stays_down(job, facts, self.plan.purpose()),
+                checks::compose_would_start(job, facts).filter(|_| !comes_back(job)),
+            ],
+            Err(why) => [Some(unchecked(&why)), None],
         });
-        findings.collect()
+        findings.flatten().collect()
     }
 
     fn of_start(
@@ -351,6 +356,8 @@ fn as_warning(code: &'static str, finding: Finding) -> Finding {
     Finding { severity: Severity::Warning, code: code.into(), ..finding }
 }
 
+#[cfg(test)]
+mod container_tests;
 #[cfg(test)]
 mod fixture;
 #[cfg(test)]

@@ -62,18 +62,6 @@ impl Definition {
         }
         container
     }
-
-    pub(super) fn restart(&self) -> String {
-        let Some(policy) = self.get("deploy").get("restart_policy") else {
-            return self.get("restart").as_str().unwrap_or("no").to_owned();
-        };
-        match (text_of(policy, "condition").as_deref(), text_of(policy, "max_attempts")) {
-            (None | Some("none"), _) => "no".to_owned(),
-            (Some("any"), _) => "always".to_owned(),
-            (Some("on-failure"), Some(attempts)) => format!("on-failure:{attempts}"),
-            (Some(condition), _) => condition.to_owned(),
-        }
-    }
 }
 
 fn attach(

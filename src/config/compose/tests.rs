@@ -239,7 +239,7 @@ secrets: {key: {file: k}}
     let template = project.template("etcd", &files).unwrap();
     assert!(!template.contains("other"));
     let mut new = Host::new(&[(FILE, &template)]);
-    assert_eq!((new.first().container, new.first().restart), (container, "always".to_owned()));
+    assert_eq!(new.first().container, container);
     new.write_compose(&["name=b", "GOGC=50"]).unwrap();
     assert_eq!(new.settings(), "A=$x: # | name=b | GOGC=50");
 }

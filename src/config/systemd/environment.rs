@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use crate::config::disk_overlay::{DiskOverlay, may_edit};
+use crate::config::systemd::container::run_command::RunOption;
 use crate::config::systemd::environment_file::{EnvironmentFile, is_name};
 use crate::config::systemd::unit::LoadedUnit;
 use crate::config::systemd::unit_file::Directive;
@@ -56,6 +57,10 @@ pub(super) enum VariableOrigin {
         word: Traced,
     },
     EnvironmentFile,
+    /// A container's `--env-file`.
+    EnvFile,
+    /// A container's `--env`.
+    EnvOption(RunOption),
     /// `NAME=value` before the program.
     Command {
         word: Traced,
@@ -229,7 +234,7 @@ impl Environment {
 }
 
 impl NamedFile {
-    fn may_edit(&self) -> bool {
+    pub(super) fn may_edit(&self) -> bool {
         match &self.found {
             Some(file) => may_edit(&file.real_path),
             None => may_edit(&self.path) && !self.path.contains(['*', '?', '[', '\\']),

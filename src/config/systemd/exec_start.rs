@@ -4,8 +4,12 @@ use std::collections::VecDeque;
 
 use crate::config::disk_overlay::{DiskOverlay, absolute, file_name};
 use crate::config::program_names::{self, Program};
+use crate::config::systemd::container::quadlet::QuadletSource;
+use crate::config::systemd::container::run_command::RunCommand;
+use crate::config::systemd::container::{Container, flatcar};
 use crate::config::systemd::environment::{Environment, VariableOrigin};
 use crate::config::systemd::environment_file::is_name;
+use crate::config::systemd::script;
 use crate::config::systemd::shell::SimpleCommand;
 use crate::config::systemd::unit::LoadedUnit;
 use crate::config::systemd::unit_file::Directive;
@@ -19,8 +23,9 @@ const USUAL_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbi
 
 /// The command that starts etcd.
 pub(super) struct ExecStart {
+    /// For a quadlet, this is `Image=`.
     pub directive: Directive,
-    /// The absolute path of the binary.
+    /// The absolute path of the binary, or of the engine's program.
     pub program: String,
     /// The word before the arguments.
     pub program_word: Traced,
@@ -30,6 +35,15 @@ pub(super) struct ExecStart {
     pub environment: Environment,
     /// The name of the variable in each reference.
     pub references: Vec<String>,
+    /// The script that runs the container.
+    pub script: Option<File>,
+    pub container: Option<Container>,
+}
+
+/// What is left of a command without its wrappers.
+pub(super) enum Target {
+    Program(Option<File>),
+    Container(RunCommand),
 }
 
 /// A command line whose wrappers are removed from the front, one after the other.
@@ -47,6 +61,23 @@ impl ExecStart {
         directory: &str,
         disk: &DiskOverlay,
     ) -> Result<Self, NotUnderstood> {
+        let (mut start, target) = Self::follow(unit, environment, directory, disk)?;
+        let file =
+            start.script.as_ref().map_or(&start.directive.file, |script| &script.path).clone();
+        start.enter(target, unit, directory, disk).map_err(|why| NotUnderstood::new(&file, why))?;
+        Ok(start)
+    }
+
+    /// Removes the wrappers, whatever they run.
+    pub(super) fn follow(
+        unit: &LoadedUnit,
+        environment: &Environment,
+        directory: &str,
+        disk: &DiskOverlay,
+    ) -> Result<(Self, Target), NotUnderstood> {
+        if let Some(source) = &unit.quadlet {
+            return Self::of_quadlet(source, unit, environment, disk);
+        }
         // systemd stops reading a file at such a line, even if a later one resets it.
         let is_invalid = |directive: &&Directive| {
             directive.name == "ExecStart"
@@ -64,16 +95,12 @@ impl ExecStart {
             }
         };
         let refusal = |why: String| NotUnderstood::new(&directive.file, why);
-        let mut reader = Reader {
-            file: &directive.file,
-            words: VecDeque::new(),
-            environment: environment.clone(),
-            references: Vec::new(),
-        };
+        let mut reader = Reader::new(&directive.file, environment);
         let (mut name, mut word) = reader.read_line(directive, unit).map_err(refusal)?;
         let mut path = unit.value("ExecSearchPath");
         let mut is_in_shell = false;
-        loop {
+        let mut script = None;
+        let (program, file) = loop {
             match Program::named(&name) {
                 Program::Shell if !is_in_shell => {
                     reader.read_shell(&name).map_err(refusal)?;
@@ -85,33 +112,142 @@ impl ExecStart {
                 _ if is_in_shell && matches!(name.as_str(), "source" | ".") => {
                     return Err(refusal("`ExecStart=` loads a script with `source`".to_owned()));
                 }
-                _ => break,
+                kind => match find_program(&name, path.as_deref(), directory, disk) {
+                    (program, Some(file))
+                        if script.is_none()
+                            && kind != Program::ContainerRuntime
+                            && !flatcar::is_wrapper(&program)
+                            && script::names_engine(&file) =>
+                    {
+                        reader.read_script(&file).map_err(refusal)?;
+                        script = Some(file);
+                        is_in_shell = true;
+                    }
+                    found => break found,
+                },
             }
             word = reader.next().map_err(refusal)?;
             name = word.text();
             path = reader.environment.text("PATH");
-        }
+        };
 
-        let (program, file) = find_program(&name, path.as_deref(), directory, disk);
-        let Reader { words, environment, references, .. } = reader;
-        let arguments: Vec<_> =
-            words.iter().filter(|word| !word.vanishes()).map(Traced::text).collect();
-        if let Some(why) = program_names::why_not_etcd(&program, file.as_ref(), &arguments) {
-            return Err(refusal(why));
-        }
-        if let Some(what) = words.iter().find_map(Traced::unknown) {
-            return Err(refusal(format!("an argument of etcd has {what}")));
-        }
-        let (directive, words) = (directive.clone(), words.into());
-        Ok(Self { directive, program, program_word: word, words, environment, references })
+        let target = match (program_names::engine(&program, file.as_ref()), &script) {
+            (Some(engine), _) => {
+                let file = script.as_ref().map_or(&directive.file, |script| &script.path);
+                let run = RunCommand::parse(engine, std::mem::take(&mut reader.words));
+                Target::Container(run.map_err(|why| NotUnderstood::new(file, why))?)
+            }
+            (None, Some(script)) => {
+                return Err(refusal(format!("`{}` is a wrapper script", script.path)));
+            }
+            (None, None) => Target::Program(file),
+        };
+        Ok((Self { script, ..reader.finish(directive, program, word) }, target))
+    }
+
+    pub(super) fn run(&self) -> Option<&RunCommand> {
+        self.container.as_ref()?.run()
+    }
+
+    pub(super) fn takes_flags(&self) -> bool {
+        // A quadlet without `Exec=` has no line for them.
+        let has_line = |run: &RunCommand| {
+            run.verb.is_some() || run.command.is_some() || !run.arguments.is_empty()
+        };
+        self.run().is_none_or(|run| run.takes_flags() && has_line(run))
+    }
+
+    pub(super) fn is_script(&self, path: &str) -> bool {
+        self.script.as_ref().is_some_and(|script| script.path == path)
     }
 
     pub(super) fn arguments(&self) -> Vec<Traced> {
         self.words.iter().filter(|word| !word.vanishes()).cloned().collect()
     }
+
+    fn of_quadlet(
+        source: &QuadletSource,
+        unit: &LoadedUnit,
+        environment: &Environment,
+        disk: &DiskOverlay,
+    ) -> Result<(Self, Target), NotUnderstood> {
+        if let Some(own) = unit.directives().find(|directive| directive.name == "ExecStart") {
+            return Err(NotUnderstood::new(
+                &own.file,
+                "`ExecStart=` changes the command of a quadlet",
+            ));
+        }
+        let refusal = |why: &str| NotUnderstood::new(unit.path(), why);
+        let directive = source.list("Image").pop().ok_or_else(|| refusal("it has no `Image=`"))?;
+        let mut reader = Reader::new(&directive.file, environment);
+        let run = source.command(&mut |word| reader.expand(&unit.specifiers.expand(word)), disk);
+        let run = run.map_err(|why| refusal(&why))?;
+        let (program, _) = find_program("podman", None, "/", disk);
+        Ok((reader.finish(directive, program, run.image.clone()), Target::Container(run)))
+    }
+
+    /// Checks that the target is etcd. For a container, takes the arguments and the variables from inside it.
+    fn enter(
+        &mut self,
+        target: Target,
+        unit: &LoadedUnit,
+        directory: &str,
+        disk: &DiskOverlay,
+    ) -> Result<(), String> {
+        let arguments: Vec<_> = self.arguments().iter().map(Traced::text).collect();
+        match target {
+            Target::Container(_) if unit.is_generated() => {
+                return Err(
+                    "the unit is generated, and there is no quadlet of the same name".to_owned()
+                );
+            }
+            Target::Container(run) => {
+                self.program_word = run.command.as_ref().unwrap_or(&run.image).clone();
+                self.words.clone_from(&run.arguments);
+                self.container =
+                    Some(Container::read(&run, unit, &self.environment, directory, disk)?);
+            }
+            Target::Program(file) if flatcar::is_wrapper(&self.program) => {
+                self.container =
+                    Some(flatcar::container(file.as_ref(), &arguments, &self.environment)?);
+                flatcar::ENGINE.clone_into(&mut self.program);
+            }
+            Target::Program(file) => {
+                if let Some(why) =
+                    program_names::why_not_etcd(&self.program, file.as_ref(), &arguments)
+                {
+                    return Err(why);
+                }
+            }
+        }
+        if let Some(container) = &self.container {
+            container.verify(unit)?;
+            self.environment = container.inside.clone();
+        }
+        let unknown = self.words.iter().find_map(Traced::unknown);
+        unknown.map_or(Ok(()), |what| Err(format!("an argument of etcd has {what}")))
+    }
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    fn new(file: &'a str, environment: &Environment) -> Self {
+        let environment = environment.clone();
+        Self { file, words: VecDeque::new(), environment, references: Vec::new() }
+    }
+
+    fn finish(self, directive: &Directive, program: String, program_word: Traced) -> ExecStart {
+        ExecStart {
+            directive: directive.clone(),
+            program,
+            program_word,
+            words: self.words.into(),
+            environment: self.environment,
+            references: self.references,
+            script: None,
+            container: None,
+        }
+    }
+
     /// Returns the first program, and the last word before its arguments.
     fn read_line(
         &mut self,
@@ -207,10 +343,21 @@ impl Reader<'_> {
         }
         let command = SimpleCommand::read(&word, &self.environment)
             .map_err(|what| format!("the script of `{shell} -c` has {what}"))?;
+        self.continue_with(command);
+        Ok(())
+    }
+
+    fn read_script(&mut self, file: &File) -> Result<(), String> {
+        let command = script::read(file, self.words.make_contiguous(), &self.environment)
+            .map_err(|what| format!("`{}` is a wrapper script with {what}", file.path))?;
+        self.continue_with(command);
+        Ok(())
+    }
+
+    fn continue_with(&mut self, command: SimpleCommand) {
         command.assignments.into_iter().for_each(|word| self.assign(word));
         self.references.extend(command.references);
         self.words = command.words.into();
-        Ok(())
     }
 
     fn read_env(&mut self) -> Result<(), String> {

@@ -7,11 +7,14 @@ use std::collections::BTreeSet;
 
 use crate::config::disk_overlay::DiskOverlay;
 use crate::config::program_names::{self, Program};
+use crate::config::systemd::container::flatcar;
 use crate::config::systemd::environment::Environment;
-use crate::config::systemd::exec_start::find_program;
+use crate::config::systemd::exec_start::{ExecStart, Target, find_program};
 use crate::config::systemd::service::start::EtcdStart;
 use crate::config::systemd::unit::LoadedUnit;
-use crate::config::{File, FileEdit, Files, Manager, NotUnderstood, Sandbox, Stored, Write};
+use crate::config::{
+    ContainerSpec, File, FileEdit, Files, Manager, NotUnderstood, Sandbox, Stored, Write,
+};
 
 /// A unit with its drop-ins, read from the disk: systemd may not have loaded them yet.
 #[derive(Clone, Debug)]
@@ -24,13 +27,16 @@ pub(crate) struct Service {
     pub group: Option<String>,
     /// `SupplementaryGroups=`.
     pub groups: Vec<String>,
+    /// It is empty for a container, which has its own view of the files.
     pub sandbox: Sandbox,
-    /// The directory against which relative paths are resolved.
+    /// The directory against which relative paths are resolved. For a container it is `--workdir`, or else `/`.
     pub working_directory: String,
     /// Whether `ExecStart=` runs etcd itself, or a command whose words suggest that it may run etcd.
     pub may_run_etcd: bool,
     /// The absolute paths in the unit, its environment and its wrapper script, for a cautious search.
     pub named_paths: Vec<String>,
+    /// The file from which podman generates the unit.
+    pub quadlet: Option<String>,
     /// The program and its settings.
     pub etcd: Result<Etcd, NotUnderstood>,
 }
@@ -39,25 +45,42 @@ pub(crate) struct Service {
 #[derive(Clone, Debug)]
 pub(crate) struct Etcd {
     /// The absolute path of the binary, also behind `bash -c` and `env`. It may not exist.
+    /// For a container, it is the engine's program.
     pub program: String,
+    pub container: Option<ContainerSpec>,
     pub stored: Stored,
     /// Why this unit cannot start etcd as it is, for example because a setting is both a flag and a variable.
     pub faults: Vec<NotUnderstood>,
 }
 
 impl Service {
-    /// Reads the unit with these names, its own first. `None`: it has no file, or is masked.
+    /// Reads the unit with these names, its own first. `None`: it has no file, or is masked and is no quadlet.
     pub(crate) fn read(names: &[String], manager: &Manager, files: &Files) -> Option<Self> {
         let disk = DiskOverlay::new(files);
         let unit = LoadedUnit::find(names, manager, &disk)?;
         let environment = Environment::read(&unit, &disk);
         let directory = start::working_directory(&unit);
-        let etcd = EtcdStart::read(&unit, &environment, &disk).map(EtcdStart::into_etcd);
+        let start = EtcdStart::read(&unit, &environment, &disk);
+        let container =
+            start.as_ref().ok().and_then(|start| start.command.exec_start.container.as_ref());
+        let is_container = container.is_some();
+        let inner_directory = container
+            .map(|container| container.working_directory().unwrap_or_else(|| "/".to_owned()));
+        let etcd = start.map(EtcdStart::into_etcd);
 
         let commands = unit.list("ExecStart").into_iter();
         let commands: Vec<_> =
             commands.map(|line| unit.specifiers.expand(&line.value).text()).collect();
-        let may_run_etcd = |command: &String| may_run_etcd(command, &directory, &disk);
+        let may_run_etcd = etcd.is_ok()
+            || match (ExecStart::follow(&unit, &environment, &directory, &disk), &unit.quadlet) {
+                (Ok((_, Target::Container(run))), _) if run.image.unknown().is_none() => {
+                    run.may_run_etcd()
+                }
+                (_, Some(source)) => source.may_run_etcd(),
+                (_, None) => {
+                    commands.iter().any(|command| may_run_etcd(command, &directory, &disk))
+                }
+            };
         let programs = commands.iter().filter_map(|line| program_of(line, &directory, &disk).1);
         let programs: Vec<File> = programs.collect();
         let sandbox = Sandbox::read(&unit);
@@ -66,10 +89,11 @@ impl Service {
             user: unit.value("User").filter(|_| sandbox.dynamic_user.is_none()),
             group: unit.value("Group"),
             groups: unit.words("SupplementaryGroups"),
-            may_run_etcd: etcd.is_ok() || commands.iter().any(may_run_etcd),
+            may_run_etcd,
             named_paths: named_paths(&unit, &environment, &programs, etcd.as_ref().ok()),
-            working_directory: directory,
-            sandbox,
+            working_directory: inner_directory.unwrap_or(directory),
+            sandbox: if is_container { Sandbox::default() } else { sandbox },
+            quadlet: unit.quadlet.map(|source| source.path),
             etcd,
         })
     }
@@ -92,6 +116,7 @@ fn may_run_etcd(command: &str, directory: &str, disk: &DiskOverlay) -> bool {
     match Program::named(&path) {
         Program::Tool if !command.contains(['&', ';', '|']) => false,
         Program::Etcd => !is_proxy,
+        _ if flatcar::is_wrapper(&path) => !is_proxy,
         _ => {
             let script = file.as_ref().and_then(|file| file.text.as_deref());
             !is_proxy && script.into_iter().chain([command]).any(program_names::mentions_etcd)
@@ -119,8 +144,9 @@ fn named_paths(
     etcd: Option<&Etcd>,
 ) -> Vec<String> {
     let mut texts: Vec<String> = Vec::new();
-    texts
-        .extend(unit.directives().map(|directive| unit.specifiers.expand(&directive.value).text()));
+    let sections = unit.quadlet.iter().flat_map(|source| &source.sections);
+    let directives = unit.directives().chain(sections.flat_map(|section| &section.directives));
+    texts.extend(directives.map(|directive| unit.specifiers.expand(&directive.value).text()));
     let variables = environment.variables.iter().filter(|(name, _)| *name != "PATH");
     texts.extend(variables.map(|(_, variable)| variable.value.text()));
     // Any text file counts as a script, because a script that is passed to a shell needs no `#!`.

@@ -9,6 +9,7 @@ use crate::config::text::quoting::{Quote, Quoting};
 use crate::config::text::traced::{Char, NOTHING, Traced};
 
 const SUBSTITUTION: &str = "a command substitution";
+pub(super) const ALL_ARGUMENTS: &str = "the shell's `$@`";
 const EXPANSION: &str = "an expansion of the shell";
 
 /// Variables that a shell may set itself.
@@ -115,10 +116,14 @@ impl SimpleCommand {
                 let end = script.find(at + 1, |c| !is_in_name(c));
                 (script.part(at + 1..end), end)
             }
-            '@' | '*' | '#' | '?' | '-' | '$' | '!' | '[' => (String::new(), at + 2),
+            '@' => ("@".to_owned(), at + 2),
+            '*' | '#' | '?' | '-' | '$' | '!' | '[' => (String::new(), at + 2),
             '\'' | '"' if quote == Quote::None => (String::new(), at + 1),
             _ => return None,
         };
+        if name == "@" {
+            return Some(vec![Char::unknown(ALL_ARGUMENTS, at..end)]);
+        }
         let is_of_shell = SET_BY_SHELL.contains(&name.as_str()) || name.starts_with("BASH");
         if !is_name(&name) || is_of_shell && environment.text(&name).is_none() {
             return Some(vec![Char::unknown(EXPANSION, at..end)]);

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 
 use crate::config::disk_overlay::{DiskOverlay, file_name, may_edit};
+use crate::config::systemd::container::quadlet::QuadletSource;
 use crate::config::systemd::specifiers::{Specifiers, UnitName};
-use crate::config::systemd::unit_file::{Directive, UnitFile};
+use crate::config::systemd::unit_file::{self, Directive, UnitFile};
 use crate::config::systemd::words::{self, Escapes};
 use crate::config::text::traced::Traced;
 use crate::config::{File, Files, Manager};
+
+const GENERATED: &str = "/run/systemd/generator";
 
 /// The folders of unit files. If several have a file of the same name, the first folder wins.
 const SEARCH_PATH: [&str; 13] = [
@@ -19,7 +22,7 @@ const SEARCH_PATH: [&str; 13] = [
     "/etc/systemd/system.attached",
     "/run/systemd/system",
     "/run/systemd/system.attached",
-    "/run/systemd/generator",
+    GENERATED,
     "/usr/local/lib/systemd/system",
     "/lib/systemd/system",
     "/usr/lib/systemd/system",
@@ -39,12 +42,14 @@ pub(super) struct LoadedUnit<'a> {
     pub specifiers: Specifiers<'a>,
     /// Its file and its drop-ins, in the order in which they apply.
     pub files: Vec<File>,
+    /// If podman generates the unit, its source takes the place of the generated file, which may be stale.
+    pub quadlet: Option<QuadletSource>,
     parsed: Vec<UnitFile>,
     names: &'a [String],
 }
 
 impl<'a> LoadedUnit<'a> {
-    /// Returns `None` if the unit has no file or is masked.
+    /// Returns `None` if the unit has no file or is masked. A quadlet is found even then.
     pub(super) fn find(
         names: &'a [String],
         manager: &'a Manager,
@@ -58,16 +63,26 @@ impl<'a> LoadedUnit<'a> {
             candidates.flat_map(|name| search(&[name.full()], "", disk)).collect();
         let drop_ins = drop_ins(&parsed, disk);
 
-        let main = mains.into_iter().next().filter(|main| main.text.as_deref() != Some(""))?;
+        let main = mains.into_iter().next().filter(|main| main.text.as_deref() != Some(""));
+        let quadlet = QuadletSource::find(specifiers.unit, disk)
+            .filter(|_| !main.as_ref().is_some_and(hides_generated));
+        let own = match &quadlet {
+            Some(source) => source.files.clone(),
+            None => vec![main?],
+        };
         let drop_ins = drop_ins.into_iter().filter(|file| file.real_path != "/dev/null");
-        let files: Vec<File> = [main].into_iter().chain(drop_ins).collect();
+        let files: Vec<File> = own.into_iter().chain(drop_ins).collect();
         let read = |file: &File| UnitFile::read(&file.path, file.text.as_deref().unwrap_or(""));
-        Some(Self { specifiers, parsed: files.iter().map(read).collect(), files, names })
+        Some(Self { specifiers, parsed: files.iter().map(read).collect(), files, quadlet, names })
     }
 
     /// The unit's file, as opposed to its drop-ins.
     pub(super) fn path(&self) -> &str {
         self.files.first().map_or("", |file| &file.path)
+    }
+
+    pub(super) fn is_generated(&self) -> bool {
+        self.path().starts_with(GENERATED)
     }
 
     pub(super) fn file(&self, path: &str) -> Option<&UnitFile> {
@@ -80,8 +95,7 @@ impl<'a> LoadedUnit<'a> {
 
     /// The directives with this name after the last empty one, which resets them.
     pub(super) fn list(&self, name: &str) -> Vec<&Directive> {
-        let all: Vec<_> = self.directives().filter(|directive| directive.name == name).collect();
-        all.rsplit(|directive| directive.value.text().is_empty()).next().unwrap_or(&[]).to_vec()
+        unit_file::list(&self.parsed, name)
     }
 
     /// The value of a directive that has only one.
@@ -111,8 +125,10 @@ impl<'a> LoadedUnit<'a> {
             file.path == path
                 && may_edit(&file.real_path)
                 && UnitName::parse(file_name(&file.real_path)).instance != Some("")
+                && !file.real_path.ends_with("@.container")
         };
-        self.names.iter().any(is_own) && self.files.iter().any(is_editable)
+        let source = self.quadlet.as_ref().map(|_| file_name(self.path()).to_owned());
+        self.names.iter().chain(&source).any(is_own) && self.files.iter().any(is_editable)
     }
 
     /// The drop-in that overrides the command and the variables of all others. It may not exist yet.
@@ -137,6 +153,12 @@ impl<'a> LoadedUnit<'a> {
 /// Whether the value of a boolean directive is true.
 pub(super) fn is_yes(value: &str) -> bool {
     matches!(value.to_lowercase().as_str(), "1" | "yes" | "y" | "true" | "t" | "on")
+}
+
+/// Whether systemd prefers this file to a generated one of the same name.
+fn hides_generated(file: &File) -> bool {
+    let mut earlier = SEARCH_PATH.iter().take_while(|folder| **folder != GENERATED);
+    earlier.any(|folder| file.path.starts_with(&format!("{folder}/")))
 }
 
 /// The drop-ins, in the order of their file names, which is the order in which they apply. If several have the

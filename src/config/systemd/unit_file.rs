@@ -1,4 +1,4 @@
-//! The `[Service]` section of a unit's file or drop-in, by the rules of systemd's `conf-parser.c`.
+//! One section of a unit's file or drop-in, by the rules of systemd's `conf-parser.c`.
 
 use std::ops::Range;
 
@@ -10,6 +10,7 @@ use crate::config::text::traced::{Char, Traced};
 pub(super) struct UnitFile {
     pub path: String,
     text: Traced,
+    section: &'static str,
     pub directives: Vec<Directive>,
 }
 
@@ -25,19 +26,23 @@ pub(super) struct Directive {
 
 impl UnitFile {
     pub(super) fn read(path: &str, text: &str) -> Self {
+        Self::section(path, text, "Service")
+    }
+
+    pub(super) fn section(path: &str, text: &str, section: &'static str) -> Self {
         let text = Traced::file(path, text);
         let mut directives = Vec::new();
-        let mut is_in_service = false;
+        let mut is_in_section = false;
         for (lines, line) in joined_lines(&text) {
             let line = trimmed(&line);
             if line.get(0) == Some('[') {
-                is_in_service = line.text() == "[Service]";
-            } else if is_in_service && let Some((name, value)) = line.assignment() {
+                is_in_section = line.text() == format!("[{section}]");
+            } else if is_in_section && let Some((name, value)) = line.assignment() {
                 let (file, name) = (path.to_owned(), name.trim_end().to_owned());
                 directives.push(Directive { file, name, value: trimmed(&value), lines });
             }
         }
-        Self { path: path.to_owned(), text, directives }
+        Self { path: path.to_owned(), text, section, directives }
     }
 
     /// The file with lines added after the last directive called `name`, or else at the end of the section.
@@ -48,7 +53,7 @@ impl UnitFile {
         let alike = self.directives.iter().rfind(|directive| directive.name == name);
         let Some(last) = alike.or(self.directives.last()) else {
             let text = lines::ended(&text, newline);
-            return self.edit(format!("{text}[Service]{newline}{new}{newline}"));
+            return self.edit(format!("{text}[{}]{newline}{new}{newline}", self.section));
         };
         let before = lines::ended(&self.text.part(0..last.lines.end), newline);
         let after = self.text.part(last.lines.end..self.text.len());
@@ -68,6 +73,13 @@ impl UnitFile {
     fn edit(&self, text: String) -> FileEdit {
         FileEdit { path: self.path.clone(), text }
     }
+}
+
+/// The directives with this name after the last empty one, which resets them.
+pub(super) fn list<'a>(files: &'a [UnitFile], name: &str) -> Vec<&'a Directive> {
+    let all = files.iter().flat_map(|file| &file.directives);
+    let all: Vec<_> = all.filter(|directive| directive.name == name).collect();
+    all.rsplit(|directive| directive.value.text().is_empty()).next().unwrap_or(&[]).to_vec()
 }
 
 /// The lines without comments. A backslash at the end of a line becomes a blank, and joins it to the next one

@@ -122,6 +122,14 @@ impl Traced {
         Some(Char { unknown: c.unknown, ..Char::new(c.value, at..at + 1) })
     }
 
+    /// The file in which it is written. For a variable's value, that is the file with the reference.
+    pub(in crate::config) fn path(&self) -> &str {
+        match &self.0.parent {
+            Parent::File(path) => path,
+            Parent::Text(parent) => parent.path(),
+        }
+    }
+
     pub(in crate::config) fn chars(&self) -> &[Char] {
         &self.0.chars
     }

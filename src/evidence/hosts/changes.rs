@@ -15,7 +15,7 @@ pub(crate) struct MemberChanges {
     pub member: Name,
     /// Its host.
     pub host: String,
-    /// For a new static pod: its data directory on the host. Its settings contain the path inside the
+    /// For a new pod or container: its data directory on the host. Its settings contain the path inside the
     /// container.
     #[serde(rename = "dataDir", default, skip_serializing_if = "Option::is_none")]
     pub data_dir: Option<String>,

@@ -12,7 +12,7 @@ use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
 use crate::config::{NotUnderstood, Stored, Values};
-use crate::evidence::hosts::{BootFacts, Readiness, Starter, Supervisor};
+use crate::evidence::hosts::{BootFacts, Listener, Readiness, Starter, Supervisor, Unsupported};
 
 /// What a probe found for one member on one host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -32,6 +32,11 @@ pub(crate) struct HostFacts {
     /// Why the stored settings cannot be read.
     #[serde(skip_serializing_if = "is_default")]
     pub not_understood: Option<NotUnderstood>,
+    /// Why the compose file of a container is not used. The stored settings are then those of the container.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unread_file: Option<NotUnderstood>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub unsupported: Option<Unsupported>,
     /// Why etcd would not start with the stored settings.
     #[serde(skip_serializing_if = "is_default")]
     pub faults: Vec<NotUnderstood>,
@@ -206,9 +211,7 @@ impl HostFacts {
     }
 
     fn stop(&mut self, target: &Self, is_same_data: bool) {
-        if let Some(process) = &target.process {
-            self.readiness.listeners.retain(|listener| listener.pid != Some(process.pid));
-        }
+        self.readiness.listeners.retain(|listener| !target.is_own(listener));
         if is_same_data {
             self.process = None;
         }
@@ -226,9 +229,11 @@ impl HostFacts {
         unit.owns_data.then_some(&unit.name)
     }
 
-    /// Whether a manifest on the host runs etcd on this data, or did so until it was parked.
-    pub(crate) fn has_own_pod(&self) -> bool {
-        matches!(&self.supervisor, Supervisor::Kubelet(pod) if pod.owns_data)
+    /// Whether a socket is that of the member. The engine holds the ports that a container publishes.
+    pub(crate) fn is_own(&self, listener: &Listener) -> bool {
+        let container = self.supervisor.container().filter(|_| self.process.is_some());
+        self.process.as_ref().is_some_and(|process| listener.pid == Some(process.pid))
+            || container.is_some_and(|container| container.published_ports.contains(&listener.port))
     }
 
     /// Warns of what a restore would lack, before there is an outage. Up to 3.5, etcdctl restores too.

@@ -18,6 +18,9 @@ pub(crate) struct Readiness {
     pub time: Option<i64>,
     /// The version of the etcd binary that starts next.
     pub version: Option<Version>,
+    /// The image of Docker or podman that was asked for that version.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tried_image: Option<String>,
     /// The error with which that binary rejects its flags.
     #[serde(skip_serializing_if = "is_default")]
     pub rejection: Option<String>,

@@ -1,11 +1,12 @@
-//! What starts a member's etcd: a systemd unit, or the kubelet.
+//! What starts a member's etcd: a systemd unit, the kubelet, or a container engine.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::json::is_default;
 use crate::base::url::Urls;
-use crate::config::{Credential, Mount, Sandbox};
+use crate::config::{Credential, Engine, Mount, Sandbox};
+use crate::evidence::hosts::{Container, Standalone};
 
 /// What starts etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -18,6 +19,8 @@ pub(crate) enum Supervisor {
     Unit(Unit),
     /// The kubelet, from the manifest of a static pod.
     Kubelet(Kubelet),
+    /// Docker or podman, by the restart policy of a container.
+    Engine(Standalone),
 }
 
 /// A systemd unit.
@@ -36,6 +39,12 @@ pub(crate) struct Unit {
     /// Whether that binary is missing.
     #[serde(skip_serializing_if = "is_default")]
     pub lacks_program: bool,
+    /// The container that it runs etcd in. `program` is then the engine.
+    #[serde(skip_serializing_if = "is_default")]
+    pub container: Option<Box<Container>>,
+    /// Whether podman generates it. Such a unit is stopped by a mask, so it never counts as masked.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_quadlet: bool,
     /// Whether the unit, as currently configured, runs etcd on this data. Only then is it stopped for this
     /// member.
     pub owns_data: bool,
@@ -80,6 +89,8 @@ pub(crate) enum Starter {
     Unit(String),
     /// A manifest that a kubelet reads.
     Manifest(String),
+    /// A container that runs or has a restart policy, by its name or id.
+    Container(Engine, String),
 }
 
 impl Supervisor {
@@ -87,6 +98,8 @@ impl Supervisor {
     pub(crate) fn host_path(&self, path: &str) -> Option<String> {
         match self {
             Self::Kubelet(kubelet) => Mount::on_host(&kubelet.mounts, path),
+            Self::Engine(Standalone { container, .. }) => container.host_path(path),
+            Self::Unit(Unit { container: Some(container), .. }) => container.host_path(path),
             Self::Unit(unit) if !path.starts_with('/') => {
                 Some(format!("{}/{path}", unit.working_directory.trim_end_matches('/')))
             }
@@ -99,13 +112,46 @@ impl Supervisor {
         }
     }
 
+    /// The container of Docker or podman that etcd runs in.
+    pub(crate) fn container(&self) -> Option<&Container> {
+        match self {
+            Self::Unit(unit) => unit.container.as_deref(),
+            Self::Engine(standalone) => Some(&standalone.container),
+            Self::Kubelet(_) | Self::Unknown => None,
+        }
+    }
+
+    /// The volumes of its pod or container. `None`: etcd has the paths of the host.
+    pub(crate) fn mounts(&self) -> Option<&[Mount]> {
+        if let Self::Kubelet(kubelet) = self {
+            Some(&kubelet.mounts)
+        } else {
+            Some(&self.container()?.mounts)
+        }
+    }
+
+    /// Whether it runs etcd on the member's data. Only then is it stopped for that member.
+    pub(crate) const fn owns_data(&self) -> bool {
+        match self {
+            Self::Unit(Unit { owns_data, .. })
+            | Self::Kubelet(Kubelet { owns_data, .. })
+            | Self::Engine(Standalone { owns_data, .. }) => *owns_data,
+            Self::Unknown => false,
+        }
+    }
+
+    /// The unit, if it runs etcd itself and not in a container.
+    pub(crate) const fn plain_unit(&self) -> Option<&Unit> {
+        if let Self::Unit(unit @ Unit { container: None, .. }) = self { Some(unit) } else { None }
+    }
+
     /// The credential that a path in etcd's settings names.
     pub(crate) fn credential(&self, path: &str) -> Option<Credential> {
         self.sandbox()?.credential(path)
     }
 
     pub(crate) fn sandbox(&self) -> Option<&Sandbox> {
-        if let Self::Unit(unit) = self { Some(&unit.sandbox) } else { None }
+        Some(&self.plain_unit()?.sandbox)
     }
 
     /// Who must be able to read the file for a path in etcd's settings.
@@ -113,24 +159,22 @@ impl Supervisor {
         match self {
             _ if self.credential(path).is_some() => "root",
             Self::Unit(unit) if unit.sandbox.dynamic_user.is_some() => "the unit's dynamic user",
-            Self::Unit(_) | Self::Kubelet(_) | Self::Unknown => self.user(),
+            Self::Unit(_) | Self::Kubelet(_) | Self::Engine(_) | Self::Unknown => self.user(),
         }
     }
 
-    /// The name of the unit, or the path of the manifest.
+    /// The name of the unit or the container, or the path of the manifest.
     pub(crate) fn name(&self) -> Option<&str> {
         match self {
             Self::Unit(unit) => Some(&unit.name),
             Self::Kubelet(kubelet) => Some(&kubelet.manifest),
+            Self::Engine(standalone) => Some(&standalone.name),
             Self::Unknown => None,
         }
     }
 
     /// The user that runs etcd.
     pub(crate) fn user(&self) -> &str {
-        match self {
-            Self::Unit(unit) => &unit.user,
-            Self::Kubelet(_) | Self::Unknown => "root",
-        }
+        self.plain_unit().map_or("root", |unit| &unit.user)
     }
 }

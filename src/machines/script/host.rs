@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{HostFacts, Kubelet, Starter, Supervisor};
+use crate::evidence::hosts::{
+    Compose, Container, HostFacts, Kubelet, Standalone, Starter, Supervisor, Unit,
+};
 use crate::evidence::reboots::BootId;
 use crate::plan::host_settings::FIRST_START;
 use crate::plan::job::Job;
@@ -51,6 +53,41 @@ pub(in crate::machines) enum Runner {
     Process,
     Unit(String),
     Pod(Kubelet),
+    Container(Box<Container>, ContainerMaker),
+}
+
+/// What makes a member's container.
+#[derive(Clone, Debug)]
+pub(in crate::machines) enum ContainerMaker {
+    Unit(String),
+    Quadlet(String),
+    Compose(Compose),
+    /// There is only the container that exists.
+    Nothing,
+}
+
+impl Runner {
+    /// A supervisor that does not own the member's data is used only to start it.
+    pub(super) fn of(supervisor: &Supervisor, starts: bool) -> Self {
+        let contained =
+            |container: &Container, maker| Self::Container(container.clone().into(), maker);
+        match supervisor {
+            _ if !starts && !supervisor.owns_data() => Self::Process,
+            Supervisor::Unknown => Self::Process,
+            Supervisor::Kubelet(kubelet) => Self::Pod(kubelet.clone()),
+            Supervisor::Unit(Unit { name, container, is_quadlet, .. }) => match container {
+                None => Self::Unit(name.clone()),
+                Some(container) if *is_quadlet => {
+                    contained(container, ContainerMaker::Quadlet(name.clone()))
+                }
+                Some(container) => contained(container, ContainerMaker::Unit(name.clone())),
+            },
+            Supervisor::Engine(Standalone { container, compose, .. }) => contained(
+                container,
+                compose.clone().map_or(ContainerMaker::Nothing, ContainerMaker::Compose),
+            ),
+        }
+    }
 }
 
 /// The place that data is moved from.
@@ -101,30 +138,15 @@ impl Host {
 
     /// A host as a probe has just found it.
     pub(in crate::machines) fn probed(job: &Job, facts: &HostFacts) -> Self {
-        let runner = match &facts.supervisor {
-            Supervisor::Unit(unit) if job.starts() || unit.owns_data => {
-                Runner::Unit(unit.name.clone())
-            }
-            Supervisor::Kubelet(kubelet) if job.starts() || facts.has_own_pod() => {
-                Runner::Pod(kubelet.clone())
-            }
-            Supervisor::Unit(_) | Supervisor::Kubelet(_) | Supervisor::Unknown => Runner::Process,
-        };
+        let unit = facts.supervisor.plain_unit();
         Self {
-            runner: Some(runner),
+            runner: Some(Runner::of(&facts.supervisor, job.starts())),
             data_dir: Some(facts.data.path.clone()),
             wal_dir: facts.data.wal_dir.clone(),
             is_guess: facts.data.is_guess,
-            etcd: if let Supervisor::Unit(unit) = &facts.supervisor {
-                unit.program.clone()
-            } else {
-                None
-            },
-            // A pod may run as any user. That user already owns the data directory, so the default is right.
-            owner: match &facts.supervisor {
-                Supervisor::Unit(unit) if facts.stored.is_some() => Some(unit.user.clone()),
-                Supervisor::Unit(_) | Supervisor::Kubelet(_) | Supervisor::Unknown => None,
-            },
+            etcd: unit.and_then(|unit| unit.program.clone()),
+            // A container may run as any user. That user already owns the data directory, so the default is right.
+            owner: unit.filter(|_| facts.stored.is_some()).map(|unit| unit.user.clone()),
             other_starter: facts.other_starters.first().cloned(),
             ..Self::default()
         }

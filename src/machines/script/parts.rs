@@ -3,13 +3,10 @@
 //! A script is one main part and the files with the functions that it calls. The files are copied verbatim, so a
 //! change of a comment in `scripts/` changes what operators see.
 //!
-//! Four functions have two definitions. They are the shell's form of a trait: `stop/main.sh` and
-//! `stop/supervisor.sh` call them, and a [`Recipe`] includes exactly one definition of each.
+//! The variable `SUPERVISOR` is `unit`, `pod` or `container`, and chooses the functions that start and stop etcd.
 //!
-//! | functions | defined in `stop/` | why they differ |
-//! |---|---|---|
-//! | `disable_supervisor`, `supervisor_doubts` | `systemd_unit.sh`, `static_pod.sh` | a unit is disabled; a manifest is renamed |
-//! | `is_its_unit`, `has_no_other_supervisor` | `other_starters_by_hand.sh`, `other_starters_over_ssh.sh` | by hand, the script searches the host; over ssh, the probe has done so |
+//! `is_its_unit` and `has_no_other_supervisor` have two definitions, in `stop/other_starters_*.sh`: by hand, the script
+//! searches the host, and over ssh the probe has done so. A [`Recipe`] includes one of them.
 
 use crate::cluster::op::Op;
 use crate::machines::script::host::{Host, Runner};
@@ -42,6 +39,11 @@ pub(super) enum Part {
     WriteSettingsOverSsh,
     StopPod,
     StartPod,
+    NewProcess,
+    Engine,
+    StopContainer,
+    StartContainer,
+    ProbeContainers,
     Probe,
     FindTools,
     Transfer,
@@ -58,7 +60,11 @@ pub(super) enum Part {
     FindDataDirAndUnit,
 }
 
-pub(super) const PROBE: [Part; 9] = [
+pub(super) const PROBE: [Part; 13] = [
+    Part::Engine,
+    Part::StopPod,
+    Part::StopContainer,
+    Part::ProbeContainers,
     Part::Boot,
     Part::ExtendPath,
     Part::MemberData,
@@ -77,7 +83,7 @@ pub(super) struct Recipe {
     pub parts: Vec<Part>,
 }
 
-/// What a job does to the supervisor of etcd: its unit or the kubelet.
+/// What a job does to the supervisor of etcd.
 #[derive(Clone, Copy, PartialEq)]
 enum SupervisorUse {
     Starts,
@@ -111,9 +117,14 @@ impl Recipe {
         recipe.parts.push(Part::ExtendPath);
         let is_pod = matches!(host.runner, Some(Runner::Pod(_)));
         recipe.parts.extend::<&[Part]>(match role {
-            SupervisorUse::Starts if is_pod => {
-                &[CheckData, WriteSettingsOverSsh, RetryAndReport, Part::StopPod, Part::StartPod]
-            }
+            SupervisorUse::Starts if is_pod => &[
+                CheckData,
+                WriteSettingsOverSsh,
+                RetryAndReport,
+                Part::StopPod,
+                Part::StartPod,
+                Part::NewProcess,
+            ],
             SupervisorUse::Starts => {
                 &[CheckData, WriteSettingsOverSsh, RetryAndReport, Systemd, Part::StartUnit]
             }
@@ -125,6 +136,15 @@ impl Recipe {
             }
             SupervisorUse::OnlyData => &[],
         });
+        if let Some(Runner::Container(..)) = host.runner {
+            recipe.parts.extend::<&[Part]>(match role {
+                SupervisorUse::Starts => &[Part::Engine, Part::StartContainer, Part::NewProcess],
+                SupervisorUse::Stops | SupervisorUse::KeepsDown => {
+                    &[Part::Engine, Part::StopContainer]
+                }
+                SupervisorUse::OnlyData => &[],
+            });
+        }
         recipe
     }
 
@@ -291,6 +311,11 @@ impl Part {
             Self::WriteSettingsOverSsh => file!("start/write_settings_over_ssh"),
             Self::StopPod => file!("stop/static_pod"),
             Self::StartPod => file!("start/static_pod"),
+            Self::NewProcess => file!("start/new_process"),
+            Self::Engine => file!("common/engine"),
+            Self::StopContainer => file!("stop/container"),
+            Self::StartContainer => file!("start/container"),
+            Self::ProbeContainers => file!("discover/containers"),
             Self::Probe => file!("discover/probe_over_ssh"),
             Self::FindTools => file!("recover/find_tools"),
             Self::Transfer => file!("move_data/transfer_over_ssh"),

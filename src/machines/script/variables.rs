@@ -6,8 +6,8 @@ use base64::prelude::BASE64_STANDARD;
 use crate::base::text::sha256;
 use crate::cluster::action;
 use crate::cluster::op::{Op, force_new_cluster_token};
-use crate::evidence::hosts::{ManifestState, Starter};
-use crate::machines::script::host::{FileWrite, Host, Runner};
+use crate::evidence::hosts::{Container, ManifestState, Starter};
+use crate::machines::script::host::{ContainerMaker, FileWrite, Host, Runner};
 use crate::machines::script::{Script, quote};
 use crate::plan::job::Job;
 use crate::topology::MemberSpec;
@@ -18,11 +18,6 @@ type Variables = Vec<(&'static str, String)>;
 pub(super) fn all(job: &Job, host: &Host) -> Variables {
     let ids: Vec<_> = job.ids().iter().map(|byte| format!("{byte:02x}")).collect();
     let settings = host.settings.iter().map(|(name, value)| format!("{name}={value}"));
-    let unit = match &host.runner {
-        None => "",
-        Some(Runner::Unit(unit)) => unit,
-        Some(Runner::Process | Runner::Pod(_)) => "none",
-    };
     let version = if let Op::Restart { version, .. } = job.op() { version } else { None };
     let starter = host.other_starter.as_ref();
     let mut all = vec![
@@ -31,7 +26,6 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("IDS", if ids.is_empty() { "-".to_owned() } else { ids.concat() }),
         ("IS_NEW", yes_or_no(job.is_new())),
         ("IS_RESTORED", yes_or_no(job.replaces_cluster() && !job.is_new())),
-        ("UNIT", unit.to_owned()),
         ("DATA_DIR", host.data_dir.clone().unwrap_or_default()),
         // Scripts append suffixes to this path, so it must not end in a slash.
         ("WAL_DIR", host.wal_dir.as_deref().unwrap_or_default().trim_end_matches('/').to_owned()),
@@ -51,7 +45,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("REMEDY", starter.map(Starter::how_to_disable).unwrap_or_default()),
     ];
     all.extend(host.is_guess.then(|| ("is_guess", yes_or_no(true))));
-    all.extend(pod_variables(host));
+    all.extend(of_runner(host.runner.as_ref()));
     all.extend(move_variables(job, host));
     all.extend(recovery_variables(job, host));
     all
@@ -68,15 +62,55 @@ pub(super) fn each_file(files: &[FileWrite]) -> String {
     format!("\neach_file() {{\n{}  true\n}}\n", calls.collect::<String>())
 }
 
-fn pod_variables(host: &Host) -> Variables {
-    let Some(Runner::Pod(pod)) = &host.runner else {
-        return vec![("START_WITH", "start_unit".into())];
+/// The variables that say what runs etcd.
+pub(super) fn of_runner(runner: Option<&Runner>) -> Variables {
+    let of = |kind: &str, unit: &str| {
+        vec![
+            ("SUPERVISOR", kind.to_owned()),
+            ("UNIT", unit.to_owned()),
+            ("CONTAINERS", String::new()),
+        ]
     };
+    match runner {
+        None => of("unit", ""),
+        Some(Runner::Process) => of("unit", "none"),
+        Some(Runner::Unit(unit)) => of("unit", unit),
+        Some(Runner::Container(container, maker)) => of_container(container, maker),
+        Some(Runner::Pod(pod)) => {
+            let own = vec![
+                ("MANIFEST", pod.manifest.clone()),
+                ("COPIES", pod.copies.join("\n")),
+                ("IS_FIRST_POD", yes_or_no(pod.state == ManifestState::Absent)),
+            ];
+            [of("pod", "none"), own].concat()
+        }
+    }
+}
+
+fn of_container(container: &Container, maker: &ContainerMaker) -> Variables {
+    let (unit, compose) = match maker {
+        ContainerMaker::Unit(unit) | ContainerMaker::Quadlet(unit) => (unit.as_str(), None),
+        ContainerMaker::Compose(compose) => ("none", Some(compose)),
+        ContainerMaker::Nothing => ("none", None),
+    };
+    let options = compose.map(|compose| compose.project.options()).unwrap_or_default();
     vec![
-        ("START_WITH", "start_pod".into()),
-        ("MANIFEST", pod.manifest.clone()),
-        ("COPIES", pod.copies.join("\n")),
-        ("IS_FIRST_POD", yes_or_no(pod.state == ManifestState::Absent)),
+        ("SUPERVISOR", "container".to_owned()),
+        ("UNIT", unit.to_owned()),
+        ("IS_QUADLET", yes_or_no(matches!(maker, ContainerMaker::Quadlet(_)))),
+        ("ENGINE", container.engine.to_string()),
+        ("CONTAINERS", container.names.join(" ")),
+        ("CONTAINER_USER", container.user.clone().unwrap_or_default()),
+        // Quoted twice, because the script parses them again.
+        (
+            "COMPOSE_OPTIONS",
+            options.iter().map(|option| quote(option)).collect::<Vec<_>>().join(" "),
+        ),
+        (
+            "PROJECT_DIR",
+            compose.map(|compose| compose.project.directory.clone()).unwrap_or_default(),
+        ),
+        ("SERVICE", compose.map(|compose| compose.service.clone()).unwrap_or_default()),
     ]
 }
 

@@ -8,6 +8,7 @@
 //! and then each host is checked against the settings that its member will get.
 
 mod boot;
+mod containers;
 mod credentials;
 mod facts;
 mod find_member;
@@ -33,7 +34,7 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
-use crate::evidence::hosts::{HostFacts, Hosts, Supervisor};
+use crate::evidence::hosts::{HostFacts, Hosts, Standalone, Supervisor};
 use crate::machines::etcd_log::LINES_READ;
 use crate::machines::ssh::client::SshClient;
 use crate::plan::host_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
@@ -55,7 +56,7 @@ pub(super) use target::Target;
 #[derive(Clone, Default)]
 pub(super) struct Gathered {
     pub hosts: Hosts,
-    /// The manifest for each entry whose host has none.
+    /// The manifest or compose file for each entry whose host has none.
     pub templates: BTreeMap<Name, Template>,
 }
 
@@ -76,7 +77,7 @@ pub(super) async fn gather(ssh: &SshClient, topology: &Topology, live: &Observat
     let inventories =
         join_all(targets.iter().map(|(host, targets)| read(ssh, host, targets))).await;
     let mut first_round =
-        FirstRound { topology, live, hosts: Hosts::default(), manifests: BTreeMap::new() };
+        FirstRound { topology, live, hosts: Hosts::default(), inheritable: BTreeMap::new() };
     for (targets, inventory) in targets.values().zip(&inventories) {
         if let Ok(inventory) = inventory {
             first_round.add(inventory, targets);
@@ -134,13 +135,17 @@ impl<'a> Probed<'a> {
         let file = outputs.find(|output| output.starts_with('/'));
         let (function, source) =
             match (file.and_then(|file| supervisor.host_path(file)), supervisor) {
-                (Some(file), _) => ("log_in_file", file),
-                (None, Supervisor::Unit(unit)) => ("log_of_unit", unit.name.clone()),
-                (None, Supervisor::Kubelet(pod)) => ("log_of_pod", pod.manifest.clone()),
+                (Some(file), _) => ("log_in_file", vec![file]),
+                (None, Supervisor::Unit(unit)) => ("log_of_unit", vec![unit.name.clone()]),
+                (None, Supervisor::Kubelet(pod)) => ("log_of_pod", vec![pod.manifest.clone()]),
+                (None, Supervisor::Engine(Standalone { container, .. })) => (
+                    "log_of_container",
+                    [vec![container.engine.to_string()], container.names.clone()].concat(),
+                ),
                 (None, Supervisor::Unknown) => return Ok(String::new()),
             };
-        let asked = [question(function, [LINES_READ.to_string(), source])];
-        Ok(self.inventory.session.ask(&asked).await?.pop().unwrap_or_default().0)
+        let asked = question(function, [LINES_READ.to_string()].into_iter().chain(source));
+        Ok(self.inventory.session.ask_one(asked).await?.0)
     }
 
     /// Whether the host has a kubelet and no trace of a member.
@@ -155,14 +160,16 @@ async fn read<'a>(
     host: &str,
     targets: &[Target],
 ) -> Result<Inventory<'a>, Finding> {
+    // The names of manifests and containers have characters that no unit has.
     let units = targets
         .iter()
         .filter_map(|target| target.supervisor.as_deref())
-        .filter(|name| !name.starts_with('/'));
+        .filter(|name| !name.contains(['/', ' ']));
     let session = Session { ssh, host: host.to_owned() };
     let mut inventory = Inventory::take(session, units.collect()).await?;
     let mut all: Vec<_> =
         inventory.installations.iter().flat_map(Installation::directories).collect();
+    all.extend(inventory.installations.iter().flat_map(Installation::present_directories));
     all.extend(targets.iter().flat_map(|target| inventory.candidates(target)));
     inventory.read_directories(all).await?;
     Ok(inventory)
@@ -173,8 +180,8 @@ struct FirstRound<'a> {
     topology: &'a Topology,
     live: &'a Observation,
     hosts: Hosts,
-    /// The text of each manifest, by host and path.
-    manifests: BTreeMap<(String, String), String>,
+    /// The file of each pod and compose service, by host and supervisor.
+    inheritable: BTreeMap<(String, String), Template>,
 }
 
 impl FirstRound<'_> {
@@ -182,8 +189,10 @@ impl FirstRound<'_> {
         for target in targets {
             let found = inventory.find_member(target, None);
             self.hosts.0.push(target.site(Ok(inventory.facts(target, &found))));
-            if let Some(Installation::Pod { manifest, text, .. }) = found.installation {
-                self.manifests.insert((target.host.clone(), manifest), text);
+            if let Some(own) = found.installation
+                && let Some(template) = own.template(&inventory.files)
+            {
+                self.inheritable.insert((target.host.clone(), own.name().to_owned()), template);
             }
         }
     }
@@ -236,16 +245,21 @@ impl FirstRound<'_> {
         Ok(facts)
     }
 
-    /// The peer's manifest as it would be on this host, if the peer is a static pod.
+    /// The peer's manifest or compose file as it would be on this host.
     fn template(&self, model: &SettingsSource<'_>, inventory: &Inventory<'_>) -> Option<Template> {
-        let Supervisor::Kubelet(peer) = &model.facts.supervisor else { return None };
-        let text = self.manifests.get(&(model.host.to_owned(), peer.manifest.clone()))?;
-        let (peers_folder, name) = peer.manifest.rsplit_once('/')?;
-        let folder = kubelet::folder(&inventory.kubelets, &inventory.files);
-        Some(Template {
-            manifest: format!("{}/{name}", folder.as_deref().unwrap_or(peers_folder)),
-            text: model.renaming(&inventory.machine).apply_to_manifest(text),
-        })
+        let (peer, renaming) = (&model.facts.supervisor, model.renaming(&inventory.machine));
+        match self.inheritable.get(&(model.host.to_owned(), peer.name()?.to_owned()))? {
+            Template::Pod { manifest, text } => {
+                let (peers_folder, name) = manifest.rsplit_once('/')?;
+                let folder = kubelet::folder(&inventory.kubelets, &inventory.files);
+                let manifest = format!("{}/{name}", folder.as_deref().unwrap_or(peers_folder));
+                Some(Template::Pod { manifest, text: renaming.apply_to_manifest(text) })
+            }
+            Template::Compose(compose) => {
+                let has_engine = inventory.engines.is_up.contains_key(&peer.container()?.engine);
+                has_engine.then(|| Template::Compose(compose.renamed(&renaming)))
+            }
+        }
     }
 
     /// The `host:port` of the other members. Behind NAT, a host may be unable to reach its own.

@@ -107,9 +107,9 @@ impl SshDriver {
         Ok(paths)
     }
 
-    /// Lists etcd's programs on the host. Those beside the unit's etcd, or from the pod's image, come first.
+    /// Lists etcd's programs on the host. Those beside the unit's etcd, or from its image, come first.
     async fn tools(&self, job: &Job, probed: &Probed<'_>) -> Result<Vec<Tool>, Finding> {
-        if let Supervisor::Unit(unit) = &probed.facts.supervisor
+        if let Some(unit) = probed.facts.supervisor.plain_unit()
             && let Some(program) = unit.program.clone()
         {
             let real = probed.run(&["readlink", "-f", &program]).await?.unwrap_or_default();
@@ -178,18 +178,24 @@ fn restorer<'t>(tools: &'t [Tool], etcd: Option<&Tool>) -> Option<&'t Tool> {
 fn missing_tool(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
     let found = tools.iter().map(|Tool { path, version, .. }| match version {
         Some(version) => format!("found: `{path}`, version {version}"),
-        None => format!("found: `{path}`, which does not run"),
+        None => format!("found: `{path}`, which is a script or does not run"),
     });
     let mut found: Vec<_> = found.collect();
     found.dedup();
+    // A wrapper of that name must stay where it is.
+    let is_taken = tools
+        .iter()
+        .any(|tool| tool.version.is_none() && tool.path == format!("/usr/local/bin/{program}"));
+    let folder = if is_taken { "/opt/bin" } else { "/usr/local/bin" };
     let places = match probed.facts.supervisor {
         Supervisor::Kubelet(_) => "in its running container, in its image with `ctr`",
-        Supervisor::Unit(_) | Supervisor::Unknown => "beside its etcd",
+        _ if probed.facts.supervisor.container().is_some() => "in its image",
+        _ => "beside its etcd",
     };
     Finding::refusal("E0489", format!("`{}` has no `{program}` for the restore", probed.host()))
         .detail(format!("searched {places}, on `PATH` and in `/usr/local/bin`"))
         .details(found)
-        .help("install it in `/usr/local/bin` on that host, in the same version as etcd")
+        .help(format!("install it in `{folder}` on that host, in the same version as etcd"))
 }
 
 struct BackupUpload<'a> {

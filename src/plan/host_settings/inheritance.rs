@@ -4,7 +4,7 @@ use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::{Key, Syntax, Values};
-use crate::evidence::hosts::{HostFacts, HostIdentity, Hosts, Owner, Site};
+use crate::evidence::hosts::{HostFacts, HostIdentity, Hosts, Owner, Site, Supervisor};
 use crate::evidence::secret;
 use crate::plan::diff::pair::fits;
 use crate::plan::host_settings::{LISTENERS, Renaming, urls};
@@ -78,8 +78,10 @@ impl<'a> SettingsSource<'a> {
         values.retain(|key, value| {
             is_inheritable(key) && ![secret::WITHHELD, secret::OTHER].contains(&&**value)
         });
-        let has_same_supervisor = std::mem::discriminant(&facts.supervisor)
-            == std::mem::discriminant(&self.facts.supervisor);
+        let kind = |supervisor: &Supervisor| {
+            (std::mem::discriminant(supervisor), supervisor.container().is_some())
+        };
+        let has_same_supervisor = kind(&facts.supervisor) == kind(&self.facts.supervisor);
         values.retain(|key, _| has_same_supervisor || key.flag().is_some());
         for (key, value) in &mut values {
             // A value that another peer shares cannot contain this peer's name, even if the peer is called

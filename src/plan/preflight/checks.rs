@@ -2,6 +2,7 @@
 //! facts.
 
 mod certificates;
+mod container;
 mod data;
 mod network;
 mod program;
@@ -18,6 +19,7 @@ use crate::evidence::hosts::{HostFacts, Readiness, SettingChange};
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
+pub(crate) use container::compose_would_start;
 pub(crate) use settings::{changes_warning, forced, unlike_its_peer};
 pub(crate) use supervisor::stays_down;
 pub(crate) use trust::{Peer, peers_accept};
@@ -45,7 +47,9 @@ type Check = fn(&Start<'_>) -> Vec<Finding>;
 /// If one of these checks fails, the others are skipped: they would only report the same cause in other words.
 const PREREQUISITES: [Check; 2] = [supervisor::can_start, settings::are_understood];
 
-const INSTALLATION: [Check; 15] = [
+const INSTALLATION: [Check; 17] = [
+    container::has_a_file,
+    network::is_reachable_in_container,
     settings::allow_a_start,
     settings::timers_fit,
     settings::may_be_written,
@@ -78,6 +82,9 @@ const READINESS: [Check; 9] = [
 impl Start<'_> {
     /// Runs all checks of this start.
     pub(crate) fn check(&self) -> Vec<Finding> {
+        if let Some(obstacle) = container::obstacle_to_start(self) {
+            return obstacle.into();
+        }
         let mut findings = self.run(&PREREQUISITES);
         if findings.iter().all(|finding| finding.severity == Severity::Warning) {
             findings.extend(self.run(&INSTALLATION));
@@ -93,6 +100,9 @@ impl Start<'_> {
 
     /// Finds what would keep a running member from starting again after a reboot.
     pub(crate) fn check_return(&self) -> Vec<Finding> {
+        if let Some(obstacle) = container::obstacle_to_start(self) {
+            return obstacle.into();
+        }
         self.run(&[
             supervisor::can_start,
             data::belongs_to_member,

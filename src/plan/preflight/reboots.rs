@@ -5,7 +5,7 @@ use crate::base::url::Url;
 use crate::base::version::Version;
 use crate::config::Key;
 use crate::evidence::hosts::{
-    HostFacts, Kubelet, ManifestState, SettingChange, Supervisor, covers, image_version,
+    HostFacts, Kubelet, ManifestState, SettingChange, Standalone, Supervisor, covers, image_version,
 };
 use crate::plan::host_settings::{StartSettings, urls};
 use crate::plan::job::Job;
@@ -76,6 +76,24 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
         && *state != ManifestState::Active
     {
         return Some(refusal.detail(format!("`{manifest}` is missing")));
+    }
+    if let Supervisor::Engine(Standalone { name, starts_at_boot, .. }) = &facts.supervisor {
+        if !starts_at_boot {
+            return Some(
+                refusal.detail(format!("the restart policy of `{name}` does not start it at boot")),
+            );
+        }
+        // The engine starts the existing container, whatever its file says by now.
+        let forced = Key::named("ETCD_FORCE_NEW_CLUSTER");
+        if facts
+            .running()
+            .and_then(|running| running.get(&forced))
+            .is_some_and(|value| !forced.is_same(Some(value), Some("false")))
+        {
+            return Some(refusal.detail(format!(
+                "`{name}` was made with force-new-cluster, and would begin a separate cluster"
+            )));
+        }
     }
     let units = &facts.boot.disabled_units;
     (!units.is_empty()).then(|| {

@@ -93,7 +93,11 @@ fn description(facts: &HostFacts) -> String {
         (Supervisor::Unit(unit), Some(file)) => format!("{}, settings in {file}", unit.name),
         (Supervisor::Unit(unit), None) => unit.name.clone(),
         (Supervisor::Kubelet(kubelet), _) => format!("static pod {}", kubelet.manifest),
-        (Supervisor::Unknown, _) => "no unit or static pod found".to_owned(),
+        (Supervisor::Engine(own), Some(file)) if *file != own.name => {
+            format!("{}, settings in {file}", own.name)
+        }
+        (Supervisor::Engine(own), _) => own.name.clone(),
+        (Supervisor::Unknown, _) => "no unit, static pod or container found".to_owned(),
     };
     if facts.data.is_guess {
         supervisor

@@ -1,5 +1,7 @@
 //! Writes settings into a unit's files. Each step makes one change, and the unit is read again after it.
 
+mod container;
+
 use std::ops::Range;
 
 use crate::config::disk_overlay::DiskOverlay;
@@ -13,7 +15,8 @@ use crate::config::text::lines::BLANKS;
 use crate::config::text::quoting::{Quote, Quoting};
 use crate::config::text::traced::{Replacement, Splice, Traced};
 use crate::config::{
-    File, FileEdit, Files, MAX_STEPS, Manager, NotUnderstood, Syntax, Write, verify_faults,
+    ContainerSpec, File, FileEdit, Files, Key, MAX_STEPS, Manager, NotUnderstood, Syntax, Write,
+    verify_faults,
 };
 
 /// A unit as it was last read.
@@ -39,11 +42,13 @@ pub(super) fn edit(
     let mut parsed = ParsedService::new(names, manager, &disk)?;
     let (stored, faults) = (parsed.start.stored.clone(), parsed.start.faults.clone());
     let mut carriers = parsed.start.command.exec_start.references.clone();
+    let container = parsed.container().cloned();
     for write in writes {
         for step in 0..MAX_STEPS {
             if write.is_done(&parsed.start.stored, step) {
                 break;
             }
+            parsed.verify_place(write)?;
             let edit = EditStep { parsed: &parsed, write }.edit();
             let edit = edit.ok_or_else(|| write.without_effect())??;
             if edit.path != write.place.file {
@@ -53,6 +58,13 @@ pub(super) fn edit(
             disk.write(edit, old)?;
             parsed =
                 ParsedService::new(names, manager, &disk).map_err(|_| write.without_effect())?;
+        }
+        if parsed.container() != container.as_ref() {
+            let why = format!(
+                "changing `{}` would also change the container's mounts or options",
+                write.key
+            );
+            return Err(NotUnderstood::new(&write.place.file, why));
         }
     }
     // A variable becomes a setting of its own when its last reference is overwritten.
@@ -80,10 +92,32 @@ impl<'a> ParsedService<'a> {
         Ok(Self { unit, environment, start })
     }
 
+    fn container(&self) -> Option<&ContainerSpec> {
+        self.start.command.exec_start.container.as_ref().map(|container| &container.spec)
+    }
+
+    /// Refuses a write that its place cannot take.
+    fn verify_place(&self, write: &Write) -> Result<(), NotUnderstood> {
+        let Write { key, place, .. } = write;
+        let has_lines = write.wanted().is_some_and(|value| value.contains(['\n', '\r']));
+        let is_of_quadlet = self.unit.quadlet.is_some() && self.unit.file(&place.file).is_some();
+        let why = if has_lines && place.syntax == Syntax::EnvFile {
+            format!("`{key}` has a line break, which a file of `--env-file` cannot hold")
+        } else if is_of_quadlet && !self.unit.may_edit(&place.file) {
+            "it belongs to a package, is generated, or applies to other containers too".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(NotUnderstood::new(&place.file, why))
+    }
+
     fn file(&self, path: &str) -> Option<&File> {
-        let of_variables = self.environment.files.iter().filter_map(|named| named.found.as_ref());
+        let start = &self.start.command.exec_start;
+        let named = self.environment.files.iter().chain(&start.environment.files);
+        let of_variables = named.filter_map(|named| named.found.as_ref());
         let config = self.start.config.as_ref().and_then(|config| config.file.as_ref());
-        self.unit.files.iter().chain(of_variables).chain(config).find(|file| file.path == path)
+        let mut all = self.unit.files.iter().chain(of_variables).chain(config).chain(&start.script);
+        all.find(|file| file.path == path)
     }
 }
 
@@ -92,19 +126,32 @@ impl EditStep<'_> {
     fn edit(&self) -> Option<Result<FileEdit, NotUnderstood>> {
         let EtcdStart { command, config, .. } = &self.parsed.start;
         let Write { key, place, .. } = self.write;
-        let is_in_command = matches!(place.syntax, Syntax::ExecStart | Syntax::Assignment);
+        let is_in_command = matches!(
+            place.syntax,
+            Syntax::ExecStart | Syntax::Assignment | Syntax::EnvOption | Syntax::Image
+        ) && self.parsed.unit.quadlet.is_none()
+            && !command.exec_start.is_script(&place.file);
         let edit = match (&place.syntax, command.flags.last(key)) {
             (Syntax::ConfigFile, _) => return Some(config.as_ref()?.edit(self.write)),
             _ if is_in_command && command.exec_start.directive.file != place.file => {
                 self.override_command()
             }
+            _ if *key == Key::IMAGE => self.change_image(),
+            (Syntax::EnvFile, _) => self.change_env_file(),
+            (Syntax::EnvOption | Syntax::ScriptEnvOption | Syntax::QuadletEnvironment, _) => {
+                self.change_env_option()
+            }
             (Syntax::Environment | Syntax::EnvironmentFile, _) => self.set_variable(key.as_str()),
             (Syntax::Assignment, _) => self.change_assignment(),
-            (Syntax::Variable { name, .. }, _) if self.write.wanted().is_none() => {
+            (Syntax::Variable { name, .. }, flag)
+                if self.write.wanted().is_none()
+                    || flag.is_none() && command.exec_start.run().is_some() =>
+            {
                 self.set_variable(name)
             }
             (_, Some(flag)) => self.change_flag(flag),
-            (_, None) => self.add_flag(),
+            (_, None) if command.exec_start.takes_flags() => self.add_flag(),
+            (_, None) => None,
         };
         edit.map(Ok)
     }
@@ -156,7 +203,10 @@ impl EditStep<'_> {
         let variable = self.write.place.syntax.variable();
         let owner =
             |word: &Traced| word.variable_with_words(&|name| variable.is_none_or(|v| v == name));
-        let is_here = |word: &&Traced| owner(word).as_deref() == variable;
+        let is_here = |word: &&Traced| {
+            owner(word).as_deref() == variable
+                && (variable.is_some() || word.path() == self.write.place.file)
+        };
         let in_place =
             |flag: &&Flag| command.arguments.get(flag.index).is_some_and(|word| is_here(&word));
 
@@ -178,7 +228,10 @@ impl EditStep<'_> {
     }
 
     fn set_variable(&self, name: &str) -> Option<FileEdit> {
-        let new = self.write.wanted();
+        self.set_variable_to(name, self.write.wanted())
+    }
+
+    fn set_variable_to(&self, name: &str, new: Option<&str>) -> Option<FileEdit> {
         match (self.variable_in_place(name), new) {
             (Some(variable), Some(new)) => self.replace(&variable.value, new),
             (Some(variable), None) => self.remove_variable(name, variable),
@@ -288,9 +341,9 @@ impl EditStep<'_> {
 
     fn is_in_unit(&self) -> bool {
         match &self.write.place.syntax {
-            Syntax::Variable { syntax, .. } | Syntax::FlagInVariable { syntax, .. } => {
-                **syntax != Syntax::EnvironmentFile
-            }
+            Syntax::Variable { syntax, .. }
+            | Syntax::FlagInVariable { syntax, .. }
+            | Syntax::ImageTag { syntax, .. } => **syntax != Syntax::EnvironmentFile,
             syntax => *syntax != Syntax::EnvironmentFile,
         }
     }

@@ -1,5 +1,7 @@
 //! What etcd gets at a unit's next start: its flags, its variables and its configuration file, taken together.
 
+mod container;
+
 use std::collections::BTreeMap;
 
 use crate::config::config_file::ConfigFile;
@@ -43,6 +45,9 @@ impl EtcdStart {
         let directory = working_directory(unit);
         let exec_start = ExecStart::read(unit, environment, &directory, disk)?;
         refuse_what_is_unknown(unit, environment)?;
+        if let Some(error) = exec_start.environment.errors.first() {
+            return Err(error.clone());
+        }
         let arguments = exec_start.arguments();
         let flags = Flags::parse(&arguments.iter().map(Traced::text).collect::<Vec<_>>());
         let command = CommandLine { exec_start, arguments, flags };
@@ -50,12 +55,23 @@ impl EtcdStart {
 
         let mut settings = reader.variables()?;
         settings.extend(command.flags.all.iter().map(|flag| (flag.key.clone(), reader.flag(flag))));
-        let for_variables = environment.place_for_new(unit);
+        let container = command.exec_start.container.as_ref();
+        if let Some(container) = container {
+            reader.add_of_container(container, &mut settings);
+        }
+        let for_variables = reader.for_variables();
         let mut stored = Stored { for_flags: reader.for_flags(&settings), settings, for_variables };
 
         let variable = command.exec_start.environment.text(Key::CONFIG_FILE.as_str());
         let config = command.flags.config_file(variable);
-        let config = config.map(|path| ConfigFile::read(&absolute(&directory, &path), disk));
+        let on_host = |path: &str| match container {
+            Some(container) => container.on_host(path).ok_or_else(|| {
+                let why = "the configuration file is not mounted from a path of the host";
+                NotUnderstood::new(reader.file(), why)
+            }),
+            None => Ok(absolute(&directory, path)),
+        };
+        let config = config.map(|path| ConfigFile::read(&on_host(&path)?, disk));
         let config = config.transpose()?;
         let mut faults = reader.faults(&stored, config.is_some());
         if let Some(config) = &config {
@@ -65,7 +81,7 @@ impl EtcdStart {
         let is_absolute = |key| stored.get(&key).map(|path| path.starts_with('/'));
         let has_relative_path = is_absolute(Key::DATA_DIR) != Some(true)
             || [Key::WAL_DIR, Key::CONFIG_FILE].map(is_absolute).contains(&Some(false));
-        if has_relative_path && !directory.starts_with('/') {
+        if has_relative_path && container.is_none() && !directory.starts_with('/') {
             let why = "`WorkingDirectory=` is a home directory, and etcd has a relative path";
             return Err(NotUnderstood::new(unit.path(), why));
         }
@@ -73,7 +89,9 @@ impl EtcdStart {
     }
 
     pub(super) fn into_etcd(self) -> Etcd {
-        Etcd { program: self.command.exec_start.program, stored: self.stored, faults: self.faults }
+        let ExecStart { program, container, .. } = self.command.exec_start;
+        let container = container.map(|container| container.spec);
+        Etcd { program, container, stored: self.stored, faults: self.faults }
     }
 }
 
@@ -105,6 +123,7 @@ impl Reader<'_> {
                 continue;
             }
             let is_setting = match variable.origin {
+                VariableOrigin::EnvOption(_) => true,
                 _ if references.contains(name) => key.flag_type().is_some(),
                 VariableOrigin::Manager => is_of_etcd || name.starts_with("GO"),
                 _ => true,
@@ -123,8 +142,10 @@ impl Reader<'_> {
     }
 
     fn variable(&self, name: &str, variable: &Variable) -> Setting {
-        let place = match variable.origin {
-            VariableOrigin::Command { .. } => self.in_command(Syntax::Assignment),
+        let place = match &variable.origin {
+            VariableOrigin::Command { word } => self.in_file(word.path(), Syntax::Assignment),
+            VariableOrigin::EnvFile => Place::new(&variable.file, Syntax::EnvFile),
+            VariableOrigin::EnvOption(_) => self.place_of_option(&variable.value),
             _ => self.environment.place_of(name, self.unit),
         };
         Setting { value: variable.value.text(), file: variable.file.clone(), place }
@@ -135,6 +156,7 @@ impl Reader<'_> {
         let variable_of = |text: &Traced| text.variable_at(0..text.len(), &follows);
         let of_name = self.command.arguments.get(flag.index).and_then(variable_of);
         let of_value = self.command.value_of(flag).as_ref().and_then(variable_of);
+        let written_in = self.command.arguments.get(flag.index).map_or(self.file(), Traced::path);
         let place = match (&of_name, &of_value) {
             (Some(name), _) => {
                 self.in_variable(name, |name, syntax| Syntax::FlagInVariable { name, syntax })
@@ -142,39 +164,57 @@ impl Reader<'_> {
             (None, Some(name)) => {
                 self.in_variable(name, |name, syntax| Syntax::Variable { name, syntax })
             }
-            (None, None) => self.in_command(Syntax::ExecStart),
+            (None, None) => self.in_arguments(written_in),
         };
         let variable = of_name.or(of_value).and_then(|name| self.environment.variables.get(&name));
-        let file = variable.map_or(self.file(), |variable| &variable.file).to_owned();
+        let file = variable.map_or(written_in, |variable| &variable.file).to_owned();
         Setting { value: flag.value.clone(), file, place }
     }
 
     /// Whether a variable is referenced only once, so that a new value changes nothing but the flag of `key`.
     fn may_change(&self, name: &str, key: Option<&Key>) -> bool {
-        let ExecStart { environment, references, .. } = &self.command.exec_start;
+        let ExecStart { environment, references, container, .. } = &self.command.exec_start;
+        let reaches_etcd = container.as_ref().is_none_or(|container| {
+            container.run().is_none() || container.passed_on.contains(name)
+        });
         // Setting the variable that belongs to a flag would make etcd report a conflict, unless that variable
         // is already set.
         let is_own =
             key.is_some_and(|key| key.as_str() == name) && environment.variables.contains_key(name);
         let is_other_setting = Key::from_variable(name).flag_type().is_some()
+            && reaches_etcd
             && !is_own
             && !environment.unset.contains(name);
-        let origin = environment.variables.get(name).map(|variable| &variable.origin);
+        let outside = container.as_ref().map_or(environment, |container| &container.outside);
+        let origin = outside.variables.get(name).map(|variable| &variable.origin);
         references.iter().filter(|other| *other == name).count() == 1
             && !is_other_setting
             && !matches!(origin, Some(VariableOrigin::Command { .. }))
             && !self.environment.unset.contains(name)
     }
 
+    fn for_variables(&self) -> Place {
+        match self.command.exec_start.run() {
+            Some(run) => self.in_env_file().unwrap_or_else(|| self.in_new_option(run)),
+            None => self.environment.place_for_new(self.unit),
+        }
+    }
+
     /// The places where a new flag can be written. The place that has the most settings comes first.
     fn for_flags(&self, settings: &BTreeMap<Key, Setting>) -> Vec<Place> {
-        let for_variables = self.environment.place_for_new(self.unit);
-        let has_file = for_variables.syntax == Syntax::EnvironmentFile;
+        let start = &self.command.exec_start;
+        let for_variables = self.for_variables();
+        let has_file = matches!(for_variables.syntax, Syntax::EnvironmentFile | Syntax::EnvFile);
         let mut places = Vec::from_iter(has_file.then_some(for_variables));
-        places.extend([self.in_command(Syntax::ExecStart), Environment::place_in_unit(self.unit)]);
+        let last_word = self.command.arguments.last().unwrap_or(&start.program_word);
+        places.extend(start.takes_flags().then(|| self.in_arguments(last_word.path())));
+        places.push(match start.run() {
+            Some(run) => self.in_new_option(run),
+            None => Environment::place_in_unit(self.unit),
+        });
         let follows = |name: &str| self.may_change(name, None);
         let is_flag_or_room = |word: &&Traced| word.vanishes() || word.text().starts_with('-');
-        for word in self.command.exec_start.words.iter().filter(is_flag_or_room) {
+        for word in start.words.iter().filter(is_flag_or_room).filter(|_| start.takes_flags()) {
             let Some(name) = word.variable_with_words(&follows) else { continue };
             let place =
                 self.in_variable(&name, |name, syntax| Syntax::FlagInVariable { name, syntax });
@@ -197,6 +237,9 @@ impl Reader<'_> {
             flags.filter(is_there).count()
         };
         places.sort_by_key(|place| std::cmp::Reverse(count(place)));
+        if start.run().is_some() {
+            places.sort_by_key(|place| !self.missing_files().any(|path| path == place.file));
+        }
         // The unit cannot start until its missing environment file exists, so new settings must go there.
         if places.first().is_some_and(|first| self.missing_files().any(|path| path == first.file)) {
             places.truncate(1);
@@ -222,8 +265,24 @@ impl Reader<'_> {
     }
 
     fn missing_files(&self) -> impl Iterator<Item = &str> {
-        let required = self.environment.files.iter().filter(|named| named.is_required);
+        let of_container =
+            self.command.exec_start.container.iter().flat_map(|container| &container.inside.files);
+        let required =
+            self.environment.files.iter().chain(of_container).filter(|named| named.is_required);
         required.filter(|named| named.found.is_none()).map(|named| named.path.as_str())
+    }
+
+    fn in_arguments(&self, file: &str) -> Place {
+        let is_script = self.command.exec_start.is_script(file);
+        self.in_file(file, if is_script { Syntax::Script } else { Syntax::ExecStart })
+    }
+
+    /// The place of a word of the command. A drop-in can override `ExecStart=`, but not a script or a quadlet.
+    fn in_file(&self, file: &str, syntax: Syntax) -> Place {
+        if self.unit.quadlet.is_some() || self.command.exec_start.is_script(file) {
+            return Place::new(file, syntax);
+        }
+        self.in_command(syntax)
     }
 
     fn in_command(&self, syntax: Syntax) -> Place {
@@ -233,7 +292,7 @@ impl Reader<'_> {
         Place::new(&self.unit.last_drop_in(), syntax)
     }
 
-    fn in_variable(&self, name: &str, form: fn(String, Box<Syntax>) -> Syntax) -> Place {
+    fn in_variable(&self, name: &str, form: impl FnOnce(String, Box<Syntax>) -> Syntax) -> Place {
         let Place { file, syntax } = self.environment.place_of(name, self.unit);
         Place { file, syntax: form(name.to_owned(), Box::new(syntax)) }
     }

@@ -1,3 +1,4 @@
+mod containers;
 mod editing;
 mod layouts;
 mod reading;

@@ -6,9 +6,10 @@ use crate::base::url::Urls;
 use crate::cluster::action::{DataLocation, HostTask};
 use crate::cluster::member::ClusterId;
 use crate::evidence::hosts::{Kubelet, ManifestState};
+use crate::machines::script::host::ContainerMaker;
 use crate::machines::script::{FileWrite, Script, probe_functions};
 
-/// Every job that runs over ssh, with a unit and with a static pod.
+/// Every job that runs over ssh, with a unit, a static pod and a container.
 fn over_ssh() -> Vec<(Job, Host)> {
     let at = DataLocation::default;
     let tasks = [
@@ -34,11 +35,11 @@ fn over_ssh() -> Vec<(Job, Host)> {
         mode: "600",
         owner: "root".into(),
     };
-    let hosts = [Runner::Unit("etcd.service".to_owned()), Runner::Pod(pod)].map(|runner| Host {
-        runner: Some(runner),
-        files: vec![file.clone()],
-        ..Host::default()
-    });
+    let container = r#"{ "engine": "docker", "isEngineUp": true, "names": ["a"], "mounts": [], "hasHostNetwork": true }"#;
+    let container =
+        Runner::Container(serde_json::from_str(container).unwrap(), ContainerMaker::Nothing);
+    let hosts = [Runner::Unit("etcd.service".to_owned()), Runner::Pod(pod), container]
+        .map(|runner| Host { runner: Some(runner), files: vec![file.clone()], ..Host::default() });
     let jobs = tasks.map(|task| Job { task, ..Job::start("m1".into(), at()) });
     jobs.iter().flat_map(|job| hosts.clone().map(|host| (job.clone(), host))).collect()
 }
@@ -55,7 +56,7 @@ fn scripts_over_ssh_pass_shellcheck() {
         over_ssh().into_iter().map(|(job, host)| Script::over_ssh(&job, &host).to_string());
     // The probe has the guards' functions without their variables, and calls none that needs one.
     let probe = format!("# shellcheck disable=SC2153\n{}", probe_functions());
-    let transfers = over_ssh().into_iter().take(2).map(|(job, host)| {
+    let transfers = over_ssh().into_iter().take(3).map(|(job, host)| {
         format!("BLOCK=1 OWNER=etcd LISTING=\n{}", Script::of_transfer(&job, &host, "leave"))
     });
     let reboot =

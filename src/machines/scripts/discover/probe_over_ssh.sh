@@ -75,6 +75,8 @@ unit_files() {
     printf '%s\n' "$folder"/*etcd*.service "$folder"/*.wants/*etcd*.service
     grep -lsE '^[[:space:]]*ExecStart[[:space:]]*=.*etcd' "$folder"/*.service "$folder"/*.service.d/*.conf
   done
+  # podman makes a unit of each quadlet.
+  grep -rls --include='*.container' etcd /etc/containers/systemd /usr/share/containers/systemd | sed 's/container$/service/'
 }
 
 units() {
@@ -238,7 +240,7 @@ version() {
 images() {
   timeout 10 ctr -n k8s.io images ls -q | grep . && return
   [ $# = 0 ] || ! timeout 10 crictl inspecti "$1" >/dev/null || printf '%s\n' "$1"
-  timeout 10 crictl images --digests --no-trunc | sed 's/^/crictl /'
+  timeout 10 crictl images --digests --no-trunc | sed 's/^/row /'
 }
 
 # restorer PID: whether there is an etcdutl beside this process's program, in its container or on PATH.
@@ -300,10 +302,8 @@ reach() {
   done; wait' bash "$@"
 }
 
-# doubt DATA-DIR UNIT unit|pod: what the guard of a script would say against taking this data away.
+# What the guard of a script would say against taking the data away. It needs the variables of that guard.
 doubt() (
-  DATA_DIR=$1 UNIT=$2
-  [ "$3" = unit ] || supervisor_doubts() { :; }
   # Only a start by etcdplan withdraws a confirmation, but any start since then disproves it.
   started=$(TZ=UTC property ExecMainStartTimestamp)
   confirmed=$(stat -c %Y "$DATA_DIR/$CONFIRMED") &&

@@ -36,19 +36,24 @@ reading() {
   printf '\n%s\n' "$status"
 }
 
-# tools FOLDER...: etcd's programs in these folders and on PATH, each with what it says of its version.
+# tools FOLDER...: etcd's programs in these folders and on PATH, each with what it says of its version. A script is
+# never asked: it may start a container with the member's name and data.
 tools() {
   for name in etcd etcdutl etcdctl; do
     asked=
-    for folder in "$@" "$(dirname "$(command -v $name || echo /none/)")"; do
+    for folder in "$@" "$(dirname "$(command -v $name || echo /none/)")" /opt/bin; do
       [ -x "$folder/$name" ] && [ "$folder" != "$asked" ] || continue
       asked=$folder
       printf 'name %s\npath %s\nversion ' $name "$folder/$name"
       if [ $name = etcd ]; then ask=--version; else ask=version; fi
-      ETCDCTL_API=3 timeout 10 "$folder/$name" $ask | sed -n '1s/.*: //p'
+      ! is_binary "$folder/$name" || ETCDCTL_API=3 timeout 10 "$folder/$name" $ask | sed -n '1s/.*: //p'
       echo
     done
   done
+}
+
+is_binary() {
+  head -c 4 "$1" | grep -q ELF
 }
 
 # unpack FOLDER IMAGE PID DATA-DIR: copies etcd's programs from the container of a process, or else from an image.
@@ -57,7 +62,7 @@ unpack() {
   copy='for name in etcd etcdutl etcdctl; do
     [ $name != etcdctl ] || [ ! -e "$2/etcdutl" ] || break
     for file in "$1"/usr/local/bin/$name "$1"/usr/bin/$name; do
-      [ ! -f "$file" ] || [ -L "$file" ] || { cp "$file" "$2" && break; }
+      [ ! -f "$file" ] || [ -L "$file" ] || [ "$(head -c 2 "$file")" = "#!" ] || { cp "$file" "$2" && break; }
     done
   done'
   images=$(ctr -n k8s.io images ls -q | grep -xF -e "$2" -e "docker.io/$2" -e "docker.io/library/$2" | head -n 1)

@@ -4,6 +4,8 @@ program_fits() {
   program=$ETCD
   [ "$UNIT" = none ] || program=$(property ExecStart | sed -n 's/^{ path=\([^ ]*\/etcd\) .*/\1/p')
   [ -n "$VERSION" ] && [ -n "$program" ] || return 0
+  # A unit's script may start a container with the member's name and data.
+  [ "$UNIT" = none ] || [ "$(head -c 2 "$program" 2>/dev/null)" != '#!' ] || return 0
   # A wrapper may not know the flag. From 126 on, the status says that the program is missing or was killed.
   said=$("$program" --version 2>&1) || [ $? -lt 126 ] || fail "$program does not run: $said" "put etcd $VERSION there"
   installed=$(printf '%s\n' "$said" | sed -n 's/^etcd Version: \([0-9.]*\).*/\1/p')

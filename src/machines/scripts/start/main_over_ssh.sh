@@ -2,7 +2,7 @@
 trap '' HUP PIPE
 lock_host
 may_start
-# shellcheck disable=SC2034 # only the start of a pod has to tell the old process from the new one
+# shellcheck disable=SC2034 # only the start of a pod or a container has to tell the old process from the new one
 before=$(processes)
 write_files
-start_with "$START_WITH"
+start_with "start_$SUPERVISOR"

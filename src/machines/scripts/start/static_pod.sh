@@ -44,12 +44,6 @@ runs_within() {
   return 1
 }
 
-new_process() {
-  for pid in $(processes); do
-    echo "$before" | grep -qx "$pid" || find "/proc/$pid/fd" -lname '*.wal' 2>/dev/null || true
-  done
-}
-
 # The logs of the containers that have written since this script began, the newest last.
 pod_logs() {
   find /var/log/pods -path '*/etcd/*.log' -newermt "@$since" -printf '%T@ %p\n' 2>/dev/null |

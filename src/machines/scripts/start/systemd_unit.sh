@@ -1,12 +1,5 @@
 start_unit() {
-  # A new member is ready only when it has caught up, and systemd would kill it after 90 seconds.
-  mkdir -p "/run/systemd/system/$UNIT.d"
-  printf '[Service]\nTimeoutStartSec=0\n' >"/run/systemd/system/$UNIT.d/zz-long-start.conf"
-  case $(systemctl is-enabled "$UNIT" 2>&1 || true) in
-  enabled | static | generated | transient) ;;
-  *) systemctl enable --quiet --no-reload "$(property Id)" ;;
-  esac
-  systemctl daemon-reload
+  enable_unit
   give_data_to_unit
   systemctl reset-failed "$UNIT" 2>/dev/null || true
   since=$(date +%s)
@@ -32,6 +25,17 @@ start_unit() {
     return "$EXITED"
     ;;
   esac
+}
+
+enable_unit() {
+  # A new member is ready only when it has caught up, and systemd would kill it after 90 seconds.
+  mkdir -p "/run/systemd/system/$UNIT.d"
+  printf '[Service]\nTimeoutStartSec=0\n' >"/run/systemd/system/$UNIT.d/zz-long-start.conf"
+  case $(systemctl is-enabled "$UNIT" 2>&1 || true) in
+  enabled | static | generated | transient) ;;
+  *) systemctl enable --quiet --no-reload "$(property Id)" ;;
+  esac
+  systemctl daemon-reload
 }
 
 give_data_to_unit() {

@@ -8,11 +8,11 @@ park() {
   sync "$(dirname "$1")"
 }
 
-supervisor_doubts() {
+pod_doubts() {
   :
 }
 
-disable_supervisor() {
+disable_pod() {
   was_active=
   while IFS= read -r manifest; do
     [ ! -e "$manifest" ] || { park "$manifest" && was_active=yes; }

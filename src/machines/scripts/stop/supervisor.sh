@@ -24,9 +24,26 @@ doubts() {
   {
     grep -RIlsE '^[^#;]*(bin/etcd|start etcd(\.service)?|[ =]etcd +--[^ ]*)([ ";]|$)' /etc/crontab /etc/cron.* \
       /var/spool/cron /etc/rc.local /etc/supervisor* /etc/monit* /etc/service/*/run || true
-    grep -lsF "\"Source\":\"$DATA_DIR\"" /var/lib/docker/containers/*/config.v2.json || true
+    grep -lsF "\"Source\":\"$DATA_DIR\"" /var/lib/docker/containers/*/config.v2.json | while read -r file; do
+      is_own_container "$file" || echo "$file"
+    done
   } | sed 's/$/ may start etcd/'
   supervisor_doubts
+}
+
+# is_own_container FILE: whether this file of Docker's describes a container of the member.
+is_own_container() {
+  for name in $CONTAINERS; do ! grep -qF -e "\"ID\":\"$name\"" -e "\"Name\":\"/$name\"" "$1" || return 0; done
+  return 1
+}
+
+# Each kind of supervisor has these two functions.
+supervisor_doubts() {
+  "${SUPERVISOR}_doubts"
+}
+
+disable_supervisor() {
+  "disable_$SUPERVISOR"
 }
 
 # Makes sure that etcd does not run on the data, now or later.

@@ -1,4 +1,4 @@
-supervisor_doubts() {
+unit_doubts() {
   if ! is_its_unit; then
     echo "no systemd unit is known to run etcd on $DATA_DIR"
     return
@@ -7,7 +7,11 @@ supervisor_doubts() {
     grep -qs "/$UNIT" "/proc/$pid/cgroup" || [ ! -e "/proc/$pid" ] || echo "process $pid runs outside of $UNIT"
   done
   is_in_use "$UNIT" || ran_last || echo "$UNIT is disabled, but something else may have run etcd on $DATA_DIR"
-  # Only masking keeps one unit from starting another.
+  starters_of_unit
+}
+
+# Only masking keeps one unit from starting another.
+starters_of_unit() {
   [ "$(property UnitFileState)" != masked ] || return 0
   for other in $(property WantedBy,RequiredBy,BoundBy,UpheldBy,TriggeredBy,OnFailureOf,OnSuccessOf); do
     case $other in *.target) ;; *) echo "$other starts $UNIT, even if $UNIT is disabled" ;; esac
@@ -47,7 +51,7 @@ ran_last() {
   [ -n "$(journalctl --quiet --unit "$UNIT" --since "@$written" | head -n 1)" ]
 }
 
-disable_supervisor() {
+disable_unit() {
   is_its_unit || return 0
   said=
   # This makes systemd read all units again, which is slow.

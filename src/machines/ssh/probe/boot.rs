@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::base::finding::{Finding, code};
+use crate::config::Engine;
 use crate::evidence::hosts::{BootFacts, HostFacts, Supervisor};
 use crate::evidence::reboots::BootId;
 use crate::machines::ssh::client::SshClient;
@@ -29,6 +30,10 @@ pub(super) fn next_boot(facts: &HostFacts) -> String {
     let units = match &facts.supervisor {
         Supervisor::Unit(unit) => question("disabled_units", [&unit.name]),
         Supervisor::Kubelet(_) => "disabled_units $(units_for_pods)".to_owned(),
+        Supervisor::Engine(standalone) => match standalone.container.engine {
+            Engine::Docker => "disabled_units docker.service".to_owned(),
+            Engine::Podman => "disabled_units podman-restart.service".to_owned(),
+        },
         Supervisor::Unknown => ":".to_owned(),
     };
     let mounts = question("mounts", [&facts.data.path].into_iter().chain(&facts.data.wal_dir));

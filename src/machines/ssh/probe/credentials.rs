@@ -35,7 +35,7 @@ impl<'a> CredentialProbe<'a> {
 
     /// The running members whose settings are in flags or variables. This takes one question.
     pub(in crate::machines::ssh) async fn running(&self) -> Result<Vec<EtcdOnHost>, Finding> {
-        let [databases] = self.0.recall_each(["databases".to_owned()]).await?;
+        let databases = self.0.recall_one("databases").await?;
         let all = parse::processes(&databases, None).into_iter().map(|process| EtcdOnHost {
             settings: config::of_process(&process.arguments, &process.environment, |_| false),
             paths: Paths::OfProcess(process.pid),

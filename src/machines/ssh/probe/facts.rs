@@ -1,7 +1,9 @@
 //! Turns the raw evidence about a member into facts, which hold no secret.
 
 use crate::config::{self, Key, Stored, Syntax, Values};
-use crate::evidence::hosts::{HostFacts, ManifestState, RunningEtcd, Supervisor, variables};
+use crate::evidence::hosts::{
+    HostFacts, ManifestState, RunningEtcd, Supervisor, Unsupported, variables,
+};
 use crate::evidence::secret;
 use crate::machines::ssh::probe::Target;
 use crate::machines::ssh::probe::find_member::FoundMember;
@@ -26,14 +28,24 @@ impl Inventory<'_> {
         facts.data.is_guess = found.is_guess;
         let (own, process) = (found.installation.as_ref(), self.process_on(data));
         if let Some(own) = own {
-            self.add_installation(&mut facts, own, data, target.supervisor.is_some());
+            self.add_installation(&mut facts, own, data, target);
+        }
+        let is_rootless = |other: &RawProcess| {
+            other.is_contained
+                && other.cgroups.contains("/user.slice/")
+                && !self.installations.iter().any(|own| own.has(other))
+        };
+        if process
+            .map_or_else(|| own.is_none() && self.processes.iter().any(is_rootless), is_rootless)
+        {
+            facts.unsupported = Some(Unsupported::Rootless);
         }
         let others = self
             .installations
             .iter()
             .filter(|other| other.is_in_use() && Some(other.name()) != own.map(Installation::name));
         for other in others {
-            let is_same_data = self.leads_to(other, data);
+            let is_same_data = self.leads_to(other, data) || self.has_mounted(other, data);
             let is_same_member = other.member_name().is_some()
                 && other.member_name() == own.and_then(Installation::member_name);
             match (&mut facts.supervisor, other) {
@@ -61,8 +73,9 @@ impl Inventory<'_> {
         facts: &mut HostFacts,
         own: &Installation,
         data: &RawDirectory,
-        is_named: bool,
+        target: &Target,
     ) {
+        let is_named = target.supervisor.is_some();
         let is_its_data = self.leads_to(own, data);
         // Use the same spelling of the path as the settings.
         if let Some(stored) = own.directories().pop().filter(|_| is_its_data && own.is_understood())
@@ -80,14 +93,16 @@ impl Inventory<'_> {
         facts.is_taken = runs_another || (has_other_data && own.is_in_use());
         facts.has_other_data = has_other_data;
         facts.supervisor = own.supervisor();
+        let has_process = self.process_on(data).is_some_and(|process| own.has(process));
+        let owns_data = has_process
+            || is_its_data
+            || self.has_mounted(own, data)
+            || self.hides(own, data)
+            || (is_named && !own.is_understood() && !runs_another)
+            || (facts.data.is_guess && self.advertises(own, target));
         match &mut facts.supervisor {
-            Supervisor::Unit(unit) => {
-                let has_process = self.process_on(data).is_some_and(|process| own.has(process));
-                unit.owns_data = has_process
-                    || is_its_data
-                    || self.hides(own, data)
-                    || (is_named && !own.is_understood() && !runs_another);
-            }
+            Supervisor::Unit(unit) => unit.owns_data = owns_data,
+            Supervisor::Engine(standalone) => standalone.owns_data = owns_data && !own.is_absent(),
             Supervisor::Kubelet(kubelet) => {
                 kubelet.runs = !self.kubelets.is_empty();
                 kubelet.owns_data = is_its_data && kubelet.state != ManifestState::Absent;
@@ -103,6 +118,14 @@ impl Inventory<'_> {
             (Installation::Pod { state: ManifestState::Absent, .. }, Some(stored)) => {
                 stored.settings.retain(|key, _| *key == Key::CONFIG_FILE);
                 stored.for_variables.syntax = Syntax::Manifest;
+            }
+            (Installation::Container(own), Some(stored)) if own.is_absent => {
+                stored.settings.retain(|key, _| *key == Key::CONFIG_FILE)
+            }
+            (Installation::Container(own), _) => {
+                facts.faults.clone_from(&own.faults);
+                (facts.unsupported, facts.unread_file) =
+                    (own.unsupported(), own.unread_file(&self.files));
             }
             (Installation::Unit { service: Some(service), .. }, _) => {
                 facts.faults = service.etcd.iter().flat_map(|etcd| etcd.faults.clone()).collect();
@@ -148,6 +171,7 @@ fn supervises(installation: &Installation, process: &RawProcess) -> bool {
             installation.has(process) || (process.is_contained && !installation.is_understood())
         }
         Installation::Pod { .. } => process.is_contained,
+        Installation::Container(_) => installation.has(process),
     }
 }
 

@@ -1,11 +1,14 @@
 //! Finds which of a host's data directories, units and manifests belong to a member.
 
-use crate::config::{self, Key};
-use crate::evidence::hosts::{DataState, ManifestState, Supervisor};
+use std::mem::discriminant;
+
+use crate::config::{self, Key, Stored};
+use crate::evidence::hosts::{DataState, Supervisor};
 use crate::machines::ssh::probe::Target;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
-use crate::machines::ssh::probe::parse::{Directories, RawDirectory};
+use crate::machines::ssh::probe::parse::{Directories, RawDirectory, RawProcess};
+use crate::plan::host_settings::urls;
 
 /// The usual data directory. It is assumed if a member's settings cannot be read.
 const USUAL_DATA_DIR: &str = "/var/lib/etcd";
@@ -22,16 +25,24 @@ pub(super) struct FoundMember {
 impl Inventory<'_> {
     /// All places at which the target's data may be.
     pub(super) fn candidates(&self, target: &Target) -> Vec<Directories> {
-        let of_processes = self.processes.iter().map(|process| {
-            let mut values =
-                config::of_process(&process.arguments, &process.environment, |_| false);
-            Directories { data: process.data_dir.clone(), wal: values.remove(&Key::WAL_DIR) }
-        });
+        let of_processes = self.processes.iter().filter_map(|process| self.directories_of(process));
         let stored = self.installations.iter().flat_map(Installation::directories);
         let all = stored
             .chain(of_processes)
+            .chain(self.installations.iter().flat_map(Installation::present_directories))
             .chain([Directories { data: USUAL_DATA_DIR.to_owned(), wal: None }]);
         all.map(|found| target.directories_or(found)).collect()
+    }
+
+    /// Where a process has its data, by the paths of the host.
+    fn directories_of(&self, process: &RawProcess) -> Option<Directories> {
+        let wal = config::of_process(&process.arguments, &process.environment, |_| false)
+            .remove(&Key::WAL_DIR);
+        let on_host = |path: &str| self.engines.host_path(process, path);
+        Some(Directories {
+            data: on_host(&process.data_dir)?,
+            wal: wal.as_deref().and_then(on_host),
+        })
     }
 
     /// Chooses the installation that uses the member's data. If there is no data, chooses the installation that is
@@ -61,8 +72,11 @@ impl Inventory<'_> {
         // If no WAL has the id of the member, only the running process shows where a wrapper keeps the data.
         let running =
             self.processes.iter().find(|process| installation.is_some_and(|own| own.has(process)));
-        let running =
-            running.map(|process| Directories { data: process.data_dir.clone(), wal: None });
+        // In a container of an unknown kind, that path is not the host's.
+        let is_open = |paths: &Directories| {
+            self.directories.get(paths).is_some_and(|data| self.process_on(data).is_some())
+        };
+        let running = running.and_then(|process| self.directories_of(process)).filter(is_open);
         let found = own.map(|(directories, _)| directories.clone()).or(stored).or(running);
         FoundMember {
             installation: installation.cloned(),
@@ -75,7 +89,16 @@ impl Inventory<'_> {
 
     /// Whether the settings of an installation lead to this data.
     pub(super) fn leads_to(&self, installation: &Installation, data: &RawDirectory) -> bool {
-        installation.directories().iter().any(|own| {
+        self.has_any(&installation.directories(), data)
+    }
+
+    /// Whether its existing container has this data, whatever its files say by now.
+    pub(super) fn has_mounted(&self, installation: &Installation, data: &RawDirectory) -> bool {
+        self.has_any(&installation.present_directories(), data)
+    }
+
+    fn has_any(&self, all: &[Directories], data: &RawDirectory) -> bool {
+        all.iter().any(|own| {
             self.directories.get(own).is_some_and(|own| own.data.real_path == data.data.real_path)
         })
     }
@@ -105,10 +128,36 @@ impl Inventory<'_> {
         });
         let names_another = others.into_iter().any(names);
         let is_alone = self.installations.iter().filter(is_wrapper).count() == 1;
+        let is_explained =
+            |other: &Installation| other.contained().is_some() && self.has_mounted(other, data);
         is_wrapper(&installation)
+            && !self.installations.iter().any(is_explained)
             && !self.runs_another(installation, data)
             && !names_another
             && (names(data) || is_alone)
+    }
+
+    /// Whether a container has the client URLs of the target's member. If the host cannot see its data, only they show
+    /// whose it is.
+    pub(super) fn advertises(&self, installation: &Installation, target: &Target) -> bool {
+        let Some(member) = target
+            .member
+            .as_ref()
+            .filter(|_| installation.contained().is_some() && !installation.is_absent())
+        else {
+            return false;
+        };
+        let running = self.processes.iter().filter(|process| installation.has(process));
+        let running = running
+            .map(|process| config::of_process(&process.arguments, &process.environment, |_| false));
+        let stored = installation
+            .stored()
+            .and_then(Result::ok)
+            .filter(|_| installation.is_in_use())
+            .map(Stored::values);
+        running
+            .chain(stored)
+            .any(|values| urls(&values, &Key::ADVERTISE_CLIENT_URLS) == member.client_urls)
     }
 
     fn supervisor_of(&self, data: &RawDirectory) -> Option<&Installation> {
@@ -117,6 +166,7 @@ impl Inventory<'_> {
             |candidate: &Installation| process.is_some_and(|process| candidate.has(process));
         let may_be = |candidate: &&Installation| {
             has_process(candidate)
+                || self.has_mounted(candidate, data)
                 || (candidate.is_for_etcd()
                     && (self.leads_to(candidate, data) || self.hides(candidate, data)))
         };
@@ -134,20 +184,37 @@ impl Inventory<'_> {
     }
 
     fn likeliest(&self, target: &Target, peer: Option<&Supervisor>) -> Option<&Installation> {
-        let wants_pod = matches!(peer, Some(Supervisor::Kubelet(_)));
         let peers_name = peer.and_then(Supervisor::name);
         let name = target.entry.as_ref().map(|entry| &*entry.name);
+        // Applications bring an etcd of their own in their compose files, so a container needs a closer likeness.
+        let is_meant = |candidate: &Installation| match (candidate, candidate.member_name()) {
+            (Installation::Container(own), None) => {
+                peer.is_none()
+                    && own.compose().is_some_and(|compose| compose.project.name.contains("etcd"))
+            }
+            (Installation::Container(_), own) => own == name,
+            _ => candidate.is_for_etcd(),
+        };
         let may_be = |candidate: &&Installation| {
-            candidate.is_for_etcd() || peers_name.is_some_and(|name| candidate.is_called(name))
+            is_meant(candidate)
+                || candidate.is_absent()
+                || self.advertises(candidate, target)
+                || peers_name.is_some_and(|name| candidate.is_called(name))
         };
         self.installations.iter().filter(may_be).min_by_key(|candidate| {
-            let is_pod = matches!(candidate, Installation::Pod { .. });
-            let is_absent =
-                matches!(candidate, Installation::Pod { state: ManifestState::Absent, .. });
+            let (is_pod, is_absent) =
+                (matches!(candidate, Installation::Pod { .. }), candidate.is_absent());
+            let is_prepared = !is_absent
+                && candidate.contained().is_some()
+                && name.is_some()
+                && candidate.member_name() == name;
             (
+                !(is_prepared || self.advertises(candidate, target)),
                 // A host that has no kubelet at all may get its member as a unit.
-                is_absent && self.kubelets.is_empty(),
-                peer.is_some() && is_pod != wants_pod,
+                is_pod && is_absent && self.kubelets.is_empty(),
+                peer.is_some_and(|peer| {
+                    discriminant(peer) != discriminant(&candidate.supervisor())
+                }),
                 is_absent || name.is_none() || candidate.member_name() != name,
                 !peers_name.is_some_and(|name| candidate.is_called(name)),
                 !candidate.is_in_use(),

@@ -22,7 +22,7 @@ impl Inventory<'_> {
         &self,
         version: Option<Version>,
     ) -> Result<Option<Template>, Finding> {
-        let [answer] = self.session.recall_each(["images".to_owned()]).await?;
+        let answer = self.session.recall_one("images").await?;
         let images = listed(&answer, &Values::new()).unwrap_or_default();
         let is_etcd = |image: &&String| {
             let name = image.rsplit('/').next().unwrap_or(image);
@@ -33,7 +33,7 @@ impl Inventory<'_> {
         };
         let image = images.iter().filter(is_etcd).max_by_key(|image| image_version(image));
         let folder = kubelet::folder(&self.kubelets, &self.files);
-        Ok(image.zip(folder).map(|(image, folder)| Template {
+        Ok(image.zip(folder).map(|(image, folder)| Template::Pod {
             manifest: format!("{folder}/etcd.yaml"),
             text: include_str!("first_pod.yaml")
                 .replace("IMAGE", &serde_json::json!(image).to_string()),

@@ -1,16 +1,26 @@
-//! One interface for a systemd unit and a static pod that may run etcd.
+//! One interface for a systemd unit, a static pod and a container that may run etcd.
 
 use crate::config::{FileEdit, Files, Key, Manager, NotUnderstood, Pod, Service, Stored, Write};
 use crate::evidence::hosts::{Kubelet, ManifestState, Starter, Supervisor, Unit};
+use crate::machines::ssh::probe::containers::{ComposeTemplate, Contained, StandaloneInstallation};
 use crate::machines::ssh::probe::parse::{Directories, RawProcess, UnitState};
 use crate::plan::host_settings::{data_dir, wal_dir};
 
-/// A peer's manifest, rewritten for a host that has none. It may hold secrets.
+/// A peer's file, for a host that has none. It may hold secrets.
 #[derive(Clone)]
-pub(in crate::machines::ssh) struct Template {
-    /// Its path on that host.
-    pub manifest: String,
-    pub text: String,
+pub(in crate::machines::ssh) enum Template {
+    Pod {
+        /// Its path.
+        manifest: String,
+        text: String,
+    },
+    Compose(ComposeTemplate),
+}
+
+impl Template {
+    pub(super) const fn compose(&self) -> Option<&ComposeTemplate> {
+        if let Self::Compose(compose) = self { Some(compose) } else { None }
+    }
 }
 
 #[derive(Clone)]
@@ -20,6 +30,7 @@ pub(super) enum Installation {
         /// `None`: the unit is masked.
         service: Option<Box<Service>>,
         lacks_program: bool,
+        container: Option<Box<Contained>>,
     },
     Pod {
         manifest: String,
@@ -29,6 +40,7 @@ pub(super) enum Installation {
         is_managed: bool,
         pod: Pod,
     },
+    Container(Box<StandaloneInstallation>),
 }
 
 impl Installation {
@@ -40,6 +52,7 @@ impl Installation {
             state: state.clone(),
             service,
             lacks_program,
+            container: None,
         })
     }
 
@@ -65,6 +78,7 @@ impl Installation {
         match self {
             Self::Unit { state, .. } => state.names.first().map_or("", String::as_str),
             Self::Pod { manifest, .. } => manifest,
+            Self::Container(own) => &own.name,
         }
     }
 
@@ -74,7 +88,7 @@ impl Installation {
             Self::Unit { state, .. } => {
                 state.names.iter().any(|own| own == name || *own == format!("{name}.service"))
             }
-            Self::Pod { manifest, .. } => manifest == name,
+            Self::Pod { .. } | Self::Container(_) => self.name() == name,
         }
     }
 
@@ -85,6 +99,7 @@ impl Installation {
                 Some(service.as_ref()?.etcd.as_ref().map(|etcd| &etcd.stored))
             }
             Self::Pod { pod, .. } => Some(pod.stored.as_ref()),
+            Self::Container(own) => Some(own.stored.as_ref()),
         }
     }
 
@@ -107,7 +122,10 @@ impl Installation {
     /// Whether it starts etcd, now or at boot.
     pub(super) fn is_in_use(&self) -> bool {
         match self {
-            Self::Unit { state, .. } => state.is_in_use,
+            Self::Unit { state, .. } if state.is_in_use => true,
+            Self::Unit { .. } | Self::Container(_) => {
+                self.contained().is_some_and(Contained::is_in_use)
+            }
             Self::Pod { state, .. } => *state == ManifestState::Active,
         }
     }
@@ -115,6 +133,9 @@ impl Installation {
     /// Whether this unit runs the process. Being in the unit's cgroup is not enough: an etcd that was started from
     /// a login shell or by cron is in the cgroup of sshd or cron.
     pub(super) fn has(&self, process: &RawProcess) -> bool {
+        if self.contained().is_some_and(|container| container.has(process)) {
+            return true;
+        }
         let Self::Unit { state, .. } = self else { return false };
         process.unit.as_ref().is_some_and(|unit| state.names.contains(unit))
             && (state.main_pid == Some(process.pid) || self.is_for_etcd())
@@ -130,33 +151,73 @@ impl Installation {
                         && service.as_ref().is_some_and(|service| service.may_run_etcd))
             }
             Self::Pod { is_managed, .. } => !is_managed,
+            Self::Container(_) => true,
         }
     }
 
-    /// Where its settings put the data. For a manifest that is not understood, each volume may have it.
+    /// Where its settings put the data. If they are not understood, each volume may have it.
     pub(super) fn directories(&self) -> Vec<Directories> {
         let supervisor = self.supervisor();
-        match (self.stored(), self) {
-            (Some(Ok(stored)), _) => {
+        match self.stored() {
+            Some(Ok(stored)) => {
                 let values = stored.values();
                 let wal = wal_dir(&values, &supervisor);
                 Vec::from_iter(data_dir(&values, &supervisor).map(|data| Directories { data, wal }))
             }
-            (_, Self::Pod { pod, .. }) => pod
-                .mounts
-                .iter()
-                .map(|mount| Directories { data: mount.host.clone(), wal: None })
-                .collect(),
-            (_, Self::Unit { .. }) => Vec::new(),
+            _ => {
+                let mounts = supervisor.mounts().unwrap_or_default().iter();
+                mounts.map(|mount| Directories { data: mount.host.clone(), wal: None }).collect()
+            }
         }
+    }
+
+    /// Where its existing container has the data, which may differ from the next one's.
+    pub(super) fn present_directories(&self) -> Vec<Directories> {
+        let present = self.contained().into_iter().flat_map(Contained::present_data);
+        present.map(|data| Directories { data, wal: None }).collect()
+    }
+
+    pub(super) fn contained(&self) -> Option<&Contained> {
+        match self {
+            Self::Unit { container, .. } => container.as_deref(),
+            Self::Container(own) => Some(&own.contained),
+            Self::Pod { .. } => None,
+        }
+    }
+
+    /// Whether it is a copy of a peer's file, which the host has yet to get.
+    pub(super) fn is_absent(&self) -> bool {
+        match self {
+            Self::Unit { .. } => false,
+            Self::Pod { state, .. } => *state == ManifestState::Absent,
+            Self::Container(own) => own.is_absent,
+        }
+    }
+
+    /// Its file, for a peer to inherit.
+    pub(super) fn template(&self, files: &Files) -> Option<Template> {
+        match self {
+            Self::Unit { .. } => None,
+            Self::Pod { manifest, text, .. } => {
+                Some(Template::Pod { manifest: manifest.clone(), text: text.clone() })
+            }
+            Self::Container(own) => ComposeTemplate::of(own, files).map(Template::Compose),
+        }
+    }
+
+    fn is_quadlet(&self) -> bool {
+        matches!(self, Self::Unit { service: Some(service), .. } if service.quadlet.is_some())
     }
 
     /// This installation as a supervisor. The caller fills in the fields that depend on the member.
     pub(super) fn supervisor(&self) -> Supervisor {
         match self {
-            Self::Unit { state, service, lacks_program } => Supervisor::Unit(Unit {
+            Self::Container(own) => Supervisor::Engine(own.supervisor()),
+            Self::Unit { state, service, lacks_program, container } => Supervisor::Unit(Unit {
                 name: self.name().to_owned(),
-                is_masked: state.is_masked || service.is_none(),
+                is_masked: (state.is_masked && !self.is_quadlet()) || service.is_none(),
+                is_quadlet: self.is_quadlet(),
+                container: container.as_ref().map(|container| container.facts.clone().into()),
                 user: service
                     .as_ref()
                     .and_then(|service| service.user.clone())
@@ -188,9 +249,14 @@ impl Installation {
     }
 
     pub(super) fn starter(&self) -> Starter {
-        match self {
-            Self::Unit { .. } => Starter::Unit(self.name().to_owned()),
-            Self::Pod { manifest, .. } => Starter::Manifest(manifest.clone()),
+        let container =
+            self.contained().and_then(|own| Some((own.facts.engine, own.facts.names.last()?)));
+        match (self, container) {
+            (Self::Pod { manifest, .. }, _) => Starter::Manifest(manifest.clone()),
+            (Self::Unit { state: UnitState { is_in_use: true, .. }, .. }, _) | (_, None) => {
+                Starter::Unit(self.name().to_owned())
+            }
+            (_, Some((engine, name))) => Starter::Container(engine, name.clone()),
         }
     }
 
@@ -204,6 +270,7 @@ impl Installation {
         match self {
             Self::Unit { state, .. } => Service::edit(&state.names, manager, files, writes),
             Self::Pod { manifest, text, .. } => Pod::edit(manifest, text, files, writes),
+            Self::Container(own) => own.edit(files, writes),
         }
     }
 }

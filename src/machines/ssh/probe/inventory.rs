@@ -1,5 +1,6 @@
 //! All that runs etcd on one host, or could: its processes, units, manifests and data directories.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
@@ -8,6 +9,7 @@ use crate::cluster::observation::Observation;
 use crate::config::{Files, Manager};
 use crate::evidence::hosts::{HostIdentity, LackingTools, Listener};
 use crate::machines::script::quote;
+use crate::machines::ssh::probe::containers::{Engines, volume_folder};
 use crate::machines::ssh::probe::installation::{Installation, Template};
 use crate::machines::ssh::probe::kubelet;
 use crate::machines::ssh::probe::parse::{self, Directories, RawDirectory, RawProcess, UnitState};
@@ -16,6 +18,20 @@ use crate::topology::MemberSpec;
 
 /// A file may name further files to fetch. This limits the length of such a chain.
 const MAX_ROUNDS: usize = 10;
+
+/// The questions of the first trip.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Topic {
+    Lacking,
+    Machine,
+    Addresses,
+    Listeners,
+    Environment,
+    Databases,
+    Kubelets,
+    UnitFiles,
+    Engines,
+}
 
 pub(super) struct Inventory<'a> {
     pub session: Session<'a>,
@@ -31,6 +47,7 @@ pub(super) struct Inventory<'a> {
     pub processes: Vec<RawProcess>,
     /// The command line of each kubelet that runs.
     pub kubelets: Vec<Vec<String>>,
+    pub engines: Engines,
     pub files: Files,
     pub installations: Vec<Installation>,
     pub directories: BTreeMap<Directories, RawDirectory>,
@@ -42,26 +59,29 @@ impl<'a> Inventory<'a> {
     /// Takes the inventory. `given` names units to include even if they do not appear to run etcd.
     pub(super) async fn take(session: Session<'a>, given: BTreeSet<&str>) -> Result<Self, Finding> {
         let questions = [
-            "lacking",
-            "machine",
-            "ip -o address show scope global",
-            "ss -ltnp",
-            "systemctl show-environment",
-            "databases",
-            "kubelets",
-            "unit_files",
+            (Topic::Lacking, "lacking"),
+            (Topic::Machine, "machine"),
+            (Topic::Addresses, "ip -o address show scope global"),
+            (Topic::Listeners, "ss -ltnp"),
+            (Topic::Environment, "systemctl show-environment"),
+            (Topic::Databases, "databases"),
+            (Topic::Kubelets, "kubelets"),
+            (Topic::UnitFiles, "unit_files"),
+            (Topic::Engines, "engines"),
         ];
-        let [lacking, machine, addresses, listeners, environment, databases, kubelets, unit_files] =
-            session.recall_each(questions.map(str::to_owned)).await?;
+        let answers = session
+            .recall_named(questions.map(|(topic, question)| (topic, question.to_owned())).into())
+            .await?;
+        let (machine, environment) = (answers.to(&Topic::Machine), answers.to(&Topic::Environment));
         let get = |name| machine.get(name).unwrap_or_default();
-        let lacking = lacking_tools(&session.host, &lacking)?;
+        let lacking = lacking_tools(&session.host, answers.to(&Topic::Lacking))?;
         if machine.get("systemd").is_some() && environment.0.is_empty() {
             return Err(session.cannot_look().detail("`systemctl` does not answer"));
         }
         let now = parse::clock(get("time"));
         let booted = now.zip(parse::milliseconds(get("uptime"))).map(|(now, uptime)| now - uptime);
-        let processes = parse::processes(&databases, booted);
-        let mut names: BTreeSet<&str> = parse::unit_names(&unit_files).collect();
+        let processes = parse::processes(answers.to(&Topic::Databases), booted);
+        let mut names: BTreeSet<&str> = parse::unit_names(answers.to(&Topic::UnitFiles)).collect();
         names.extend(processes.iter().filter_map(|process| process.unit.as_deref()));
         names.extend(given);
         let units = session
@@ -71,7 +91,7 @@ impl<'a> Inventory<'a> {
             session,
             machine: HostIdentity {
                 name: get("name").to_owned(),
-                addresses: parse::addresses(&addresses),
+                addresses: parse::addresses(answers.to(&Topic::Addresses)),
             },
             time: now.map(|now| now / 1000),
             lacking,
@@ -81,13 +101,15 @@ impl<'a> Inventory<'a> {
                 machine_id: get("id").to_owned(),
                 environment: parse::variables(environment.0.lines()),
             },
-            listeners: parse::listeners(&listeners),
-            kubelets: kubelets
+            listeners: parse::listeners(answers.to(&Topic::Listeners)),
+            kubelets: answers
+                .to(&Topic::Kubelets)
                 .records("arguments")
                 .iter()
                 .map(|kubelet| kubelet.words("arguments"))
                 .collect(),
             units: units.iter().flat_map(parse::units).collect(),
+            engines: Engines::parse(answers.to(&Topic::Engines), &processes),
             processes,
             files: Files::default(),
             installations: Vec::new(),
@@ -99,9 +121,14 @@ impl<'a> Inventory<'a> {
         Ok(inventory)
     }
 
-    /// Adds a static pod that the host does not have yet.
+    /// Adds a static pod or a compose file that the host does not have yet.
     pub(super) async fn add_template(&mut self, template: Template) -> Result<(), Finding> {
-        self.templates.push(template);
+        self.templates.push(template.clone());
+        if let Template::Compose(compose) = template {
+            // This fetches what the host has in its place.
+            self.read_installations().await?;
+            compose.stand_in(&mut self.files);
+        }
         self.read_installations().await
     }
 
@@ -159,7 +186,26 @@ impl<'a> Inventory<'a> {
         })
     }
 
-    /// Reads units and manifests, and fetches the files that the readers ask for until none is missing.
+    /// Asks for the volumes that are not known yet, and returns whether there were any.
+    async fn read_volumes(&mut self) -> Result<bool, Finding> {
+        let before = self.engines.volumes.len();
+        for spec in self.installations.iter().filter_map(|own| Some(&own.contained()?.spec)) {
+            for name in spec.volumes.iter().filter_map(|volume| volume.name.as_ref()) {
+                if let Entry::Vacant(folder) =
+                    self.engines.volumes.entry((spec.engine, name.clone()))
+                {
+                    let answer = self
+                        .session
+                        .recall_one(&question("volume", [&spec.engine.to_string(), name]))
+                        .await?;
+                    folder.insert(volume_folder(&answer));
+                }
+            }
+        }
+        Ok(self.engines.volumes.len() > before)
+    }
+
+    /// Reads units, manifests and compose files, and fetches the files that the readers ask for until none is missing.
     async fn read_installations(&mut self) -> Result<(), Finding> {
         for _ in 0..MAX_ROUNDS {
             let units = self
@@ -168,9 +214,13 @@ impl<'a> Inventory<'a> {
                 .filter_map(|unit| Installation::unit(unit, &self.manager, &self.files));
             let mut installations: Vec<_> = units.collect();
             installations.extend(kubelet::pods(&self.kubelets, &self.templates, &self.files));
+            let inherited: Vec<_> =
+                self.templates.iter().filter_map(Template::compose).cloned().collect();
+            self.engines.add_to(&mut installations, &inherited, &self.files);
             self.installations = installations;
+            let has_new_volumes = self.read_volumes().await?;
             let lacking = self.files.take_lacking();
-            if lacking.is_empty() {
+            if lacking.is_empty() && !has_new_volumes {
                 break;
             }
             let questions: Vec<_> =

@@ -61,10 +61,12 @@ pub(super) fn pods(
             pods.extend(Installation::pod(&path, text, state, is_managed, files));
         }
     }
-    for Template { manifest, text } in
-        templates.iter().filter(|template| !seen.contains(&template.manifest))
-    {
-        pods.extend(Installation::pod(manifest, text, ManifestState::Absent, false, files));
+    for template in templates {
+        if let Template::Pod { manifest, text } = template
+            && !seen.contains(manifest)
+        {
+            pods.extend(Installation::pod(manifest, text, ManifestState::Absent, false, files));
+        }
     }
     pods
 }

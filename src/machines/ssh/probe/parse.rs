@@ -20,6 +20,8 @@ pub(super) struct RawProcess {
     pub began: Option<i64>,
     /// The systemd service that it runs in.
     pub unit: Option<String>,
+    /// All its control groups, as one text. They name its container.
+    pub cgroups: String,
     pub arguments: Vec<String>,
     pub environment: BTreeMap<String, String>,
 }
@@ -62,6 +64,7 @@ pub(super) fn processes(answer: &Answer, booted: Option<i64>) -> Vec<RawProcess>
             is_contained: record.get("contained").is_some(),
             began: booted.map(|booted| booted + 10 * ticks),
             unit: units.filter(|part| part.ends_with(".service")).last().map(str::to_owned),
+            cgroups: record.all("cgroup").collect::<Vec<_>>().join("\n"),
             arguments: record.words("arguments"),
             environment: variables(record.words("environment").iter().map(String::as_str)),
         })
@@ -96,7 +99,7 @@ pub(super) fn units(answer: &Answer) -> Vec<UnitState> {
         let state = UnitState {
             names: [get("Id")].into_iter().chain(aliases).map(str::to_owned).collect(),
             is_masked: get("LoadState") == "masked",
-            is_in_use: is_wanted
+            is_in_use: (is_wanted && get("LoadState") != "masked")
                 || get("UnitFileState").starts_with("enabled")
                 || !["inactive", "failed"].contains(&get("ActiveState")),
             main_pid: get("MainPID").parse().ok(),

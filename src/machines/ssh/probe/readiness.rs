@@ -4,19 +4,37 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
-use crate::config::{Key, Values};
+use crate::config::{ComposeProject, Key, NotUnderstood, Values};
 use crate::evidence::hosts::{
     Certificate, FileState, HostFacts, KeyPair, Reach, Readiness, Supervisor, image_version,
 };
 use crate::evidence::secret;
+use crate::machines::script::guard_variables;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::session::{Answer, question};
 use crate::machines::ssh::probe::{boot, key_pair, parse};
 use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
 
-/// The shell's no-op, in place of a question that does not apply.
-const NOTHING: &str = ":";
+/// The questions of this round.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Topic {
+    Account,
+    Space,
+    Version,
+    Images,
+    Compose,
+    Reach,
+    Doubt,
+    Mentions,
+    Restorer,
+    Dependents,
+    Links,
+    Architecture,
+    NextBoot,
+    File(String),
+    PublicKey(String),
+}
 
 impl Inventory<'_> {
     /// Completes the facts. `peers` has the `host:port` of each member to connect to.
@@ -28,50 +46,43 @@ impl Inventory<'_> {
         peers: &BTreeSet<&str>,
     ) -> Result<(), Finding> {
         let values = wanted.effective(facts);
-        let (sandbox, paths) = (facts.supervisor.sandbox(), file_questions(facts, &values));
-        let or_nothing = |question: Option<String>| question.unwrap_or_else(|| NOTHING.to_owned());
-        let is_pod = matches!(facts.supervisor, Supervisor::Kubelet(_));
-        let mut questions = vec![
-            account(own),
-            question(
-                "space",
-                [&facts.data.path, facts.data.wal_dir.as_deref().unwrap_or_default()],
-            ),
-            version(facts, own, wanted),
-            or_nothing(is_pod.then(|| question("images", values.get(&Key::IMAGE)))),
-            question("reach", peers),
-            question(
-                "doubt",
-                [
-                    &*facts.data.path,
-                    facts.unit_to_stop().unwrap_or("none"),
-                    if facts.has_own_pod() { "pod" } else { "unit" },
-                ],
-            ),
-            mentions(own),
-            or_nothing(facts.process.as_ref().map(|process| format!("restorer {}", process.pid))),
-            or_nothing(facts.unit_to_stop().map(|unit| question("dependents", [unit]))),
-            or_nothing(sandbox.map(|sandbox| {
-                question("links", sandbox.folders().chain(facts.data.wal_dir.as_deref()))
-            })),
-            "architecture".to_owned(),
-            boot::next_boot(facts),
-        ];
-        let pairs = key_pairs(&values, &facts.supervisor);
-        questions.extend(paths.values().cloned());
-        questions.extend(pairs.iter().map(|(_, key)| question("public_key", [key])));
-        let mut answers = self.session.ask(&questions).await?.into_iter();
-        let [account, space, version, images, reach, doubt, mentions, restorer, dependents, links] =
-            [(); 10].map(|()| answers.next().unwrap_or_default());
-        let architecture = answers.next().unwrap_or_default();
-        facts.boot = self.boot_facts(facts, &answers.next().unwrap_or_default());
-        let contents: BTreeMap<_, _> = paths.into_keys().zip(&mut answers).collect();
-        let compared = pairs.into_iter().zip(answers).filter_map(|((certificate, key), public)| {
-            let matches = key_pair::matches(contents.get(&certificate)?, &public)?;
+        let mut questions = questions(facts, own, peers);
+        questions.extend(self.program_questions(facts, own, wanted).await?);
+        let (paths, pairs) =
+            (file_questions(facts, &values), key_pairs(&values, &facts.supervisor));
+        questions.extend(
+            paths.iter().map(|(path, question)| (Topic::File(path.clone()), question.clone())),
+        );
+        questions.extend(
+            pairs
+                .iter()
+                .map(|(_, key)| (Topic::PublicKey(key.clone()), question("public_key", [key]))),
+        );
+        let answers = self.session.ask_named(questions).await?;
+        let answer = |topic| answers.to(&topic);
+
+        let compared = pairs.into_iter().filter_map(|(certificate, key)| {
+            let matches = key_pair::matches(
+                answer(Topic::File(certificate.clone())),
+                answer(Topic::PublicKey(key.clone())),
+            )?;
             Some(KeyPair { certificate, key, matches })
         });
-        facts.doubt = Some(doubt.0).filter(|doubt| !doubt.is_empty());
-        facts.forced_in = facts.forced_in.take().or_else(|| parse::forced_in(&mentions));
+        facts.boot = self.boot_facts(facts, answer(Topic::NextBoot));
+        facts.doubt = Some(answer(Topic::Doubt).0.clone()).filter(|doubt| !doubt.is_empty());
+        facts.forced_in =
+            facts.forced_in.take().or_else(|| parse::forced_in(answer(Topic::Mentions)));
+        facts.faults.extend(
+            own.and_then(compose).filter(|_| answer(Topic::Compose).get("fails").is_some()).map(
+                |project| NotUnderstood {
+                    file: project.files.join(", "),
+                    why: "`docker compose config` fails, or compose is not installed".to_owned(),
+                },
+            ),
+        );
+        let (account, space, version) =
+            (answer(Topic::Account), answer(Topic::Space), answer(Topic::Version));
+        let tried_image = facts.supervisor.container().and(values.get(&Key::IMAGE));
         let ports: Vec<_> = LISTENERS
             .iter()
             .flat_map(|key| urls(&values, key).to_vec())
@@ -80,24 +91,20 @@ impl Inventory<'_> {
         let number = |line: &str, column| line.split_whitespace().nth(column)?.parse::<u64>().ok();
         facts.readiness = Readiness {
             time: self.time,
-            version: installed(&version, &values),
-            rejection: version
-                .0
-                .lines()
-                .next()
-                .filter(|line| is_rejection(line))
-                .map(str::to_owned),
-            images: is_pod.then(|| listed(&images, &values)).flatten(),
-            helper_architecture: architecture.0.lines().next().map(str::to_owned),
-            lacks_etcdutl: restorer.get("missing").is_some(),
-            dependents: dependents
+            version: installed(version, values.get(&Key::IMAGE).filter(|_| tried_image.is_none())),
+            tried_image: tried_image.cloned(),
+            rejection: version.0.lines().find(|line| is_rejection(line)).map(str::to_owned),
+            images: listed(answer(Topic::Images), &values),
+            helper_architecture: answer(Topic::Architecture).0.lines().next().map(str::to_owned),
+            lacks_etcdutl: answer(Topic::Restorer).get("missing").is_some(),
+            dependents: answer(Topic::Dependents)
                 .0
                 .lines()
                 .filter(|unit| !unit.ends_with(".target"))
                 .map(str::to_owned)
                 .collect(),
             has_made_up_user: account.get("made-up").is_some(),
-            links: links.records("path").iter().filter_map(link).collect(),
+            links: answer(Topic::Links).records("path").iter().filter_map(link).collect(),
             lacks_account: account.get("missing").is_some(),
             used_kib: space.all("du").filter_map(|line| number(line, 0)).sum(),
             free_kib: space.get("df").and_then(|line| number(line, 3)),
@@ -105,9 +112,9 @@ impl Inventory<'_> {
             missing_folder: space.get("missing").map(str::to_owned),
             closed_folder: space.get("closed").map(str::to_owned),
             key_pairs: compared.collect(),
-            files: contents
-                .into_iter()
-                .filter_map(|(path, answer)| Some((path, file(&answer, &account)?)))
+            files: paths
+                .into_keys()
+                .filter_map(|path| Some((path.clone(), file(answer(Topic::File(path)), account)?)))
                 .collect(),
             listeners: self
                 .listeners
@@ -115,10 +122,101 @@ impl Inventory<'_> {
                 .filter(|listener| ports.contains(&Some(listener.port)))
                 .cloned()
                 .collect(),
-            reach: reached(&reach, peers),
+            reach: reached(answer(Topic::Reach), peers),
         };
         Ok(())
     }
+
+    /// The questions to the etcd that will start. For a pod, only the binary of the running process is available.
+    async fn program_questions(
+        &self,
+        facts: &mut HostFacts,
+        own: Option<&Installation>,
+        wanted: &StartSettings,
+    ) -> Result<Vec<(Topic, String)>, Finding> {
+        let name = wanted.effective(facts).remove(&Key::IMAGE);
+        let of_program = |program: Option<String>| {
+            Some(question("version", [program?].into_iter().chain(flags(facts, wanted)?)))
+        };
+        let (version, images) = match (own.and_then(Installation::contained), &facts.supervisor) {
+            (Some(container), _) => {
+                let image = container.image(&self.session, facts, name.as_deref()).await?;
+                if let Some(image) = &image {
+                    image.judge_entry_point(facts);
+                }
+                let arguments = [container.facts.engine.to_string()]
+                    .into_iter()
+                    .chain(name.filter(|_| image.is_some()));
+                let images =
+                    container.facts.is_engine_up.then(|| question("engine_images", arguments));
+                (
+                    image
+                        .zip(flags(facts, wanted))
+                        .map(|(image, flags)| container.version(&image, facts, flags)),
+                    images,
+                )
+            }
+            (None, Supervisor::Kubelet(_)) => {
+                let program =
+                    facts.process.as_ref().map(|process| format!("/proc/{}/exe", process.pid));
+                (of_program(program), Some(question("images", name)))
+            }
+            (None, supervisor) => {
+                (of_program(supervisor.plain_unit().and_then(|unit| unit.program.clone())), None)
+            }
+        };
+        Ok(applicable([(Topic::Version, version), (Topic::Images, images)]))
+    }
+}
+
+/// The questions that do not depend on the new settings. The account comes first, because later ones run as it.
+fn questions(
+    facts: &HostFacts,
+    own: Option<&Installation>,
+    peers: &BTreeSet<&str>,
+) -> Vec<(Topic, String)> {
+    let (data, sandbox) = (&facts.data, facts.supervisor.sandbox());
+    let is_there = own.is_some_and(|own| !own.is_absent());
+    applicable([
+        (Topic::Account, Some(account(own))),
+        (
+            Topic::Space,
+            Some(question("space", [&data.path, data.wal_dir.as_deref().unwrap_or_default()])),
+        ),
+        (Topic::Reach, Some(question("reach", peers))),
+        (Topic::Doubt, Some(format!("({}\ndoubt)", guard_variables(facts)))),
+        (Topic::Mentions, mentions(own)),
+        (
+            Topic::Compose,
+            own.and_then(compose)
+                .filter(|_| {
+                    facts.supervisor.container().is_some_and(|container| container.is_engine_up)
+                })
+                .map(|project| {
+                    question("compose_check", if is_there { project.options() } else { Vec::new() })
+                }),
+        ),
+        (
+            Topic::Restorer,
+            facts.process.as_ref().map(|process| format!("restorer {}", process.pid)),
+        ),
+        (Topic::Dependents, facts.unit_to_stop().map(|unit| question("dependents", [unit]))),
+        (
+            Topic::Links,
+            sandbox
+                .map(|sandbox| question("links", sandbox.folders().chain(data.wal_dir.as_deref()))),
+        ),
+        (Topic::Architecture, Some("architecture".to_owned())),
+        (Topic::NextBoot, Some(boot::next_boot(facts))),
+    ])
+}
+
+fn applicable<const N: usize>(all: [(Topic, Option<String>); N]) -> Vec<(Topic, String)> {
+    all.into_iter().filter_map(|(topic, question)| Some((topic, question?))).collect()
+}
+
+fn compose(own: &Installation) -> Option<&ComposeProject> {
+    if let Installation::Container(own) = own { Some(&own.compose()?.project) } else { None }
 }
 
 /// The question about each file that etcd reads, by its path.
@@ -139,7 +237,7 @@ fn file_questions(facts: &HostFacts, values: &Values) -> BTreeMap<String, String
 }
 
 fn account(own: Option<&Installation>) -> String {
-    let Some(Installation::Unit { service: Some(service), .. }) = own else {
+    let Some(Installation::Unit { service: Some(service), container: None, .. }) = own else {
         return question("account", ["root", ""]);
     };
     let (function, user) = match &service.sandbox.dynamic_user {
@@ -150,18 +248,10 @@ fn account(own: Option<&Installation>) -> String {
     question(function, first.into_iter().chain(service.groups.iter().map(String::as_str)))
 }
 
-/// The question that runs `--version` on the binary that will start, with its flags and the new settings of the
-/// file. For a pod, only the binary of the running process is available.
-fn version(facts: &HostFacts, own: Option<&Installation>, wanted: &StartSettings) -> String {
-    let of_process = facts.process.as_ref().map(|process| format!("/proc/{}/exe", process.pid));
-    let program = match own {
-        Some(Installation::Unit { service: Some(service), .. }) => {
-            service.etcd.as_ref().ok().map(|etcd| etcd.program.clone())
-        }
-        Some(Installation::Pod { .. }) => of_process,
-        Some(Installation::Unit { service: None, .. }) | None => None,
-    };
-    let (Some(program), Some(stored)) = (program, &facts.stored) else { return NOTHING.to_owned() };
+/// The flags that `--version` is tried with: the stored ones, and the new settings of the file. `None`: the settings
+/// are not understood, so the program may be a script, which is never run.
+fn flags(facts: &HostFacts, wanted: &StartSettings) -> Option<Vec<String>> {
+    let stored = facts.stored.as_ref()?;
     let changes = wanted.changes(facts);
     let mut flags = Vec::new();
     for (key, value) in wanted.effective(facts) {
@@ -180,12 +270,12 @@ fn version(facts: &HostFacts, own: Option<&Installation>, wanted: &StartSettings
     }
     // etcd names only the first flag that it rejects, so the fatal ones come first.
     flags.sort();
-    question("version", [program].into_iter().chain(flags.into_iter().map(|(_, flag)| flag)))
+    Some(flags.into_iter().map(|(_, flag)| flag).collect())
 }
 
 /// A wrapper hides the settings, but any file that it names may have `force-new-cluster`.
-fn mentions(own: Option<&Installation>) -> String {
-    match own {
+fn mentions(own: Option<&Installation>) -> Option<String> {
+    Some(match own {
         Some(Installation::Unit { service: Some(service), .. }) if service.etcd.is_err() => {
             let paths = service.files.iter().chain(&service.named_paths);
             let skipped = ["/proc/", "/sys/", "/dev/", "/var/log/"];
@@ -197,14 +287,15 @@ fn mentions(own: Option<&Installation>) -> String {
         Some(Installation::Pod { manifest, pod, .. }) if pod.stored.is_err() => {
             question("mentions", [manifest])
         }
-        _ => NOTHING.to_owned(),
-    }
+        _ => return None,
+    })
 }
 
-fn installed(answer: &Answer, values: &Values) -> Option<Version> {
+/// A pod's image cannot be asked, so its tag has to do.
+fn installed(answer: &Answer, image_of_pod: Option<&String>) -> Option<Version> {
     let printed =
         answer.0.lines().find_map(|line| line.strip_prefix("etcd Version: ")?.parse().ok());
-    let of_image = values.get(&Key::IMAGE).and_then(|image| image_version(image));
+    let of_image = image_of_pod.and_then(|image| image_version(image));
     printed.or(of_image)
 }
 
@@ -216,7 +307,7 @@ fn is_rejection(line: &str) -> bool {
     line.starts_with("flag provided but not defined") || line.starts_with("invalid ")
 }
 
-/// The images that may be etcd's. `crictl` prints a table: repository, tag, digest.
+/// The images that may be etcd's. A row of a table has: repository, tag, digest.
 pub(super) fn listed(answer: &Answer, values: &Values) -> Option<Vec<String>> {
     let own = values
         .get(&Key::IMAGE)
@@ -224,7 +315,7 @@ pub(super) fn listed(answer: &Answer, values: &Values) -> Option<Vec<String>> {
     let mut images = BTreeSet::new();
     for line in answer.0.lines() {
         match line.split_whitespace().collect::<Vec<_>>()[..] {
-            ["crictl", repository, tag, digest, ..] => {
+            ["row", repository, tag, digest, ..] => {
                 images.extend([format!("{repository}:{tag}"), format!("{repository}@{digest}")]);
             }
             [image] => drop(images.insert(image.to_owned())),

@@ -44,10 +44,10 @@ impl Probed<'_> {
         &self.target.host
     }
 
-    /// Whether its unit or its manifest may start etcd by itself.
+    /// Whether its supervisor may start etcd by itself.
     pub(in crate::machines::ssh) fn is_supervised(&self) -> bool {
-        let owns_data = self.facts.unit_to_stop().is_some() || self.facts.has_own_pod();
-        owns_data && self.found.installation.as_ref().is_some_and(Installation::is_in_use)
+        self.facts.supervisor.owns_data()
+            && self.found.installation.as_ref().is_some_and(Installation::is_in_use)
     }
 
     /// The etcdplan that this command has uploaded, if the host still has it.
@@ -112,6 +112,12 @@ impl Probed<'_> {
         folder: &str,
         image: &str,
     ) -> Result<(), Finding> {
+        if let Some(container) = self.facts.supervisor.container().filter(|_| !image.is_empty()) {
+            return self
+                .ask(question("unpack_image", [folder, &container.engine.to_string(), image]))
+                .await
+                .map(drop);
+        }
         let pid =
             self.facts.process.as_ref().map(|process| process.pid.to_string()).unwrap_or_default();
         self.ask(question("unpack", [folder, image, &pid, &self.facts.data.path])).await.map(drop)
@@ -139,7 +145,7 @@ impl Probed<'_> {
     }
 
     async fn ask(&self, question: String) -> Result<Answer, Finding> {
-        Ok(self.inventory.session.ask(&[question]).await?.pop().unwrap_or_default())
+        self.inventory.session.ask_one(question).await
     }
 }
 

@@ -1,5 +1,6 @@
 //! Asks a host questions, which are calls of the probe's shell functions.
 
+use std::collections::BTreeMap;
 use std::process;
 use std::time::Duration;
 
@@ -22,6 +23,9 @@ pub(super) struct Session<'a> {
 /// What one question printed.
 #[derive(Default)]
 pub(super) struct Answer(pub String);
+
+/// The answers of one trip, by the names of their questions.
+pub(super) struct Answers<N>(BTreeMap<N, Answer>);
 
 /// A call of a function of `discover/probe_over_ssh.sh`.
 pub(super) fn question<S: AsRef<str>>(
@@ -74,17 +78,42 @@ impl Session<'_> {
         Ok(answers)
     }
 
-    /// [`recall`](Self::recall), for a fixed number of questions.
-    pub(super) async fn recall_each<const N: usize>(
+    pub(super) async fn ask_one(&self, question: String) -> Result<Answer, Finding> {
+        Ok(self.ask(&[question]).await?.pop().unwrap_or_default())
+    }
+
+    pub(super) async fn recall_one(&self, question: &str) -> Result<Answer, Finding> {
+        Ok(self.recall(&[question.to_owned()]).await?.pop().unwrap_or_default())
+    }
+
+    /// [`ask`](Self::ask), for questions that have names. They are asked in the order of the list.
+    pub(super) async fn ask_named<N: Ord>(
         &self,
-        questions: [String; N],
-    ) -> Result<[Answer; N], Finding> {
-        let mut answers = self.recall(&questions).await?.into_iter();
-        Ok(questions.map(|_| answers.next().unwrap_or_default()))
+        questions: Vec<(N, String)>,
+    ) -> Result<Answers<N>, Finding> {
+        let (names, questions): (Vec<_>, Vec<_>) = questions.into_iter().unzip();
+        Ok(Answers(names.into_iter().zip(self.ask(&questions).await?).collect()))
+    }
+
+    /// The same for [`recall`](Self::recall).
+    pub(super) async fn recall_named<N: Ord>(
+        &self,
+        questions: Vec<(N, String)>,
+    ) -> Result<Answers<N>, Finding> {
+        let (names, questions): (Vec<_>, Vec<_>) = questions.into_iter().unzip();
+        Ok(Answers(names.into_iter().zip(self.recall(&questions).await?).collect()))
     }
 
     pub(super) fn cannot_look(&self) -> Finding {
         Finding::error("E0511", format!("cannot inspect `{}`", self.host))
+    }
+}
+
+impl<N: Ord> Answers<N> {
+    /// A question that was not asked has an empty answer.
+    pub(super) fn to(&self, name: &N) -> &Answer {
+        static EMPTY: Answer = Answer(String::new());
+        self.0.get(name).unwrap_or(&EMPTY)
     }
 }
 

@@ -22,9 +22,7 @@ impl Probed<'_> {
             Write { key: key.clone(), value: value.cloned(), place: place.clone() }
         });
         let mut writes: Vec<_> = writes.collect();
-        if let (Installation::Pod { state: ManifestState::Absent, .. }, Some(Ok(template))) =
-            (own, own.stored())
-        {
+        if let Some(Ok(template)) = own.stored().filter(|_| own.is_absent()) {
             writes = in_template(writes, template);
         }
         let inventory = &self.inventory;
@@ -33,6 +31,14 @@ impl Probed<'_> {
         } else {
             own.edit(&inventory.manager, &inventory.files, &writes)?
         };
+        if let Installation::Container(own) = own {
+            let assumed = own.compose().into_iter().flat_map(|compose| &compose.project.files);
+            for path in assumed.filter(|path| inventory.files.is_assumed(path)) {
+                let text = inventory.files.get(path).and_then(|file| file.text.clone());
+                let text = text.filter(|_| edits.iter().all(|edit| edit.path != *path));
+                edits.extend(text.map(|text| FileEdit { path: path.clone(), text }));
+            }
+        }
         let mut before: Vec<_> = edits
             .iter()
             .map(|file| inventory.files.fetched(&file.path).and_then(|file| file.text.clone()))
@@ -55,7 +61,7 @@ impl Probed<'_> {
         }
         let has_secret =
             changes.iter().any(|change| change.to.as_deref() == Some(secret::WITHHELD));
-        let is_private = has_secret || matches!(own, Installation::Pod { .. });
+        let is_private = has_secret || own.is_absent() || matches!(own, Installation::Pod { .. });
         let configuration =
             self.facts.stored.as_ref().filter(|stored| stored.get(&Key::CONFIG_FILE).is_some());
         let files = edits.into_iter().zip(before).map(|(FileEdit { path, text }, before)| {
@@ -79,7 +85,7 @@ impl Probed<'_> {
     }
 }
 
-/// The writes that give a copy of a peer's manifest exactly the approved settings of etcd.
+/// The writes that give a copy of a peer's file exactly the approved settings of etcd.
 fn in_template(writes: Vec<Write>, template: &Stored) -> Vec<Write> {
     let is_extra = |key: &&Key| {
         key.as_str().starts_with("ETCD_")

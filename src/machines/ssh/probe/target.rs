@@ -71,10 +71,7 @@ impl Target {
             ..Self::at(job.place().clone(), unit.or_else(|| topology.host.unit.clone()))
         };
         if let Some(found) = found.filter(|found| !found.data.is_guess) {
-            let (data, is_its) = (
-                &found.data,
-                job.starts() || found.unit_to_stop().is_some() || found.has_own_pod(),
-            );
+            let (data, is_its) = (&found.data, job.starts() || found.supervisor.owns_data());
             target.supervisor =
                 found.supervisor.name().filter(|_| is_its).map(str::to_owned).or(target.supervisor);
             (target.data_dir, target.wal_dir) = (Some(data.path.clone()), data.wal_dir.clone());

@@ -5,7 +5,7 @@ use crate::cluster::member::Health;
 use crate::cluster::member::Role;
 use crate::config::Key;
 use crate::evidence::databases::{QUOTA, quota_setting};
-use crate::evidence::hosts::{DataState, HostFacts, Owner, Supervisor, Unit};
+use crate::evidence::hosts::{Container, DataState, HostFacts, Owner, Unit};
 use crate::plan::host_settings::data_dir;
 use crate::plan::preflight::checks::Start;
 use crate::plan::progress::stale::disks::another_recovery;
@@ -134,7 +134,12 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
     });
     let sandbox = start.facts.supervisor.sandbox();
     let is_unexpected = |folder: &&String| {
-        start.job.is_new() && !sandbox.is_some_and(|sandbox| sandbox.owns(folder))
+        let is_new_volume = |container: &Container| {
+            container.mounts.iter().any(|mount| mount.host == format!("{folder}/_data"))
+        };
+        start.job.is_new()
+            && !start.facts.supervisor.container().is_some_and(is_new_volume)
+            && !sandbox.is_some_and(|sandbox| sandbox.owns(folder))
     };
     let missing = readiness.missing_folder.iter().filter(is_unexpected).map(|folder| {
         Finding::warning(
@@ -149,7 +154,7 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
 /// A hardened unit sees most folders read-only. etcd makes a new log in a folder beside its WAL directory.
 pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
     let HostFacts { supervisor, data, readiness, .. } = start.facts;
-    let Supervisor::Unit(Unit { name, sandbox, .. }) = supervisor else { return Vec::new() };
+    let Some(Unit { name, sandbox, .. }) = supervisor.plain_unit() else { return Vec::new() };
     let (links, is_arriving) = (&readiness.links, start.job.is_new() || start.job.is_restored());
     let log = data.wal_dir.as_ref().map(|wal| [wal, links.get(wal).unwrap_or(wal)]);
     let log = log.map(|paths| {

@@ -14,21 +14,21 @@ use crate::topology::MemberSpec;
 
 pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
     let (facts, mut reported, mut findings) = (start.facts, BTreeSet::new(), Vec::new());
-    let own = facts.process.as_ref().map(|process| process.pid);
+    let apart = facts.supervisor.container().filter(|container| !container.has_host_network);
     // If the stored settings were not understood, etcd may run in a container with its own network. The
     // addresses and ports of the host then prove nothing.
     for key in LISTENERS.iter().filter(|_| facts.stored.is_some()) {
         for url in &urls(start.values, key) {
-            if !facts.machine.has_address(url.host()) {
+            if apart.is_none() && !facts.machine.has_address(url.host()) {
                 let problem = format!("`{key}` has `{url}`, which is not an address of this host");
                 let help = "set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`";
                 findings.push(start.refusal(problem).help(help));
             }
-            let others = facts
-                .readiness
-                .listeners
-                .iter()
-                .filter(|listener| own.is_none() || listener.pid != own);
+            let others = facts.readiness.listeners.iter().filter(|listener| {
+                !facts.is_own(listener)
+                    && apart
+                        .is_none_or(|container| container.published_ports.contains(&listener.port))
+            });
             for Listener { program, port, .. } in
                 others.filter(|listener| occupies_port(listener, url))
             {
@@ -40,6 +40,31 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// A container with a network of its own has none of the host's addresses, and is reached only at the ports that it
+/// publishes.
+pub(super) fn is_reachable_in_container(start: &Start<'_>) -> Vec<Finding> {
+    let apart = start.facts.supervisor.container().filter(|container| !container.has_host_network);
+    let Some(container) = apart.filter(|_| start.facts.stored.is_some()) else { return Vec::new() };
+    let is_of_host = |url: &Url| {
+        start.facts.machine.addresses.values().flatten().any(|own| *own == url.canonical_host())
+    };
+    let listeners = LISTENERS.into_iter().flat_map(|key| urls(start.values, &key).to_vec());
+    let unbound = listeners.filter(is_of_host).map(|url| {
+        start
+            .refusal(format!("the container has its own network, so etcd cannot listen on `{url}`"))
+            .help("set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`")
+    });
+    let advertised =
+        start.job.entry.iter().flat_map(|entry| entry.peer_urls.iter().chain(&entry.client_urls));
+    let is_closed = |url: &&Url| {
+        is_of_host(url) && url.port().is_some_and(|port| !container.published_ports.contains(&port))
+    };
+    let closed = advertised
+        .filter(is_closed)
+        .map(|url| start.refusal(format!("the container does not publish the port of `{url}`")));
+    unbound.chain(closed).collect()
 }
 
 /// Warns if a member would begin to listen on all addresses only because its host name gives none.

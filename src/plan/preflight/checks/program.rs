@@ -4,12 +4,12 @@ use crate::base::finding::{Finding, Severity};
 use crate::base::version::Version;
 use crate::cluster::op::Op;
 use crate::config::{Key, Removed};
-use crate::evidence::hosts::{Readiness, Supervisor, Unit, image_version};
+use crate::evidence::hosts::{Readiness, Unit, image_version};
 use crate::plan::host_settings::{is_flag, is_same_image};
 use crate::plan::preflight::checks::Start;
 use crate::safety::known_bugs_of_target;
 
-/// The image must already be on the host: the kubelet stops the old etcd before it finds out that it cannot
+/// The image must already be on the host: the kubelet or a unit stops the old etcd before it finds out that it cannot
 /// pull the new image.
 pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
     let Some(image) = start.values.get(&Key::IMAGE).filter(|_| !start.awaits_install) else {
@@ -18,11 +18,16 @@ pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
     let is_replaced =
         start.changes.iter().any(|change| change.key == Key::IMAGE && change.from.is_some());
     let is_upgrade = !start.job.is_new() && is_replaced;
+    let tool = start
+        .facts
+        .supervisor
+        .container()
+        .map_or_else(|| "crictl".to_owned(), |container| container.engine.to_string());
     match &start.facts.readiness.images {
         Some(images) if images.iter().any(|listed| is_same_image(listed, image)) => Vec::new(),
         Some(_) => start
             .refusal(format!("the image `{image}` is not there"))
-            .help(format!("pull it there first: `crictl pull {image}`"))
+            .help(format!("pull it there first: `{tool} pull {image}`"))
             .into(),
         None if is_upgrade => start
             .refusal(format!("cannot tell whether the image `{image}` is there"))
@@ -77,10 +82,18 @@ pub(super) fn has_no_removed_settings(start: &Start<'_>) -> Vec<Finding> {
 
 /// A process outlives its binary, so a member that serves may never start again.
 pub(super) fn runs(start: &Start<'_>) -> Vec<Finding> {
-    let Supervisor::Unit(Unit { program: Some(program), .. }) = &start.facts.supervisor else {
+    let Readiness { version, rejection, tried_image, images, .. } = &start.facts.readiness;
+    let is_present =
+        |image: &&String| images.iter().flatten().any(|listed| is_same_image(listed, image));
+    if let Some(image) = tried_image.as_ref().filter(is_present)
+        && version.is_none()
+        && start.facts.stored.is_some()
+    {
+        return start.refusal(format!("`etcd --version` fails in the image `{image}`")).into();
+    }
+    let Some(Unit { program: Some(program), .. }) = start.facts.supervisor.plain_unit() else {
         return Vec::new();
     };
-    let Readiness { version, rejection, .. } = &start.facts.readiness;
     if version.is_some()
         || start.awaits_install
         || rejection.is_some()
@@ -176,7 +189,8 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
     if start.values.contains_key(&Key::IMAGE) && start.facts.readiness.images.is_none() {
         gaps.push("the image: neither `ctr` nor `crictl` lists the images");
     }
-    if is_other_image(start) {
+    // An engine runs the new image just before the old container stops.
+    if is_other_image(start) && start.facts.supervisor.container().is_none() {
         gaps.push(
             "whether the new image accepts all flags: etcdplan checked only for flags that are known to be removed",
         );
@@ -208,7 +222,9 @@ fn planned_version(start: &Start<'_>) -> Option<Version> {
 
 fn installed_version(start: &Start<'_>) -> Option<Version> {
     match start.changes.iter().find(|change| change.key == Key::IMAGE) {
-        Some(change) => image_version(change.to.as_ref()?),
-        None => start.facts.readiness.version,
+        Some(change) if change.to != start.facts.readiness.tried_image => {
+            image_version(change.to.as_ref()?)
+        }
+        _ => start.facts.readiness.version,
     }
 }

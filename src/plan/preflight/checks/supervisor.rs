@@ -1,10 +1,11 @@
 //! Whether the supervisor can start a member, and whether a stopped member stays down.
 
 use crate::base::finding::{Finding, Severity};
+use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts, Kubelet, Starter, Supervisor, Unit};
 use crate::plan::job::Job;
-use crate::plan::preflight::checks::Start;
+use crate::plan::preflight::checks::{Start, container};
 use crate::plan::purpose::Purpose;
 
 pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
@@ -12,8 +13,10 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
     let mut findings = match &start.facts.supervisor {
         Supervisor::Unit(unit) => Vec::from_iter(unit_problem(start, unit)),
         Supervisor::Kubelet(kubelet) => kubelet_problems(start, kubelet),
+        Supervisor::Engine(_) => Vec::new(),
         Supervisor::Unknown => {
-            let refusal = start.refusal("no systemd unit or static pod for etcd was found");
+            let refusal =
+                start.refusal("no systemd unit, static pod or container for etcd was found");
             return refusal
                 .help("install etcd as on the other members, or name its unit: `host.unit`")
                 .into();
@@ -91,6 +94,13 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
     if data.owner.is_none() && matches!(job.op(), Op::MoveData { .. }) {
         return None;
     }
+    let runs = job.live.as_ref().is_some_and(|live| live.health.may_run());
+    let is_needed = runs || job.stop_before().is_some() || purpose == Purpose::Destroy;
+    if let Some(obstacle) =
+        container::obstacle_to_stop(job, facts).or_else(|| not_found(job, facts, purpose))
+    {
+        return Some(if is_needed { obstacle } else { only_warning(obstacle) });
+    }
     let finding = if let Some(other) = facts.other_starters.first() {
         let message = format!("`{host}`: {} would start {member} again", other.name());
         Finding::refusal("E0514", message).help(other.how_to_disable())
@@ -109,8 +119,38 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
         finding.detail(
             "the destroyed cluster could come back and take writes, for example after a reboot",
         )
+    } else if facts.process.is_some() && !facts.supervisor.owns_data() {
+        finding.detail("etcdplan could only end its process, and would call it stopped")
     } else {
-        Finding { code: "W0512".into(), severity: Severity::Warning, ..finding }
+        only_warning(finding)
+    })
+}
+
+fn only_warning(finding: Finding) -> Finding {
+    Finding { code: "W0512".into(), severity: Severity::Warning, ..finding }
+}
+
+/// A script that finds no data has nothing to do, and succeeds. That is right only if the directory is the member's.
+fn not_found(job: &Job, facts: &HostFacts, purpose: Purpose) -> Option<Finding> {
+    let (data, deletes) = (&facts.data, matches!(job.op(), Op::Wipe { .. }));
+    let runs = job.live.as_ref().is_some_and(|live| live.health == Health::Healthy);
+    let runs_elsewhere =
+        runs && data.state == DataState::Empty && !facts.boot.other_etcds.is_empty();
+    let is_unknown = if facts.supervisor.owns_data() {
+        data.is_guess && deletes
+    } else {
+        runs_elsewhere || (data.is_guess && (runs || deletes || purpose == Purpose::Destroy))
+    };
+    is_unknown.then(|| {
+        Finding::refusal(
+            "E0514",
+            format!("`{}`: the data of {} was not found", job.origin().host, job.subject()),
+        )
+        .detail(format!(
+            "it is not in `{}`, so etcdplan could neither stop the member nor delete its data",
+            data.path
+        ))
+        .help("set the path of the member's data: `host.dataDir`")
     })
 }
 
@@ -119,6 +159,7 @@ impl Starter {
         match self {
             Self::Unit(unit) => format!("`{unit}`"),
             Self::Manifest(file) => format!("the static pod `{file}`"),
+            Self::Container(_, name) => format!("the container `{name}`"),
         }
     }
 
@@ -126,6 +167,9 @@ impl Starter {
         match self {
             Self::Unit(unit) => format!("on that host: `systemctl disable --now {unit}`"),
             Self::Manifest(file) => format!("move `{file}` out of its folder"),
+            Self::Container(engine, name) => format!(
+                "on that host: `{engine} update --restart=no {name} && {engine} stop {name}`"
+            ),
         }
     }
 }

@@ -110,9 +110,9 @@ fn what_is_not_understood_is_named() {
         ("/bin/sh /opt/run", true, "`/opt/run` is a wrapper script"),
         ("/opt/etcd", true, "`/opt/etcd` is a wrapper script"),
         (
-            "/usr/bin/docker run quay.io/coreos/etcd:v3.5.21",
+            "/usr/bin/nerdctl run quay.io/coreos/etcd:v3.5.21",
             true,
-            "`ExecStart=` runs a container with `docker`",
+            "`ExecStart=` runs a container with `nerdctl`",
         ),
         ("/bin/sh -c 'etcd | tee /log'", true, "the script of `sh -c` has a pipeline"),
         ("/bin/sh -c '. /e && etcd'", true, "the script of `sh -c` has more than one command"),

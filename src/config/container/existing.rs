@@ -1,0 +1,101 @@
+//! The settings of a container that no file describes. Only those in etcd's configuration file can be changed.
+
+use std::collections::BTreeMap;
+
+use crate::config::config_file::ConfigFile;
+use crate::config::disk_overlay::{DiskOverlay, file_name};
+use crate::config::program_names::{Program, is_proxy};
+use crate::config::{
+    FileEdit, Files, Key, MAX_STEPS, Mount, NotUnderstood, Place, Setting, Stored, Syntax, Write,
+    of_process,
+};
+
+/// What a container runs, as its engine has stored it.
+#[derive(Clone)]
+pub(crate) struct ContainerCommand {
+    /// Stands in for the name of a file.
+    pub owner: String,
+    pub image: String,
+    /// The program and its arguments.
+    pub words: Vec<String>,
+    pub environment: BTreeMap<String, String>,
+}
+
+impl ContainerCommand {
+    /// Whether it runs a member, or an image of etcd through another program.
+    pub(crate) fn may_run_etcd(&self) -> bool {
+        let image = file_name(&self.image).split([':', '@']).next().unwrap_or_default();
+        let is_no_server = |word: &String| {
+            is_proxy(word)
+                || word == "--version"
+                || word.contains("etcdctl")
+                || word.contains("etcdutl")
+        };
+        (is_etcd(self.program()) || is_etcd(image)) && !self.words.iter().any(is_no_server)
+    }
+
+    pub(crate) fn data_dir(&self) -> Option<String> {
+        of_process(&self.words, &self.environment, |_| false).remove(&Key::DATA_DIR)
+    }
+
+    pub(crate) fn stored(&self, mounts: &[Mount], files: &Files) -> Result<Stored, NotUnderstood> {
+        Ok(self.read(mounts, &DiskOverlay::new(files))?.0)
+    }
+
+    pub(crate) fn edit(
+        &self,
+        mounts: &[Mount],
+        files: &Files,
+        writes: &[Write],
+    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        let mut disk = DiskOverlay::new(files);
+        for write in writes {
+            for step in 0..MAX_STEPS {
+                let (stored, config) = self.read(mounts, &disk)?;
+                if write.is_done(&stored, step) {
+                    break;
+                }
+                let config = config
+                    .filter(|config| config.place == write.place)
+                    .ok_or_else(|| write.without_effect())?;
+                disk.write(config.edit(write)?, config.file.as_ref())?;
+            }
+        }
+        self.stored(mounts, files)?.verify(&self.read(mounts, &disk)?.0, writes, &[])?;
+        Ok(disk.into_edits())
+    }
+
+    fn read(
+        &self,
+        mounts: &[Mount],
+        disk: &DiskOverlay,
+    ) -> Result<(Stored, Option<ConfigFile>), NotUnderstood> {
+        if !is_etcd(self.program()) {
+            return Err(NotUnderstood::new(
+                &self.owner,
+                format!("it runs `{}`, not etcd", self.program()),
+            ));
+        }
+        let place = Place::new(&self.owner, Syntax::Engine);
+        let setting =
+            |(key, value)| (key, Setting { value, file: self.owner.clone(), place: place.clone() });
+        let mut values = of_process(&self.words, &self.environment, |_| true);
+        values.insert(Key::IMAGE, self.image.clone());
+        let settings = values.into_iter().map(setting).collect();
+        let mut stored = Stored { settings, for_flags: vec![place.clone()], for_variables: place };
+        let Some(path) = stored.get(&Key::CONFIG_FILE) else { return Ok((stored, None)) };
+        let outside = || NotUnderstood::new(&self.owner, "its configuration file is in no volume");
+        let config = ConfigFile::read(&Mount::on_host(mounts, path).ok_or_else(outside)?, disk)?;
+        config.take_over(&mut stored);
+        Ok((stored, Some(config)))
+    }
+
+    fn program(&self) -> &str {
+        self.words.first().map_or("", String::as_str)
+    }
+}
+
+/// Whether a program is etcd, to judge by its name.
+pub(crate) fn is_etcd(program: &str) -> bool {
+    Program::named(program) == Program::Etcd
+}

@@ -1,0 +1,67 @@
+//! The file of `--env-file`. A value is the rest of its line: quotes, backslashes and blanks are part of it.
+
+use std::ops::Range;
+
+use crate::config::text::lines::{self, BLANKS};
+use crate::config::text::traced::Traced;
+use crate::config::{FileEdit, NotUnderstood};
+
+pub(in crate::config::systemd) struct EnvFile {
+    text: Traced,
+    pub lines: Vec<Line>,
+}
+
+pub(in crate::config::systemd) struct Line {
+    pub name: String,
+    /// `None`: the engine passes its own variable on.
+    pub value: Option<Traced>,
+    /// Its position, with the line break.
+    range: Range<usize>,
+}
+
+impl EnvFile {
+    pub(in crate::config::systemd) fn read(path: &str, text: &str) -> Result<Self, NotUnderstood> {
+        let text = Traced::file(path, text);
+        let mut lines = Vec::new();
+        let mut start = usize::from(text.get(0) == Some('\u{feff}'));
+        let mut number = 0;
+        while start < text.len() {
+            let first = text.find(start, |c| !BLANKS.contains(&c));
+            let end = text.find(first, |c| c == '\n');
+            let has_return = end > first && text.get(end - 1) == Some('\r');
+            let line = text.slice(first..end - usize::from(has_return));
+            let range = start..text.len().min(end + 1);
+            start = range.end;
+            number += 1;
+            if line.text().is_empty() || line.get(0) == Some('#') {
+                continue;
+            }
+            let (name, value) = line.assignment().unzip();
+            let name = name.unwrap_or_else(|| line.text());
+            if name.is_empty() || name.contains(BLANKS) {
+                let why = format!("line {number} is not `NAME=value`, which `--env-file` needs");
+                return Err(NotUnderstood::new(path, why));
+            }
+            lines.push(Line { name, value, range });
+        }
+        Ok(Self { text, lines })
+    }
+
+    /// The file with one more line.
+    pub(in crate::config::systemd) fn with(&self, name: &str, value: &str) -> FileEdit {
+        let text = self.text.text();
+        let newline = lines::newline(&text);
+        let ending = if text.is_empty() || text.ends_with('\n') { "" } else { newline };
+        self.edit(format!("{text}{ending}{name}={value}{newline}"))
+    }
+
+    /// The file without the last value of a variable.
+    pub(in crate::config::systemd) fn without(&self, name: &str) -> Option<FileEdit> {
+        let last = self.lines.iter().rfind(|line| line.name == name && line.value.is_some())?;
+        Some(self.edit(self.text.with(last.range.clone(), "")))
+    }
+
+    fn edit(&self, text: String) -> FileEdit {
+        FileEdit { path: self.text.path().to_owned(), text }
+    }
+}

@@ -1,0 +1,99 @@
+//! Flatcar's `etcd-wrapper`, which hands its arguments and its whole environment to etcd under Docker.
+
+use std::collections::BTreeSet;
+
+use crate::config::systemd::container::{Container, Launcher, mounts};
+use crate::config::systemd::environment::Environment;
+use crate::config::text::traced::Traced;
+use crate::config::{ContainerSpec, Engine, File, Key, Mount, program_names};
+
+pub(in crate::config::systemd) const ENGINE: &str = "/usr/bin/docker";
+/// The whole image. It overrides the repository and the tag.
+pub(in crate::config::systemd) const IMAGE: &str = "ETCD_IMAGE";
+pub(in crate::config::systemd) const TAG: &str = "ETCD_IMAGE_TAG";
+
+const DATA_DIR: &str = "/var/lib/etcd";
+const CERTIFICATES: &str = "/etc/ssl/certs";
+
+pub(in crate::config::systemd) fn is_wrapper(path: &str) -> bool {
+    let rest = ["/usr/lib/", "/usr/lib64/", "/lib/"].iter().find_map(|lib| path.strip_prefix(lib));
+    matches!(rest, Some("flatcar/etcd-wrapper" | "coreos/etcd-wrapper"))
+}
+
+pub(in crate::config::systemd) fn container(
+    wrapper: Option<&File>,
+    arguments: &[String],
+    outside: &Environment,
+) -> Result<Container, String> {
+    if let Some(why) = program_names::why_not_etcd("etcd", None, arguments) {
+        return Err(why);
+    }
+    // Old releases have a wrapper for rkt at the same path.
+    if !wrapper.and_then(program_names::script).is_some_and(|text| text.contains("docker run")) {
+        return Err("`etcd-wrapper` is missing, or does not use Docker".to_owned());
+    }
+    for (name, variable) in &outside.variables {
+        if variable.value.text().contains(['\n', '\r']) {
+            return Err(format!("`{name}` has a line break, which `etcd-wrapper` cannot pass on"));
+        }
+        if let Some(what) = variable.value.unknown().filter(|_| name.starts_with("ETCD_")) {
+            return Err(format!("`{name}` has {what}"));
+        }
+    }
+    let needed =
+        |name| value(outside, name).ok_or_else(|| format!("`etcd-wrapper` needs `{name}`"));
+    let image = match value(outside, IMAGE) {
+        Some(image) => image,
+        None => before_tag(outside) + &needed(TAG)?,
+    };
+    let mut spec = ContainerSpec {
+        engine: Engine::Docker,
+        name: Some("etcd-member".to_owned()),
+        mounts: Vec::new(),
+        volumes: Vec::new(),
+        user: Some(needed("ETCD_USER")?),
+        has_host_network: true,
+        published_ports: Vec::new(),
+        entrypoint: Some("/usr/local/bin/etcd".to_owned()),
+        command: None,
+    };
+    mounts::add(&mut spec, &needed("ETCD_DATA_DIR")?, DATA_DIR, "/");
+    mounts::add(&mut spec, &needed("ETCD_SSL_DIR")?, CERTIFICATES, "/");
+    for path in ["/run", "/usr/share/ca-certificates"] {
+        spec.mounts.push(Mount { host: path.to_owned(), container: path.to_owned() });
+    }
+    Ok(Container {
+        spec,
+        image,
+        launcher: Launcher::FlatcarWrapper,
+        outside: outside.clone(),
+        inside: inside(outside, arguments),
+        passed_on: BTreeSet::new(),
+    })
+}
+
+/// The repository, with its colon.
+pub(in crate::config::systemd) fn before_tag(outside: &Environment) -> String {
+    outside.text("ETCD_IMAGE_URL").unwrap_or_default() + ":"
+}
+
+/// For the wrapper, an empty variable is not set.
+pub(in crate::config::systemd) fn value(outside: &Environment, name: &str) -> Option<String> {
+    outside.text(name).filter(|value| !value.is_empty())
+}
+
+fn inside(outside: &Environment, arguments: &[String]) -> Environment {
+    let mut inside = Environment { files: Vec::new(), ..outside.clone() };
+    inside.variables.retain(|name, _| {
+        !name.starts_with(IMAGE)
+            && !name.starts_with("RKT_")
+            && !matches!(name.as_str(), "ETCD_USER" | "ETCD_SSL_DIR" | "ETCD_OPTS")
+    });
+    if arguments.iter().any(|word| word.starts_with("--name") || word.starts_with("-name")) {
+        inside.variables.remove(Key::NAME.as_str());
+    }
+    if let Some(variable) = inside.variables.get_mut(Key::DATA_DIR.as_str()) {
+        variable.value = Traced::file(&variable.file, DATA_DIR);
+    }
+    inside
+}

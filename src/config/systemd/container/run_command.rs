@@ -1,0 +1,264 @@
+//! The command line of `docker run` and `podman run`.
+
+use std::collections::VecDeque;
+
+use crate::config::disk_overlay::file_name;
+use crate::config::program_names::{self, Program};
+use crate::config::systemd::container::option_names;
+use crate::config::text::traced::Traced;
+use crate::config::{Engine, Key};
+
+#[derive(Clone)]
+pub(in crate::config::systemd) struct RunCommand {
+    pub engine: Engine,
+    /// The word `run`. A quadlet has none.
+    pub verb: Option<Traced>,
+    pub options: Vec<RunOption>,
+    pub image: Traced,
+    /// The word after the image, unless it is a flag.
+    pub command: Option<Traced>,
+    /// The words after those, including a placeholder for each empty variable.
+    pub arguments: Vec<Traced>,
+}
+
+#[derive(Clone)]
+pub(in crate::config::systemd) struct RunOption {
+    /// Its long name, without dashes.
+    pub name: String,
+    pub value: Option<Traced>,
+    /// The word with the name.
+    pub first: Traced,
+    /// The word with the value, which may be the same.
+    pub last: Traced,
+}
+
+impl RunCommand {
+    /// Parses the words after the engine's program.
+    pub(in crate::config::systemd) fn parse(
+        engine: Engine,
+        mut words: VecDeque<Traced>,
+    ) -> Result<Self, String> {
+        skip_global_options(engine, &mut words)?;
+        next_if(&mut words, |word| word == "container");
+        let verb = next(&mut words).ok_or_else(|| format!("`{engine}` has no command"))?;
+        let text = verb.text();
+        let why = match text.as_str() {
+            "run" => None,
+            "compose" => Some("whose settings are not in the unit"),
+            "start" | "attach" | "logs" | "wait" | "exec" => {
+                Some("on a container that another command has made")
+            }
+            _ => Some("not etcd"),
+        };
+        if let Some(why) = why {
+            return Err(format!("the unit runs `{engine} {text}`, {why}"));
+        }
+        let options = read_options(engine, &mut words)?;
+        let image = next(&mut words).ok_or_else(|| format!("`{engine} run` names no image"))?;
+        Ok(Self { verb: Some(verb), ..Self::new(engine, options, image, words) })
+    }
+
+    pub(super) fn new(
+        engine: Engine,
+        options: Vec<RunOption>,
+        image: Traced,
+        mut rest: VecDeque<Traced>,
+    ) -> Self {
+        let command = next_if(&mut rest, |word| !word.starts_with('-'));
+        Self { engine, verb: None, options, image, command, arguments: rest.into() }
+    }
+
+    /// Refuses a container that is no etcd server, or that its words do not describe in full.
+    pub(super) fn verify(&self) -> Result<(), String> {
+        let words = self.options.iter().flat_map(|option| [&option.first, &option.last]);
+        if let Some(what) =
+            words.chain([&self.image]).chain(&self.command).find_map(Traced::unknown)
+        {
+            return Err(format!("an argument of `{} run` has {what}", self.engine));
+        }
+        if self.is_proxy() {
+            return Err("the container runs a proxy, which is not a member".to_owned());
+        }
+        match self.program() {
+            Some(program) if program.contains([' ', '[']) => {
+                return Err("the container's program is more than one word".to_owned());
+            }
+            Some(program) if Program::named(&program) != Program::Etcd => {
+                return Err(format!("the container runs `{}`, not etcd", file_name(&program)));
+            }
+            None if !program_names::is_etcd_image(&self.image.text()) => {
+                return Err("the container names no program, and its image is not etcd".to_owned());
+            }
+            _ => {}
+        }
+        if self.entrypoint().is_some() && self.command.is_some() {
+            return Err("the first argument of etcd is not a flag".to_owned());
+        }
+        for RunOption { name, value, .. } in &self.options {
+            let value = value.as_ref().map(Traced::text).unwrap_or_default();
+            if let Some(effect) = option_names::unknown_effect(name, &value) {
+                return Err(format!("`--{name}` {effect}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Guesses whether a container that is not understood runs a member. Its mounts and variables do not count,
+    /// since clients name etcd there too.
+    pub(in crate::config::systemd) fn may_run_etcd(&self) -> bool {
+        let arguments = self.command.iter().chain(&self.arguments).map(Traced::text);
+        let command = self.entrypoint().into_iter().chain(arguments).collect::<Vec<_>>().join(" ");
+        match self.program().as_deref().map(Program::named) {
+            _ if self.is_proxy() => false,
+            Some(Program::Etcd) => true,
+            Some(Program::Tool) => false,
+            Some(Program::Shell | Program::Env | Program::Scheduler)
+                if program_names::mentions_etcd(&command) =>
+            {
+                true
+            }
+            Some(Program::Shell)
+                if program_names::rough_words(&command)
+                    .any(|word| Program::named(word) == Program::Tool) =>
+            {
+                false
+            }
+            _ => {
+                program_names::is_etcd_image(&self.image.text())
+                    || self.last("name").is_some_and(|name| Program::named(&name) == Program::Etcd)
+            }
+        }
+    }
+
+    /// Whether a flag can be added. The first word after the image replaces the image's own command.
+    pub(in crate::config::systemd) fn takes_flags(&self) -> bool {
+        self.program().is_some() || self.arguments.iter().any(|word| !word.vanishes())
+    }
+
+    pub(in crate::config::systemd) fn all<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> impl DoubleEndedIterator<Item = &'a RunOption> {
+        self.options.iter().filter(move |option| option.name == name)
+    }
+
+    pub(super) fn values<'a>(&'a self, name: &'a str) -> impl DoubleEndedIterator<Item = String> {
+        self.all(name).filter_map(|option| option.value.as_ref()).map(Traced::text)
+    }
+
+    pub(super) fn last(&self, name: &str) -> Option<String> {
+        self.values(name).next_back().filter(|value| !value.is_empty())
+    }
+
+    pub(super) fn is_on(&self, name: &str) -> bool {
+        let last = self.all(name).next_back();
+        last.is_some_and(|last| last.value.as_ref().is_none_or(|value| Key::is_true(&value.text())))
+    }
+
+    /// podman also takes a list in JSON.
+    pub(super) fn entrypoint(&self) -> Option<String> {
+        let text = self.last("entrypoint")?;
+        Some(serde_json::from_str::<[String; 1]>(&text).map_or(text, |[program]| program))
+    }
+
+    fn program(&self) -> Option<String> {
+        self.entrypoint().or_else(|| self.command.as_ref().map(Traced::text))
+    }
+
+    fn is_proxy(&self) -> bool {
+        let first = self.arguments.iter().find(|word| !word.vanishes());
+        self.command.iter().chain(first).any(|word| program_names::is_proxy(&word.text()))
+    }
+}
+
+/// Takes the options before `run` from the front.
+pub(super) fn skip_global_options(
+    engine: Engine,
+    words: &mut VecDeque<Traced>,
+) -> Result<(), String> {
+    while let Some(word) = next_if(words, |word| word.starts_with('-')) {
+        let text = word.text();
+        let name = text.split('=').next().unwrap_or_default();
+        // A letter may be followed by its value.
+        let name = if name.starts_with("--") { name } else { name.get(..2).unwrap_or(name) };
+        match name {
+            "-D" | "--debug" | "--syslog" => {}
+            "-l" | "--log-level" | "--cgroup-manager" | "--events-backend" | "--runtime" => {
+                next_if(words, |_| name == text);
+            }
+            "-H" | "--host" | "-c" | "--context" | "--connection" | "-r" | "--remote" | "--url" => {
+                return Err(format!(
+                    "`{engine} {name}` selects a remote engine, or another than root's"
+                ));
+            }
+            _ => return Err(format!("`{engine} {name}` may select another engine than root's")),
+        }
+    }
+    Ok(())
+}
+
+/// Takes the options before the image from the front.
+pub(super) fn read_options(
+    engine: Engine,
+    words: &mut VecDeque<Traced>,
+) -> Result<Vec<RunOption>, String> {
+    let mut options = Vec::new();
+    while let Some(first) = next_if(words, |word| word.starts_with('-')) {
+        if first.text() == "--" {
+            break;
+        }
+        let in_word = options_in(&first).map_err(|name| {
+            format!("`{engine} run` has the unknown option `{name}`, which may take a value")
+        })?;
+        for mut option in in_word {
+            if option.value.is_none() && option_names::takes_value(&option.name) == Some(true) {
+                option.last =
+                    next(words).ok_or_else(|| format!("`--{}` has no value", option.name))?;
+                option.value = Some(option.last.clone());
+            }
+            options.push(option);
+        }
+    }
+    Ok(options)
+}
+
+/// The options in a word such as `--name=a`, `-it` or `-eA=1`. The error is an unknown option.
+fn options_in(word: &Traced) -> Result<Vec<RunOption>, String> {
+    let option = |name: &str, value| RunOption {
+        name: name.to_owned(),
+        value,
+        first: word.clone(),
+        last: word.clone(),
+    };
+    if let Some(long) = word.text().strip_prefix("--") {
+        let name = long.split('=').next().unwrap_or_default();
+        let name = if name == "net" { "network" } else { name };
+        let value = word.assignment().map(|(_, value)| value);
+        if value.is_none() && option_names::takes_value(name).is_none() {
+            return Err(format!("--{name}"));
+        }
+        return Ok(vec![option(name, value)]);
+    }
+    let mut options = Vec::new();
+    for (at, letter) in word.chars().iter().enumerate().skip(1) {
+        let name =
+            option_names::of_letter(letter.value).ok_or_else(|| format!("-{}", letter.value))?;
+        let has_equals = word.get(at + 1) == Some('=');
+        if has_equals || option_names::takes_value(name) == Some(true) && at + 1 < word.len() {
+            options
+                .push(option(name, Some(word.slice(at + 1 + usize::from(has_equals)..word.len()))));
+            break;
+        }
+        options.push(option(name, None));
+    }
+    Ok(options)
+}
+
+pub(super) fn next(words: &mut VecDeque<Traced>) -> Option<Traced> {
+    next_if(words, |_| true)
+}
+
+fn next_if(words: &mut VecDeque<Traced>, is_wanted: impl Fn(&str) -> bool) -> Option<Traced> {
+    let (at, word) = words.iter().enumerate().find(|(_, word)| !word.vanishes())?;
+    if is_wanted(&word.text()) { words.drain(..=at).next_back() } else { None }
+}

@@ -1,0 +1,105 @@
+# What Docker and podman have. Only `version_in_image` and `unpack_image` make a container, and they remove it again.
+
+ask_engine() {
+  locally timeout 30 "$ENGINE" "$@"
+}
+
+engines() {
+  for ENGINE in docker podman; do
+    command -v $ENGINE >/dev/null || continue
+    # podman would set its storage up if it has never been used.
+    [ $ENGINE = docker ] || [ -d /var/lib/containers/storage ] || [ -d /run/libpod ] || continue
+    echo "engine $ENGINE"
+    if engine_runs && ids=$(ask_engine ps --all --quiet); then
+      echo up
+      # shellcheck disable=SC2086 # there may be several
+      [ -z "$ids" ] || ask_engine container inspect --format '{{json .}}' $ids | sed -n '/etcd/Is/^/container /p'
+    elif [ $ENGINE = docker ]; then
+      grep -lsi etcd "$(docker_root)"/containers/*/config.v2.json | while read -r file; do
+        printf 'container {"HostConfig":%s,%s\n' "$(cat "${file%/*}/hostconfig.json")" "$(sed 's/^{//' "$file")"
+      done
+    fi
+    [ $ENGINE != docker ] || compose_files
+  done
+}
+
+# Not in /home: root must not run a file that any user could have put there.
+compose_files() {
+  for top in /opt /srv /etc /root /data /usr/local; do
+    grep -ls etcd "$top"/*compose.y*ml "$top"/*/*compose.y*ml "$top"/*/*/*compose.y*ml | sed 's/^/compose /'
+  done
+}
+
+docker_root() {
+  {
+    systemctl show --property ExecStart docker.service | sed -n 's/.*--data-root[= ]\([^ ;]*\).*/\1/p'
+    sed -n 's/.*"data-root" *: *"\([^"]*\)".*/\1/p' /etc/docker/daemon.json
+    echo /var/lib/docker
+  } | head -n 1
+}
+
+# volume ENGINE NAME: what the engine says, or else the folder that a plain volume has or will get.
+volume() {
+  ENGINE=$1
+  if ! engine_runs; then
+    folder=$(docker_root)/volumes/$2
+    grep -qs '"MountDevice":"[^"]' "$folder/opts.json" || printf 'folder %s\n' "$folder/_data"
+  elif found=$(ask_engine volume inspect --format '{{json .}}' -- "$2"); then
+    printf 'volume %s\n' "$found"
+  else
+    if [ "$ENGINE" = docker ]; then all='{{.DockerRootDir}}/volumes'; else all='{{.Store.VolumePath}}'; fi
+    all=$(ask_engine info --format "$all") && printf 'folder %s\n' "$all/$2/_data"
+  fi
+}
+
+# image ENGINE NAME
+image() {
+  ENGINE=$1
+  ask_engine image inspect --format '{{json .}}' -- "$2"
+}
+
+# engine_images ENGINE [IMAGE]: the last line tells an empty list from none. IMAGE is known to be there.
+engine_images() {
+  ENGINE=$1
+  ask_engine images --digests --format 'row {{.Repository}} {{.Tag}} {{.Digest}}' && printf '%s\n' "${2:--}"
+}
+
+# version_in_image ENGINE IMAGE PROGRAM PID [FLAG...]: like `version`. That container has no volume and no network.
+version_in_image() {
+  ENGINE=$1 image=$2 inside=$3 pid=$4
+  shift 4
+  if [ -n "$pid" ]; then
+    said=$(version "/proc/$pid/exe" "$@") && printf '%s\n' "$said" && return
+  fi
+  alone() { ask_engine run --rm --network none --entrypoint "$inside" "$image" --version "$@"; }
+  alone "$@" 2>&1 || alone
+}
+
+# compose_check [OPTION...]: whether compose is there, and accepts the project that the options name.
+compose_check() {
+  ENGINE=docker
+  if [ $# = 0 ]; then set -- version; else set -- "$@" config --quiet; fi
+  docker_compose "$@" >/dev/null || echo fails
+}
+
+# unpack_image FOLDER ENGINE IMAGE: copies etcd's programs from an image. By its id, a missing image is never pulled.
+unpack_image() {
+  ENGINE=$2
+  [ ! -e "$1/unpacked" ] && engine_runs && image=$(engine image inspect --format '{{.Id}}' -- "$3") || return 0
+  id=$(engine create --network none --entrypoint none "$image") || return 0
+  for name in etcd etcdutl etcdctl; do
+    [ $name != etcdctl ] || [ ! -e "$1/etcdutl" ] || break
+    for folder in /usr/local/bin /usr/bin /bin ''; do
+      rm -rf "${1:?}/$name"
+      engine cp "$id:$folder/$name" "$1/$name" && [ -f "$1/$name" ] && [ ! -L "$1/$name" ] && break
+    done
+  done
+  engine rm --volumes "$id"
+  touch "$1/unpacked"
+}
+
+# log_of_container LINES ENGINE CONTAINER
+log_of_container() {
+  ENGINE=$2
+  engine_runs && ask_engine logs --tail "$1" "$3" 2>&1
+}

@@ -1,0 +1,97 @@
+# A unit or compose makes a new container. Without either, the existing one is started.
+start_container() {
+  give_data_to_container
+  since=$(date +%s)
+  if [ "$UNIT" != none ]; then
+    [ "$IS_QUADLET" = no ] || enable_quadlet
+    enable_unit
+    systemctl reset-failed "$UNIT" 2>/dev/null || true
+    systemctl "$HOW" --no-block "$UNIT"
+  elif [ -n "$PROJECT_DIR" ]; then
+    recreate
+  else
+    # If the power fails after this, the engine starts the member, which by now has all that it needs.
+    restore_policy
+    if [ "$HOW" = restart ]; then set -- restart -t 30; else set -- start; fi
+    engine "$@" "${CONTAINERS%% *}" >/dev/null
+  fi
+  [ -n "$before" ] && [ "$HOW" = start ] || await_container
+  restore_policy
+}
+
+# With root as its user, the owner does not matter.
+give_data_to_container() {
+  [ -e "$DATA_DIR" ] || install -d -m 700 "$DATA_DIR"
+  [ -z "$CONTAINER_USER" ] || [ -n "$before" ] || ! owner=$(numeric "${CONTAINER_USER%%:*}") ||
+    for folder in "$DATA_DIR" ${WAL_DIR:+"$WAL_DIR"}; do
+      [ ! -e "$folder" ] || chown -R --from=root "$owner" "$folder/"
+    done
+  make_log_parent
+}
+
+numeric() {
+  case $1 in *[!0-9]*) id -u -- "$1" 2>/dev/null ;; *) echo "$1" ;; esac
+}
+
+# A quadlet starts at boot only by its section [Install], which a spare host lacks.
+enable_quadlet() {
+  systemctl unmask --quiet "$UNIT"
+  systemctl daemon-reload
+  property WantedBy,RequiredBy | grep -q '\.target' && return
+  mkdir -p /etc/systemd/system/multi-user.target.wants
+  ln -sf "/run/systemd/generator/$UNIT" /etc/systemd/system/multi-user.target.wants
+}
+
+# Only a new container gets the settings and the restart policy of the file.
+recreate() {
+  if [ -n "$before" ] && [ "$HOW" = start ] && [ "$(restart_policy "${CONTAINERS%% *}")" != no ]; then return; fi
+  HOW=restart
+  # An interrupted recreation leaves a second container, whose name would be in the way.
+  [ "$(own_containers | wc -l)" -lt 2 ] || for id in $(own_containers); do
+    [ "$(engine container inspect --format '{{.State.Status}}' "$id")" != created ] || engine rm "$id" >/dev/null
+  done
+  set -- up --detach --no-deps --no-build --force-recreate
+  # The first version of compose lacks the option, and pulls no image that is there.
+  ! docker_compose up --help | grep -q -e --pull || set -- "$@" --pull never
+  told=$(project "$@" -- "$SERVICE" 2>&1) || { printf '%s\n' "$told" | tail -n 3 >&2 && return 1; }
+  CONTAINERS=$(project ps --all --quiet -- "$SERVICE" 2>/dev/null)
+}
+
+# The project's `.env` may set that variable, which would remove the containers of other files.
+project() (
+  export COMPOSE_REMOVE_ORPHANS=false
+  eval "docker_compose $COMPOSE_OPTIONS \"\$@\""
+)
+
+restore_policy() {
+  for note in "$POLICIES"/*; do
+    case " $CONTAINERS " in *" ${note##*/} "*) ;; *) continue ;; esac
+    [ "$(restart_policy "${note##*/}")" != no ] || engine update --restart="$(cat "$note")" "${note##*/}" >/dev/null
+    rm "$note"
+  done
+}
+
+# An open WAL shows that etcd has passed its startup checks. A start that is only slow goes on by itself.
+await_container() {
+  for round in $(seq 240); do
+    [ -z "$(new_process)" ] || return 0
+    if [ $((round % 4)) = 0 ] && has_exited; then
+      container_log 2>&1 | last_words
+      exit "$EXITED"
+    fi
+    sleep 0.25
+  done
+}
+
+has_exited() {
+  if [ "$UNIT" = none ]; then
+    [ "$(engine container inspect --format '{{.State.Status}}' "${CONTAINERS%% *}")" != running ]
+  else
+    [ -z "$(property Job)" ] && [ "$(property ActiveState)" != active ]
+  fi
+}
+
+container_log() {
+  [ "$UNIT" = none ] || journalctl -q -o cat --unit "$UNIT" --since "@$since"
+  for id in $(own_containers); do engine logs --tail 50 "$id" || true; done
+}

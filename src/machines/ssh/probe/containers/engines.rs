@@ -1,0 +1,216 @@
+//! What Docker and podman say about a host. Both answer in nearly the same JSON, which Docker also keeps in its files.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use crate::config::{ComposeProject, ContainerCommand, ContainerSpec, Engine, Mount, Volume};
+use crate::evidence::hosts::Compose;
+use crate::machines::ssh::probe::parse::{RawProcess, variables};
+use crate::machines::ssh::probe::session::Answer;
+
+#[derive(Default)]
+pub(in crate::machines::ssh::probe) struct Engines {
+    /// The engines that are installed, and whether each answers.
+    pub is_up: BTreeMap<Engine, bool>,
+    /// The containers that may run a member. Those of the kubelet are left to their manifests.
+    pub containers: Vec<RawContainer>,
+    /// The folders with a compose file that mentions etcd.
+    pub compose_folders: BTreeSet<String>,
+    /// The folder of each volume that was asked for. `None`: it has none that lasts.
+    pub volumes: BTreeMap<(Engine, String), Option<String>>,
+}
+
+#[derive(Clone)]
+pub(in crate::machines::ssh::probe) struct RawContainer {
+    pub id: String,
+    pub image_id: String,
+    pub spec: ContainerSpec,
+    pub command: ContainerCommand,
+    /// All that it mounts now, anonymous volumes too.
+    pub mounts: Vec<Mount>,
+    pub is_removed_at_stop: bool,
+    is_running: bool,
+    pid: Option<u64>,
+    restart_policy: String,
+    labels: Value,
+}
+
+impl Engines {
+    pub(in crate::machines::ssh::probe) fn parse(
+        answer: &Answer,
+        processes: &[RawProcess],
+    ) -> Self {
+        let mut engines = Self::default();
+        for record in answer.records("engine") {
+            let Some(engine) = record.get("engine").and_then(|name| name.parse().ok()) else {
+                continue;
+            };
+            engines.is_up.insert(engine, record.get("up").is_some());
+            let all = record.all("container").filter_map(|json| serde_json::from_str(json).ok());
+            let is_member = |container: &RawContainer| {
+                let holds_database = processes.iter().any(|process| container.has(process));
+                container.label("io.kubernetes.pod.name").is_none()
+                    && (holds_database || container.command.may_run_etcd())
+            };
+            engines.containers.extend(
+                all.filter_map(|json| RawContainer::parse(engine, &json)).filter(is_member),
+            );
+            engines.compose_folders.extend(
+                record.all("compose").filter_map(|file| Some(file.rsplit_once('/')?.0.to_owned())),
+            );
+        }
+        engines
+    }
+
+    /// Where a process's path is on the host. Outside of a known container, it is taken as it is.
+    pub(in crate::machines::ssh::probe) fn host_path(
+        &self,
+        process: &RawProcess,
+        path: &str,
+    ) -> Option<String> {
+        let container = self.containers.iter().find(|container| container.has(process));
+        container.map_or_else(
+            || Some(path.to_owned()),
+            |container| Mount::on_host(&container.mounts, path),
+        )
+    }
+}
+
+impl RawContainer {
+    fn parse(engine: Engine, json: &Value) -> Option<Self> {
+        let name = text(json, "/Name")?.trim_start_matches('/').to_owned();
+        let (program, mut arguments) = (text(json, "/Path")?, texts(json, "/Args"));
+        // podman repeats a program that has no arguments.
+        if arguments == [program.as_str()] {
+            arguments.clear();
+        }
+        let bindings =
+            items(json, "/HostConfig/PortBindings").into_iter().flat_map(|port| items(port, ""));
+        let mut spec = ContainerSpec {
+            engine,
+            name: Some(name.clone()),
+            mounts: Vec::new(),
+            volumes: Vec::new(),
+            user: text(json, "/Config/User"),
+            has_host_network: text(json, "/HostConfig/NetworkMode")
+                .is_some_and(|mode| mode == "host"),
+            published_ports: bindings
+                .filter_map(|binding| text(binding, "/HostPort")?.parse().ok())
+                .collect(),
+            entrypoint: Some(program.clone()),
+            command: None,
+        };
+        let mut mounts = Vec::new();
+        for mount in [items(json, "/Mounts"), items(json, "/MountPoints")].concat() {
+            let container = text(mount, "/Destination")?;
+            let now =
+                text(mount, "/Source").map(|host| Mount { host, container: container.clone() });
+            mounts.extend(now.clone());
+            if text(mount, "/Type").is_some_and(|kind| kind == "bind") {
+                spec.mounts.extend(now);
+            } else {
+                let is_made_up =
+                    |name: &String| name.len() == 64 && name.chars().all(|c| c.is_ascii_hexdigit());
+                spec.volumes.push(Volume {
+                    name: text(mount, "/Name").filter(|name| !is_made_up(name)),
+                    container,
+                });
+            }
+        }
+        // Docker lists them in any order, and a plan must not depend on that.
+        spec.mounts.sort_by_key(|mount| mount.container.clone());
+        spec.volumes.sort_by_key(|volume| volume.container.clone());
+        let is_set = |at| json.pointer(at).is_some_and(|value| value == true);
+        Some(Self {
+            id: text(json, "/Id").or_else(|| text(json, "/ID"))?,
+            image_id: text(json, "/Image")?,
+            command: ContainerCommand {
+                owner: format!("container {name}"),
+                image: text(json, "/Config/Image")?,
+                words: [program].into_iter().chain(arguments).collect(),
+                environment: variables(texts(json, "/Config/Env").iter().map(String::as_str)),
+            },
+            spec,
+            mounts,
+            is_removed_at_stop: is_set("/HostConfig/AutoRemove"),
+            is_running: is_set("/State/Running"),
+            pid: json.pointer("/State/Pid").and_then(Value::as_u64),
+            restart_policy: text(json, "/HostConfig/RestartPolicy/Name")
+                .unwrap_or_else(|| "no".to_owned()),
+            labels: json.pointer("/Config/Labels").cloned().unwrap_or_default(),
+        })
+    }
+
+    /// With `--cgroups=disabled`, only the pid shows it.
+    pub(in crate::machines::ssh::probe) fn has(&self, process: &RawProcess) -> bool {
+        process.cgroups.contains(&self.id)
+            || (process.is_contained && self.pid == Some(process.pid.into()))
+    }
+
+    /// Whether it runs, or its engine may start it.
+    pub(super) fn is_in_use(&self) -> bool {
+        self.is_running || self.restart_policy != "no"
+    }
+
+    pub(super) fn starts_at_boot(&self) -> bool {
+        let is_kept_up =
+            self.spec.engine == Engine::Docker && self.restart_policy == "unless-stopped";
+        self.restart_policy == "always" || (is_kept_up && self.is_running)
+    }
+
+    pub(super) fn label(&self, name: &str) -> Option<&str> {
+        self.labels.get(name)?.as_str()
+    }
+
+    /// The service that it was made from. podman-compose sets these labels too, but is another program.
+    pub(super) fn compose(&self) -> Option<Compose> {
+        let label = |name: &str| self.label(&format!("com.docker.compose.{name}"));
+        let directory = label("project.working_dir")
+            .filter(|_| self.spec.engine == Engine::Docker && label("oneoff") != Some("True"))?;
+        let paths = |name| {
+            let all = label(name).unwrap_or_default().split_terminator(',');
+            all.map(|file| std::path::Path::new(directory).join(file).display().to_string())
+                .collect()
+        };
+        let project = ComposeProject {
+            name: label("project")?.to_owned(),
+            directory: directory.to_owned(),
+            files: paths("project.config_files"),
+            env_files: paths("project.environment_file"),
+        };
+        Some(Compose { project, service: label("service")?.to_owned() })
+    }
+}
+
+/// Reads the answer to `volume`. One with a driver or options is mounted only while a container uses it, unless it
+/// merely stands for a folder.
+pub(in crate::machines::ssh::probe) fn volume_folder(answer: &Answer) -> Option<String> {
+    let Some(json) = answer.get("volume") else { return answer.get("folder").map(str::to_owned) };
+    let json = serde_json::from_str(json).ok()?;
+    let is_bind = text(&json, "/Options/o")
+        .is_some_and(|options| options.split(',').any(|option| option == "bind"));
+    match (&*text(&json, "/Driver")?, text(&json, "/Options/device")) {
+        ("local", None) => text(&json, "/Mountpoint"),
+        ("local", device) if is_bind => device,
+        _ => None,
+    }
+}
+
+/// `None` also for an empty text.
+pub(super) fn text(json: &Value, at: &str) -> Option<String> {
+    json.pointer(at)?.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
+}
+
+fn texts(json: &Value, at: &str) -> Vec<String> {
+    items(json, at).into_iter().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+/// The values of a list or a mapping.
+fn items<'j>(json: &'j Value, at: &str) -> Vec<&'j Value> {
+    match json.pointer(at) {
+        Some(Value::Array(list)) => list.iter().collect(),
+        Some(Value::Object(mapping)) => mapping.values().collect(),
+        _ => Vec::new(),
+    }
+}

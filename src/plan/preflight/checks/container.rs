@@ -1,0 +1,109 @@
+//! What keeps etcdplan from starting or stopping a member in a container.
+
+use crate::base::finding::Finding;
+use crate::config::{Key, Syntax};
+use crate::evidence::hosts::{Compose, HostFacts, Standalone, Supervisor, Unsupported};
+use crate::plan::host_settings::{data_dir, wal_dir};
+use crate::plan::job::Job;
+use crate::plan::preflight::checks::Start;
+
+const ELSEWHERE_HELP: &str = "set etcd up in another way on a spare host, and replace this member with that host in the file";
+const EXEC_HELP: &str = "start etcd with your own programs: `driver: { kind: exec }`";
+
+/// The one reason why no other check of a start would make sense.
+pub(super) fn obstacle_to_start(start: &Start<'_>) -> Option<Finding> {
+    let Start { job, facts, values, .. } = *start;
+    let problem = match facts.unsupported {
+        Some(Unsupported::Bitnami) => {
+            "runs through Bitnami's entry point, which changes members and deletes data by itself"
+        }
+        Some(Unsupported::RemovedAtStop) => {
+            "is in a container with `--rm` that no file describes, so it could not be started again"
+        }
+        Some(Unsupported::Swarm | Unsupported::Rootless) => return obstacle_to_stop(job, facts),
+        None => {
+            let (supervisor, container) = (&facts.supervisor, facts.supervisor.container()?);
+            let mut paths =
+                [Key::DATA_DIR, Key::WAL_DIR].into_iter().filter_map(|key| values.get(&key));
+            let is_mounted = data_dir(values, supervisor).is_some()
+                && values.contains_key(&Key::WAL_DIR) == wal_dir(values, supervisor).is_some();
+            let runs_without = facts.data.is_guess && facts.is_taken;
+            if !container.is_engine_up || !(runs_without || (facts.stored.is_some() && !is_mounted))
+            {
+                return obstacle_to_stop(job, facts);
+            }
+            if paths.any(|path| container.is_unreliable(path)) {
+                "has its data in an anonymous volume, or in one that is mounted only while it runs"
+            } else {
+                "has its data outside of any volume, so a new container would lose it"
+            }
+        }
+    };
+    Some(refusal(job, problem).help(ELSEWHERE_HELP))
+}
+
+/// A member that cannot be started again can still be stopped, so that it can be replaced on another host.
+pub(super) fn obstacle_to_stop(job: &Job, facts: &HostFacts) -> Option<Finding> {
+    let problem = match facts.unsupported {
+        Some(Unsupported::Swarm) => "is a task of a swarm, which starts it again wherever it likes",
+        Some(Unsupported::Rootless) => {
+            "seems to run under a rootless engine, which root cannot control"
+        }
+        Some(Unsupported::Bitnami | Unsupported::RemovedAtStop) | None => {
+            let engine =
+                facts.supervisor.container().filter(|container| !container.is_engine_up)?.engine;
+            let refusal = refusal(job, &format!("needs `{engine}`, which is not running"));
+            return Some(refusal.help(format!(
+                "start it on that host, which may start etcd too: `systemctl start {engine}`"
+            )));
+        }
+    };
+    Some(refusal(job, problem).help(EXEC_HELP))
+}
+
+/// The flags and variables of an existing container cannot be changed.
+pub(super) fn has_a_file(start: &Start<'_>) -> Vec<Finding> {
+    let fixed = start.changes.iter().filter(|change| change.place.syntax == Syntax::Engine);
+    let names: Vec<_> = fixed.map(|change| change.key.as_str()).collect();
+    if names.is_empty() {
+        return Vec::new();
+    }
+    refusal(start.job, "needs other settings, but no file has them: only its container does")
+        .detail(format!("`{}` would change", names.join("`, `")))
+        .details(
+            start
+                .facts
+                .unread_file
+                .iter()
+                .map(|why| format!("`{}` is not used: {}", why.file, why.why)),
+        )
+        .help(ELSEWHERE_HELP)
+        .help(EXEC_HELP)
+        .into()
+}
+
+/// A stop leaves the compose file as it is.
+pub(crate) fn compose_would_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
+    let (host, member) = (&job.origin().host, job.subject());
+    let place = match (&facts.supervisor, &facts.unread_file) {
+        (
+            Supervisor::Engine(Standalone {
+                compose: Some(Compose { project, service }),
+                owns_data: true,
+                ..
+            }),
+            _,
+        ) => {
+            format!("`{service}` from `{}`", project.files.join("`, `"))
+        }
+        (_, Some(unread)) => format!("from `{}`", unread.file),
+        _ => return None,
+    };
+    Finding::warning("W0580", format!("`{host}`: a later `compose up` would start {member} again"))
+        .help(format!("after this plan, delete its service {place}"))
+        .into()
+}
+
+fn refusal(job: &Job, problem: &str) -> Finding {
+    Finding::refusal("E0580", format!("`{}`: {} {problem}", job.origin().host, job.member))
+}
