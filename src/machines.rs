@@ -125,10 +125,10 @@ impl Machines {
         self
     }
 
-    /// With `connect.via: ssh`, the driver takes the same way to a host as the tunnels do.
-    pub(crate) fn with_access(mut self, access: SshAccess) -> Self {
-        if let (HostDriver::Ssh(ssh), true) = (&mut self.driver, access.tunnels) {
-            ssh.follow_aliases();
+    /// The driver takes the same way to a host as the tunnels do.
+    pub(crate) fn with_access(mut self, access: &SshAccess) -> Self {
+        if let HostDriver::Ssh(ssh) = &mut self.driver {
+            ssh.set_sibling(access.like.clone());
         }
         self
     }

@@ -112,18 +112,6 @@ impl Topology {
         self.members.iter().find(|member| &*member.name == name)
     }
 
-    /// The first `host.address` that is in none of its member's URLs, and so may be an alias of ssh.
-    pub(crate) fn first_alias(&self) -> Option<String> {
-        let has_alias = |entry: &&MemberSpec| {
-            entry
-                .client_urls
-                .iter()
-                .chain(&entry.peer_urls)
-                .all(|url| url.host() != entry.address())
-        };
-        self.members.iter().find(has_alias).map(|entry| entry.address().to_owned())
-    }
-
     /// Client URLs that lead to a service in front of several members.
     pub fn services(&self) -> BTreeSet<Url> {
         Urls::services(self.members.iter().map(|member| &member.client_urls))

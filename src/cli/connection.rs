@@ -62,7 +62,7 @@ impl Connection {
         Box::pin(Gateway::connect(
             &wanted.topology,
             &folder,
-            wanted.access,
+            &wanted.access,
             settings,
             Arc::new(console),
         ))
@@ -141,7 +141,7 @@ impl Connection {
     }
 
     /// The flags and variables as the `connect` section of a topology file, without the password.
-    pub(super) fn connect(&self, access: SshAccess) -> Result<Connect, Finding> {
+    pub(super) fn connect(&self, access: &SshAccess) -> Result<Connect, Finding> {
         let etcdctl =
             if access.is_needed() { Self::etcdctl().only_user() } else { Self::etcdctl() };
         self.clone().or(etcdctl).references()

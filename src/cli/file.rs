@@ -63,14 +63,14 @@ impl Wanted {
             syncs_settings: self.extra_policy.syncs_settings,
             hooks: self.hooks.clone(),
             reboot_program: self.extra_policy.reboot_program.clone(),
-            access: self.access,
+            access: self.access.clone(),
         }
     }
 
     /// A command makes these once, because they keep its logins.
     pub(super) fn machines(&self, console: Console) -> Result<Machines, Finding> {
         let machines = Machines::new(&self.topology, &self.folder())?;
-        Ok(machines.with_secrets(&self.secrets).with_access(self.access).with_terminal(console))
+        Ok(machines.with_secrets(&self.secrets).with_access(&self.access).with_terminal(console))
     }
 
     /// The topology of a saved plan, with a warning if its source file has changed since. Only the values that
@@ -106,7 +106,7 @@ impl Wanted {
         // A saved plan has these among its requirements.
         let (extra_policy, hooks) = Default::default();
         let (text_digest, warnings) = (source.sha256.clone(), Vec::from_iter(changed));
-        let access = plan.requires().ssh_access;
+        let access = plan.requires().ssh_access.clone();
         Ok(Self { source, text_digest, topology, secrets, extra_policy, hooks, access, warnings })
     }
 }

@@ -60,7 +60,7 @@ async fn probe(
     topology.driver = Driver { kind: DriverKind::Ssh, ssh: Some(ssh), exec: None, process: None };
     let machines = Machines::new(&topology, &wanted.map(Wanted::folder).unwrap_or_default())?;
     Ok(machines
-        .with_access(wanted.map(|wanted| wanted.access).unwrap_or_default())
+        .with_access(&wanted.map(|wanted| wanted.access.clone()).unwrap_or_default())
         .with_terminal(console)
         .host_facts(live, &GivenSettings::default())
         .await

@@ -51,7 +51,7 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
         })?,
     };
     let (mut connect, mut ssh) =
-        (args.connection.connect(route.access)?, args.login.ssh.settings());
+        (args.connection.connect(&route.access)?, args.login.ssh.settings());
     // Paths in a topology file are relative to the file, but flags are relative to the working directory.
     if args.out.as_deref().and_then(Path::parent).is_some_and(|folder| folder != Path::new("")) {
         let paths = [

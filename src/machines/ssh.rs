@@ -71,8 +71,8 @@ impl SshDriver {
         self.client.login.terminal = Some(terminal);
     }
 
-    pub(super) fn follow_aliases(&mut self) {
-        self.client.login.sibling = self.topology.first_alias();
+    pub(super) fn set_sibling(&mut self, alias: Option<String>) {
+        self.client.login.sibling = alias;
     }
 
     pub(super) fn set_host_program(&mut self, program: Option<PathBuf>) {

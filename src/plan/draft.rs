@@ -43,7 +43,7 @@ impl Draft {
         let requires = Requirements {
             bootstrap,
             reboot,
-            ssh_access: request.access,
+            ssh_access: request.access.clone(),
             ..Requirements::default()
         };
         Self(Document {

@@ -119,7 +119,8 @@ fn member_is_down(plan: &Document, change: &Change, earlier: &Reboots) -> Option
 pub(crate) fn with_repairs(finding: Finding, member: &LiveMember) -> Finding {
     finding
         .help(format!("bring back {member}, and run the same command again"))
-        .help(format!("if its host is lost, replace it, without `--reboot`: `--replace {member}`"))
+        .help(format!("if its data is lost, replace it, without `--reboot`: `--replace {member}`"))
+.help("if its host is gone, replace its entry in the file with one for a new host, and leave out `--reboot`")
 }
 
 /// Without a probe of the host, only the start time of etcd shows a reboot.

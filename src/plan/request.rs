@@ -95,7 +95,7 @@ impl Request {
     pub(super) fn extras_digest(&self) -> Option<String> {
         let extras = (self.hooks.clone(), self.removes_failed_joins, self.syncs_settings);
         if self.access.is_needed() {
-            return Some(sha256(json::write(&(extras, self.access)).as_bytes()));
+            return Some(sha256(json::write(&(extras, &self.access)).as_bytes()));
         }
         (!json::is_default(&extras)).then(|| sha256(json::write(&extras).as_bytes()))
     }

@@ -31,7 +31,7 @@ pub(crate) fn topology_file(
     file.line("# For editors: etcdplan schema topology > topology.v1.json");
     file.line("apiVersion: etcdplan/v1");
     file.cluster(live, name);
-    file.connect(connect, route.access);
+    file.connect(connect, &route.access);
     if let Some(reached) = reached {
         file.driver(reached);
     } else {
@@ -85,7 +85,7 @@ impl File {
     }
 
     /// How the cluster was reached, so that the file alone is enough the next time.
-    fn connect(&mut self, connect: &Connect, access: SshAccess) {
+    fn connect(&mut self, connect: &Connect, access: &SshAccess) {
         let files = [
             ("caFile", &connect.ca_file),
             ("certFile", &connect.cert_file),
@@ -103,6 +103,12 @@ impl File {
             self.line(
                 "  via: ssh                        # reaches each member through ssh to its host",
             );
+        }
+        if let Some(alias) = &access.like {
+            self.line(&format!(
+                "  sshLike: {:<22} # its jump host also leads to hosts that ssh does not know",
+                scalar(alias)
+            ));
         }
         if access.credentials {
             self.line("  credentials: host               # each command reads a client key from a host, with sudo");

@@ -1,4 +1,4 @@
-//! `connect.via` and `connect.credentials`: what etcdplan needs the hosts for in order to reach etcd.
+//! `connect.via`, `sshLike` and `credentials`: what etcdplan needs the hosts for in order to reach etcd.
 //!
 //! The released [`Connect`](super::Connect) cannot get a field, so these keys are read apart from it.
 
@@ -7,24 +7,27 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::topology::findings::Findings;
-use crate::topology::older_keys::{add_property, report_misspelt, take_word};
+use crate::topology::older_keys::{add_property, remove, report_misspelt, take_word};
 
 const VIA: [&str; 2] = ["direct", "ssh"];
 const CREDENTIALS: [&str; 2] = ["local", "host"];
 
 /// How connections get to the members, and where the client certificate comes from.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SshAccess {
     /// `connect.via: ssh`.
     pub(crate) tunnels: bool,
     /// `connect.credentials: host`.
     pub(crate) credentials: bool,
+    /// `connect.sshLike`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) like: Option<String>,
 }
 
 impl SshAccess {
-    pub(crate) const fn is_needed(self) -> bool {
-        self.tunnels || self.credentials
+    pub(crate) const fn is_needed(&self) -> bool {
+        self.tunnels || self.credentials || self.like.is_some()
     }
 }
 
@@ -33,8 +36,9 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> SshAccess {
     let access = SshAccess {
         tunnels: take_word(file, "/connect", "via", VIA, out) == Some("ssh"),
         credentials: take_word(file, "/connect", "credentials", CREDENTIALS, out) == Some("host"),
+        like: ssh_like(file, out),
     };
-    report_misspelt(file, "/connect", &["via", "credentials"], out);
+    report_misspelt(file, "/connect", &["via", "credentials", "sshLike"], out);
     let files = ["/connect/certFile", "/connect/keyFile"];
     let local = files.into_iter().find(|at| file.pointer(at).is_some_and(Value::is_string));
     if let Some(at) = local.filter(|_| access.credentials) {
@@ -45,11 +49,23 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> SshAccess {
     access
 }
 
+fn ssh_like(file: &mut Value, out: &mut Findings) -> Option<String> {
+    let value = remove(file, "/connect", "sshLike")?;
+    let alias = value.as_str().filter(|alias| !alias.is_empty());
+    if alias.is_none() {
+        let help = "write a host as you name it to ssh: `sshLike: cp1`";
+        out.report("E0104", ["/connect/sshLike"], "invalid value of `sshLike`", help);
+    }
+    alias.map(str::to_owned)
+}
+
 /// Adds the keys to the schema of `connect`.
 pub(super) fn add_to_schema(schema: &mut Schema) {
     let about =
         "With `ssh`, each member is reached through ssh to its host. A plan has it in `requires`.";
     add_property(schema, "via", json!({ "description": about, "enum": VIA }));
+    let about = "A host that ssh has no jump host for is reached with the settings of this one. A plan has it in `requires`.";
+    add_property(schema, "sshLike", json!({ "description": about, "type": "string" }));
     let about = "With `host`, each command reads a client certificate and its key from a member's host, with sudo. \
                  A plan has it in `requires`.";
     add_property(schema, "credentials", json!({ "description": about, "enum": CREDENTIALS }));

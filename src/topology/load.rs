@@ -97,7 +97,7 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     }
     if access.is_needed() {
         let message =
-            "`connect.via` and `connect.credentials` take effect only on the command line";
+            "`connect.via`, `sshLike` and `credentials` take effect only on the command line";
         warnings.push(Finding::warning("W0205", message));
     }
     Ok(Loaded { topology, warnings })
@@ -188,7 +188,7 @@ fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, 
     let extra_policy = older_keys::take(&mut values, &mut findings);
     let hooks = hooks::take(&mut values, &mut findings);
     let access = access::take(&mut values, &mut findings);
-    let topology = read(values, access, &mut findings).filter(|_| findings.are_warnings());
+    let topology = read(values, &access, &mut findings).filter(|_| findings.are_warnings());
     let list = in_order(findings.list);
     match topology {
         Some(topology) => {
@@ -208,7 +208,7 @@ fn in_order(mut list: Vec<Finding>) -> Vec<Finding> {
 }
 
 /// Validates the values. Returns the topology only if serde accepted them without repairs.
-fn read(values: Value, access: SshAccess, findings: &mut Findings) -> Option<Topology> {
+fn read(values: Value, access: &SshAccess, findings: &mut Findings) -> Option<Topology> {
     let (mut topology, is_whole) = deserialize::read::<Topology>(values, findings)?;
     let is_good = findings.are_warnings();
     validate::parts(&topology, access, findings);

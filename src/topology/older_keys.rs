@@ -162,7 +162,7 @@ pub(super) fn take_word(
     word
 }
 
-fn remove(file: &mut Value, section: &str, key: &str) -> Option<Value> {
+pub(super) fn remove(file: &mut Value, section: &str, key: &str) -> Option<Value> {
     file.pointer_mut(section)?.as_object_mut()?.remove(key)
 }
 

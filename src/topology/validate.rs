@@ -38,7 +38,7 @@ pub(super) fn no_nul(at: &str, value: &Value, out: &mut Findings) {
 }
 
 /// Validates each section of the file.
-pub(super) fn parts(file: &Topology, access: SshAccess, out: &mut Findings) {
+pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut Findings) {
     if file.members.len() > MEMBER_LIMIT {
         let message = format!("no cluster has more than {MEMBER_LIMIT} members");
         return out.report("E0211", ["/members#"], message, "write each cluster into its own file");
@@ -88,7 +88,7 @@ fn members(file: &Topology) -> impl Iterator<Item = (String, &MemberSpec)> {
     members.map(|(index, member)| (format!("/members/{index}"), member))
 }
 
-fn driver(file: &Topology, access: SshAccess, out: &mut Findings) {
+fn driver(file: &Topology, access: &SshAccess, out: &mut Findings) {
     let driver = &file.driver;
     for (section, is_there, kind) in [
         ("ssh", driver.ssh.is_some() && !access.is_needed(), DriverKind::Ssh),

@@ -27,7 +27,10 @@ pub(crate) fn first_steps(layout: &Layout) {
     ]);
     etcdplan(&format!("adopt {from_host} --name bed -o {TOPOLOGY}"), 0);
     let file = operator::topology();
-    assert_eq!(serde_yaml::to_string(&file["connect"]).unwrap(), "via: ssh\ncredentials: host\n");
+    assert_eq!(
+        serde_yaml::to_string(&file["connect"]).unwrap(),
+        "via: ssh\nsshLike: cp1\ncredentials: host\n"
+    );
     assert_eq!(file["members"][2]["host"]["address"], "cp3");
     assert_no_changes();
 
@@ -109,21 +112,18 @@ fn the_leader_is_replaced_in_spite_of_a_cut() {
     assert_eq!(voters(4), operator::hosts());
 }
 
-/// No etcd runs on the survivor, so the certificate is found by its stored settings.
+/// No etcd runs on the survivor, so the certificate is found by its stored settings. No alias is left among the members.
 fn a_lost_quorum_is_recovered() {
-    let [lost, survivor, _] = voters(4)[..] else { panic!("three voters") };
-    cut(lost);
-    cut(4);
-    run(survivor, "systemctl stop etcd");
+    let [one, other, _] = voters(4)[..] else { panic!("three voters") };
+    cut(one);
+    cut(other);
+    run(4, "systemctl stop etcd");
     operator::edit(|file| {
-        file["members"]
-            .as_sequence_mut()
-            .unwrap()
-            .retain(|it| it["name"] == format!("h{survivor}"));
+        file["members"].as_sequence_mut().unwrap().retain(|it| it["name"] == "h4")
     });
-    etcdplan(&format!("recover -f {TOPOLOGY} -o lost.json"), 3).mentions(&["--lost h4"]);
-    etcdplan(&format!("recover -f {TOPOLOGY} --lost h{lost} --lost h4 -o lost.json"), 0);
-    etcdplan(&format!("apply lost.json --yes --confirm-lost h{lost} --confirm-lost h4"), 0);
+    etcdplan(&format!("recover -f {TOPOLOGY} -o lost.json"), 3).mentions(&["it may be alive"]);
+    etcdplan(&format!("recover -f {TOPOLOGY} --lost h{one} --lost h{other} -o lost.json"), 0);
+    etcdplan(&format!("apply lost.json --yes --confirm-lost h{one} --confirm-lost h{other}"), 0);
     assert_has(&["first"]);
 }
 
@@ -235,7 +235,7 @@ fn a_kill_leaves_nothing() {
 
 fn a_host_resolves_its_own_name_to_loopback() {
     write(1, "/etc/hosts", "127.0.0.1 localhost\n127.0.1.1 h1\n");
-    let file = "apiVersion: etcdplan/v1\ncluster: { name: bed }\nconnect: { via: ssh }\n\
+    let file = "apiVersion: etcdplan/v1\ncluster: { name: bed }\nconnect: { via: ssh, sshLike: cp1 }\n\
                 driver: { kind: manual, ssh: { configFile: my ssh/config } }\n\
                 members: [{ name: h1, peerURLs: ['https://h1:2380'], clientURLs: ['https://h1:2379'], host: { address: cp1 } }]";
     fs::write(desk().join("named.yaml"), file).unwrap();

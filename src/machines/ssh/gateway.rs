@@ -41,13 +41,12 @@ impl Gateway {
     pub(crate) async fn connect(
         topology: &Topology,
         folder: &Path,
-        access: SshAccess,
+        access: &SshAccess,
         settings: Settings,
         terminal: Arc<dyn Terminal>,
     ) -> Result<Cluster, Finding> {
         let mut login = Login::new(topology.driver.ssh.clone().unwrap_or_default(), folder);
-        (login.terminal, login.sibling) =
-            (Some(terminal), topology.first_alias().filter(|_| access.tunnels));
+        (login.terminal, login.sibling) = (Some(terminal), access.like.clone());
         let gateway = Self::new(login, access.tunnels);
         for entry in &topology.members {
             gateway
@@ -78,7 +77,8 @@ impl Gateway {
             only_member(&CredentialProbe::new(&root, host), host, &settings.endpoints).await?;
         let settings = Settings { endpoints: etcd.client_urls(), ..settings };
         gateway.tunnels.add_host(host, &settings.endpoints);
-        let access = SshAccess { tunnels: true, credentials: needs_credentials(&settings) };
+        let like = gateway.login.has_jump_host(host).await.then(|| host.to_owned());
+        let access = SshAccess { tunnels: true, like, credentials: needs_credentials(&settings) };
         let cluster = if access.credentials {
             gateway.with_credentials(&root, host, &etcd, &settings).await.map_err(with_way_out)?
         } else {

@@ -178,7 +178,7 @@ impl SshTunnels {
         None
     }
 
-    /// The addresses of the host name in a URL, if it has one. A host is asked once for each name.
+    /// The addresses of the host name in a URL, if it has one. The first answer for a name is kept.
     async fn addresses(&self, master: &Master, url: &Url) -> BTreeSet<IpAddr> {
         if !url.has_host_name() {
             return BTreeSet::new();
@@ -187,9 +187,12 @@ impl SshTunnels {
             "echo; echo \"connection $SSH_CONNECTION\"; getent ahosts -- {}\n",
             quote(url.host())
         );
-        let ask = async || addresses_in(&master.output_of(&script, RESOLVE_TIMEOUT).await);
+        let ask = async || {
+            let lines = master.output_of(&script, RESOLVE_TIMEOUT).await;
+            if lines.is_empty() { Err(()) } else { Ok(addresses_in(&lines)) }
+        };
         let known = Arc::clone(self.known().addresses.entry(url.canonical_host()).or_default());
-        known.get_or_init(ask).await.clone()
+        known.get_or_try_init(ask).await.cloned().unwrap_or_default()
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {

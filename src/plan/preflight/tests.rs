@@ -146,6 +146,16 @@ fn a_certificate_is_compared_with_its_key() {
 }
 
 #[test]
+fn a_copied_address_leads_to_a_running_member() {
+    let mut bed = Bed::replacement();
+    (bed.host(4).data.owner, bed.host(4).data.state) = (bed.host(1).data.owner, DataState::Whole);
+    let found = bed.findings();
+    assert!(found.contains("m1, which is running") && !found.contains("mv "), "{found}");
+    (bed.host(4).data.owner, bed.host(4).data.state) = (None, DataState::Empty);
+    assert_eq!(bed.findings(), "");
+}
+
+#[test]
 fn data_stays_while_something_may_start_etcd() {
     let mut bed = Bed::replacement();
     bed.host(3).doubt = Some("/etc/cron.d/etcd may start etcd".to_owned());

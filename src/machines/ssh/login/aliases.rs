@@ -20,6 +20,11 @@ impl Login {
         Ok(if like_sibling.config.jumps_to_any_host() { like_sibling } else { own })
     }
 
+    /// Whether a host is behind a jump host that would lead to its siblings too.
+    pub(in crate::machines::ssh) async fn has_jump_host(&self, host: &str) -> bool {
+        self.configured(host, host, &[]).await.is_ok_and(|to| to.config.jumps_to_any_host())
+    }
+
     /// Guesses the alias of a member's host from that of its sibling, whose member is called `siblings_name`. A guess
     /// counts only if the configuration bears it out.
     pub(in crate::machines::ssh) async fn alias(

@@ -12,7 +12,7 @@ struct Cause {
 }
 
 /// The first match wins.
-const OF_SSH: [Cause; 6] = [
+const OF_SSH: [Cause; 7] = [
     Cause {
         signs: &["Offending "],
         problem: "its host key has changed",
@@ -37,6 +37,11 @@ const OF_SSH: [Cause; 6] = [
         signs: &["timed out", "No route to host"],
         problem: "it does not answer",
         help: "check that the host is up and that no firewall blocks ssh; if the host is only slow, raise `ConnectTimeout`",
+    },
+    Cause {
+        signs: &["Network is unreachable"],
+        problem: "this machine has no route to it",
+        help: "if it is behind a jump host, give it a `ProxyJump` in your ssh configuration, and try `ssh HOST`",
     },
     Cause {
         signs: &["Permission denied ("],

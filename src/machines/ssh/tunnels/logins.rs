@@ -20,7 +20,7 @@ const GRACE: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_secs(2);
 
 /// The same if a key was not accepted. Tools such as fail2ban count those attempts.
-const RETRY_REJECTED: Duration = Duration::from_secs(300);
+const RETRY_REJECTED: Duration = Duration::from_secs(60);
 
 /// By default, sshd on a jump host drops logins once ten are under way. One command may serve many clusters.
 static TURNS: Semaphore = Semaphore::const_new(8);

@@ -1,8 +1,8 @@
 //! Whether a member will find its data at its start, or a new member an empty directory.
 
 use crate::base::finding::Finding;
-use crate::cluster::member::Health;
-use crate::cluster::member::Role;
+use crate::cluster::member::{Health, Role};
+use crate::cluster::observation::LiveMember;
 use crate::config::Key;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{Container, DataState, HostFacts, Owner, Unit};
@@ -73,6 +73,21 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
                 owner.cluster
             ))
             .into();
+        }
+        let stays = |live: &&LiveMember| {
+            live.id == owner.member
+                && Some(owner.cluster) == job.cluster
+                && live.health == Health::Healthy
+                && live.name.as_ref() != Some(member)
+        };
+        if let Some(other) = start.members.iter().find(stays) {
+            return start
+                .refusal(format!(
+                    "`{path}` has the data of another member, {other}, which is running"
+                ))
+                .help(format!("correct the `host.address` of {member}"))
+                .help("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`")
+                .into();
         }
         let rename =
             shell_words::join(["mv", &format!("{path}/member"), &format!("{path}/member.old")]);
