@@ -16,6 +16,7 @@ ssh() { :; }
 aws() { gzip --test; }
 etcdplan() {
   case $* in
+  *--from-host*) ;; # It needs hosts, so `tests/machines` runs it.
   apply*--yes) command etcdplan "$@" ;;
   apply*) echo "$ANSWER" | script -qec "etcdplan $*" /dev/null ;;
   *) command etcdplan "$@" ;;
