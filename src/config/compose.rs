@@ -1,5 +1,6 @@
 //! A project of Docker Compose, and those of its services that run etcd.
 
+mod attachment;
 mod command;
 mod container;
 mod edit;

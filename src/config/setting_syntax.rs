@@ -105,7 +105,7 @@ impl Syntax {
             Self::ExecStart => format!("{flag}={}", in_unit(&unexpanded)),
             Self::Assignment => format!("{key}={}", in_unit(&unexpanded)),
             Self::Script => format!("{flag}={}", Quoting::ShellWord.word(Quote::None, value)),
-            Self::EnvFile => format!("{key}={value}"),
+            Self::EnvFile | Self::Engine => format!("{key}={value}"),
             Self::EnvOption => format!("--env {key}={}", in_unit(&unexpanded)),
             Self::ScriptEnvOption => {
                 format!("--env {key}={}", Quoting::ShellWord.word(Quote::None, value))
@@ -122,7 +122,6 @@ impl Syntax {
                 let flags = format!("... {flag}={}", Quoting::SplitWord.word(Quote::None, value));
                 syntax.line(&Key::from_variable(name), &flags)
             }
-            Self::Engine => format!("{key}={value}"),
             Self::ConfigFile => keys::line(key, value),
             Self::Manifest if *key == Key::IMAGE => format!("image: {}", yaml::string(value)),
             Self::Manifest if *key == Key::STARTUP_FAILURES => {

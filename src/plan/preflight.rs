@@ -313,6 +313,7 @@ impl Reviewer<'_> {
             awaits_install: plan.awaits_install(job),
         };
         findings.extend(start.check());
+        findings.extend(self.facts(job).ok().and_then(|now| checks::would_not_join(&start, now)));
         findings.extend(checks::peers_accept(&start, &self.peers_at(job)));
         findings.extend(model.and_then(|model| checks::unlike_its_peer(&start, &model)));
         changes

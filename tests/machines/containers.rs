@@ -208,3 +208,32 @@ fn a_member_is_removed(layout: &Layout) {
     assert_is_down(layout, 3);
     assert_boots_only(layout, &[3], &[]);
 }
+
+/// What people do around a compose project, and what must then be refused.
+pub(crate) fn surroundings(layout: &Layout) {
+    operator::adopt();
+    println!("== a user who cannot read the key");
+    run(2, &format!("sed -i.old '0,/restart: always/s//&\\n    user: \"1001\"/' {}", layout.file));
+    apply("--replace h2", 3).mentions(&["server.key", "the container's user"]);
+    run(2, &format!("mv {0}.old {0}", layout.file));
+
+    println!("== a unit runs a script that starts the project");
+    bed::write(1, "/usr/local/bin/stack", "#!/bin/sh\ncd /opt/etcd\ndocker compose up -d\n");
+    let unit = "[Service]\nExecStart=/usr/local/bin/stack\n[Install]\nWantedBy=multi-user.target\n";
+    bed::write(1, "/etc/systemd/system/stack.service", unit);
+    run(1, "systemctl enable stack");
+    apply(copies::DESTROY, 3).mentions(&["stack.service may start etcd"]);
+
+    println!("== a copy of a project that is down");
+    run(
+        3,
+        "cd /opt/etcd && docker compose down && mkdir /opt/backup && cp -a /opt/etcd /opt/backup",
+    );
+    await_health(1);
+    let refused = operator::Run::start(&format!("apply -f {TOPOLOGY} --yes --restart h3")).finish();
+    refused.mentions(&["two copies", "/opt/backup/etcd/data"]);
+    assert_eq!(processes(3), [0; 0]);
+    operator::edit_member(3, |h3| h3["host"]["dataDir"] = layout.data_dir.into());
+    apply("--restart h3", 0);
+    run(3, &format!("test /proc/{}/root/etcd-data -ef {}", process(3), layout.data_dir));
+}

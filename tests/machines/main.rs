@@ -103,6 +103,12 @@ const STORIES: &[Story] = &[
         by_default: &[],
         by_name: &[STATIC_PODS, CONFIG_FILE, HARD_WAY, RPM, AUTOBASE],
     },
+    Story {
+        name: "around-compose",
+        run: containers::surroundings,
+        by_default: &[],
+        by_name: &[COMPOSE],
+    },
     Story { name: "laws", run: laws::story, by_default: &[DEBIAN], by_name: &[] },
     Story {
         name: "hard-recoveries",

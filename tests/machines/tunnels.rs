@@ -119,7 +119,7 @@ fn a_lost_quorum_is_recovered() {
     cut(other);
     run(4, "systemctl stop etcd");
     operator::edit(|file| {
-        file["members"].as_sequence_mut().unwrap().retain(|it| it["name"] == "h4")
+        file["members"].as_sequence_mut().unwrap().retain(|it| it["name"] == "h4");
     });
     etcdplan(&format!("recover -f {TOPOLOGY} -o lost.json"), 3).mentions(&["it may be alive"]);
     etcdplan(&format!("recover -f {TOPOLOGY} --lost h{one} --lost h{other} -o lost.json"), 0);

@@ -1,39 +1,13 @@
-//! What a service says about its container: mounts, ports and the restart policy.
+//! What a service says about its container: its mounts and its ports.
 
 use std::ops::RangeInclusive;
 
 use serde_json::Value;
 
+use crate::config::compose::attachment::Attachment;
 use crate::config::compose::model::{Definition, Model};
 use crate::config::compose::values::{items, path_in, text, text_of};
 use crate::config::{ContainerSpec, Engine, Mount, Volume};
-
-/// An item of a service's `volumes`, `tmpfs`, `secrets` or `configs`, in the short or the long form.
-pub(super) struct Attachment {
-    pub source: Option<String>,
-    pub target: String,
-    is_bind: bool,
-}
-
-impl Attachment {
-    pub(super) fn read(field: &str, item: &Value) -> Self {
-        let (source, target) = match item.as_str() {
-            None => (text_of(item, "source"), text_of(item, "target")),
-            Some(short) => {
-                let mut parts = short.split(':').map(str::to_owned);
-                match (field, parts.next(), parts.next()) {
-                    ("tmpfs", target, _) | ("volumes", target, None) => (None, target),
-                    (_, source, target) => (source, target),
-                }
-            }
-        };
-        let is_bind = text_of(item, "type").as_deref() == Some("bind")
-            || source.as_ref().is_some_and(|source| source.starts_with(['.', '/', '~']));
-        let folder = if field == "secrets" { "/run/secrets" } else { "/" };
-        let target = path_in(folder, &target.or(source.clone()).unwrap_or_default());
-        Self { source, target, is_bind }
-    }
-}
 
 impl Definition {
     /// A mount that is not understood is left out, and the reason is added to `unknown`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use crate::config::compose::container::Attachment;
+use crate::config::compose::attachment::Attachment;
 use crate::config::compose::interpolation::Variables;
 use crate::config::compose::values::{items, map_strings, mapping, path_in, text, text_of};
 use crate::config::compose::{ComposeProject, PROJECT_NAME, env_file};

@@ -13,7 +13,8 @@ use crate::config::disk_overlay::{DiskOverlay, absolute};
 use crate::config::systemd::container::env_file::EnvFile;
 use crate::config::systemd::container::run_command::{RunCommand, RunOption};
 use crate::config::systemd::environment::{Environment, NamedFile, VariableOrigin};
-use crate::config::systemd::unit::{LoadedUnit, is_yes};
+use crate::config::systemd::unit::LoadedUnit;
+use crate::config::systemd::unit_file::is_yes;
 use crate::config::text::traced::Traced;
 use crate::config::{ContainerSpec, Engine, Mount};
 

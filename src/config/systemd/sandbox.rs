@@ -7,7 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::json::is_default;
-use crate::config::systemd::unit::{LoadedUnit, is_yes};
+use crate::config::systemd::unit::LoadedUnit;
+use crate::config::systemd::unit_file::is_yes;
 
 /// The directives that make writable folders, each with the folder that has them.
 const OWN_FOLDERS: [(&str, &str); 4] = [

@@ -150,11 +150,6 @@ impl<'a> LoadedUnit<'a> {
     }
 }
 
-/// Whether the value of a boolean directive is true.
-pub(super) fn is_yes(value: &str) -> bool {
-    matches!(value.to_lowercase().as_str(), "1" | "yes" | "y" | "true" | "t" | "on")
-}
-
 /// Whether systemd prefers this file to a generated one of the same name.
 fn hides_generated(file: &File) -> bool {
     let mut earlier = SEARCH_PATH.iter().take_while(|folder| **folder != GENERATED);

@@ -118,3 +118,8 @@ fn trimmed(text: &Traced) -> Traced {
     let last = text.chars().iter().rposition(|c| !is_space(c.value));
     text.slice(start..last.map_or(start, |last| last + 1))
 }
+
+/// Whether the value of a boolean directive is true.
+pub(super) fn is_yes(value: &str) -> bool {
+    matches!(value.to_lowercase().as_str(), "1" | "yes" | "y" | "true" | "t" | "on")
+}

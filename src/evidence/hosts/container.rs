@@ -32,7 +32,7 @@ pub(crate) struct Container {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Standalone {
-    /// `container NAME`, or `compose PROJECT/SERVICE`.
+    /// `container NAME`, or `service NAME in FOLDER` for compose.
     pub name: String,
     pub container: Container,
     /// Where a new container is made from. Without it, only the existing one can be started.

@@ -158,6 +158,7 @@ impl Supervisor {
     pub(crate) fn reader(&self, path: &str) -> &str {
         match self {
             _ if self.credential(path).is_some() => "root",
+            _ if self.container().is_some() => "the container's user",
             Self::Unit(unit) if unit.sandbox.dynamic_user.is_some() => "the unit's dynamic user",
             Self::Unit(_) | Self::Kubelet(_) | Self::Engine(_) | Self::Unknown => self.user(),
         }

@@ -69,7 +69,7 @@ pub(in crate::machines) enum ContainerMaker {
 impl Runner {
     /// A supervisor that does not own the member's data is used only to start it.
     pub(super) fn of(supervisor: &Supervisor, starts: bool) -> Self {
-        let contained =
+        let inside =
             |container: &Container, maker| Self::Container(container.clone().into(), maker);
         match supervisor {
             _ if !starts && !supervisor.owns_data() => Self::Process,
@@ -78,11 +78,11 @@ impl Runner {
             Supervisor::Unit(Unit { name, container, is_quadlet, .. }) => match container {
                 None => Self::Unit(name.clone()),
                 Some(container) if *is_quadlet => {
-                    contained(container, ContainerMaker::Quadlet(name.clone()))
+                    inside(container, ContainerMaker::Quadlet(name.clone()))
                 }
-                Some(container) => contained(container, ContainerMaker::Unit(name.clone())),
+                Some(container) => inside(container, ContainerMaker::Unit(name.clone())),
             },
-            Supervisor::Engine(Standalone { container, compose, .. }) => contained(
+            Supervisor::Engine(Standalone { container, compose, .. }) => inside(
                 container,
                 compose.clone().map_or(ContainerMaker::Nothing, ContainerMaker::Compose),
             ),

@@ -113,6 +113,8 @@ impl SshDriver {
         let gets_settings = job.starts() && !self.restarts_on_old_host(job);
         if gets_settings {
             let changes = self.check_start(job, &mut probed).await?;
+            // The check has learnt more about a container.
+            host = Host::probed(job, &probed.facts);
             host.files = probed.files_with(&changes).map_err(|why| {
                 Finding::error(
                     "E0516",

@@ -115,7 +115,7 @@ impl<'a> Probed<'a> {
         if let Some(template) = template {
             inventory.add_template(template.clone()).await?;
         }
-        let found = inventory.find_member(&target, None);
+        let found = inventory.find_member(&target, None).unambiguous(&target.host)?;
         inventory.read_directories([found.directories.clone()]).await?;
         Ok(Self { facts: inventory.facts(&target, &found), target, found, inventory })
     }
@@ -221,8 +221,9 @@ impl FirstRound<'_> {
             inventory.add_template(template.clone()).await?;
             templates.insert(entry.name.clone(), template);
         }
-        let mut found =
-            inventory.find_member(target, model.as_ref().map(|model| &model.facts.supervisor));
+        let mut found = inventory
+            .find_member(target, model.as_ref().map(|model| &model.facts.supervisor))
+            .unambiguous(&target.host)?;
         inventory.read_directories([found.directories.clone()]).await?;
         let mut facts = inventory.facts(target, &found);
         let own = found.installation.as_ref().filter(|_| is_first_pod);

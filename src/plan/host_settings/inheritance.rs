@@ -180,7 +180,8 @@ fn keeps_own(key: &Key, facts: &HostFacts) -> bool {
         return false;
     };
     let has_default = [Key::DATA_DIR, Key::WAL_DIR].contains(key) || LISTENERS.contains(key);
-    own.file == own.place.file && (!has_default || is_configured(facts))
+    let lacks_image = *key == Key::IMAGE && own.value.is_empty();
+    !lacks_image && own.file == own.place.file && (!has_default || is_configured(facts))
 }
 
 fn is_inheritable(key: &Key) -> bool {

@@ -20,7 +20,7 @@ use crate::plan::job::Job;
 use crate::topology::Topology;
 
 pub(crate) use container::compose_would_start;
-pub(crate) use settings::{changes_warning, forced, unlike_its_peer};
+pub(crate) use settings::{changes_warning, forced, unlike_its_peer, would_not_join};
 pub(crate) use supervisor::stays_down;
 pub(crate) use trust::{Peer, peers_accept};
 
@@ -47,7 +47,8 @@ type Check = fn(&Start<'_>) -> Vec<Finding>;
 /// If one of these checks fails, the others are skipped: they would only report the same cause in other words.
 const PREREQUISITES: [Check; 2] = [supervisor::can_start, settings::are_understood];
 
-const INSTALLATION: [Check; 17] = [
+const INSTALLATION: [Check; 18] = [
+    container::has_no_second_owner,
     container::has_a_file,
     network::is_reachable_in_container,
     settings::allow_a_start,

@@ -3,6 +3,7 @@ use crate::config::{ComposeProject, Engine, Mount, Syntax};
 use crate::evidence::hosts::{
     Compose, Container, DataDirectory, Standalone, Supervisor, Unsupported,
 };
+use crate::plan::host_settings::CLUSTER_STATE;
 
 fn with_containers(mut bed: Bed) -> Bed {
     for number in 1..=4 {
@@ -123,4 +124,15 @@ fn a_network_of_its_own_needs_published_ports() {
     bed.store(3, "ETCD_LISTEN_CLIENT_URLS", "https://0.0.0.0:2379");
     bed.store(3, "ETCD_LISTEN_PEER_URLS", "https://0.0.0.0:2380");
     assert!(!bed.findings().contains("E05"), "{}", bed.findings());
+}
+
+#[test]
+fn behind_a_wrapper_only_a_member_that_would_join_is_replaced_in_place() {
+    let mut bed = restart_of_m3();
+    bed.requests.replace = std::mem::take(&mut bed.requests.restart);
+    bed.host(3).stored = None;
+    assert!(bed.findings().contains("could not join again"));
+    let running = bed.host(3).process.as_mut().unwrap().settings.as_mut().unwrap();
+    running.insert(CLUSTER_STATE, "existing".into());
+    assert!(!bed.findings().contains("could not join again"));
 }

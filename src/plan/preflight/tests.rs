@@ -5,11 +5,11 @@ use std::fmt::Write as _;
 use super::fixture::{Bed, FILE};
 use crate::base::finding::{Finding, Severity};
 use crate::base::url::Urls;
-use crate::cluster::member::Health;
+use crate::cluster::member::{ClusterId, Health};
 use crate::config::NotUnderstood;
 use crate::evidence::hosts::{
-    Certificate, DataState, FileState, HostFacts, KeyPair, Listener, Reach, Starter, Supervisor,
-    Unit,
+    Certificate, DataState, FileState, HostFacts, KeyPair, Listener, Owner, Reach, Starter,
+    Supervisor, Unit,
 };
 use crate::evidence::recording::Recording;
 use crate::plan::make::make;
@@ -37,7 +37,10 @@ const OF_ANY_START: [Fault; 24] = [
         bed.topology.host.settings = SettingsPolicy::Check;
         bed.store(at, "ETCD_NAME", "other");
     },
-    |bed, at| bed.host(at).data.owner = bed.host(1).data.owner,
+    |bed, at| {
+        bed.host(at).data.owner =
+            bed.host(1).data.owner.map(|own| Owner { cluster: ClusterId(9), ..own })
+    },
     |bed, at| bed.host(at).data.state = DataState::WithoutDatabase,
     |bed, at| {
         (bed.host(at).data.path, bed.host(at).data.real_path) = ("/srv".into(), "/srv".into());

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::config::disk_overlay::{DiskOverlay, absolute, file_name};
 use crate::config::systemd::container::run_command::{self, RunCommand, RunOption};
-use crate::config::systemd::unit::is_yes;
-use crate::config::systemd::unit_file::{self, Directive, UnitFile};
+use crate::config::systemd::unit_file::{self, Directive, UnitFile, is_yes};
 use crate::config::systemd::words::{self, Escapes};
 use crate::config::text::traced::Traced;
 use crate::config::{Engine, File, Files, program_names};

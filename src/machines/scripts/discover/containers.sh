@@ -82,6 +82,22 @@ compose_check() {
   docker_compose "$@" >/dev/null || echo fails
 }
 
+# quadlet_check UNIT: podman makes no unit of a file with an error.
+quadlet_check() {
+  generator=/usr/lib/systemd/system-generators/podman-system-generator
+  [ ! -x $generator ] || $generator --dryrun | grep -qxF -- "---$1---" || echo fails
+}
+
+# container_account UID: like `account`. The folders above a mount do not matter, and the groups are not known, so only
+# a file that is private to another user counts as unreadable.
+container_account() {
+  user=root container_user=$1
+  as_etcd() {
+    [ "$1 $2" != 'test -r' ] || [ -z "$(find -L "$3" -maxdepth 0 ! -uid "$container_user" ! -perm /044)" ] || return 1
+    "$@"
+  }
+}
+
 # unpack_image FOLDER ENGINE IMAGE: copies etcd's programs from an image. By its id, a missing image is never pulled.
 unpack_image() {
   ENGINE=$2

@@ -2,22 +2,32 @@
 # because it may be all that describes the member.
 container_doubts() {
   if [ "$UNIT" = none ]; then
-    # `compose up` or `docker start` may run at boot, or from cron.
-    grep -RIlsE "^[^#;]*(compose.* (up|start|restart)|$ENGINE( container)? (re)?start)( |\$)" \
-      /etc/systemd/system/*.wants /etc/crontab /etc/cron.* /var/spool/cron /etc/rc.local | while read -r file; do
-      if names_container "$file"; then printf '%s may start etcd\n' "$file"; fi
+    for file in /etc/systemd/system/*.wants/*.service /etc/crontab /etc/cron.d/* /var/spool/cron/* /var/spool/cron/*/* /etc/rc.local; do
+      if [ -f "$file" ] && starts_container "$file"; then printf '%s may start etcd\n' "$file"; fi
     done
   elif [ "$IS_QUADLET" = no ]; then
     starters_of_unit
   fi
 }
 
-# A template such as docker-compose@etcd.service has the project only in its name.
-names_container() {
-  case $1 in *"@${PROJECT_DIR##*/}.service") return 0 ;; esac
-  [ -z "$PROJECT_DIR" ] || ! grep -qF -- "$PROJECT_DIR" "$1" || return 0
-  for name in $CONTAINERS; do ! grep -qwF "$name" "$1" || return 0; done
+# Whether a unit or a cron job has a command that starts a container, and names the member's.
+starts_container() {
+  text=$(with_scripts "$1")
+  case $text in *compose* | *"$ENGINE"*) ;; *) return 1 ;; esac
+  printf '%s\n' "$text" | grep -qE "(compose.* (up|start|restart)|$ENGINE( container)? (run|start|restart))([^a-z]|\$)" || return 1
+  # A template such as docker-compose@etcd.service has the project only in its name.
+  case $1 in */etcd.service | *"@${PROJECT_DIR##*/}.service") return 0 ;; esac
+  case $text in *"${PROJECT_DIR:-$DATA_DIR}"*) return 0 ;; esac
+  for name in $CONTAINERS; do ! printf '%s\n' "$text" | grep -qwF "$name" || return 0; done
   return 1
+}
+
+# The lines of a file and of the scripts that it names, without comments.
+with_scripts() {
+  grep -v '^ *[#;]' "$1" || return 0
+  grep -oE '/(usr|opt|etc|srv|root|home|data|var|s?bin)/[[:alnum:]_./-]+' "$1" | while read -r named; do
+    [ ! -f "$named" ] || [ "$(head -c 2 "$named" | tr -d '\0')" != '#!' ] || grep -v '^ *#' "$named" || true
+  done
 }
 
 disable_container() {

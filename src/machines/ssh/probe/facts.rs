@@ -120,7 +120,9 @@ impl Inventory<'_> {
                 stored.for_variables.syntax = Syntax::Manifest;
             }
             (Installation::Container(own), Some(stored)) if own.is_absent => {
-                stored.settings.retain(|key, _| *key == Key::CONFIG_FILE)
+                stored.settings.retain(|key, _| [Key::CONFIG_FILE, Key::IMAGE].contains(key));
+                // The image is written like any other setting, but has a place of its own.
+                stored.settings.entry(Key::IMAGE).and_modify(|image| image.value.clear());
             }
             (Installation::Container(own), _) => {
                 facts.faults.clone_from(&own.faults);

@@ -2,6 +2,7 @@
 
 use std::mem::discriminant;
 
+use crate::base::finding::Finding;
 use crate::config::{self, Key, Stored};
 use crate::evidence::hosts::{DataState, Supervisor};
 use crate::machines::ssh::probe::Target;
@@ -20,6 +21,21 @@ pub(super) struct FoundMember {
     pub directories: Directories,
     /// Whether the directories are only the default, because nothing names them.
     pub is_guess: bool,
+    /// Another directory with the member's data, as in a copy of its compose project, if nothing shows which is in use.
+    rival: Option<String>,
+}
+
+impl FoundMember {
+    /// A start or a recovery on an old copy would lose writes.
+    pub(super) fn unambiguous(self, host: &str) -> Result<Self, Finding> {
+        let Some(rival) = &self.rival else { return Ok(self) };
+        Err(Finding::error(
+            "E0511",
+            format!("`{host}` has two copies of a member's data, and no container uses either"),
+        )
+        .detail(format!("they are in `{}` and `{rival}`", self.directories.data))
+        .help("set the path of the member's data: `host.dataDir`"))
+    }
 }
 
 impl Inventory<'_> {
@@ -54,8 +70,18 @@ impl Inventory<'_> {
         let own = seen.filter(|(_, directory)| {
             directory.data.owner.is_some_and(|owner| target.owners.contains(&owner.member))
         });
-        let own = own.min_by_key(|(_, directory)| {
-            (self.process_on(directory).is_none(), directory.data.state != DataState::Whole)
+        let rank = |directory: &RawDirectory| {
+            let is_mounted = self.installations.iter().any(|own| self.has_mounted(own, directory));
+            (
+                self.process_on(directory).is_none(),
+                directory.data.state != DataState::Whole,
+                !is_mounted,
+            )
+        };
+        let mut copies = own.clone().map(|(_, directory)| directory);
+        let own = own.min_by_key(|(_, directory)| rank(directory));
+        let rival = own.and_then(|(_, best)| {
+            copies.find(|copy| rank(copy) == rank(best) && copy.database != best.database)
         });
         let installation = match &target.supervisor {
             Some(name) => self.installations.iter().find(|candidate| candidate.is_called(name)),
@@ -79,6 +105,9 @@ impl Inventory<'_> {
         let running = running.and_then(|process| self.directories_of(process)).filter(is_open);
         let found = own.map(|(directories, _)| directories.clone()).or(stored).or(running);
         FoundMember {
+            rival: rival
+                .filter(|_| matches!(installation, Some(Installation::Container(_))))
+                .map(|copy| copy.data.path.clone()),
             installation: installation.cloned(),
             is_guess: found.is_none() && target.data_dir.is_none(),
             directories: target.directories_or(
@@ -128,8 +157,10 @@ impl Inventory<'_> {
         });
         let names_another = others.into_iter().any(names);
         let is_alone = self.installations.iter().filter(is_wrapper).count() == 1;
-        let is_explained =
-            |other: &Installation| other.contained().is_some() && self.has_mounted(other, data);
+        let is_explained = |other: &Installation| {
+            other.contained().is_some()
+                && (self.has_mounted(other, data) || self.leads_to(other, data))
+        };
         is_wrapper(&installation)
             && !self.installations.iter().any(is_explained)
             && !self.runs_another(installation, data)

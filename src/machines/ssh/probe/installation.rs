@@ -158,17 +158,15 @@ impl Installation {
     /// Where its settings put the data. If they are not understood, each volume may have it.
     pub(super) fn directories(&self) -> Vec<Directories> {
         let supervisor = self.supervisor();
-        match self.stored() {
-            Some(Ok(stored)) => {
-                let values = stored.values();
-                let wal = wal_dir(&values, &supervisor);
-                Vec::from_iter(data_dir(&values, &supervisor).map(|data| Directories { data, wal }))
-            }
-            _ => {
-                let mounts = supervisor.mounts().unwrap_or_default().iter();
-                mounts.map(|mount| Directories { data: mount.host.clone(), wal: None }).collect()
-            }
-        }
+        let Some(Ok(stored)) = self.stored() else {
+            let mounts = supervisor.mounts().unwrap_or_default().iter();
+            return mounts
+                .map(|mount| Directories { data: mount.host.clone(), wal: None })
+                .collect();
+        };
+        let values = stored.values();
+        let wal = wal_dir(&values, &supervisor);
+        Vec::from_iter(data_dir(&values, &supervisor).map(|data| Directories { data, wal }))
     }
 
     /// Where its existing container has the data, which may differ from the next one's.

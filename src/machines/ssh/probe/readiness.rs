@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
-use crate::config::{ComposeProject, Key, NotUnderstood, Values};
+use crate::config::{Key, Values};
 use crate::evidence::hosts::{
     Certificate, FileState, HostFacts, KeyPair, Reach, Readiness, Supervisor, image_version,
 };
@@ -23,7 +23,7 @@ enum Topic {
     Space,
     Version,
     Images,
-    Compose,
+    Validation,
     Reach,
     Doubt,
     Mentions,
@@ -46,8 +46,12 @@ impl Inventory<'_> {
         peers: &BTreeSet<&str>,
     ) -> Result<(), Finding> {
         let values = wanted.effective(facts);
+        let of_program = self.program_questions(facts, own, wanted).await?;
+        let (validation, invalid) = own.and_then(Installation::validation).unzip();
         let mut questions = questions(facts, own, peers);
-        questions.extend(self.program_questions(facts, own, wanted).await?);
+        questions.extend(
+            of_program.into_iter().chain(validation.map(|question| (Topic::Validation, question))),
+        );
         let (paths, pairs) =
             (file_questions(facts, &values), key_pairs(&values, &facts.supervisor));
         questions.extend(
@@ -72,14 +76,7 @@ impl Inventory<'_> {
         facts.doubt = Some(answer(Topic::Doubt).0.clone()).filter(|doubt| !doubt.is_empty());
         facts.forced_in =
             facts.forced_in.take().or_else(|| parse::forced_in(answer(Topic::Mentions)));
-        facts.faults.extend(
-            own.and_then(compose).filter(|_| answer(Topic::Compose).get("fails").is_some()).map(
-                |project| NotUnderstood {
-                    file: project.files.join(", "),
-                    why: "`docker compose config` fails, or compose is not installed".to_owned(),
-                },
-            ),
-        );
+        facts.faults.extend(invalid.filter(|_| answer(Topic::Validation).get("fails").is_some()));
         let (account, space, version) =
             (answer(Topic::Account), answer(Topic::Space), answer(Topic::Version));
         let tried_image = facts.supervisor.container().and(values.get(&Key::IMAGE));
@@ -143,6 +140,7 @@ impl Inventory<'_> {
                 let image = container.image(&self.session, facts, name.as_deref()).await?;
                 if let Some(image) = &image {
                     image.judge_entry_point(facts);
+                    image.add_user(&mut facts.supervisor);
                 }
                 let arguments = [container.facts.engine.to_string()]
                     .into_iter()
@@ -176,9 +174,8 @@ fn questions(
     peers: &BTreeSet<&str>,
 ) -> Vec<(Topic, String)> {
     let (data, sandbox) = (&facts.data, facts.supervisor.sandbox());
-    let is_there = own.is_some_and(|own| !own.is_absent());
     applicable([
-        (Topic::Account, Some(account(own))),
+        (Topic::Account, Some(account(facts, own))),
         (
             Topic::Space,
             Some(question("space", [&data.path, data.wal_dir.as_deref().unwrap_or_default()])),
@@ -186,16 +183,6 @@ fn questions(
         (Topic::Reach, Some(question("reach", peers))),
         (Topic::Doubt, Some(format!("({}\ndoubt)", guard_variables(facts)))),
         (Topic::Mentions, mentions(own)),
-        (
-            Topic::Compose,
-            own.and_then(compose)
-                .filter(|_| {
-                    facts.supervisor.container().is_some_and(|container| container.is_engine_up)
-                })
-                .map(|project| {
-                    question("compose_check", if is_there { project.options() } else { Vec::new() })
-                }),
-        ),
         (
             Topic::Restorer,
             facts.process.as_ref().map(|process| format!("restorer {}", process.pid)),
@@ -215,10 +202,6 @@ fn applicable<const N: usize>(all: [(Topic, Option<String>); N]) -> Vec<(Topic, 
     all.into_iter().filter_map(|(topic, question)| Some((topic, question?))).collect()
 }
 
-fn compose(own: &Installation) -> Option<&ComposeProject> {
-    if let Installation::Container(own) = own { Some(&own.compose()?.project) } else { None }
-}
-
 /// The question about each file that etcd reads, by its path.
 fn file_questions(facts: &HostFacts, values: &Values) -> BTreeMap<String, String> {
     // Include the current certificates: a member uses them with its peers until its own restart.
@@ -236,7 +219,14 @@ fn file_questions(facts: &HostFacts, values: &Values) -> BTreeMap<String, String
     paths
 }
 
-fn account(own: Option<&Installation>) -> String {
+fn account(facts: &HostFacts, own: Option<&Installation>) -> String {
+    let user = facts
+        .supervisor
+        .container()
+        .and_then(|container| container.user.as_ref()?.split(':').next()?.parse::<u32>().ok());
+    if let Some(user @ 1..) = user {
+        return format!("container_account {user}");
+    }
     let Some(Installation::Unit { service: Some(service), container: None, .. }) = own else {
         return question("account", ["root", ""]);
     };

@@ -52,7 +52,7 @@ pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
     let findings = outside.into_iter().map(|path| {
         start
             .refusal(format!(
-                "`{path}` is in no folder of the host that the container of {} mounts",
+                "`{path}` is not in any folder of the host that the container of {} mounts",
                 start.job.member
             ))
             .help("put the file beside the other certificates, and write its path in the container")

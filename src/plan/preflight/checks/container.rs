@@ -82,6 +82,27 @@ pub(super) fn has_a_file(start: &Start<'_>) -> Vec<Finding> {
         .into()
 }
 
+/// A unit that runs `compose up` in the foreground may end with the old container, and take the other services with it.
+pub(super) fn has_no_second_owner(start: &Start<'_>) -> Vec<Finding> {
+    let is_alone =
+        matches!(start.facts.supervisor, Supervisor::Engine(Standalone { owns_data: true, .. }));
+    let Some(doubt) = start.facts.doubt.as_ref().filter(|_| is_alone && start.job.op().restarts())
+    else {
+        return Vec::new();
+    };
+    Finding::warning(
+        "W0514",
+        format!(
+            "`{}`: something else may react when the container of {} ends",
+            start.host(),
+            start.job.member
+        ),
+    )
+    .detail(doubt)
+    .detail("with `--abort-on-container-exit`, compose then stops its other services")
+    .into()
+}
+
 /// A stop leaves the compose file as it is.
 pub(crate) fn compose_would_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
     let (host, member) = (&job.origin().host, job.subject());

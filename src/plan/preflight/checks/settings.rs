@@ -3,7 +3,7 @@
 use crate::base::finding::Finding;
 use crate::config::Key;
 use crate::evidence::hosts::{HostFacts, SettingChange};
-use crate::plan::host_settings::{LISTENERS, SettingsSource};
+use crate::plan::host_settings::{CLUSTER_STATE, LISTENERS, SettingsSource};
 use crate::plan::preflight::checks::Start;
 use crate::topology::SettingsPolicy;
 
@@ -35,6 +35,19 @@ pub(super) fn are_understood(start: &Start<'_>) -> Vec<Finding> {
         .detail(format!("`{}`: {}", why.file, why.why))
         .details(lacking.map(|(key, value)| format!("it needs `{key}={value}`")))
         .into()
+}
+
+/// Behind a wrapper, only the running process shows how the member's successor on this host would start. `now` has the
+/// facts from before the first step.
+pub(crate) fn would_not_join(start: &Start<'_>, now: &HostFacts) -> Option<Finding> {
+    let is_successor =
+        start.job.is_new() && !start.job.replaces_cluster() && start.facts.process.is_none();
+    let running = now.running().filter(|_| is_successor && now.stored.is_none())?;
+    running.get(&CLUSTER_STATE).is_none_or(|state| state != "existing").then(|| {
+        start
+            .refusal(format!("{} could not join again, because its etcd is set up to begin a new cluster", start.job.member))
+            .help("give it `ETCD_INITIAL_CLUSTER_STATE=existing` and today's `ETCD_INITIAL_CLUSTER`, and restart it first")
+    })
 }
 
 pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {

@@ -6,7 +6,7 @@ use super::Contained;
 use super::engines::text;
 use crate::base::finding::Finding;
 use crate::config::{Key, NotUnderstood, is_etcd};
-use crate::evidence::hosts::{HostFacts, Standalone, Supervisor, Unsupported};
+use crate::evidence::hosts::{HostFacts, Standalone, Supervisor, Unit, Unsupported};
 use crate::machines::ssh::probe::session::{Session, question};
 
 /// An image that the host has.
@@ -14,6 +14,7 @@ pub(in crate::machines::ssh::probe) struct Image {
     id: String,
     /// The program that the container would run.
     program: String,
+    user: Option<String>,
 }
 
 impl Contained {
@@ -40,7 +41,11 @@ impl Contained {
             text(&json, "/Config/Cmd/0"),
         ];
         let program = programs.into_iter().flatten().find(|program| !program.is_empty());
-        Ok(text(&json, "/Id").zip(program).map(|(id, program)| Image { id, program }))
+        Ok(text(&json, "/Id").zip(program).map(|(id, program)| Image {
+            id,
+            program,
+            user: text(&json, "/Config/User"),
+        }))
     }
 
     /// The question that runs `--version` with these flags. A running process of the same image saves a container.
@@ -59,6 +64,16 @@ impl Contained {
 }
 
 impl Image {
+    /// The image's user runs etcd, unless the container names another.
+    pub(in crate::machines::ssh::probe) fn add_user(&self, supervisor: &mut Supervisor) {
+        let user = match supervisor {
+            Supervisor::Engine(Standalone { container, .. }) => &mut container.user,
+            Supervisor::Unit(Unit { container: Some(container), .. }) => &mut container.user,
+            _ => return,
+        };
+        *user = user.take().or_else(|| self.user.clone());
+    }
+
     /// An entry point other than etcd may do anything with the settings, so they count as unknown. It is never run.
     pub(in crate::machines::ssh::probe) fn judge_entry_point(&self, facts: &mut HostFacts) {
         if is_etcd(&self.program) {

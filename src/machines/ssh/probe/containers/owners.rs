@@ -1,0 +1,204 @@
+//! Finds what makes each container of etcd on a host: a unit, a compose file, or nothing but its engine.
+
+use std::collections::BTreeSet;
+
+use super::engines::{Engines, RawContainer};
+use super::template::ComposeTemplate;
+use super::{Contained, Source, StandaloneInstallation};
+use crate::config::{
+    ComposeProject, ComposeService, ContainerSpec, Files, Mount, NotUnderstood, Service,
+};
+use crate::evidence::hosts::{Compose, Container};
+use crate::machines::ssh::probe::installation::Installation;
+use crate::machines::ssh::probe::session::question;
+
+impl Engines {
+    /// Gives each unit its container, and adds the containers that no unit has. `inherited` has the projects of peers.
+    pub(in crate::machines::ssh::probe) fn add_to(
+        &self,
+        installations: &mut Vec<Installation>,
+        inherited: &[ComposeTemplate],
+        files: &Files,
+    ) {
+        let mut unclaimed = self.containers.clone();
+        for installation in installations.iter_mut() {
+            let Installation::Unit { state, service: Some(service), container, .. } = installation
+            else {
+                continue;
+            };
+            let Some(spec) = service.etcd.as_ref().ok().and_then(|etcd| etcd.container.as_ref())
+            else {
+                continue;
+            };
+            let own = unclaimed.extract_if(.., |existing| is_made_by(existing, spec, &state.names));
+            *container = Some(self.contained(spec.clone(), own.collect()).into());
+        }
+        for project in self.projects(inherited, files) {
+            let is_absent = project.files.iter().any(|file| files.is_assumed(file));
+            // A new container from a file that is not understood might lose settings. The existing one is used instead.
+            let services = project.services(files).unwrap_or_default().into_iter();
+            for service in services.filter(|service| service.stored.is_ok()) {
+                let service = self.of_compose(&project, service, &mut unclaimed);
+                installations.push(Installation::Container(
+                    StandaloneInstallation { is_absent, ..service }.into(),
+                ));
+            }
+        }
+        for existing in unclaimed {
+            let contained = self.contained(existing.spec.clone(), vec![existing.clone()]);
+            let mut wrappers =
+                installations.iter_mut().filter(|unit| unit.is_for_etcd() && !unit.is_understood());
+            let slot =
+                wrappers.find_map(|unit| match unit {
+                    Installation::Unit {
+                        service: Some(service), container: slot @ None, ..
+                    } if starts(service, &existing, files) => Some(slot),
+                    _ => None,
+                });
+            match slot {
+                Some(slot) => *slot = Some(contained.into()),
+                None => installations.push(Installation::Container(
+                    StandaloneInstallation::of_engine(contained, existing.command, files).into(),
+                )),
+            }
+        }
+    }
+
+    /// A project that has the name of one with a container is left out: `compose up` would replace that container.
+    fn projects(&self, inherited: &[ComposeTemplate], files: &Files) -> Vec<ComposeProject> {
+        let labelled =
+            self.containers.iter().filter_map(|existing| Some(existing.compose()?.project));
+        let labelled: Vec<_> = labelled.collect();
+        let folders = self
+            .compose_folders
+            .iter()
+            .chain(inherited.iter().map(|template| &template.project.directory));
+        let found = folders.filter_map(|folder| ComposeProject::in_directory(folder, files));
+        let others = found.chain(inherited.iter().map(|template| template.project.clone()));
+        let others = others.filter(|other| labelled.iter().all(|own| own.name != other.name));
+        let mut seen = BTreeSet::new();
+        labelled
+            .iter()
+            .cloned()
+            .chain(others)
+            .filter(|project| seen.insert(project.files.first().cloned()))
+            .collect()
+    }
+
+    fn of_compose(
+        &self,
+        project: &ComposeProject,
+        service: ComposeService,
+        unclaimed: &mut Vec<RawContainer>,
+    ) -> StandaloneInstallation {
+        let ComposeService { name, container, stored, faults } = service;
+        let is_own = |made: Compose| made.project.name == project.name && made.service == name;
+        let own = unclaimed.extract_if(.., |existing| existing.compose().is_some_and(is_own));
+        StandaloneInstallation {
+            name: format!("service {name} in {}", project.directory),
+            // Compose finds its containers by their labels, and another container may have taken the name.
+            contained: self.contained(ContainerSpec { name: None, ..container }, own.collect()),
+            stored,
+            faults,
+            is_absent: false,
+            source: Source::Compose(Compose { project: project.clone(), service: name }),
+        }
+    }
+
+    fn contained(&self, spec: ContainerSpec, existing: Vec<RawContainer>) -> Contained {
+        let (mut mounts, mut unreliable) = (spec.mounts.clone(), BTreeSet::new());
+        // An image may declare volumes, which only an existing container shows.
+        let of_image = existing
+            .iter()
+            .flat_map(|existing| &existing.spec.volumes)
+            .filter(|volume| volume.name.is_none());
+        for volume in spec.volumes.iter().chain(of_image) {
+            let container = volume.container.clone();
+            match volume
+                .name
+                .clone()
+                .and_then(|name| self.volumes.get(&(spec.engine, name))?.clone())
+            {
+                Some(host) => mounts.push(Mount { host, container }),
+                None => drop(unreliable.insert(container)),
+            }
+        }
+        // The scripts take these as plain words. An engine accepts no other name.
+        let is_valid = |name: &String| {
+            !name.starts_with('-')
+                && name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
+        };
+        let names = existing.iter().map(|existing| existing.id.clone()).chain(spec.name.clone());
+        let facts = Container {
+            engine: spec.engine,
+            is_engine_up: self.is_up.get(&spec.engine) == Some(&true),
+            names: names.filter(is_valid).collect(),
+            mounts,
+            unreliable: unreliable.into_iter().collect(),
+            user: spec.user.clone(),
+            has_host_network: spec.has_host_network,
+            published_ports: spec.published_ports.clone(),
+        };
+        Contained { facts, spec, existing }
+    }
+}
+
+impl Installation {
+    /// The question that has compose or podman check a member's file, and the fault if that check fails.
+    pub(in crate::machines::ssh::probe) fn validation(&self) -> Option<(String, NotUnderstood)> {
+        let (question, file, why) = match self {
+            Self::Container(own) if own.contained.facts.is_engine_up => {
+                let project = &own.compose()?.project;
+                let options = if own.is_absent { Vec::new() } else { project.options() };
+                (
+                    question("compose_check", options),
+                    project.files.join(", "),
+                    "`docker compose config` fails, or compose is not installed",
+                )
+            }
+            Self::Unit { service: Some(service), .. } => (
+                question("quadlet_check", [self.name()]),
+                service.quadlet.clone()?,
+                "podman makes no unit of it; `podman-system-generator --dryrun` says why",
+            ),
+            _ => return None,
+        };
+        Some((question, NotUnderstood { file, why: why.to_owned() }))
+    }
+}
+
+/// Whether a container comes from a unit with these names, which would make one like `spec`.
+fn is_made_by(existing: &RawContainer, spec: &ContainerSpec, unit: &[String]) -> bool {
+    let is_labelled = existing
+        .label("PODMAN_SYSTEMD_UNIT")
+        .is_some_and(|name| unit.iter().any(|own| own == name));
+    let has_same_mounts = spec.mounts.iter().all(|mount| existing.spec.mounts.contains(mount))
+        && spec.volumes.iter().all(|volume| existing.spec.volumes.contains(volume))
+        && spec.mounts.len() + spec.volumes.len() > 0;
+    let is_alike =
+        if spec.name.is_some() { spec.name == existing.spec.name } else { has_same_mounts };
+    existing.spec.engine == spec.engine && existing.compose().is_none() && (is_labelled || is_alike)
+}
+
+/// Whether a unit that is not understood has the words with which it would start this container. A unit for backups
+/// names the container too, but only to run a tool in it.
+fn starts(service: &Service, existing: &RawContainer, files: &Files) -> bool {
+    let texts = service
+        .files
+        .iter()
+        .chain(&service.named_paths)
+        .filter_map(|path| files.fetched(path)?.text.as_deref());
+    let lines = texts.flat_map(str::lines).filter(|line| !line.trim_start().starts_with('#'));
+    let words: BTreeSet<_> = lines
+        .flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && !"_.-".contains(c)))
+        .collect();
+    let is_named = existing.spec.name.as_deref().is_some_and(|name| words.contains(name));
+    let shares_mount =
+        existing.spec.mounts.iter().any(|mount| service.named_paths.contains(&mount.host));
+    words.contains(&*existing.spec.engine.to_string())
+        && (words.contains("run") || words.contains("start"))
+        && !["snapshot", "defrag", "compose", "docker-compose"]
+            .iter()
+            .any(|word| words.contains(word))
+        && (is_named || shares_mount)
+}
