@@ -18,6 +18,7 @@ mod chart;
 mod clients;
 mod diagnostics;
 pub(crate) mod doctor;
+pub(crate) mod gauges;
 mod html;
 mod integrations;
 mod markdown;

@@ -1,6 +1,7 @@
 //! `etcdplan backup`: saves one member's database to a file, atomically, or streams it.
 
 mod names;
+mod newest;
 pub(super) mod verify;
 
 use std::fs;

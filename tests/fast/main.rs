@@ -15,6 +15,7 @@
 )]
 
 mod advice;
+mod backup_folders;
 mod certificates;
 mod change_ids;
 mod codes;

@@ -14,7 +14,7 @@ use zip::write::SimpleFileOptions;
 
 use crate::data::{copy, part};
 
-fn database() -> Vec<u8> {
+pub(crate) fn database() -> Vec<u8> {
     fs::read(part(copy("3.4").path(), "db")).unwrap()
 }
 

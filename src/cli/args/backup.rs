@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, value_parser};
 use color_print::cstr;
 
+use crate::base::amount::TimeSpan;
 use crate::cli::args::{Cluster, TextOrJson};
 
 #[derive(Debug, Args)]
@@ -12,7 +13,7 @@ use crate::cli::args::{Cluster, TextOrJson};
 <bold,green>Examples:</>
   etcdplan backup -f prod.yaml --out /var/backups --keep 14
   etcdplan backup -f prod.yaml - | gzip > prod.db.gz
-  etcdplan backup verify /var/backups/*.db
+  etcdplan backup verify /var/backups --max-age 26h
   etcdplan backup verify --restore /var/backups/newest.db"))]
 pub(in crate::cli) struct Backup {
     #[command(subcommand)]
@@ -47,9 +48,15 @@ pub(in crate::cli) enum BackupCommand {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Verify {
-    /// Backup files
+    /// Backup files, or directories. In a directory, the newest backup of each cluster is checked
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
+    /// Fail if a backup is older than this
+    #[arg(long, value_name = "26h")]
+    pub max_age: Option<TimeSpan>,
+    /// Also write the results to this file, for the textfile collector of Prometheus
+    #[arg(long, value_name = "FILE")]
+    pub metrics: Option<PathBuf>,
     /// Also restore each backup into a temporary etcd on this machine, and read its keys
     #[arg(long)]
     pub restore: bool,

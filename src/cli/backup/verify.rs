@@ -1,5 +1,7 @@
 //! `etcdplan backup verify`: whether files are backups that can be restored.
 
+mod metrics;
+
 use std::fmt::Display;
 use std::path::Path;
 
@@ -8,11 +10,12 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 use tokio::task::spawn_blocking;
 
-use crate::base::amount::{Size, latency};
+use crate::base::amount::{Size, date, latency, now, seconds};
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cli::Exit;
 use crate::cli::args::{Backup, TextOrJson, Verify};
+use crate::cli::backup::newest::{BackupFile, select};
 use crate::cli::console::Console;
 use crate::etcd::{Drill, EtcdPrograms, snapshot_tool, tool_command};
 use crate::report::{OUTPUT_VERSION, counted};
@@ -26,6 +29,9 @@ pub(super) struct Verified {
     /// The format of the file, if it is packed. Size and digest are those of the database inside.
     #[serde(skip_serializing_if = "Option::is_none")]
     packed: Option<String>,
+    /// From the name of the file, or else the time of its last change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    taken_at: Option<String>,
     bytes: u64,
     sha256: String,
     /// Whether etcd's own program has read it too.
@@ -40,38 +46,86 @@ pub(super) struct Verified {
     restored: Option<Drill>,
 }
 
+/// The result for one backup, or for an argument in which none could be checked.
+struct Checked<'a> {
+    argument: &'a Path,
+    file: Option<BackupFile>,
+    result: Result<Verified, Finding>,
+}
+
+impl<'a> Checked<'a> {
+    fn failed(argument: &'a Path, why: Finding) -> Self {
+        Self { argument, file: None, result: Err(why) }
+    }
+}
+
 pub(super) async fn run(
     asked: &Verify,
     args: &Backup,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    let (files, etcdutl) = (&asked.files, args.etcdutl.as_deref());
+    let etcdutl = args.etcdutl.as_deref();
+    let now = seconds(&now()).unwrap_or_default();
     let programs = if asked.restore {
-        Some(EtcdPrograms::find(asked.etcd.as_deref(), etcdutl).await?)
+        let found = EtcdPrograms::find(asked.etcd.as_deref(), etcdutl).await;
+        // The metrics of the last drill must not pass for those of this one.
+        if let Err(why) = &found {
+            let failed = asked.files.iter().map(|path| Checked::failed(path, why.clone()));
+            metrics::write(asked, &failed.collect::<Vec<_>>(), now)?;
+        }
+        Some(found?)
     } else {
         None
     };
+    let mut all = Vec::new();
+    for argument in &asked.files {
+        let files = select(argument).unwrap_or_else(|why| {
+            all.push(Checked::failed(argument, why));
+            Vec::new()
+        });
+        for file in files {
+            console.redraw(&format!("Checking {}", Text::from(file.path.display()).as_str()));
+            let verified = match &programs {
+                Some(programs) => drill(&file.path, programs, console).await,
+                None => verify(&file.path, etcdutl).await,
+            };
+            let result = verified.and_then(|verified| {
+                if let Some(limit) = asked.max_age {
+                    file.check_age(limit, now)?;
+                }
+                Ok(Verified { taken_at: file.taken_at.map(date), ..verified })
+            });
+            all.push(Checked { argument, file: Some(file), result });
+        }
+    }
+    let written = metrics::write(asked, &all, now);
+    let exit = print(all, args.format, console)?;
+    written?;
+    Ok(exit)
+}
+
+fn print(
+    all: Vec<Checked<'_>>,
+    format: TextOrJson,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
+    let files = all.iter().filter(|checked| checked.file.is_some()).count();
     let (mut good, mut bad, mut findings) = (Vec::new(), Vec::new(), Vec::new());
-    for path in files {
-        console.redraw(&format!("Checking {}", Text::from(path.display()).as_str()));
-        let verified = match &programs {
-            Some(programs) => drill(path, programs, console).await,
-            None => verify(path, etcdutl).await,
-        };
-        match verified {
+    for Checked { argument, file, result } in all {
+        match result {
             Ok(backup) => good.push(backup),
             Err(finding) => {
-                let path = path.to_string_lossy();
+                let path = file.as_ref().map_or(argument, |file| &file.path).to_string_lossy();
                 bad.push(json!({ "path": path, "code": finding.code, "reason": finding.message }));
                 findings.push(finding);
             }
         }
     }
     console.report(&findings);
-    if args.format == TextOrJson::Json {
+    if format == TextOrJson::Json {
         let document = json!({ "formatVersion": OUTPUT_VERSION, "backups": good, "bad": bad });
         console.print_json(&format!("{document:#}\n"))?;
-    } else {
+    } else if files > 0 {
         console.print(&good.iter().map(Verified::text).collect::<String>())?;
         // Such a file may well be good.
         let untested =
@@ -83,8 +137,8 @@ pub(super) async fn run(
         };
         console.note(format!(
             "{} checked, {} bad{rest}",
-            counted(files.len(), "file"),
-            bad.len() - untested
+            counted(files, "file"),
+            files - good.len() - untested
         ));
     }
     Ok(if bad.is_empty() { Exit::Done } else { Exit::Error })
@@ -128,6 +182,7 @@ async fn read(path: &Path) -> Result<(UnpackedBackup, Contents, Verified), Findi
         let verified = Verified {
             path: backup.path,
             packed: file.format(),
+            taken_at: None,
             bytes: facts.size.0,
             sha256: backup.sha256,
             read_back: false,
@@ -168,6 +223,7 @@ impl Verified {
         };
         let unread = "not read back: there is no etcdutl on PATH";
         let rows = [
+            ("taken", self.taken_at.clone()),
             ("packed", self.packed.clone()),
             ("size", Some(format!("{} ({} bytes)", Size(self.bytes), self.bytes))),
             ("revision", Some(self.revision.to_string())),

@@ -1,16 +1,14 @@
 //! A cluster's status in the text format of Prometheus.
 
-use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::time::UNIX_EPOCH;
 
 use strum::IntoEnumIterator as _;
 
-use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Role;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::etcd::Alarm;
+use crate::report::gauges::{Gauges, label};
 use crate::report::status::document::CoarseHealth;
 use crate::report::{FileStatus, Status};
 
@@ -41,18 +39,6 @@ impl FileStatus {
     }
 }
 
-#[derive(Default)]
-struct Gauges {
-    /// The labels of every sample.
-    common: Vec<String>,
-    /// The gauge that samples are added to.
-    current: &'static str,
-    /// The lines of each gauge, which Prometheus requires to be together.
-    lines: BTreeMap<&'static str, Vec<String>>,
-    /// The gauges in the order of the page.
-    order: Vec<&'static str>,
-}
-
 impl Gauges {
     fn status(&mut self, status: &Status, alarms: &[Alarm]) {
         self.common.insert(0, label("cluster_id", status.live.cluster_id));
@@ -61,11 +47,6 @@ impl Gauges {
         self.databases(status);
         self.alarms(&status.live, alarms);
         self.certificates(status);
-    }
-
-    fn text(&self) -> String {
-        let gauges = self.order.iter().filter_map(|name| self.lines.get(name));
-        gauges.map(|lines| lines.join("\n") + "\n").collect()
     }
 
     fn cluster(&mut self, status: &Status) {
@@ -157,15 +138,6 @@ impl Gauges {
         }
     }
 
-    fn gauge(&mut self, name: &'static str, meaning: &str) -> &mut Self {
-        self.current = name;
-        self.lines.entry(name).or_insert_with(|| {
-            self.order.push(name);
-            vec![format!("# HELP etcdplan_{name} {meaning}\n# TYPE etcdplan_{name} gauge")]
-        });
-        self
-    }
-
     fn each_member(&mut self, live: &Observation, value: impl Fn(&LiveMember) -> Option<u64>) {
         for member in &live.members {
             if let Some(value) = value(member) {
@@ -179,20 +151,8 @@ impl Gauges {
         let own = [label("member_id", member.id), label("name", name)];
         self.sample(&[&own, labels].concat(), value);
     }
-
-    fn sample(&mut self, labels: &[String], value: impl Display) {
-        let labels = [&self.common, labels].concat().join(",");
-        let line = format!("etcdplan_{}{{{labels}}} {value}", self.current);
-        self.lines.entry(self.current).or_default().push(line);
-    }
 }
 
 fn version(version: Option<Version>) -> String {
     label("version", version.map(|version| version.to_string()).unwrap_or_default())
-}
-
-fn label(name: &str, value: impl Display) -> String {
-    // A `Text` has no line breaks.
-    let value = Text::from(value).as_str().replace('\\', r"\\").replace('"', "\\\"");
-    format!("{name}=\"{value}\"")
 }

@@ -1,0 +1,92 @@
+//! The newest backup of each cluster in a folder, and whether it is recent enough.
+//!
+//! Names decide, and not contents: a damaged backup must still count as its cluster's newest.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::base::amount::{TimeSpan, age, date};
+use crate::base::finding::Finding;
+use crate::cli::backup::names::{NamedCluster, ParsedName};
+use crate::cli::file::unreadable;
+use crate::report::code;
+use crate::storage::entries;
+
+/// By how many seconds the clock of the machine that took a backup may be ahead.
+const CLOCK_SKEW: i64 = 3600;
+
+/// A file to check.
+#[derive(Clone)]
+pub(super) struct BackupFile {
+    pub path: PathBuf,
+    pub cluster: Option<NamedCluster>,
+    /// In seconds since 1970. The time in the name comes first, because copying a file changes its own time.
+    pub taken_at: Option<i64>,
+}
+
+/// The files that an argument of `backup verify` stands for.
+pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
+    if !path.is_dir() {
+        return Ok(vec![BackupFile::new(path)]);
+    }
+    let mut paths = entries(path).map_err(|error| unreadable(path, &error))?;
+    // A link such as `latest.db` would count as a cluster of its own.
+    paths.retain(|path| path.is_file() && !path.is_symlink());
+    paths.sort();
+    let mut files: Vec<_> = paths.iter().map(|path| BackupFile::new(path)).collect();
+    files.sort_by_key(|file| file.taken_at);
+
+    // A backup without an id belongs to the cluster that had its name last.
+    let clusters = files.iter().filter_map(|file| file.cluster.clone());
+    let ids: BTreeMap<_, _> =
+        clusters.filter_map(|cluster| Some((cluster.name, cluster.id?))).collect();
+    let mut newest = BTreeMap::new();
+    for mut file in files {
+        let Some(cluster) = &mut file.cluster else { continue };
+        if cluster.id.is_none() {
+            cluster.id = ids.get(&cluster.name).cloned();
+        }
+        newest.insert(cluster.clone(), file);
+    }
+    if newest.is_empty() {
+        return Err(Finding::error(
+            "E0497",
+            format!("there is no backup in {}", code(path.display())),
+        )
+        .help("if the backups are in a subfolder, or have unusual names, name the files"));
+    }
+    Ok(newest.into_values().collect())
+}
+
+impl BackupFile {
+    fn new(path: &Path) -> Self {
+        let name = ParsedName::parse(&path.file_name().unwrap_or_default().to_string_lossy());
+        let modified = || Some(path.metadata().ok()?.mtime());
+        let taken_at = name.as_ref().and_then(|name| name.taken_at).or_else(modified);
+        Self { path: path.to_owned(), cluster: name.map(|name| name.cluster), taken_at }
+    }
+
+    pub(super) fn check_age(&self, limit: TimeSpan, now: i64) -> Result<(), Finding> {
+        let file = code(self.path.display());
+        let Some(taken_at) = self.taken_at else {
+            return Err(Finding::error("E0498", format!("the age of {file} is unknown")));
+        };
+        // Such a file would pass for the newest backup long after the backups have stopped.
+        if taken_at > now + CLOCK_SKEW {
+            let message = format!("{file} is dated in the future: {}", date(taken_at));
+            return Err(Finding::error("E0498", message)
+                .help("correct the clock, and move that file to another folder"));
+        }
+        let seconds = u64::try_from(now.saturating_sub(taken_at)).unwrap_or_default();
+        if seconds <= limit.0.as_secs() {
+            return Ok(());
+        }
+        Err(Finding::error("E0498", format!("{file} is {} old", age(seconds)))
+            .detail(format!("`--max-age` is {limit}"))
+            .help("take a backup, and check the job that should have taken one")
+            .help(
+                "if that cluster is gone, or has a new id, move its old backups to another folder",
+            ))
+    }
+}

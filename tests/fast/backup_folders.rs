@@ -1,0 +1,76 @@
+//! `backup verify` on a folder.
+
+use std::fs;
+
+use sha2::{Digest as _, Sha256};
+use tempfile::TempDir;
+
+use crate::packed::database;
+use crate::sessions::run;
+
+/// A folder with the backup `good`, and copies of it in `kept`.
+fn desk(names: &[&str]) -> TempDir {
+    let desk = tempfile::tempdir().unwrap();
+    let mut backup = database();
+    backup.extend(Sha256::digest(&backup));
+    fs::write(desk.path().join("good"), &backup).unwrap();
+    fs::create_dir(desk.path().join("kept")).unwrap();
+    for name in names {
+        fs::write(desk.path().join("kept").join(name), &backup).unwrap();
+    }
+    desk
+}
+
+/// Runs a script in which `verify` checks without the etcdutl of this machine.
+fn expect(desk: &TempDir, script: &str, exit: u8) -> String {
+    let verify =
+        r#"program=$(command -v etcdplan); verify() { PATH=/none "$program" backup verify "$@"; }"#;
+    let told = run(desk.path(), &format!("{verify}; {script}"));
+    assert!(told.ends_with(&format!("exit code {exit}\n\n")), "{told}");
+    told
+}
+
+#[test]
+fn the_newest_backup_of_each_cluster_is_checked() {
+    let newest = [
+        "eu-00000000000000aa-rev10-20200103T000000Z.db",
+        "eu-00000000000000bb-rev1-20200101T000000Z.db",
+        "eu-2-2020-01-01T000000Z.db",
+        "snapshot_2020-01-02.db",
+        "us-0bee6df1cc14a7d2.db",
+    ];
+    let others = [
+        "eu-00000000000000aa-rev9-20200102T000000Z.db",
+        "eu-2020-01-01T000000Z.db",
+        "snapshot_2020-01-01.db",
+        "us-2020-01-01T000000Z.db",
+        ".partial.db",
+        "notes.txt",
+    ];
+    let told = expect(&desk(&[&others[..], &newest].concat()), "verify kept", 0);
+    let checked: Vec<_> = told.lines().filter_map(|line| line.strip_prefix("kept/")).collect();
+    assert_eq!(checked, newest);
+}
+
+#[test]
+fn missing_old_and_damaged_backups_fail() {
+    let desk = desk(&[]);
+    let after = |change: &str, exit: u8| {
+        let told =
+            expect(&desk, &format!("{change}; verify kept --max-age 26h --metrics m.prom"), exit);
+        let metrics = fs::read_to_string(desk.path().join("m.prom")).unwrap();
+        let mut results = metrics.lines().filter(|line| line.starts_with("etcdplan_backup_ok{"));
+        assert_eq!(results.any(|line| line.ends_with(" 0")), exit == 1, "{metrics}");
+        told + &metrics
+    };
+    assert!(after("cp good kept/unusual", 1).contains("E0497"));
+    expect(&desk, "verify kept/unusual --max-age 26h", 0);
+    let old = after("cp good kept/eu-2020-01-01T000000Z.db", 1);
+    assert!(old.contains("days old") && old.contains("path=\"kept\"} 1577836800\n"), "{old}");
+    after("cp good kept/eu-$(date -u +%FT%H%M%SZ).db", 0);
+    after("cp good kept/us-2020-01-01T000000Z.db", 1);
+    after("mv kept/us-* .", 0);
+    assert!(after("cp good kept/eu-2999-01-01T000000Z.db", 1).contains("in the future"));
+    after("mv kept/eu-2999* .", 0);
+    after("echo damaged > kept/eu-0bee6df1cc14a7d2.db; touch -d '1 minute' kept/eu-0b*", 1);
+}
