@@ -14,6 +14,7 @@ mod explain;
 mod file;
 mod fleet;
 mod hosts;
+mod journals;
 mod live;
 mod output;
 mod plan;

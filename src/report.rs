@@ -27,6 +27,7 @@ mod overview;
 pub(crate) mod plan;
 mod recorded_settings;
 mod repeats;
+pub(crate) mod runs;
 mod settings;
 mod status;
 mod steps;

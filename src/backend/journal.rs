@@ -79,6 +79,21 @@ pub(crate) struct ShownLine {
     pub(crate) text: String,
     /// The plan that the line holds, as JSON.
     pub(crate) plan: Option<String>,
+    pub(crate) kind: LineKind,
+}
+
+/// What a line means for its run.
+#[derive(Debug)]
+pub(crate) enum LineKind {
+    Begin {
+        by: String,
+    },
+    Act(Box<Action>),
+    /// With the code of the first finding, if there is one.
+    End {
+        code: Option<String>,
+    },
+    Other,
 }
 
 impl Journal {
@@ -154,13 +169,22 @@ impl ShownLine {
     /// `None`: the line is damaged, or has another format.
     pub(crate) fn read(line: &str) -> Option<Self> {
         if let Ok(Remark { at, remark }) = serde_json::from_str(line) {
-            return Some(Self { at, text: remark, plan: None });
+            return Some(Self { at, text: remark, plan: None, kind: LineKind::Other });
         }
         let JournalEntry { at, fact } = serde_json::from_str(line).ok()?;
         // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.
         let beginning = serde_json::from_str::<Beginning<serde_yaml::Mapping>>(line).ok();
         let plan = beginning.map(|Beginning { begin: (_, plan), .. }| json::write(&plan));
-        Some(Self { at, text: fact.to_string(), plan })
+        let text = fact.to_string();
+        let kind = match fact {
+            Fact::Begin(by, _) => LineKind::Begin { by },
+            Fact::Act(action) => LineKind::Act(action.into()),
+            Fact::End(findings) => {
+                LineKind::End { code: findings.first().map(|finding| finding.code.to_string()) }
+            }
+            Fact::Script(_) | Fact::Answer(_) => LineKind::Other,
+        };
+        Some(Self { at, text, plan, kind })
     }
 }
 

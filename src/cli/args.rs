@@ -46,7 +46,7 @@ lists the members you want; etcdplan makes the changes one safe step at a time.
 
 <bold,green>Change</>  <cyan>plan</>      Show the steps that make the cluster match the topology file
         <cyan>apply</>     Perform a plan, one step at a time
-        <cyan>show</>      Show a saved plan, or the journal of an earlier apply
+        <cyan>show</>      Show a saved plan, or list and open earlier applies
         <cyan>validate</>  Check topology files without contacting a cluster
 <bold,green>Check</>   <cyan>status</>    Show the members, their health, and how many voters can fail
         <cyan>doctor</>    Find out why a cluster is slow, and what uses its space
@@ -101,7 +101,7 @@ pub(super) enum Command {
     Plan(Plan),
     /// Perform a plan, one step at a time
     Apply(Apply),
-    /// Show a saved plan, or the journal of an earlier apply
+    /// Show a saved plan, or list and open earlier applies
     Show(Show),
     /// Check topology files without contacting a cluster
     Validate(Validate),
@@ -183,8 +183,8 @@ impl Command {
 
 #[derive(Debug, Args)]
 pub(super) struct Show {
-    /// Saved plan, or the journal of an earlier apply
-    pub(super) plan: PathBuf,
+    /// Saved plan, journal, or id of an applied plan. If omitted, your runs on this machine are listed
+    pub(super) plan: Option<PathBuf>,
     #[command(flatten)]
     pub(super) output: Output,
 }

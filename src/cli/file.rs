@@ -227,6 +227,14 @@ pub(super) fn plan_view(path: &Path) -> Result<PlanView, Vec<Finding>> {
     })
 }
 
+/// Reads the plan that a line of a journal holds.
+pub(super) fn plan_of_journal(text: &str) -> Result<PlanView, Vec<Finding>> {
+    if format1::is_format_of(text) {
+        return Ok(PlanView::from(&format1::SavedPlan::from_journal(text)?));
+    }
+    Ok(Document::from_json(text)?.into())
+}
+
 fn read_plan<T>(
     path: &Path,
     parse: impl FnOnce(&str) -> Result<T, Vec<Finding>>,

@@ -1,26 +1,65 @@
-//! `etcdplan show`: a saved plan, even a stale or applied one, or the journal of a run.
+//! `etcdplan show`: a saved plan, even a stale or applied one, the journal of a run, or the list of runs.
 
-use crate::backend::journal::ShownLine;
-use crate::base::finding::Finding;
+use std::path::Path;
+
+use serde_json::json;
+
+use crate::backend::journal::{self, LineKind, ShownLine};
+use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::cli::args::{Format, Show};
 use crate::cli::console::Console;
 use crate::cli::output::Results;
 use crate::cli::plan::{fail, print};
-use crate::cli::{Exit, file};
+use crate::cli::{Exit, file, journals};
 use crate::compat::format1;
 use crate::plan::document::Document;
-use crate::report::{PlanView, counted};
+use crate::report::runs::{PastRun, restart_line};
+use crate::report::{OUTPUT_VERSION, PlanView, counted};
 
 pub(super) fn run(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
-    if args.plan.extension().is_some_and(|end| end == "jsonl") {
-        journal(args, console)
+    let Some(path) = &args.plan else { return list(args, console) };
+    let name = path.to_string_lossy();
+    if journals::is_journal(path) {
+        journal(path, args, console)
+    } else if !path.exists() && name.chars().all(|digit| digit.is_ascii_hexdigit()) {
+        journal(&journals::find(&name.to_ascii_lowercase())?, args, console)
     } else {
-        plan(file::plan_view(&args.plan), args, console)
+        plan(path, file::plan_view(path), args, console)
     }
 }
 
+/// Lists the runs, the newest last. A damaged journal does not hide the others.
+fn list(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
+    if !matches!(args.output.format, Format::Text | Format::Json) || !args.output.write.is_empty() {
+        let message = "the list of runs is printed as text or JSON: for other formats, name a plan";
+        return Err(Finding::error("E0001", message).into());
+    }
+    let mut runs = Vec::new();
+    for path in journals::all()? {
+        // A run that did not get the lock leaves an empty journal.
+        if path.metadata().is_ok_and(|file| file.len() == 0) {
+            continue;
+        }
+        match journals::runs(&path) {
+            Ok(more) => runs.extend(more),
+            Err(why) => console.report(&[Finding { severity: Severity::Warning, ..why }]),
+        }
+    }
+    runs.sort_by(|one, other| one.started_at.cmp(&other.started_at));
+    if args.output.format == Format::Json {
+        let document = json!({ "formatVersion": OUTPUT_VERSION, "runs": runs });
+        return console.print_json(&format!("{document:#}\n"));
+    }
+    if runs.is_empty() {
+        console.note(format!("No run is recorded in `{}`.", journal::folder()?.display()));
+        return Ok(Exit::Done);
+    }
+    console.print(&PastRun::table(&runs))
+}
+
 fn plan(
+    path: &Path,
     saved: Result<PlanView, Vec<Finding>>,
     args: &Show,
     console: Console,
@@ -30,26 +69,20 @@ fn plan(
             Results::from(saved.clone()).write(&args.output)?;
             print(saved, args.output.format, args.output.verbose, console)
         }
-        Err(findings) => fail(&args.plan, &findings, args.output.format, console),
+        Err(findings) => fail(path, &findings, args.output.format, console),
     }
 }
 
 /// As text, a journal is its entries. In any other format, it is the plan that it holds.
-fn journal(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
-    let file::Journal { lines, unreadable } = file::journal(&args.plan)?;
+fn journal(path: &Path, args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
+    let file::Journal { lines, unreadable } = file::journal(path)?;
     let is_text = args.output.format == Format::Text;
     let asks_for_plan = !is_text || args.output.verbose || !args.output.write.is_empty();
     let exit = match lines.iter().rev().find_map(|line| line.plan.as_deref()) {
         // Entries of format 1 refer to the steps of their plan, so it is always shown.
-        Some(text) if format1::is_format_of(text) => {
-            let saved = format1::SavedPlan::from_journal(text).map_err(Vec::from);
-            plan(saved.map(|saved| PlanView::from(&saved)), args, console)?
+        Some(text) if asks_for_plan || format1::is_format_of(text) => {
+            plan(path, file::plan_of_journal(text), args, console)?
         }
-        Some(text) if asks_for_plan => plan(
-            Document::from_json(text).map(|document| PlanView::from(&document)),
-            args,
-            console,
-        )?,
         _ if is_text => Exit::Done,
         _ => {
             let message = "`--format` is for plans, and this journal holds none";
@@ -61,7 +94,7 @@ fn journal(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
     }
     if let Some(first) = unreadable.first() {
         let count = counted(unreadable.len(), "line");
-        let message = format!("cannot read {count} of `{}`", args.plan.display());
+        let message = format!("cannot read {count} of `{}`", path.display());
         console
             .report(&[Finding::warning("W0412", message).detail(format!("first: line {first}"))]);
     }
@@ -69,6 +102,14 @@ fn journal(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
 }
 
 fn entries(lines: &[ShownLine]) -> String {
-    let entries: Vec<_> = lines.iter().map(|line| format!("{}  {}", line.at, line.text)).collect();
+    let plan = lines.iter().find_map(|line| Document::from_json(line.plan.as_deref()?).ok());
+    let entry = |line: &ShownLine| {
+        let restart = match (&line.kind, &plan) {
+            (LineKind::Act(action), Some(plan)) => restart_line(plan, action),
+            _ => None,
+        };
+        format!("{}  {}", line.at, restart.as_ref().unwrap_or(&line.text))
+    };
+    let entries: Vec<_> = lines.iter().map(entry).collect();
     entries.join("\n").lines().map(|line| Text::from(line).as_str().to_owned() + "\n").collect()
 }

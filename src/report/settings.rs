@@ -61,7 +61,7 @@ pub(super) fn notes(plan: &Document) -> Vec<String> {
 
 /// What a start may do to its member's settings, besides the name and URLs that the table of members shows. It names
 /// no value, because nothing can tell for sure which values are secret.
-fn possible_change(plan: &Document, step: &Step) -> Option<String> {
+pub(super) fn possible_change(plan: &Document, step: &Step) -> Option<String> {
     let topology = &plan.topology;
     if !step.op().starts() || plan.is_reboot(step) {
         return None;

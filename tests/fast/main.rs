@@ -38,6 +38,7 @@ mod new_clusters;
 mod oracle;
 mod packed;
 mod parsers;
+mod past_runs;
 mod plans;
 mod raft;
 mod read_back;

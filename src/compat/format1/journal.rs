@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::backend::journal::ShownLine;
+use crate::backend::journal::{LineKind, ShownLine};
 use crate::cluster::member::MemberId;
 use crate::compat::format1::plan::StepId;
 
@@ -64,9 +64,15 @@ pub(crate) fn journal_line(line: &str) -> Option<ShownLine> {
         Entry::Stopped { code, reason } => format!("{code}: {reason}"),
         Entry::Complete => "every step is done".to_owned(),
     };
+    let kind = match &entry {
+        Entry::Begun { by, .. } => LineKind::Begin { by: by.clone() },
+        Entry::Stopped { code, .. } => LineKind::End { code: Some(code.clone()) },
+        Entry::Complete => LineKind::End { code: None },
+        Entry::Intent { .. } | Entry::Outcome { .. } => LineKind::Other,
+    };
     let plan = match entry {
         Entry::Begun { plan, .. } => plan.map(|plan| plan.to_string()),
         _ => None,
     };
-    Some(ShownLine { at, text, plan })
+    Some(ShownLine { at, text, plan, kind })
 }

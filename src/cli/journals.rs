@@ -1,0 +1,69 @@
+//! The journals on this machine, and the runs that they record.
+
+use std::path::{Path, PathBuf};
+
+use crate::backend::journal::{self, LineKind};
+use crate::base::finding::{Finding, code};
+use crate::cli::file::{self, unreadable};
+use crate::report::runs::{PastRun, RunResult};
+use crate::storage::entries;
+
+/// The journals of all clusters.
+pub(super) fn all() -> Result<Vec<PathBuf>, Finding> {
+    let list = |folder: &Path| entries(folder).map_err(|error| unreadable(folder, &error));
+    let mut journals = Vec::new();
+    for cluster in list(&journal::folder()?)?.iter().filter(|path| path.is_dir()) {
+        journals.extend(list(cluster)?.into_iter().filter(|path| is_journal(path)));
+    }
+    journals.sort();
+    Ok(journals)
+}
+
+pub(super) fn is_journal(path: &Path) -> bool {
+    path.extension().is_some_and(|end| end == "jsonl")
+}
+
+/// The journal of the plan whose id begins like this.
+pub(super) fn find(id: &str) -> Result<PathBuf, Finding> {
+    let mut found = all()?;
+    found.retain(|path| plan_id(path).starts_with(id));
+    let message = match found.as_slice() {
+        [only] => return Ok(only.clone()),
+        [] => format!(
+            "`{id}` is neither a file nor the id of a plan that you have applied on this machine"
+        ),
+        _ => format!("the ids of several plans begin with `{id}`"),
+    };
+    Err(Finding::error("E0449", message)
+        .details(found.iter().map(|path| path.display()))
+        .help("list the runs with their ids: `etcdplan show`"))
+}
+
+/// The runs in a journal. A plan that was continued has several.
+pub(super) fn runs(path: &Path) -> Result<Vec<PastRun>, Finding> {
+    let lines = file::journal(path)?.lines;
+    let plan = lines.iter().find_map(|line| file::plan_of_journal(line.plan.as_deref()?).ok());
+    let mut runs = Vec::new();
+    for line in lines {
+        match line.kind {
+            LineKind::Begin { by } => {
+                runs.push(PastRun::new(line.at, by, plan_id(path), plan.as_ref()))
+            }
+            LineKind::End { code } => {
+                let Some(run) = runs.last_mut() else { continue };
+                run.result = match code.as_deref() {
+                    None => RunResult::Done,
+                    Some(code::INTERRUPTED | code::STOPPED_AS_ASKED) => RunResult::Stopped,
+                    Some(_) => RunResult::Incomplete,
+                };
+                run.code = code;
+            }
+            LineKind::Act(_) | LineKind::Other => {}
+        }
+    }
+    Ok(runs)
+}
+
+fn plan_id(journal: &Path) -> String {
+    journal.file_stem().unwrap_or_default().to_string_lossy().into_owned()
+}

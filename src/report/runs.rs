@@ -1,0 +1,192 @@
+//! Earlier runs: who has changed which cluster, and how.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use crate::cluster::action::Action;
+use crate::cluster::op::Op;
+use crate::plan::Step;
+use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+use crate::report::aligned::aligned;
+use crate::report::plan::CLUSTER;
+use crate::report::settings::possible_change;
+use crate::report::text::paint;
+use crate::report::{Column, Depth, PlanView, Row, Section, Sign, bare};
+
+/// One `apply`, as its journal has it.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct PastRun {
+    pub started_at: String,
+    by: String,
+    #[serde(rename = "planID")]
+    plan_id: String,
+    /// `None`, like the change, if the plan cannot be read.
+    cluster: Option<String>,
+    change: Option<String>,
+    pub result: RunResult,
+    /// The code of the finding with which it has ended.
+    pub code: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum RunResult {
+    Done,
+    /// By Ctrl-C or `--until`.
+    Stopped,
+    /// It has failed, or has left work for a person.
+    Incomplete,
+    /// The journal has no end.
+    Unknown,
+}
+
+impl PastRun {
+    pub(crate) fn new(
+        started_at: String,
+        by: String,
+        plan_id: String,
+        plan: Option<&PlanView>,
+    ) -> Self {
+        let cluster = plan.and_then(|plan| Some(plan.report().fact(CLUSTER)?.to_owned()));
+        let change = plan.map(|plan| match plan {
+            PlanView::Current(plan) => change(plan),
+            PlanView::Format1(plan) => bare(&plan.report.headline),
+        });
+        Self { started_at, by, plan_id, cluster, change, result: RunResult::Unknown, code: None }
+    }
+
+    /// One line for each run, however long, so that `grep` finds all of it.
+    pub(crate) fn table(runs: &[Self]) -> String {
+        let headings = ["time", "plan", "user", "cluster", "result", "change"];
+        let rows = [Row::new(Sign::Same, headings)].into_iter().chain(runs.iter().map(Self::row));
+        let columns = headings.map(Column::Text).into();
+        let section =
+            Section { title: "Runs", depth: Depth::Normal, columns, rows: rows.collect() };
+        let lines = aligned(&section, usize::MAX, paint).into_iter().skip(1).flatten();
+        lines.map(|line| line.trim_start().to_owned() + "\n").collect()
+    }
+
+    fn row(&self) -> Row {
+        let result = match self.result {
+            RunResult::Done => "done",
+            RunResult::Stopped => "stopped",
+            RunResult::Incomplete => {
+                &format!("incomplete: {}", self.code.as_deref().unwrap_or_default())
+            }
+            RunResult::Unknown => "killed or running",
+        };
+        let user = self.by.split(" (process ").next().unwrap_or_default();
+        let [cluster, change] =
+            [&self.cluster, &self.change].map(|text| text.as_deref().unwrap_or("unknown"));
+        Row::new(
+            Sign::Same,
+            [self.started_at.as_str(), &self.plan_id, user, cluster, result, change],
+        )
+    }
+}
+
+/// The line for a restart in a journal. `None`: the action is no restart of this plan.
+pub(crate) fn restart_line(plan: &Document, action: &Action) -> Option<String> {
+    let step = plan.steps.iter().find(|step| step.action == *action && step.op().restarts())?;
+    Some(clause(plan, verb(plan, step)?, &[step]))
+}
+
+/// `add m4; remove m1`
+fn change(plan: &Document) -> String {
+    match plan.purpose() {
+        Purpose::Bootstrap => return "create the cluster".to_owned(),
+        Purpose::Destroy => return "destroy the cluster".to_owned(),
+        Purpose::RollBack => return "roll back to a backup".to_owned(),
+        Purpose::Recovery => return "recover the quorum".to_owned(),
+        Purpose::Change | Purpose::Upkeep => {}
+    }
+    let mut groups: Vec<(&str, Vec<&Step>)> = Vec::new();
+    for step in &plan.steps {
+        let Some(verb) = verb(plan, step) else { continue };
+        match groups.iter_mut().find(|(known, _)| *known == verb) {
+            Some((_, steps)) => steps.push(step),
+            None => groups.push((verb, vec![step])),
+        }
+    }
+    if groups.is_empty() {
+        return "finish an earlier apply".to_owned();
+    }
+    let clauses: Vec<_> = groups.iter().map(|(verb, steps)| clause(plan, verb, steps)).collect();
+    clauses.join("; ")
+}
+
+/// `None`: the step only serves another one.
+fn verb(plan: &Document, step: &Step) -> Option<&'static str> {
+    let is_there = step.member_id.is_some();
+    Some(match step.op() {
+        Op::AddLearner { .. } => "add",
+        Op::Remove => "remove",
+        Op::Promote if is_there => "promote",
+        Op::Start { .. } if is_there => "start",
+        Op::Restart { .. } if plan.is_reboot(step) => "reboot the host of",
+        Op::Restart { .. } => "restart",
+        Op::MoveData { .. } => "move",
+        Op::UpdatePeerUrls { .. } => "set the peer URLs of",
+        Op::Defragment { .. } => "defragment",
+        Op::Compact { .. } => "compact the history",
+        Op::Disarm { .. } => "disarm an alarm",
+        Op::EnableDowngrade { .. } => "begin a downgrade",
+        Op::CancelDowngrade => "cancel the downgrade",
+        _ => return None,
+    })
+}
+
+/// `restart m1, m2 (etcd 3.5.30 to 3.6.5)`
+fn clause(plan: &Document, verb: &str, steps: &[&Step]) -> String {
+    let is_of_cluster = |op: Op<'_>| {
+        op.controls_downgrade() || matches!(op, Op::Compact { .. } | Op::Disarm { .. })
+    };
+    if steps.iter().any(|step| is_of_cluster(step.op())) {
+        return verb.to_owned();
+    }
+    let joined = |words: BTreeSet<String>| Vec::from_iter(words).join(", ");
+    // A step names a member by its id if its successor has the same name.
+    let name =
+        |step: &&Step| match step.member_id.and_then(|id| plan.base.member(id)?.name.as_ref()) {
+            Some(name) => name.to_string(),
+            None => step.action.member.to_string(),
+        };
+    let members = joined(steps.iter().map(name).collect());
+    let restarts = steps.iter().filter(|step| step.op().restarts());
+    match joined(restarts.flat_map(|step| effects(plan, step)).collect()).as_str() {
+        "" => format!("{verb} {members}"),
+        effects => format!("{verb} {members} ({effects})"),
+    }
+}
+
+/// The version and the settings that a restart brings. A plan holds no secret values.
+fn effects(plan: &Document, step: &Step) -> Vec<String> {
+    let mut effects = Vec::new();
+    let on_hosts = plan.settings().unwrap_or_default().iter();
+    for change in
+        on_hosts.filter(|own| own.member == step.action.member).flat_map(|own| &own.changes)
+    {
+        effects
+            .extend(change.new_line().or_else(|| Some(format!("without {}", change.old_line()?))));
+    }
+    if effects.is_empty() {
+        effects.extend(plan.changed_settings(step).iter().map(|change| match change.to.as_str() {
+            "" => format!("without {}", change.key),
+            value => format!("{}={value}", change.key),
+        }));
+    }
+    let has_settings = plan.entry_for(step).is_some_and(|entry| !entry.host.env.is_empty());
+    if effects.is_empty() && has_settings && plan.settings_base().is_none() {
+        effects.extend(possible_change(plan, step).map(|words| bare(&words.into())));
+    }
+    let old = step.member_id.and_then(|id| plan.base.member(id)?.version);
+    match (old, step.op().started_version(plan.topology.cluster.version)) {
+        (Some(old), Some(new)) if old != new => effects.push(format!("etcd {old} to {new}")),
+        (None, Some(new)) => effects.push(format!("etcd {new}")),
+        _ => {}
+    }
+    effects
+}
