@@ -3,6 +3,7 @@
 //! Every command is a function `run(args, console) -> Result<Exit, Vec<Finding>>`. What it returns as
 //! an error is printed, and decides the exit code.
 
+mod advice;
 mod apply;
 mod args;
 mod backup;
@@ -48,7 +49,7 @@ use console::Console;
 pub fn main() -> ExitCode {
     // Installed completion scripts of the first release ask the program on every TAB.
     clap_complete::CompleteEnv::with_factory(Cli::command).var("ETCDPLAN_COMPLETE").complete();
-    let mut console = Console::new();
+    let mut console = Console::new(advice::complete);
     let ended = match Cli::try_parse() {
         Ok(cli) => {
             console::use_colour(cli.color);

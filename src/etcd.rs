@@ -316,7 +316,7 @@ fn with_timeout<T>(
 ) -> Pin<Box<impl Future<Output = Result<T, Error>>>> {
     Box::pin(async move {
         timeout(limit, answer).await.unwrap_or_else(|_| {
-            let message = format!("no answer within {}", TimeSpan(limit));
+            let message = format!("no answer within {}", TimeSpan::rounded(limit));
             Err(Error::GRpcStatus(Status::deadline_exceeded(message)))
         })
     })

@@ -30,6 +30,15 @@ pub struct Journal {
     unclear: Vec<Fact>,
     /// When an earlier run has done every step.
     finished_at: Option<String>,
+    /// `None` for a run that a program has started through the library.
+    pub(crate) invocation: Option<Invocation>,
+}
+
+/// The command that continues a run, and where it was typed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Invocation {
+    pub command: String,
+    pub directory: String,
 }
 
 /// A line of a journal.
@@ -63,6 +72,8 @@ pub enum Fact {
 struct Beginning<P> {
     at: String,
     begin: (String, P),
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    invocation: Option<Invocation>,
 }
 
 /// A description of work that is not an action of the plan.
@@ -87,6 +98,7 @@ pub(crate) struct ShownLine {
 pub(crate) enum LineKind {
     Begin {
         by: String,
+        invocation: Option<Invocation>,
     },
     Act(Box<Action>),
     /// With the code of the first finding, if there is one.
@@ -119,7 +131,13 @@ impl Journal {
         };
         let (file, earlier) = open().map_err(|error| unwritten(&path, &error))?;
         let end = earlier.into_iter().find(|entry| entry.fact == Fact::End(Vec::new()));
-        Ok(Self { path, file, unclear: Vec::new(), finished_at: end.map(|entry| entry.at) })
+        Ok(Self {
+            path,
+            file,
+            unclear: Vec::new(),
+            finished_at: end.map(|entry| entry.at),
+            invocation: None,
+        })
     }
 
     /// When an earlier run on this machine has finished the plan.
@@ -142,7 +160,11 @@ impl Journal {
 
     /// Writes who starts or resumes a plan.
     pub(crate) fn begin(&mut self, by: &str, plan: &Document) -> Result<(), Finding> {
-        self.append(&Beginning { at: now(), begin: (by.to_owned(), plan) })
+        self.append(&Beginning {
+            at: now(),
+            begin: (by.to_owned(), plan),
+            invocation: self.invocation.clone(),
+        })
     }
 
     /// Writes what is done besides the actions.
@@ -174,10 +196,11 @@ impl ShownLine {
         let JournalEntry { at, fact } = serde_json::from_str(line).ok()?;
         // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.
         let beginning = serde_json::from_str::<Beginning<serde_yaml::Mapping>>(line).ok();
+        let invocation = beginning.as_ref().and_then(|line| line.invocation.clone());
         let plan = beginning.map(|Beginning { begin: (_, plan), .. }| json::write(&plan));
         let text = fact.to_string();
         let kind = match fact {
-            Fact::Begin(by, _) => LineKind::Begin { by },
+            Fact::Begin(by, _) => LineKind::Begin { by, invocation },
             Fact::Act(action) => LineKind::Act(action.into()),
             Fact::End(findings) => {
                 LineKind::End { code: findings.first().map(|finding| finding.code.to_string()) }

@@ -30,6 +30,14 @@ impl TimeSpan {
     pub const fn minutes<const N: u64>() -> Self {
         Self(Duration::from_secs(60 * N))
     }
+
+    /// A measured time, as people say it: `200ms`, `9s`, `1m 3s`.
+    pub(crate) fn rounded(time: Duration) -> Self {
+        Self(match time.as_secs() {
+            0 => Duration::from_millis(((time.subsec_millis() + 5) / 10 * 10).into()),
+            _ => Duration::from_secs(time.saturating_add(Duration::from_millis(500)).as_secs()),
+        })
+    }
 }
 
 /// The current time as written in documents: UTC, RFC 3339, whole seconds.

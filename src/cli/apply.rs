@@ -24,7 +24,7 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::plan::{plan_file, print, request};
 use crate::cli::progress::ProgressView;
-use crate::cli::{Exit, block_on};
+use crate::cli::{Exit, advice, block_on};
 use crate::etcd::Cluster;
 use crate::gather::planning::EvidenceFlags;
 use crate::machines::Machines;
@@ -73,6 +73,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
 fn read_input(args: &Apply) -> Result<(Wanted, Input), Vec<Finding>> {
     if let Some(path) = &args.plan {
         let plan = file::plan(path)?;
+        advice::set_file_of_plan(&plan.source.file);
         return Ok((Wanted::of_plan(&plan)?, Input::SavedPlan(plan.into())));
     }
     let wanted = file::topology(args.file.as_deref().unwrap_or("-".as_ref()))?;
@@ -122,7 +123,8 @@ async fn perform(
     let interrupts = count_interrupts(console)?;
     let mut progress = ProgressView::new(plan, interrupts.clone(), console);
     progress.pauses = args.pause;
-    let journal = Journal::open(&journal::folder()?, plan)?;
+    let mut journal = Journal::open(&journal::folder()?, plan)?;
+    journal.invocation = advice::invocation();
     let mut access = Access { cluster, machines, lock, journal, interrupts };
 
     let end = run_session(plan, options, &flags, &mut access, &mut progress).await;

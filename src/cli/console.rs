@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anstyle::AnsiColor;
 use serde_json::json;
 use terminal_size::{Width, terminal_size_of};
+use textwrap::{Options, WordSeparator, WordSplitter};
 
 use crate::base::finding::Finding;
 use crate::base::text::{Style, Text, acts, escaped};
@@ -36,10 +37,12 @@ pub(super) struct Console {
     pub(super) is_quiet: bool,
     /// Whether findings are printed as JSON.
     pub(super) reports_json: bool,
+    /// Makes the commands in a help ready to be pasted.
+    pub(super) complete_help: fn(&mut [Finding]),
 }
 
 impl Console {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(complete_help: fn(&mut [Finding])) -> Self {
         let is_ci = env::var("CI").is_ok_and(|ci| !matches!(&*ci, "" | "0" | "false"));
         let is_dumb = env::var("TERM").is_ok_and(|terminal| terminal == "dumb");
         let is_watched = io::stderr().is_terminal() && !is_ci;
@@ -48,6 +51,7 @@ impl Console {
             can_redraw: is_watched && !is_dumb,
             is_quiet: false,
             reports_json: false,
+            complete_help,
         }
     }
 
@@ -108,12 +112,11 @@ impl Console {
         }
     }
 
-    /// Draws a line that the next one replaces. It leaves room for the `^C` of the terminal.
+    /// Draws a line that the next one replaces. A long one is wrapped, with room for the `^C` of the terminal.
     pub(super) fn redraw(self, line: &str) {
         if self.can_redraw {
-            let line: String = line.chars().take(columns().saturating_sub(3)).collect();
-            // Bypass `anstream`, which would treat this escape sequence as a colour.
-            let _ = io::stderr().write_all(format!("\r\x1b[K{line}").as_bytes());
+            // Bypass `anstream`, which would treat these escape sequences as colours.
+            let _ = io::stderr().write_all(redrawn(line, columns().saturating_sub(3)).as_bytes());
         }
     }
 
@@ -123,13 +126,14 @@ impl Console {
         if self.reports_json && !findings.is_empty() {
             write_stderr(&format!("{:#}\n", json!({ "diagnostics": diagnostics(findings) })));
         } else {
-            write_stderr(&Self::drawn(findings));
+            write_stderr(&self.drawn(findings));
         }
     }
 
     /// Findings as text, for the width of the terminal.
-    pub(super) fn drawn(findings: &[Finding]) -> String {
-        let findings = without_repeats(findings);
+    pub(super) fn drawn(self, findings: &[Finding]) -> String {
+        let mut findings = without_repeats(findings);
+        (self.complete_help)(&mut findings);
         findings.iter().map(|finding| diagnostic::draw(finding, columns().min(WIDTH))).collect()
     }
 
@@ -189,6 +193,16 @@ pub(super) fn paint(text: &Text) -> String {
     })
 }
 
+/// Erases from the cursor's row downwards, and returns to that row, so that the next call erases all of this line.
+fn redrawn(line: &str, width: usize) -> String {
+    let options = Options::new(width)
+        .subsequent_indent("        ")
+        .word_separator(WordSeparator::AsciiSpace)
+        .word_splitter(WordSplitter::NoHyphenation);
+    let rows = textwrap::wrap(line, options);
+    format!("\r\x1b[J{}{}", rows.join("\r\n"), "\x1b[A".repeat(rows.len().saturating_sub(1)))
+}
+
 /// The width of the terminal.
 fn columns() -> usize {
     terminal_size_of(io::stderr()).map_or(WIDTH, |(Width(columns), _)| columns.max(20).into())
@@ -197,4 +211,18 @@ fn columns() -> usize {
 fn write_stderr(text: &str) {
     // If standard error is closed, the failure cannot be reported anywhere.
     let _ = anstream::stderr().write_all(text.as_bytes());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reason_for_a_wait_is_not_cut_off() {
+        assert_eq!(redrawn("", 40), "\r\x1b[J");
+        assert_eq!(
+            redrawn("  1  waiting: cannot reach https://etcd-1.example:2379", 40),
+            "\r\x1b[J  1  waiting: cannot reach\r\n        https://etcd-1.example:2379\x1b[A"
+        );
+    }
 }

@@ -10,6 +10,7 @@ use tempfile::NamedTempFile;
 
 use crate::backend::journal::ShownLine;
 use crate::base::finding::Finding;
+use crate::base::finding::code::NOT_A_PLAN;
 use crate::base::json;
 use crate::base::text::sha256;
 use crate::cli::console::Console;
@@ -20,7 +21,7 @@ use crate::machines::Machines;
 use crate::plan::Source;
 use crate::plan::document::Document;
 use crate::plan::request::{Request, Task};
-use crate::report::PlanView;
+use crate::report::{PlanView, commands};
 use crate::topology::{
     self, Contents, ExtraPolicy, Hooks, SharedFiles, SshAccess, Topology, TopologyFile,
 };
@@ -92,8 +93,10 @@ impl Wanted {
             if plan.is_recovery() {
                 return changed.help("plan the recovery again: `etcdplan recover`");
             }
-            changed
-                .help(format!("apply the file as it is now: `etcdplan apply -f {}`", source.file))
+            changed.help(format!(
+                "apply the file as it is now: `etcdplan apply -f {}`",
+                shell_words::quote(&source.file)
+            ))
         });
         let secrets = now.and_then(Result::ok).map(|now| now.secrets).unwrap_or_default();
         if let Some(name) = secret::first_withheld(&secrets.reveal_all(&topology)) {
@@ -165,8 +168,9 @@ fn parse_contents(
     extended: &mut ExtendedFiles,
 ) -> Result<Contents<Wanted>, Vec<Finding>> {
     if is_plan(bytes) {
+        let plan = shell_words::quote(file);
         return Err(Finding::error("E0109", format!("`{file}` is a saved plan"))
-            .help("show it, or apply it: `etcdplan show PLAN`, `etcdplan apply PLAN`")
+            .help(format!("show it, or apply it: `etcdplan show {plan}`, `etcdplan apply {plan}`"))
             .into());
     }
     let TopologyFile { mut topology, extra_policy, hooks, access, warnings } =
@@ -240,7 +244,15 @@ fn read_plan<T>(
     parse: impl FnOnce(&str) -> Result<T, Vec<Finding>>,
 ) -> Result<T, Vec<Finding>> {
     let about = |finding: Finding| finding.detail(path.display());
-    parse(&text(path)?).map_err(|findings| findings.into_iter().map(about).collect())
+    parse(&text(path)?).map_err(|mut findings| {
+        // Only this finding supposes that the path names a topology file.
+        if let [only] = findings.as_slice()
+            && only.code == NOT_A_PLAN
+        {
+            commands::complete(&mut findings, &path.to_string_lossy(), &[]);
+        }
+        findings.into_iter().map(about).collect()
+    })
 }
 
 /// Reads a journal. A crash may have cut a line anywhere, even inside a character.

@@ -46,8 +46,8 @@ pub(super) fn runs(path: &Path) -> Result<Vec<PastRun>, Finding> {
     let mut runs = Vec::new();
     for line in lines {
         match line.kind {
-            LineKind::Begin { by } => {
-                runs.push(PastRun::new(line.at, by, plan_id(path), plan.as_ref()))
+            LineKind::Begin { by, .. } => {
+                runs.push(PastRun::new(line.at, by, plan_id(path), plan.as_ref()));
             }
             LineKind::End { code } => {
                 let Some(run) = runs.last_mut() else { continue };
@@ -64,6 +64,6 @@ pub(super) fn runs(path: &Path) -> Result<Vec<PastRun>, Finding> {
     Ok(runs)
 }
 
-fn plan_id(journal: &Path) -> String {
+pub(super) fn plan_id(journal: &Path) -> String {
     journal.file_stem().unwrap_or_default().to_string_lossy().into_owned()
 }

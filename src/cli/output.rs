@@ -3,9 +3,9 @@
 use anstream::adapter::strip_str;
 
 use crate::base::finding::Finding;
-use crate::cli::args::{Format, Output, OutputFile};
-use crate::cli::file;
-use crate::report::{self, Depth, PlanView, Planned};
+use crate::cli::args::{Format, Output, OutputFile, connection_flags};
+use crate::cli::{advice, file};
+use crate::report::{self, Depth, PlanView, Planned, Report};
 
 /// The results of planning one or more files.
 #[derive(Default)]
@@ -40,7 +40,8 @@ impl Results {
     pub(super) fn render(&self, format: Format, is_verbose: bool) -> String {
         let depth = if is_verbose { Depth::Verbose } else { Depth::Normal };
         let files = self.files.as_slice();
-        let (plans, reports) = (files.iter().flatten(), files.iter().map(report::of_file));
+        let plans = files.iter().flatten();
+        let reports = files.iter().map(|file| report_for(file, format, depth));
         let is_many = self.is_for_many || files.len() > 1;
         match format {
             Format::Json if files.len() == 1 => plans.map(PlanView::json).collect(),
@@ -73,4 +74,19 @@ impl Results {
         }
         Ok(())
     }
+}
+
+fn report_for(file: &Planned, format: Format, depth: Depth) -> Report {
+    let mut report = report::of_file(file);
+    if let (Ok(plan), Depth::Verbose) = (file, depth) {
+        report.notes.extend(plan.routine_notes());
+    }
+    if format == Format::Text {
+        report.complete_commands(&connection_flags());
+        advice::complete(&mut report.findings);
+    } else {
+        // A comment or a page is read elsewhere, where the logins and journals of this machine mean nothing.
+        report.complete_commands(&[]);
+    }
+    report
 }

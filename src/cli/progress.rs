@@ -265,7 +265,7 @@ impl ProgressView {
             let signs = if is_unicode() { "⠋⠙⠸⠴⠦⠇" } else { "|/-\\" };
             let turn = usize::try_from(time.as_millis() / 100).unwrap_or_default();
             let sign = signs.chars().cycle().nth(turn % 12).unwrap_or_default();
-            let (step, time) = (self.step(), rounded(time));
+            let (step, time) = (self.step(), TimeSpan::rounded(time));
             return self.console.redraw(&format!("  {sign} {step}  {reason:20}   {time}"));
         }
         let is_due = self.logged.is_none_or(|logged| logged.elapsed() > LOG_INTERVAL);
@@ -278,7 +278,7 @@ impl ProgressView {
     /// Reports the current step as done. An earlier run or an election may have left nothing to do.
     fn finish(&mut self) {
         let time = match self.began.take() {
-            Some(began) => rounded(began.elapsed()).to_string(),
+            Some(began) => TimeSpan::rounded(began.elapsed()).to_string(),
             None => "nothing to do".to_owned(),
         };
         // A member needs a moment to apply its own promotion. If the quorum does not return, the next wait reports
@@ -331,12 +331,4 @@ pub(super) fn in_words(standing: Standing) -> String {
         ..0 => format!("{voters}, no quorum"),
         more => format!("{voters}, can lose {more}"),
     }
-}
-
-/// `200ms`, `9s`, `1m 3s`
-fn rounded(time: Duration) -> TimeSpan {
-    TimeSpan(match time.as_secs() {
-        0 => Duration::from_millis((time.subsec_millis() / 10 * 10).into()),
-        seconds => Duration::from_secs(seconds),
-    })
 }

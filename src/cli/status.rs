@@ -14,10 +14,12 @@ use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
 use crate::cli::file::Wanted;
 use crate::cli::fleet::{self, Fleet, FleetFile};
-use crate::cli::{Exit, block_on, file, hosts, until_interrupted};
+use crate::cli::{Exit, advice, block_on, file, hosts, until_interrupted};
 use crate::etcd::Cluster;
 use crate::gather::status::examine;
-use crate::report::{Depth, FileStatus, HostStatus, OUTPUT_VERSION, Status, diagnostics, text};
+use crate::report::{
+    self, Depth, FileStatus, HostStatus, OUTPUT_VERSION, Status, diagnostics, text,
+};
 use crate::topology;
 
 pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -70,7 +72,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         }
         console.report(status.data.warning().as_slice());
         match args.format {
-            StatusFormat::Text => console.print(&text(&status.report(), Depth::Normal))?,
+            StatusFormat::Text => console.print(&as_text(&status))?,
             StatusFormat::Json => console.print_json(&json::write(&status.document()))?,
             // `status > new && mv new old` must publish the metrics of an unhealthy cluster, too.
             StatusFormat::Prometheus => {
@@ -100,8 +102,11 @@ fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Findi
     match args.format {
         StatusFormat::Text => {
             console.print(&FileStatus::table(&all))?;
-            if worst != Exit::Done {
-                console.note("For the details of a cluster: `etcdplan status -f FILE`");
+            let is_unwell =
+                |file: &&FileStatus| file.status.as_ref().map_or(Exit::Error, exit) != Exit::Done;
+            if let Some(FileStatus { file, .. }) = all.iter().find(is_unwell) {
+                let command = args::command_line(&["status", "-f", file], &["file", "recursive"]);
+                console.note(format!("For the details of a cluster: {}", report::code(command)));
             }
         }
         StatusFormat::Json => {
@@ -142,6 +147,18 @@ fn add_duplicates(all: &mut [FileStatus], files: &[&FleetFile], fleet: &Fleet) {
             Ok(Status { findings, .. }) | Err(findings) => findings.push(finding),
         }
     }
+}
+
+fn as_text(status: &Status) -> String {
+    let mut report = status.report();
+    advice::complete(&mut report.findings);
+    if let Some(last) = &status.live.last_apply
+        && !last.finished
+        && let Some(command) = advice::command_of(last.plan_id.as_str())
+    {
+        report.notes.push(format!("If that apply no longer runs, continue it: `{command}`").into());
+    }
+    text(&report, Depth::Normal)
 }
 
 fn exit(status: &Status) -> Exit {
@@ -200,8 +217,8 @@ async fn watch(
             console.print_json(&json_line(&status))?;
         } else {
             let page = match status {
-                Ok(status) => text(&status.report(), Depth::Normal),
-                Err(findings) => Console::drawn(&findings),
+                Ok(status) => as_text(&status),
+                Err(findings) => console.drawn(&findings),
             };
             if is_screen {
                 Console::clear_screen();

@@ -68,7 +68,7 @@ fn no_voter_to_spare(plan: &Plan) -> Option<Finding> {
         _ => format!("steps {}", runs.collect::<Vec<_>>().join(", ")),
     };
     let finding = Finding::warning(
-        "W0301",
+        code::NO_SPARE_VOTER,
         format!("during {steps}, one more voter failure stops the cluster"),
     );
     if plan.steps.first()?.before.can_lose() > 0 {

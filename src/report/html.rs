@@ -76,7 +76,7 @@ fn body(report: &Report) -> Markup {
         header {
             p { "etcdplan · " (inline(&report.subject)) }
             h1 class=[worst.map(class)] { (inline(&report.headline)) }
-            @for note in &report.notes { p { (inline(note)) } }
+            @if let Some(note) = report.notes.first() { p { (inline(note)) } }
         }
         main { (findings_and_sections(report)) }
         (facts(report))
@@ -91,7 +91,7 @@ fn clusters(rows: Vec<Row>, groups: &[&Group]) -> Markup {
         @for report in groups.iter().filter_map(|group| group.report(group.clusters.len())) {
             article {
                 h2.title { (inline(&report.subject)) " · " (inline(&report.headline)) }
-                @for note in &report.notes { p { (inline(note)) } }
+                @if let Some(note) = report.notes.first() { p { (inline(note)) } }
                 (findings_and_sections(&report))
                 @if !report.facts.is_empty() { (facts(&report)) }
             }
@@ -99,10 +99,21 @@ fn clusters(rows: Vec<Row>, groups: &[&Group]) -> Markup {
     }
 }
 
+/// In the order of a comment: why the plan is refused, the change, the warnings, the steps, and the other notes.
 fn findings_and_sections(report: &Report) -> Markup {
+    let findings = super::without_repeats(&report.findings);
+    let (warnings, blockers): (Vec<_>, Vec<_>) =
+        findings.iter().partition(|finding| finding.severity == Severity::Warning);
+    let is_change = |section: &&Section| !section.has_numbers() && !section.is_folded();
+    let notes = report.notes.get(1..).unwrap_or_default();
     html! {
-        @for finding in &super::without_repeats(&report.findings) { (self::finding(label(finding.severity), finding)) }
-        @for section in &report.sections { (self::section(section)) }
+        @for blocker in blockers { (finding(label(blocker.severity), blocker)) }
+        @for change in report.sections.iter().take_while(is_change) { (section(change)) }
+        @for warning in warnings { (finding(label(warning.severity), warning)) }
+        @for other in report.sections.iter().skip_while(is_change) { (section(other)) }
+        @if !notes.is_empty() {
+            section { h2 { "Notes" } @for note in notes { p { (inline(note)) } } }
+        }
     }
 }
 

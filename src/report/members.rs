@@ -97,7 +97,7 @@ pub(super) fn versions(plan: &Plan) -> Option<Section> {
     }
     let rows = lines.into_iter().map(|(sign, version)| Row::new(sign, [format!("etcd {version}")]));
     let (columns, rows) = (vec![Column::Text("")], rows.collect::<Vec<_>>());
-    (!rows.is_empty()).then_some(Section { title: "Version", depth: Depth::Verbose, columns, rows })
+    (!rows.is_empty()).then_some(Section { title: "Version", depth: Depth::Normal, columns, rows })
 }
 
 /// Where clients reach the cluster, if that changes.

@@ -186,7 +186,7 @@ impl Cluster {
             Outcome::Changes => ("; ", self.problem.as_ref()),
             Outcome::UnchangedWithWarnings | Outcome::Unchanged => (", but ", message),
         };
-        let reason = reason.map(|reason| joint.to_owned() + &shortened(reason.as_str(), CELL));
+        let reason = reason.map(|reason| joint.to_owned() + &first_words(reason.as_str()));
         Cell {
             text: (result + &reason.unwrap_or_default()).into(),
             is_alarming: self.outcome < Outcome::Changes || self.problem.is_some() || destroy > 0,
@@ -214,4 +214,10 @@ impl Outcome {
             Self::UnchangedWithWarnings | Self::Unchanged => "unchanged",
         }
     }
+}
+
+/// The start of a reason, for a cell. Its last word may be a URL, so it stays whole unless it is longer than a cell.
+fn first_words(reason: &str) -> String {
+    let rest_of_word = reason.bytes().skip(CELL).take(CELL).take_while(|byte| *byte != b' ');
+    shortened(reason, CELL + rest_of_word.count())
 }

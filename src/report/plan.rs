@@ -1,7 +1,6 @@
 //! Builds the report of a plan, or of a failure to make one.
 
-use std::cmp::Reverse;
-
+use crate::base::finding::code::NO_SPARE_VOTER;
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::action::Origin;
@@ -15,9 +14,10 @@ use crate::plan::preparation::Preparation;
 use crate::plan::purpose::Purpose;
 use crate::plan::{Plan, Step, Summary};
 use crate::report::members::{difference, endpoints, members};
+use crate::report::ranking::rank;
 use crate::report::status::{problems, subject};
 use crate::report::steps::{listed, steps};
-use crate::report::{Report, alternatives, code, counted, settings};
+use crate::report::{Depth, Report, alternatives, code, counted, settings};
 use crate::topology::Hook;
 
 /// The report of a plan, whether it has changes, has none, or is refused.
@@ -34,11 +34,11 @@ pub fn of_plan(plan: &Document) -> Report {
     let is_settled = plan.applyable && plan.steps.is_empty();
     let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
     let mut findings = unreported(&problems, plan).chain(plan.findings.clone()).collect::<Vec<_>>();
-    findings.sort_by_key(|finding| Reverse(finding.severity));
+    findings.sort_by_key(rank);
     let members = Some(members(plan)).filter(|members| !members.rows.is_empty());
-    let of_file =
-        [endpoints(plan), difference(plan)].into_iter().filter(|_| !plan.leaves_file_out());
-    let sections = [members, steps(plan)].into_iter().chain(of_file);
+    let [difference, endpoints] =
+        if plan.leaves_file_out() { [None, None] } else { [difference(plan), endpoints(plan)] };
+    let sections = [members, difference, steps(plan), endpoints].into_iter();
     let notes = notes(plan, problems.first());
     Report {
         subject: subject(&plan.topology.cluster.name, &problems),
@@ -129,13 +129,19 @@ fn notes(plan: &Document, worst_problem: Option<&Finding>) -> Vec<Text> {
                 counted(plan.steps.len(), "step")
             )
         }
+        // That warning says the same, and names the steps.
+        _ if plan.summary.min_can_lose == 0
+            && plan.findings.iter().any(|finding| finding.code == NO_SPARE_VOTER) =>
+        {
+            step_count(plan.summary)
+        }
         _ => outlook(plan.summary),
     };
     let notes = [outlook]
         .into_iter()
         .chain(restored_backup(plan))
         .chain(settings::notes(plan))
-        .chain(preparations(plan))
+        .chain(preparations(plan, Depth::Normal))
         .chain(hooks(plan))
         .chain(reboot_program(plan))
         .chain(alternatives::notes(plan))
@@ -144,6 +150,18 @@ fn notes(plan: &Document, worst_problem: Option<&Finding>) -> Vec<Text> {
         .chain(departure(plan))
         .chain(unconfirmed_losses(plan));
     notes.map(Text::from).collect()
+}
+
+/// What `-v` adds: remarks that are true of nearly every plan, and announce no effect.
+pub(super) fn routine_notes(plan: &Document) -> Vec<Text> {
+    if !plan.applyable {
+        return Vec::new();
+    }
+    preparations(plan, Depth::Verbose)
+        .into_iter()
+        .map(Text::from)
+        .chain(settings::tip(plan))
+        .collect()
 }
 
 /// If the file has settings, other notes and warnings say how far those were compared.
@@ -162,15 +180,19 @@ fn what_matches(plan: &Document, worst_problem: Option<&Finding>) -> String {
 
 /// The number of steps, and how many voters may fail while they run.
 pub(crate) fn outlook(summary: Summary) -> String {
-    let Summary { steps, manual_steps, .. } = summary;
-    let by_hand =
-        if manual_steps > 0 { format!(", {manual_steps} by hand") } else { String::new() };
     let tolerance = match summary.min_can_lose {
         ..0 => "For part of the plan, the cluster has no quorum.".to_owned(),
         0 => "For part of the plan, one more failure stops the cluster.".to_owned(),
         voters => format!("At every step, the cluster can lose {}.", counted(voters, "voter")),
     };
-    format!("{}{by_hand}. {tolerance}", counted(steps, "step"))
+    format!("{} {tolerance}", step_count(summary))
+}
+
+fn step_count(summary: Summary) -> String {
+    let Summary { steps, manual_steps, .. } = summary;
+    let by_hand =
+        if manual_steps > 0 { format!(", {manual_steps} by hand") } else { String::new() };
+    format!("{}{by_hand}.", counted(steps, "step"))
 }
 
 /// The path of a backup is too long for the table of steps.
@@ -184,13 +206,19 @@ fn restored_backup(plan: &Plan) -> Option<String> {
 }
 
 /// A line for each preparation. One that is done twice in a row names both steps.
-fn preparations(plan: &Plan) -> Vec<String> {
+fn preparations(plan: &Plan, depth: Depth) -> Vec<String> {
     let line = |same: &[(&Step, Preparation)]| {
         let steps: Vec<_> = same.iter().map(|(step, _)| format!("step {}", step.id)).collect();
         let (_, preparation) = same.first()?;
         Some(format!("Before {}, `apply` {}.", steps.join(" and "), work(preparation)))
     };
-    plan.preparations().chunk_by(|(_, one), (_, next)| one == next).filter_map(line).collect()
+    let mut all = plan.preparations();
+    all.retain(|(_, preparation)| match preparation {
+        // This one only reads.
+        Preparation::VerifyHashes => depth == Depth::Verbose,
+        _ => depth == Depth::Normal,
+    });
+    all.chunk_by(|(_, one), (_, next)| one == next).filter_map(line).collect()
 }
 
 fn work(preparation: &Preparation) -> String {
@@ -254,6 +282,12 @@ pub(super) const UPDATE_CLIENTS: &str = "To update your clients first, stop afte
 /// Clients keep lists of endpoints: they need the new ones before the old ones are gone.
 fn departure(plan: &Plan) -> Option<String> {
     let step = plan.last_step_before_departure()?;
+    // After these alone, clients have nothing that they did not have before the plan.
+    let only_prepares =
+        |step: &Step| matches!(step.op(), Op::Backup { .. } | Op::MoveLeader { .. });
+    if plan.steps.iter().take(step).all(only_prepares) {
+        return None;
+    }
     Some(format!("{UPDATE_CLIENTS}{step}: `--until {step}`."))
 }
 

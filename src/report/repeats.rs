@@ -15,7 +15,10 @@ struct Renaming<'f> {
 /// The findings without those that differ from an earlier one only in a name. That earlier finding lists their names.
 pub(crate) fn without_repeats(findings: &[Finding]) -> Vec<Finding> {
     let mut kept: Vec<(&Finding, Vec<Renaming<'_>>)> = Vec::new();
-    for finding in findings {
+    for (index, finding) in findings.iter().enumerate() {
+        if findings.iter().take(index).any(|earlier| earlier == finding) {
+            continue;
+        }
         let earlier = kept.iter_mut().find_map(|(first, repeats)| {
             let renaming = renaming(first, finding)?;
             repeats.iter().all(|known| known.old == renaming.old).then_some((repeats, renaming))
@@ -88,6 +91,7 @@ mod tests {
         );
         assert_eq!(merged(&["no etcd on `10.0.0.1`", "no etcd on `10.0.0.2`"]).len(), 1);
         assert_eq!(merged(&["m1 runs `3.6.1`", "m1 runs `3.6.2`"]).len(), 2);
+        assert_eq!(merged(&["m1 is dead", "m1 is dead"]), ["E0209: m1 is dead"]);
         assert_eq!(merged(&["m1 is dead", "m1 is behind"]).len(), 2);
         assert_eq!(merged(&["`h1` lacks `a`", "`h2` lacks `a`", "`h1` lacks `b`"]).len(), 2);
     }

@@ -52,11 +52,14 @@ pub(super) fn notes(plan: &Document) -> Vec<String> {
     for (change, steps) in groups {
         notes.extend(listed(steps).map(|steps| format!("In {steps}, `apply` {change}.")));
     }
-    let can_show_diff = plan.topology.driver.capabilities().probes_hosts && !plan.is_recovery();
-    if can_show_diff && !notes.is_empty() {
-        notes.push("`--check-hosts` shows the lines that change on each host.".to_owned());
-    }
     notes
+}
+
+/// How to get a diff instead of those notes.
+pub(super) fn tip(plan: &Document) -> Option<Text> {
+    let can_show_diff = plan.topology.driver.capabilities().probes_hosts && !plan.is_recovery();
+    (can_show_diff && !notes(plan).is_empty())
+        .then(|| "`--check-hosts` shows the lines that change on each host.".into())
 }
 
 /// What a start may do to its member's settings, besides the name and URLs that the table of members shows. It names

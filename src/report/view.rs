@@ -6,8 +6,9 @@ use crate::base::json;
 use crate::base::text::Text;
 use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
+use crate::report::plan::routine_notes;
 use crate::report::{
-    Report, alternatives, members, of_plan, recorded_settings, settings, step_title, title,
+    Report, Section, alternatives, members, of_plan, recorded_settings, settings, step_title, title,
 };
 
 /// A plan of any format.
@@ -73,6 +74,14 @@ impl PlanView {
         }
     }
 
+    /// The notes that only `-v` shows.
+    pub(crate) fn routine_notes(&self) -> Vec<Text> {
+        match self {
+            Self::Current(plan) => routine_notes(plan),
+            Self::Format1(_) => Vec::new(),
+        }
+    }
+
     pub(super) fn steps(&self) -> Vec<GraphStep> {
         match self {
             Self::Current(plan) => whole_graph(plan),
@@ -101,8 +110,14 @@ pub(crate) fn of_file(planned: &Planned) -> Report {
 
 fn whole_report(plan: &Document) -> Report {
     let mut report = of_plan(plan);
-    report.sections.extend(members::versions(plan));
-    report.sections.extend(settings::section(plan));
+    // The change comes first. Where members join, leave or move, their settings only follow from that.
+    let changes_members =
+        plan.summary.add + plan.summary.destroy > 0 || members::difference(plan).is_some();
+    let is_before = |section: &&Section| changes_members && !section.has_numbers();
+    let place = report.sections.iter().take_while(is_before).count();
+    report
+        .sections
+        .splice(place..place, members::versions(plan).into_iter().chain(settings::section(plan)));
     // In an outage, nothing must follow the note that says so.
     if report.outage().is_none() {
         report.notes.extend(settings::not_compared(plan));

@@ -1,6 +1,7 @@
 //! No member changes during an alarm, an election or a downgrade, except by the steps that end it.
 
 use crate::base::finding::Finding;
+use crate::base::finding::code::UNFINISHED_APPLY;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{Disturbance, LastApply, Observation};
@@ -24,9 +25,15 @@ pub fn troubles(live: &Observation) -> Vec<Finding> {
 pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
     let LastApply { plan_id, by, .. } = live.last_apply.as_ref().filter(|last| !last.finished)?;
     let (plan, by) = (plan_id.as_str(), by.as_str());
-    Finding::warning("W0420", format!("an apply has not finished: {by}, plan {plan}"))
+    Finding::warning(UNFINISHED_APPLY, format!("an apply has not finished: {by}, plan {plan}"))
         .help("if that apply is no longer running: run its command again, with the same file and flags")
         .into()
+}
+
+/// The plan that a warning of [`unfinished_apply`] is about.
+pub(crate) fn unfinished_plan_id(finding: &Finding) -> Option<&str> {
+    let (_, id) = finding.message.as_str().rsplit_once(", plan ")?;
+    (finding.code == UNFINISHED_APPLY).then_some(id)
 }
 
 /// Alarms, downgrades and disagreements must be resolved before members change.

@@ -94,6 +94,10 @@ fn all_advice_is_followed() {
 
 /// Whether `text` matches a format string with `{name}` placeholders.
 fn is_made_of(mut text: &str, literal: &str) -> bool {
+    // The program fills the topology file in.
+    let literal = literal
+        .replace("-f FILE", "-f {file}")
+        .replace("etcdplan observe ", "etcdplan observe {file}");
     literal.split('{').map(|part| part.split_once('}').map_or(part, |it| it.1)).all(|part| {
         let rest = text.split_once(part).map(|(_, rest)| rest);
         text = rest.unwrap_or_default();

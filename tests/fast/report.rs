@@ -241,7 +241,7 @@ fn a_page_is_whole() {
 #[test]
 fn a_comment_has_a_limit() {
     let mut report = report(&plan(ONE_DEAD, "m1 m2 m4"));
-    report.findings = vec![invalid_file(); 300];
+    report.findings = (0..300).map(|number| invalid_file().detail(number)).collect();
     for section in &mut report.sections {
         section.rows = section.rows.iter().cycle().take(3000).cloned().collect();
     }

@@ -133,3 +133,36 @@ fn the_removal_of_a_member_that_is_only_hidden_is_named() {
         assert_eq!(findings.contains("although it may be working"), is_connected, "{findings}");
     }
 }
+
+#[test]
+fn the_change_comes_first_and_the_risk_is_said_once() {
+    let mut inputs = inputs("voters=(m1*@3.5.30 m2@3.5.30 m3@3.5.30)", "m1 m2 m3");
+    inputs.topology.cluster.version = "3.6.5".parse().ok();
+    let [text, markdown, html, ..] = shown(&inputs);
+    for output in [text, markdown, html] {
+        let order = ["+ etcd 3.6.5", "Members", "W0301", "W0304", "raft snapshot"];
+        assert!(order.map(|words| output.find(words).unwrap()).is_sorted(), "{output}");
+        assert_eq!(output.matches("failure stops the cluster").count(), 1, "{output}");
+    }
+}
+
+#[test]
+fn only_a_verbose_plan_has_the_routine_remarks() {
+    let desk = sessions::desk();
+    for format in ["text", "markdown", "html"] {
+        let has_remark = |flag| {
+            let plan =
+                format!("etcdplan plan -f replace.yaml --live live.json --format {format} {flag}");
+            says(&sessions::run(desk.path(), &plan), "compares the hashes")
+        };
+        assert_eq!(["", "-v"].map(has_remark), [false, true]);
+    }
+}
+
+#[test]
+fn a_stop_after_only_the_backup_is_not_advised() {
+    let mut inputs = inputs(THREE, "m1 m2@12/copy m3");
+    inputs.topology.policy.backup_dir = Some("/backups".into());
+    let [text, ..] = shown(&inputs);
+    assert!(text.contains("1  save a backup") && !text.contains("--until"), "{text}");
+}

@@ -128,6 +128,26 @@ fn a_named_sandbox_grows_step_by_step_and_is_kept() {
     }
 }
 
+#[test]
+fn an_unfinished_apply_is_continued_by_pasting_its_help() {
+    let script = r#"
+        etcdplan sandbox up
+        etcdplan apply -f sandbox/topology.yaml --restart all --until 1 --yes
+        cd sandbox
+        etcdplan plan -f topology.yaml | grep -F -- '--restart all`'
+        command=$(etcdplan status -f topology.yaml | grep -o 'cd .* --restart all`$' | tr -d '`')
+        printf 'yes\nyes\n' | script -qec "$command" /dev/null || echo "exit code $?"
+        printf 'yes\nsandbox\n' | script -qec "$command" /dev/null
+        etcdplan show
+    "#;
+    let output = run(7, &Program::all()[0], &[script]);
+    for said in
+        ["type the name", "E0007", "Apply complete!", "stopped  restart infra0, infra1, infra2"]
+    {
+        assert!(output.contains(said), "{said}: {output}");
+    }
+}
+
 /// The shell blocks of a page of the manual that contain `word`.
 fn blocks(name: &str, word: &str) -> Vec<String> {
     let page = fs::read_to_string(format!("docs/{name}.md")).unwrap();

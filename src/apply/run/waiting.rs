@@ -34,9 +34,8 @@ impl Run<'_> {
                 return Next::Wait(Duration::ZERO, findings);
             }
             if worst.severity < Severity::Refusal {
-                let waited = self.turn.waited;
-                let waited = Duration::new(waited.as_secs(), waited.subsec_millis() * 1_000_000);
-                worst.details.push(format!("waited for {}", TimeSpan(waited)).into());
+                let waited = TimeSpan::rounded(self.turn.waited);
+                worst.details.push(format!("waited for {waited}").into());
                 let advice = self.advice_after_timeout(look, !worst.help.is_empty());
                 worst.help.extend(advice.map(Into::into));
             }

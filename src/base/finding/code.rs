@@ -56,3 +56,9 @@ pub(crate) const OWN_HOST: &str = "E0562";
 pub(crate) const REBOOT_UNRECORDED: &str = "E0564";
 /// A member or its host holds up the reboots.
 pub(crate) const NOT_BACK: &str = "E0565";
+/// During some steps, one more failure stops the cluster.
+pub(crate) const NO_SPARE_VOTER: &str = "W0301";
+/// The last apply has not finished.
+pub(crate) const UNFINISHED_APPLY: &str = "W0420";
+/// A file cannot be read as a saved plan.
+pub(crate) const NOT_A_PLAN: &str = "E0411";

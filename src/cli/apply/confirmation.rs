@@ -94,7 +94,15 @@ fn confirm_destruction(cluster: &str, args: &Apply, console: Console) -> Result<
 
 fn ask(question: &str, answer: &str, console: Console) -> Result<(), Finding> {
     console.note("");
-    if console.ask(format!("{question} type `{answer}`")).as_deref() == Some(answer) {
+    let mut typed = console.ask(format!("{question} type `{answer}`"));
+    // The operator has agreed out of habit, and need not wait for the plan a second time.
+    let is_habit = |typed: &str| typed != answer && matches!(&*typed.to_lowercase(), "y" | "yes");
+    if typed.as_deref().is_some_and(is_habit) {
+        let what = if answer == "yes" { "exactly" } else { "the name" };
+        typed =
+            console.ask(format!("That is not enough here. To continue, type {what} `{answer}`"));
+    }
+    if typed.as_deref() == Some(answer) {
         return Ok(());
     }
     Err(Finding::error("E0007", "cancelled: the answer did not match; nothing was changed"))

@@ -9,22 +9,40 @@ use crate::cli::args::Cli;
 
 /// Parsed once, because each of many plans has its own follow-up.
 static INVOCATION: LazyLock<(Command, ArgMatches)> =
-    LazyLock::new(|| (Cli::command(), Cli::command().get_matches()));
+    LazyLock::new(|| (Cli::command(), Cli::command().try_get_matches().unwrap_or_default()));
 
 /// Builds a follow-up command line: `start`, then the arguments of this invocation that the new command also
 /// accepts, except those in `left_out`. The password is omitted.
 pub(in crate::cli) fn command_line(start: &[&str], left_out: &[&str]) -> String {
     let mut words = vec!["etcdplan".to_owned()];
     words.extend(start.iter().map(|word| (*word).to_owned()));
+    let name = start.first().copied().unwrap_or_default();
+    words.extend(given(name, |id| !left_out.contains(&id)));
+    shell_words::join(words)
+}
+
+/// The flags of this invocation that say how to reach the cluster. None of them confirms anything.
+pub(in crate::cli) fn connection_flags() -> Vec<String> {
+    given("apply", |id| ["endpoints", "cacert", "cert", "key", "user"].contains(&id))
+}
+
+/// The value of `-f`, if there is exactly one.
+pub(in crate::cli) fn only_file() -> Option<String> {
+    let [_flag, file] = <[String; 2]>::try_from(given("apply", |id| id == "file")).ok()?;
+    Some(file)
+}
+
+/// The wanted arguments of this invocation, as the command `name` takes them.
+fn given(name: &str, is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
+    let mut words = Vec::new();
     let (command, matches) = &*INVOCATION;
-    let target = start.first().and_then(|name| command.find_subcommand(name));
-    let arguments = target.into_iter().flat_map(Command::get_arguments);
-    let Some((_, parsed)) = matches.subcommand() else { return shell_words::join(words) };
+    let arguments = command.find_subcommand(name).into_iter().flat_map(Command::get_arguments);
+    let Some((_, parsed)) = matches.subcommand() else { return words };
     for argument in arguments {
         let id = argument.get_id();
         let is_given = parsed.ids().any(|present| present == id)
             && parsed.value_source(id.as_str()) == Some(ValueSource::CommandLine);
-        if !is_given || left_out.contains(&id.as_str()) {
+        if !is_given || !is_wanted(id.as_str()) {
             continue;
         }
         let short = argument.get_short().map(|short| format!("-{short}"));
@@ -40,5 +58,5 @@ pub(in crate::cli) fn command_line(start: &[&str], left_out: &[&str]) -> String 
             words.push(if id == "user" { name.to_owned() } else { value.into_owned() });
         }
     }
-    shell_words::join(words)
+    words
 }

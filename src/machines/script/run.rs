@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::process::Command;
 
+use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
 use crate::machines::script::Script;
 use crate::machines::subprocess::{self, OnLine, Pipe};
@@ -30,7 +31,9 @@ impl Script {
         if status.is_some_and(|status| status.success()) {
             return Ok(());
         }
-        stderr.extend(status.is_none().then(|| format!("timed out after {limit:?}")));
+        stderr.extend(
+            status.is_none().then(|| format!("timed out after {}", TimeSpan::rounded(limit))),
+        );
         Err(with_stderr(self.failure(), &stderr))
     }
 

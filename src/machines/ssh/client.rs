@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
+use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
 use crate::machines::script::{Script, UNLIMITED, with_stderr};
 use crate::machines::ssh::login::{Login, lost_connection};
@@ -126,7 +127,9 @@ impl Call {
     fn explain(&self, broken: Broken) -> Finding {
         let failed = self.failed.clone();
         match broken {
-            Broken::Stalled(limit) => failed.detail(format!("no answer within {limit:?}")),
+            Broken::Stalled(limit) => {
+                failed.detail(format!("no answer within {}", TimeSpan::rounded(limit)))
+            }
             Broken::Asks => lost_connection(&self.host),
             // The script may still be running.
             Broken::Ended { status: SSH_FAILED, stderr } => {

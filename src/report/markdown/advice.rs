@@ -55,7 +55,10 @@ pub(super) fn explanation(finding: &Finding) -> Vec<Text> {
 
 fn with_fields(help: &str) -> String {
     // Each push plans again.
-    let mut help = help.replace("in the file: `etcdplan plan -f FILE`", "in the file");
+    let mut help = match help.split_once("in the file: `etcdplan plan -f ") {
+        Some((edit, command)) if !command.contains(" --") => format!("{edit}in the file"),
+        _ => help.to_owned(),
+    };
     help = help.replace("`--cert` and `--key`, or `connect.", "`connect.");
     for (flag, field) in FIELDS {
         help = help.replace(&format!("pass {}", code(flag)), &format!("set {}", code(field)));

@@ -51,6 +51,7 @@ impl Group {
         let clusters = self.clusters.get(..count)?;
         let mut report = clusters.first()?.report.clone();
         if count == 1 {
+            report.complete_commands(&[]);
             report.subject = format!("{}. {}", self.number, report.subject.as_str()).into();
             return Some(report);
         }

@@ -1,5 +1,6 @@
 //! Explains why a login has given no root shell, from the words of ssh and sudo.
 
+use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
 use crate::machines::ssh::login::Destination;
 use crate::machines::ssh::shell::{Broken, SSH_FAILED};
@@ -126,7 +127,7 @@ impl Destination<'_> {
                     ""
                 };
                 return no_shell("it does not answer")
-                    .detail(format!("waited for {limit:?}{through}"));
+                    .detail(format!("waited for {}{through}", TimeSpan::rounded(limit)));
             }
         };
         // The other lines are then about the jump host.

@@ -1,0 +1,63 @@
+//! What this invocation and this machine add to a help: the real file, and the command of an unfinished apply.
+
+use std::env;
+use std::path::Path;
+use std::sync::OnceLock;
+
+use crate::backend::journal::{Invocation, LineKind};
+use crate::base::finding::{Finding, code};
+use crate::cli::args::{command_line, connection_flags, only_file};
+use crate::cli::{file, journals};
+use crate::report::commands::{self, is_shown_as_it_is};
+use crate::safety::unfinished_plan_id;
+
+/// The topology file of the saved plan that this process applies.
+static FILE_OF_PLAN: OnceLock<String> = OnceLock::new();
+
+pub(super) fn set_file_of_plan(file: &str) {
+    FILE_OF_PLAN.get_or_init(|| file.to_owned());
+}
+
+/// Makes the commands in these findings ready to be pasted.
+pub(super) fn complete(findings: &mut [Finding]) {
+    if findings.is_empty() {
+        return;
+    }
+    if let Some(file) = FILE_OF_PLAN.get().cloned().or_else(only_file)
+        && Path::new(&file).is_file()
+    {
+        commands::complete(findings, &file, &connection_flags());
+    }
+    let Some(command) = findings.iter().find_map(unfinished_plan_id).and_then(command_of) else {
+        return;
+    };
+    for finding in findings {
+        if matches!(&*finding.code, code::UNFINISHED_APPLY | code::WORK_LEFT)
+            && let Some(help) = finding.help.first_mut()
+        {
+            *help = format!("{}: `{command}`", help.as_str()).into();
+        }
+    }
+}
+
+/// This `apply`, as it is repeated later. Whoever does that has confirmed nothing yet.
+pub(super) fn invocation() -> Option<Invocation> {
+    let left_out = ["yes", "no_input", "confirm_lost", "confirm_destroy", "until"];
+    let directory = env::current_dir().ok()?.to_str()?.to_owned();
+    Some(Invocation { command: command_line(&["apply"], &left_out), directory })
+}
+
+/// The command that continues a plan. It comes from the user's own journal, and never from the cluster, to which others
+/// can write.
+pub(super) fn command_of(plan_id: &str) -> Option<String> {
+    let path = journals::all().ok()?.into_iter().find(|path| journals::plan_id(path) == plan_id)?;
+    let mut lines = file::journal(&path).ok()?.lines.into_iter().rev();
+    let Invocation { mut command, directory } = lines.find_map(|line| match line.kind {
+        LineKind::Begin { invocation, .. } => invocation,
+        _ => None,
+    })?;
+    if env::current_dir().ok()? != Path::new(&directory) {
+        command = format!("cd {} && {command}", shell_words::quote(&directory));
+    }
+    is_shown_as_it_is(&command).then_some(command)
+}

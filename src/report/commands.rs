@@ -1,0 +1,84 @@
+//! Completes the commands in a help, so that they can be pasted.
+//!
+//! A rule does not know the command line, and writes `etcdplan apply -f FILE`. Plans and JSON keep those words, so that
+//! no id depends on how a command was typed.
+
+use crate::base::finding::Finding;
+use crate::base::text::{Text, acts};
+use crate::report::Report;
+use crate::report::plan::FILE;
+
+/// Gives each command that needs a cluster the topology file, and the flags that say how to reach it.
+pub(crate) fn complete(findings: &mut [Finding], file: &str, connection: &[String]) {
+    // A pipe cannot be read again.
+    if matches!(file, "" | "-" | "/dev/stdin")
+        || file.starts_with("/dev/fd/")
+        || file.starts_with("/proc/")
+    {
+        return;
+    }
+    let file = if file.starts_with('-') { &format!("./{file}") } else { file };
+    let target =
+        shell_words::join(["-f", file].into_iter().chain(connection.iter().map(String::as_str)));
+    if !is_shown_as_it_is(&target) {
+        return;
+    }
+    for help in findings.iter_mut().flat_map(|finding| &mut finding.help) {
+        let spans = help.as_str().split('`').zip([false, true].into_iter().cycle());
+        let spans = spans.map(|(span, is_code)| match with_target(span, &target) {
+            Some(command) if is_code => command,
+            _ => span.to_owned(),
+        });
+        *help = Text::from(spans.collect::<Vec<_>>().join("`"));
+    }
+}
+
+/// Words that a help would show in another form would be pasted as another command.
+pub(crate) fn is_shown_as_it_is(words: &str) -> bool {
+    !words.contains(|character| character == '`' || acts(character))
+}
+
+impl Report {
+    /// [`complete`], with the file that the report is about.
+    pub(crate) fn complete_commands(&mut self, connection: &[String]) {
+        if let Some(file) = self.fact(FILE).map(str::to_owned) {
+            complete(&mut self.findings, &file, connection);
+        }
+    }
+}
+
+fn with_target(span: &str, target: &str) -> Option<String> {
+    let words = span.strip_prefix("etcdplan ")?;
+    let (command, rest) = words.split_at_checked(words.find(' ').unwrap_or(words.len()))?;
+    let rest = match rest.strip_prefix(" -f FILE") {
+        Some(rest) if rest.is_empty() || rest.starts_with(' ') => rest,
+        _ if matches!(command, "recover" | "status" | "observe") && !rest.contains(" -f ") => rest,
+        _ => return None,
+    };
+    Some(format!("etcdplan {command} {target}{rest}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn completed(help: &str, file: &str) -> String {
+        let mut findings = [Finding::error("E0001", "").help(help)];
+        complete(&mut findings, file, &["--user".into(), "ada".into()]);
+        findings[0].help[0].as_str().to_owned()
+    }
+
+    #[test]
+    fn only_the_topology_file_is_filled_in() {
+        assert_eq!(
+            completed("`etcdplan recover --backup FILE`", "-a b.yaml"),
+            "`etcdplan recover -f './-a b.yaml' --user ada --backup FILE`"
+        );
+        for same in ["`etcdplan salvage DIR -o FILE`", "`etcdplan status -f FILES.yaml`"] {
+            assert_eq!(completed(same, "a.yaml"), same);
+        }
+        for file in ["-", "/dev/fd/63", "a`b"] {
+            assert_eq!(completed("`etcdplan plan -f FILE`", file), "`etcdplan plan -f FILE`");
+        }
+    }
+}
