@@ -13,7 +13,7 @@ use crate::base::text::Text;
 use crate::cli::args::{Doctor, DoctorFormat};
 use crate::cli::console::Console;
 use crate::cli::progress::{BAR, bar};
-use crate::cli::{Exit, block_on, file};
+use crate::cli::{Exit, advice, block_on, file};
 use crate::cluster::observation::Observation;
 use crate::etcd::{Cluster, backup_source, with_needed_role};
 use crate::evidence::examination::{Examination, NotMeasured};
@@ -24,12 +24,16 @@ use crate::report::{Checkup, Depth, Status};
 use crate::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
 
 pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>> {
-    let checkup = match &args.backup {
+    let mut checkup = match &args.backup {
         Some(path) => {
             of_backup(path, console).map_err(|why| Finding { severity: Severity::Error, ..why })?
         }
         None => block_on(Box::pin(of_cluster(args, console)))?,
     };
+    if args.format != DoctorFormat::Json {
+        advice::complete(&mut checkup.findings);
+        advice::complete(&mut checkup.warnings);
+    }
     match args.format {
         DoctorFormat::Text => console.print(&checkup.text(if args.verbose {
             Depth::Verbose

@@ -31,7 +31,7 @@ pub(crate) struct Checkup {
     /// What needs action, the worst first.
     pub findings: Vec<Finding>,
     /// What is worth knowing.
-    warnings: Vec<Finding>,
+    pub warnings: Vec<Finding>,
     #[serde(flatten)]
     seen: Examination,
 }
