@@ -148,6 +148,47 @@ fn an_unfinished_apply_is_continued_by_pasting_its_help() {
     }
 }
 
+#[test]
+fn deleted_keys_come_back_from_the_history_and_from_a_backup() {
+    let page = |word| blocks("deleted-keys", word).concat();
+    let prepare = r#"
+        export ETCDCTL_ENDPOINTS=https://10.0.4.11:2379
+        command -v etcdutl || etcdutl() { etcdctl "$@"; }
+        # A watch ends with its first answer, however long that takes.
+        timeout() { shift; head -n 1 < <(exec "$@"); kill $! || :; }
+        keys() { etcdctl get --prefix /app/ -w json | jq -c '[.kvs[] | [.key, .value]]'; }
+        compact() { etcdctl compact "$(etcdctl put other 1 -w json | jq .header.revision)"; }
+        printf 'a\0\377\n\n' | etcdctl put '/app/two words'
+        etcdctl put /app/empty ''
+        etcdctl put /app/rewritten new
+        expected=$(keys)
+        etcdctl put /app/rewritten old
+        etcdctl put /app/lock held --lease "$(etcdctl lease grant 9999 | cut -d ' ' -f 2)"
+        compact
+        mkdir backups
+        mv "$(etcdplan backup -f prod-eu.yaml .)" backups/prod-eu-2026-11-24T115547Z.db
+    "#;
+    let accident = "rm -f keys.json; etcdctl del --prefix /app/; etcdctl put /app/rewritten new";
+    let write = page(".kvs[]") + r#"[ "$(keys)" = "$expected" ]"#;
+    let start = PROD_EU.replace("sandbox up", "sandbox up --members 1");
+    let script = [
+        &start,
+        prepare,
+        accident,
+        &page("umask"),
+        &page("deletions.txt"),
+        &write,
+        accident,
+        "compact",
+        &page("scratch"),
+        &write,
+    ];
+    for program in Program::all() {
+        let output = run(8, &program, &script);
+        assert_eq!(output.matches("exists: /app/rewritten").count(), 2, "{output}");
+    }
+}
+
 /// The shell blocks of a page of the manual that contain `word`.
 fn blocks(name: &str, word: &str) -> Vec<String> {
     let page = fs::read_to_string(format!("docs/{name}.md")).unwrap();
