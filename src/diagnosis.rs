@@ -3,10 +3,14 @@
 //! A finding with the severity of an error needs action. A warning is worth knowing: a healthy cluster may have one.
 //! Each gives the measured number, the limit with its source, and the next command.
 
+mod cpu;
 mod disk;
 mod elections;
 mod links;
 mod load;
+mod process;
+mod retention;
+mod settings;
 mod space;
 
 use std::cmp::Reverse;
@@ -14,20 +18,25 @@ use std::time::Duration;
 
 use crate::base::amount::latency;
 use crate::base::finding::{Finding, Severity};
-use crate::evidence::examination::Examination;
+use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 
 pub(crate) use disk::DiskOperation;
-pub(crate) use links::heartbeat;
-pub(crate) use load::READ_LIMIT;
+pub(crate) use links::links;
+pub(crate) use load::{read_limit, read_severity};
+pub(crate) use process::unserved_connections;
 
 /// The findings, the worst first. A cause comes before its symptoms.
 pub fn diagnose(seen: &Examination) -> Vec<Finding> {
-    let mut findings = disk::findings(seen);
+    let mut findings = cpu::findings(seen);
+    findings.extend(disk::findings(seen));
     findings.extend(links::slow_links(seen));
+    findings.extend(process::findings(seen));
+    findings.extend(settings::findings(seen));
     findings.extend(elections::frequent_elections(seen));
-    findings.extend(load::findings(seen, findings.iter().any(needs_action)));
+    findings.extend(load::findings(seen));
     findings.extend(space::findings(seen));
+    findings.extend(missing_metrics(seen));
     findings.sort_by_key(|finding| Reverse(finding.severity));
     findings
 }
@@ -41,14 +50,48 @@ fn finding(is_urgent: bool, code: &'static str, message: String) -> Finding {
     if is_urgent { Finding::error(code, message) } else { Finding::warning(code, message) }
 }
 
-/// `median 192 ms, p99 255 ms, mean 221 ms, from 23 samples`
+/// Without the metrics, finding nothing does not mean that all is well.
+fn missing_metrics(seen: &Examination) -> Option<Finding> {
+    let lacks_them =
+        |member: &&ExaminedMember| member.contact == Contact::Answers && member.speed.is_none();
+    let members: Vec<_> = seen.members.iter().filter(lacks_them).collect();
+    members.first()?;
+    let message =
+        format!("the disk, links and process of {} could not be checked", listed(members));
+    let finding = Finding::error("W0730", message)
+        .detail("the client URL does not serve the member's `/metrics`, as with a proxy or `--listen-client-http-urls`")
+        .help("pass a topology file whose `host.env` has the member's `ETCD_LISTEN_CLIENT_HTTP_URLS` or `ETCD_LISTEN_METRICS_URLS`, such as `http://0.0.0.0:2381`");
+    Some(finding)
+}
+
+/// The members for which a measure has something to say.
+struct Affected<'e> {
+    members: Vec<&'e ExaminedMember>,
+    names: String,
+    evidence: Vec<String>,
+}
+
+impl<'e> Affected<'e> {
+    fn find<T>(
+        measured: impl Iterator<Item = (&'e ExaminedMember, T)>,
+        measure: impl Fn(&ExaminedMember, T) -> Option<String>,
+    ) -> Option<Self> {
+        let found =
+            measured.filter_map(|(member, figures)| Some((member, measure(member, figures)?)));
+        let (members, evidence): (Vec<_>, Vec<_>) = found.unzip();
+        (!members.is_empty()).then(|| Self { names: listed(&members), members, evidence })
+    }
+}
+
+/// `median 192 ms, p99 255 ms, mean 221 ms, from 230 samples`
 fn figures(times: &Histogram) -> String {
     let shown = |time: Option<Duration>| latency(time.unwrap_or_default());
-    let (median, p99, mean) = (shown(times.median()), shown(times.p99()), shown(times.mean()));
+    let (median, mean) = (shown(times.median()), shown(times.mean()));
+    let p99 = times.p99().map(|p99| format!(" p99 {},", latency(p99))).unwrap_or_default();
     match times.count() {
         0 => "no sample".to_owned(),
         1 => format!("{mean}, in one sample"),
-        count => format!("median {median}, p99 {p99}, mean {mean}, from {count} samples"),
+        count => format!("median {median},{p99} mean {mean}, from {count} samples"),
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use futures_util::future::join;
 use tokio::fs::File;
 use tokio::time::Instant;
 
@@ -15,12 +14,13 @@ use crate::cli::console::Console;
 use crate::cli::progress::{BAR, bar};
 use crate::cli::{Exit, advice, block_on, file};
 use crate::cluster::observation::Observation;
+use crate::diagnosis::unserved_connections;
 use crate::etcd::{Cluster, backup_source, with_needed_role};
-use crate::evidence::examination::{Examination, NotMeasured};
+use crate::evidence::examination::Examination;
 use crate::evidence::keyspace::Keyspace;
 use crate::gather::look::look;
 use crate::gather::status::assess;
-use crate::report::{Checkup, Depth, Status};
+use crate::report::{Checkup, Depth, Status, code};
 use crate::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
 
 pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -52,12 +52,20 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     let topology = wanted.as_ref().map(|wanted| &wanted.topology);
     let named = topology.map(|topology| &topology.cluster);
     let began = Instant::now();
-    let live = look(&cluster).await?;
+    let live = match look(&cluster).await {
+        Ok(live) => live,
+        Err(mut findings) => {
+            let hanging: Vec<_> = cluster.hanging_endpoints().await.iter().map(code).collect();
+            findings.extend(unserved_connections(&hanging));
+            return Err(findings);
+        }
+    };
     named.map(|named| named.check_id(&live)).transpose()?;
 
+    // These checks come before the window, so that their requests are not measured.
+    let status = assess(&cluster, &live, began.elapsed(), named, false).await;
     console.redraw(&format!("Watching the members for {} s", args.window));
-    let status = assess(&cluster, &live, began.elapsed(), named, false);
-    let (status, mut seen) = join(status, cluster.examine(&live, topology, args.window)).await;
+    let mut seen = cluster.examine(&live, topology, args.window).await;
     // The snapshot comes after the window, because it loads a disk and the network.
     let keys = if args.no_keys {
         Err("`--no-keys` is set".into())
@@ -67,7 +75,7 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     match keys {
         Ok(keys) => seen.set_keyspace(keys),
         Err(reason) => {
-            seen.not_measured.push(NotMeasured { what: "space by prefix and key".into(), reason });
+            seen.skip("space by prefix and key", reason.as_str());
             match cluster.count_leases().await {
                 Ok(leases) => seen.leases = Some(leases),
                 Err(reason) => seen.skip("leases", reason),
@@ -107,7 +115,7 @@ async fn read_keys(
 
 fn name_unchecked(status: &Status, seen: &mut Examination) {
     for url in &status.certificates.unreached {
-        seen.skip(
+        seen.skip_as_usual(
             format!("the certificate at `{url}`"),
             "there was no handshake with it from this machine",
         );
@@ -117,7 +125,7 @@ fn name_unchecked(status: &Status, seen: &mut Examination) {
     }
     if status.data.limit().is_some() {
         let reason = "only revisions were compared; `etcdplan status --check-data` compares hashes, as `root`";
-        seen.skip("whether the members hold the same values", reason);
+        seen.skip_as_usual("whether the members hold the same values", reason);
     }
 }
 

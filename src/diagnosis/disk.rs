@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use super::{figures, finding};
+use super::{cpu, figures, finding, listed};
 use crate::base::amount::latency;
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 use crate::evidence::speed::{Latency, Speed};
@@ -20,7 +20,10 @@ const STALL: u32 = 5;
 const CRITICAL: Duration = Duration::from_secs(1);
 
 /// Fewer slow samples than this may be chance.
-const RECURRING: u64 = 3;
+const RECURRING: u64 = 5;
+
+/// How many samples show that the usual sync is slow, if it takes this many times its limit.
+const ENOUGH_SAMPLES: [(u64, u32); 3] = [(10, 1), (5, 2), (3, STALL)];
 
 /// What etcd waits for its disk for.
 #[derive(Clone, Copy, Debug)]
@@ -62,13 +65,50 @@ impl DiskOperation {
         }
     }
 
-    fn verdict(self, speed: &Speed) -> Verdict {
-        let Latency { since_start, in_window } = self.of(speed);
-        let misses = |times: &Histogram| is_frequent(times, self.limit(), RECURRING);
-        // A tenth of the samples may miss the limit by chance.
-        let is_over = in_window.count() >= RECURRING
-            && in_window.count_from(self.limit()) <= in_window.count() / 10;
-        match (self.is_slow(in_window), self.is_slow(since_start)) {
+    /// How the findings rate this operation on a member. `None`: they do not mention it.
+    pub(crate) fn severity(self, seen: &Examination, member: &ExaminedMember) -> Option<Severity> {
+        match self.verdict(seen, member) {
+            Verdict::Fine => None,
+            Verdict::MissesLimit | Verdict::WasSlow => Some(Severity::Warning),
+            Verdict::IsSlow => Some(Severity::Error),
+        }
+    }
+
+    /// Members with nearly the same figures get the same verdict, even if a limit runs between them.
+    fn verdict(self, seen: &Examination, member: &ExaminedMember) -> Verdict {
+        let Some(own) = &member.speed else { return Verdict::Fine };
+        // The pauses of a process fall into some of its syncs, but not into most.
+        let is_of_disk = |member, speed| {
+            !cpu::is_stalled(seen, member) || self.is_usually_slow(&self.of(speed).in_window)
+        };
+        if !is_of_disk(member, own) {
+            return Verdict::Fine;
+        }
+        let alike = seen.speeds().filter(|&(other, speed)| {
+            is_of_disk(other, speed) && self.is_about_as_slow(self.of(own), self.of(speed))
+        });
+        alike.map(|(_, speed)| self.verdict_on(self.of(speed))).fold(Verdict::Fine, Ord::max)
+    }
+
+    fn is_about_as_slow(self, one: &Latency, other: &Latency) -> bool {
+        let slower = |times: &Histogram| times.count_from(self.limit() / 2);
+        [(&one.in_window, &other.in_window), (&one.since_start, &other.since_start)]
+            .into_iter()
+            .all(|(one, other)| {
+                one.mean() >= other.mean().map(|mean| mean / 4 * 3)
+                    && slower(one) >= slower(other).div_ceil(2)
+            })
+    }
+
+    fn verdict_on(self, Latency { since_start, in_window }: &Latency) -> Verdict {
+        let is_slow = |times, critical| {
+            self.is_usually_slow(times)
+                || is_frequent(times, self.limit() * STALL, RECURRING)
+                || is_frequent(times, CRITICAL, critical)
+        };
+        let misses = |times| is_frequent(times, self.limit(), RECURRING);
+        let is_over = in_window.count() >= 3 && in_window.mean() <= Some(self.limit());
+        match (is_slow(in_window, 1), is_slow(since_start, 2)) {
             (false, true) if is_over => Verdict::WasSlow,
             (true, _) | (_, true) => Verdict::IsSlow,
             _ if misses(in_window) || misses(since_start) => Verdict::MissesLimit,
@@ -76,13 +116,12 @@ impl DiskOperation {
         }
     }
 
-    fn is_slow(self, times: &Histogram) -> bool {
+    fn is_usually_slow(self, times: &Histogram) -> bool {
         // The median is only as exact as its bucket, and the mean follows a single stall.
-        let is_usually_slow =
-            times.count() >= RECURRING && times.median().min(times.mean()) > Some(self.limit());
-        is_usually_slow
-            || is_frequent(times, self.limit() * STALL, RECURRING)
-            || is_frequent(times, CRITICAL, 1)
+        let usual = times.median().min(times.mean());
+        ENOUGH_SAMPLES
+            .into_iter()
+            .any(|(count, factor)| times.count() >= count && usual > Some(self.limit() * factor))
     }
 }
 
@@ -92,52 +131,70 @@ fn is_frequent(times: &Histogram, limit: Duration, least: u64) -> bool {
     slow >= least && slow > times.count() / 100
 }
 
-fn verdict(speed: &Speed) -> Verdict {
+fn verdict(seen: &Examination, member: &ExaminedMember) -> Verdict {
     DiskOperation::ALL
-        .map(|operation| operation.verdict(speed))
+        .map(|operation| operation.verdict(seen, member))
         .into_iter()
         .fold(Verdict::Fine, Ord::max)
 }
 
-pub(super) fn is_slow(member: &ExaminedMember) -> bool {
-    member.speed.as_ref().is_some_and(|speed| verdict(speed) == Verdict::IsSlow)
+pub(super) fn is_slow(seen: &Examination, member: &ExaminedMember) -> bool {
+    verdict(seen, member) == Verdict::IsSlow
 }
 
-/// A finding for each member whose disk is not fine. The leader comes first: every write waits for it.
+/// Whether any sync in the window was a stall.
+pub(super) fn has_stalled(speed: &Speed) -> bool {
+    DiskOperation::ALL
+        .into_iter()
+        .any(|operation| operation.of(speed).in_window.count_from(operation.limit() * STALL) > 0)
+}
+
+/// One finding for all members with the same verdict.
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
-    let mut members: Vec<_> = seen.speeds().collect();
-    members.sort_by_key(|(member, _)| !member.leader);
-    members.into_iter().filter_map(|(member, speed)| of_member(member, speed)).collect()
+    let verdicts = [Verdict::IsSlow, Verdict::WasSlow, Verdict::MissesLimit];
+    verdicts.into_iter().filter_map(|verdict| with_verdict(seen, verdict)).collect()
 }
 
-fn of_member(member: &ExaminedMember, speed: &Speed) -> Option<Finding> {
-    let verdict = verdict(speed);
+fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
+    let members: Vec<_> =
+        seen.speeds().filter(|(member, _)| self::verdict(seen, member) == verdict).collect();
+    let [disk, is, was] = match members.len() {
+        0 => return None,
+        1 => ["disk", "is", "was"],
+        _ => ["disks", "are", "were"],
+    };
+    let subject = format!("the {disk} of {}", listed(members.iter().map(|(member, _)| member)));
     let message = match verdict {
         Verdict::Fine => return None,
-        Verdict::MissesLimit => {
-            format!("the disk of {member} is sometimes slower than etcd's limit")
-        }
-        Verdict::WasSlow => {
-            format!("the disk of {member} was slow earlier, but not during the measurement window")
-        }
-        Verdict::IsSlow => format!("the disk of {member} is slow"),
+        Verdict::MissesLimit => format!("{subject} {is} slow at times"),
+        Verdict::WasSlow => format!("{subject} {was} slow earlier, but not now"),
+        Verdict::IsSlow => format!("{subject} {is} slow"),
     };
     let mut finding = finding(verdict == Verdict::IsSlow, "W0710", message);
-    for operation in
-        DiskOperation::ALL.into_iter().filter(|operation| operation.verdict(speed) != Verdict::Fine)
-    {
-        let (name, times) = (operation.name(), operation.of(speed));
-        finding = finding
-            .detail(format!("{name} in the window: {}", figures(&times.in_window)))
-            .detail(format!("{name} since its start: {}", figures(&times.since_start)))
-            .detail(format!("limit: a p99 of {} (etcd's FAQ)", latency(operation.limit())));
+    for operation in DiskOperation::ALL {
+        let affected =
+            members.iter().filter(|(member, _)| operation.verdict(seen, member) == verdict);
+        let evidence: Vec<_> =
+            affected.map(|(member, speed)| evidence(operation, member, speed)).collect();
+        if !evidence.is_empty() {
+            let limit =
+                format!("limit: {} for 99 % of them (etcd's FAQ)", latency(operation.limit()));
+            finding = finding.details(evidence).detail(limit);
+        }
     }
-    let finding = finding.help(format!(
-        "on `{}`, see what keeps the disk busy: `iostat -x 1`",
-        member.host.as_str()
-    ));
+    let hosts = listed(members.iter().map(|(member, _)| format!("`{}`", member.host.as_str())));
+    let finding = finding.help(format!("on {hosts}, see what keeps the disk busy: `iostat -x 1`"));
     if verdict != Verdict::IsSlow {
         return Some(finding);
     }
     Some(finding.help("if the disk itself is too slow, give the member another host in the topology file: `etcdplan plan -f FILE`"))
+}
+
+/// The figures of the window if it is slow, or slower than usual, and otherwise those since the start.
+fn evidence(operation: DiskOperation, member: &ExaminedMember, speed: &Speed) -> String {
+    let (name, Latency { since_start, in_window }) = (operation.name(), operation.of(speed));
+    if in_window.mean() > since_start.mean().min(Some(operation.limit())) {
+        return format!("{name} on {member} in the window: {}", figures(in_window));
+    }
+    format!("{name} on {member} since its start: {}", figures(since_start))
 }

@@ -1,10 +1,10 @@
-//! Whether the leader keeps changing.
+//! Whether the leader keeps changing, apart from the moves that maintenance needs.
 
 use super::{finding, listed};
 use crate::base::amount::age;
 use crate::base::finding::Finding;
-use crate::evidence::examination::Examination;
-use crate::evidence::speed::Speed;
+use crate::evidence::examination::{ApplyState, Examination};
+use crate::evidence::speed::{Counter, Speed};
 
 /// etcd's mixin alerts at this many changes within 15 minutes.
 const CHANGES: u64 = 4;
@@ -18,16 +18,25 @@ struct Rate {
     in_window: u64,
 }
 
+#[derive(Default)]
+struct Changes {
+    since_start: u64,
+    in_window: u64,
+}
+
 const URGENT: Rate = Rate { period_seconds: 15 * 60, in_window: 2 };
 const NOTABLE: Rate = Rate { period_seconds: CHANGES * 60 * 60, in_window: 1 };
 
 pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
     let often = |rate: Rate| -> Vec<_> {
-        seen.speeds().filter(|(_, speed)| rate.is_reached(speed)).collect()
+        seen.speeds().filter(|(_, speed)| rate.is_reached(seen, speed)).collect()
     };
     let is_urgent = !often(URGENT).is_empty();
     let affected = often(if is_urgent { URGENT } else { NOTABLE });
-    let (_, most) = affected.iter().max_by_key(|(_, speed)| speed.leader_changes.since_start)?;
+    let Some((_, most)) = affected.iter().max_by_key(|(_, speed)| speed.leader_changes.since_start)
+    else {
+        return frequent_transfers(seen);
+    };
 
     // A member also counts a change when it finds the same leader again. The others then count none.
     let is_witness =
@@ -63,19 +72,64 @@ pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
         let count = speed.late_heartbeats.since_start;
         format!("as the leader, {member} has sent {count} heartbeats late: its disk or its CPU has stalled")
     });
+    let Changes { since_start: requested, .. } = transfers(seen);
+    let requested = (requested > 0).then(|| {
+        format!("changes that a client has asked for, as with `etcdctl move-leader`: {requested}")
+    });
     let finding = finding(is_urgent, "W0712", message)
-        .details(counts.chain(leaders).chain(late))
+        .details(counts.chain(leaders).chain(requested).chain(late))
         .detail(format!("limit: {CHANGES} in 15 minutes (etcd's mixin), or 2 in the window; `--window 5m` shows the recent rate"))
         .help("find in etcd's log which member starts the elections or leader transfers: `journalctl -u etcd -g 'election|transfer'`");
     Some(finding)
 }
 
+/// etcd does not say who has asked for a transfer, so many of them are still worth a note.
+fn frequent_transfers(seen: &Examination) -> Option<Finding> {
+    let count = transfers(seen).since_start;
+    let uptime = seen.speeds().filter_map(|(_, speed)| speed.uptime_seconds).max()?;
+    let message = format!(
+        "leadership was moved on request {count} times in {}, as in maintenance",
+        age(uptime)
+    );
+    URGENT.is_average(count, uptime).then(|| Finding::warning("W0712", message))
+}
+
+fn transfers(seen: &Examination) -> Changes {
+    let counters = || seen.speeds().map(|(_, speed)| &speed.leader_transfers);
+    Changes {
+        since_start: counters().map(|counter| counter.since_start).sum(),
+        in_window: counters().map(Counter::in_window).sum(),
+    }
+}
+
+/// How many of the changes that a member has seen may be etcdplan's own.
+fn planned(seen: &Examination, witness: &Speed) -> Changes {
+    let transfers = transfers(seen);
+    match seen.last_apply {
+        None => Changes::default(),
+        // No apply runs, so something else moves the leadership.
+        Some(ApplyState::Finished) if transfers.in_window > 0 => Changes::default(),
+        Some(_) => {
+            // A member that has restarted since has forgotten the transfer before its stop.
+            let is_younger = |speed: &Speed| {
+                speed.uptime_seconds.map(|uptime| uptime + 1) < witness.uptime_seconds
+            };
+            let forgotten: u64 = seen.speeds().map(|(_, speed)| u64::from(is_younger(speed))).sum();
+            Changes { since_start: transfers.since_start + forgotten, ..transfers }
+        }
+    }
+}
+
 impl Rate {
-    fn is_reached(self, speed: &Speed) -> bool {
-        let (changes, all) = (&speed.leader_changes, speed.leader_changes.since_start);
-        let is_on_average =
-            |uptime: u64| all.saturating_mul(self.period_seconds) >= CHANGES.saturating_mul(uptime);
-        changes.in_window() >= self.in_window
-            || (all >= CHANGES && speed.uptime_seconds.is_some_and(is_on_average))
+    fn is_reached(self, seen: &Examination, speed: &Speed) -> bool {
+        let (changes, planned) = (&speed.leader_changes, planned(seen, speed));
+        let all = changes.since_start.saturating_sub(planned.since_start);
+        changes.in_window().saturating_sub(planned.in_window) >= self.in_window
+            || speed.uptime_seconds.is_some_and(|uptime| self.is_average(all, uptime))
+    }
+
+    const fn is_average(self, changes: u64, seconds: u64) -> bool {
+        changes >= CHANGES
+            && changes.saturating_mul(self.period_seconds) >= CHANGES.saturating_mul(seconds)
     }
 }

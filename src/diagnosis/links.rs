@@ -8,36 +8,35 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{disk, figures, finding, listed};
+use super::settings::DEFAULT_HEARTBEAT_MILLISECONDS;
+use super::{cpu, disk, finding, listed};
 use crate::base::amount::latency;
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
-use crate::evidence::speed::{Latency, Speed};
+use crate::evidence::speed::{Latency, Reads, Speed};
 
-const DEFAULT_HEARTBEAT: Duration = Duration::from_millis(100);
+/// etcd records two probes at a time: one on a connection that stays open, and one on a new connection.
+const PAIR: u64 = 2;
 
 /// A link within its limit is still noted if it takes this share of it, and this many times as long as the quickest.
 const NOTABLE: u32 = 10;
 
-/// The limit for the round trips of a link. etcd's tuning guide wants a heartbeat interval of about one round trip.
-pub(crate) fn heartbeat(ends: [&ExaminedMember; 2]) -> Duration {
-    let known = ends.iter().filter_map(|member| member.settings.heartbeat_milliseconds).max();
-    known.map_or(DEFAULT_HEARTBEAT, Duration::from_millis)
-}
-
-struct Link<'e> {
-    ends: [&'e ExaminedMember; 2],
+pub(crate) struct Link<'e> {
+    pub ends: [&'e ExaminedMember; 2],
     /// The round trip by linearizable reads, if one end leads and nothing else delays them.
     by_reads: Option<Duration>,
+    /// A process that stalls answers late on any link.
+    has_stalled_end: bool,
 }
 
 /// One finding for all slow links, or else for those that are worth a note.
 pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
     let links = links(seen);
-    let quickest = links.iter().filter_map(Link::usual).min().unwrap_or_default();
-    let is_notable =
-        |link: &Link<'_>| link.usual() > Some((link.limit() / NOTABLE).max(quickest * NOTABLE));
+    let quickest = links.iter().filter_map(Link::round_trip).min().unwrap_or_default();
+    let is_notable = |link: &Link<'_>| {
+        link.round_trip() > Some((link.limit() / NOTABLE).max(quickest * NOTABLE))
+    };
     let those = |is_meant: &dyn Fn(&Link<'_>) -> bool| -> Vec<_> {
         links.iter().filter(|link| is_meant(link)).collect()
     };
@@ -70,7 +69,7 @@ pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
     };
     let (from, to) = (one.host.as_str(), shell_words::quote(other.host.as_str()));
     let finding = finding(is_urgent, "W0711", message)
-        .details(named.iter().flat_map(|link| link.evidence()))
+        .details(named.iter().filter_map(|link| link.evidence()))
         .detail(format!("limit: {}, {source} (etcd's tuning guide)", latency(first.limit())))
         .help(format!("on `{from}`, measure the link: `ping {to}`"));
     if !is_urgent {
@@ -82,85 +81,146 @@ pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
     ))
 }
 
-fn links(seen: &Examination) -> Vec<Link<'_>> {
+pub(crate) fn links(seen: &Examination) -> Vec<Link<'_>> {
     let link = |(one, other)| Link {
         ends: [one, other],
-        by_reads: by_reads(one, other).or_else(|| by_reads(other, one)),
+        by_reads: by_reads(seen, one, other).or_else(|| by_reads(seen, other, one)),
+        has_stalled_end: cpu::is_stalled(seen, one) || cpu::is_stalled(seen, other),
     };
     seen.pairs().map(link).collect()
 }
 
+pub(super) fn is_slow_to_leader(seen: &Examination, member: &ExaminedMember) -> bool {
+    let is_its_way =
+        |link: &Link<'_>| link.ends.iter().all(|end| end.leader || end.id == member.id);
+    links(seen).iter().any(|link| is_its_way(link) && link.is_slow())
+}
+
+/// How much of a member's linearizable read is spent on the way to the leader, and from there to a quorum.
+pub(super) fn distance(seen: &Examination, member: &ExaminedMember) -> Duration {
+    // Even the quickest read may have waited for something else, so it counts only as far as two links can explain it.
+    let longest = links(seen).iter().map(Link::longest_healthy_trip).max().unwrap_or_default();
+    let quickest = member.reads.as_ref().and_then(Reads::least_wait);
+    quickest.unwrap_or_default().min(longest * 2)
+}
+
 /// A follower's read waits for the same quorum as the leader's, and for one round trip more.
-fn by_reads(leader: &ExaminedMember, follower: &ExaminedMember) -> Option<Duration> {
+fn by_reads(
+    seen: &Examination,
+    leader: &ExaminedMember,
+    follower: &ExaminedMember,
+) -> Option<Duration> {
     let wait = |member: &ExaminedMember| {
         let Speed { leader_changes, unapplied_entries, .. } = member.speed.as_ref()?;
         let is_calm = leader_changes.in_window() == 0
             && unapplied_entries.least() == 0
-            && !disk::is_slow(member);
-        member.reads.as_ref().filter(|_| is_calm)?.least_wait()
+            && cpu::is_steady(seen, member)
+            && !disk::is_slow(seen, member);
+        member
+            .reads
+            .as_ref()
+            .filter(|reads| is_calm && reads.linearizable.count() > 1)?
+            .least_wait()
     };
     let of_leader = wait(leader).filter(|_| leader.leader)?;
-    Some(wait(follower)?.saturating_sub(of_leader))
+    let extra = wait(follower)?.saturating_sub(of_leader);
+    // Among other clients' reads, even the quickest has waited for a part of the batch before its own.
+    let has_readers = follower.process.as_ref().is_some_and(|process| process.per_second.reads > 0);
+    Some(if has_readers { extra * 2 / 3 } else { extra })
 }
 
 impl Link<'_> {
-    fn limit(&self) -> Duration {
-        heartbeat(self.ends)
+    /// etcd's tuning guide wants a heartbeat interval of about one round trip.
+    pub(crate) fn limit(&self) -> Duration {
+        let known = self.ends.iter().filter_map(|end| end.settings.heartbeat_milliseconds).max();
+        Duration::from_millis(known.unwrap_or(DEFAULT_HEARTBEAT_MILLISECONDS))
     }
 
-    /// The probes in each direction, with the member that sends them and the one that answers.
-    fn probes(&self) -> impl Iterator<Item = (&ExaminedMember, &ExaminedMember, &Latency)> {
-        let [one, other] = self.ends;
-        let directions = [(one, other), (other, one)].into_iter();
-        directions.filter_map(|(from, to)| Some((from, to, from.round_trips_to(to)?)))
-    }
-
-    fn usual(&self) -> Option<Duration> {
-        let probed = self.probes().filter_map(|(.., times)| recent(times).median());
-        probed.chain(self.by_reads).max()
-    }
-
-    fn is_slow(&self) -> bool {
-        let limit = self.limit();
-        // Each sample already averages half a minute of probes. But the histogram does not say when they were taken, so a
-        // few slow ones among many may be long past.
-        let exceeds =
-            |times: &Histogram| times.count() > 0 && times.count_from(limit) * 4 >= times.count();
+    /// The best estimate of one round trip as it is now.
+    pub(crate) fn round_trip(&self) -> Option<Duration> {
+        let probed = self.probes().filter_map(|times| {
+            self.without_handshakes(&times.in_window, 0).or_else(|| self.since_start(times))
+        });
         match self.by_reads {
-            Some(now) if now > limit => true,
-            Some(now) if now < limit / NOTABLE => false,
-            _ => self.probes().any(|(.., times)| exceeds(recent(times))),
+            _ if self.has_stalled_end => None,
+            // Slow probes may be long past.
+            Some(now) if now < self.limit() / 2 => Some(now),
+            now => now.max(probed.max()),
         }
     }
 
-    /// Whether more than 1 % of the probes were too slow.
-    fn was_slow(&self) -> bool {
-        let mut histories = self.probes().map(|(.., times)| &times.since_start);
-        histories.any(|times| times.count_from(self.limit()) > times.count() / 100)
+    /// How the findings rate this link against its limit.
+    pub(crate) fn severity(&self) -> Option<Severity> {
+        if self.is_slow() {
+            Some(Severity::Error)
+        } else {
+            self.was_slow().then_some(Severity::Warning)
+        }
     }
 
-    fn evidence(&self) -> Vec<String> {
+    /// The probes in each direction.
+    fn probes(&self) -> impl Iterator<Item = &Latency> {
         let [one, other] = self.ends;
-        let by_reads = self.by_reads.map(|time| {
-            format!(
-                "round trip between {one} and {other} now, measured with reads: {}",
-                latency(time)
-            )
-        });
-        let probes = self.probes().flat_map(|(from, to, times)| {
-            let both =
-                [("in the window", &times.in_window), ("since its start", &times.since_start)]
-                    .into_iter();
-            let both = both.filter(|(_, times)| times.count() > 0);
-            both.map(move |(when, times)| {
-                format!("round trips from {from} to {to} {when}: {}", figures(times))
-            })
-        });
-        by_reads.into_iter().chain(probes).collect()
+        [one.round_trips_to(other), other.round_trips_to(one)].into_iter().flatten()
     }
-}
 
-/// The window, if a probe has fallen into it.
-fn recent(times: &Latency) -> &Histogram {
-    if times.in_window.count() > 0 { &times.in_window } else { &times.since_start }
+    /// The most round trips of a probe on a new connection: one for TCP, up to two for TLS, and one for HTTP.
+    fn trips_to_connect(&self) -> u32 {
+        if self.ends.iter().any(|end| end.peer_tls) { 4 } else { 2 }
+    }
+
+    /// etcd's average of the probes starts at zero, so the first pair is far too short.
+    fn since_start(&self, times: &Latency) -> Option<Duration> {
+        self.without_handshakes(&times.since_start, PAIR)
+    }
+
+    /// One round trip, from all probes but the shortest `skipped` ones. It errs on the short side.
+    fn without_handshakes(&self, times: &Histogram, skipped: u64) -> Option<Duration> {
+        let count = times.count().checked_sub(skipped).filter(|count| *count >= PAIR)?;
+        let (quarter, trips) = ((count - 1) / 4, self.trips_to_connect());
+        // The middle of the quicker half, and of the slower half.
+        let (open, new) = (times.nth(skipped + quarter)?, times.nth(times.count() - 1 - quarter)?);
+        let by_mean = times.mean()? / (1 + trips) * 2;
+        Some(by_mean.min(*open.end()).max(*open.start()).max(*new.start() / trips))
+    }
+
+    /// What a round trip may take: the limit, or less if the probes show that the ends are near each other.
+    fn longest_healthy_trip(&self) -> Duration {
+        let bounds = self.probes().filter_map(|Latency { since_start: times, .. }| {
+            // A bucket is a factor of two wide, and the first probes show only an eighth. A failed one shows zero.
+            let longest = times.longest().max(times.mean()).filter(|time| !time.is_zero())?;
+            Some(longest.saturating_mul(16))
+        });
+        bounds.max().map_or(self.limit(), |bound| bound.min(self.limit()))
+    }
+
+    fn is_slow(&self) -> bool {
+        self.round_trip() > Some(self.limit())
+    }
+
+    /// Whether more than 1 % of the probes were too slow even for a new connection.
+    fn was_slow(&self) -> bool {
+        let limit = self.limit() * self.trips_to_connect();
+        let mut histories = self.probes().map(|times| &times.since_start);
+        !self.has_stalled_end
+            && histories.any(|times| times.count_from(limit) > (times.count() / 100).max(1))
+    }
+
+    fn evidence(&self) -> Option<String> {
+        let ([one, other], time) = (self.ends, self.round_trip()?);
+        let source = if self.by_reads == Some(time) {
+            "now, measured with reads:"
+        } else {
+            "by etcd's probes: at least"
+        };
+        let longest = self.probes().filter_map(|times| times.since_start.longest()).max();
+        let longest = longest.filter(|_| !self.is_slow() && self.was_slow());
+        let longest =
+            longest.map(|time| format!("; the slowest probe took over {}", latency(time)));
+        Some(format!(
+            "round trip between {one} and {other} {source} {}{}",
+            latency(time),
+            longest.unwrap_or_default()
+        ))
+    }
 }

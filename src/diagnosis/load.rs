@@ -4,14 +4,14 @@
 
 use std::time::Duration;
 
-use super::{finding, listed};
+use super::{Affected, cpu, disk, finding, links};
 use crate::base::amount::latency;
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Examination, ExaminedMember};
-use crate::evidence::speed::Speed;
+use crate::evidence::speed::Reads;
 
-/// How long a linearizable read may wait inside the cluster. etcd's mixin alerts at this time for any request.
-pub(crate) const READ_LIMIT: Duration = Duration::from_millis(150);
+/// How long a linearizable read may wait on one LAN. etcd's mixin alerts at this time for any request.
+const READ_LIMIT: Duration = Duration::from_millis(150);
 
 /// With more unapplied entries, etcd refuses writes (`maxGapBetweenApplyAndCommitIndex` in `v3_server.go`).
 const BACKLOG: u64 = 5000;
@@ -25,39 +25,50 @@ const SLOW_APPLY: Duration = Duration::from_millis(100);
 const LOG_HELP: &str =
     "find the expensive requests in etcd's log: `journalctl -u etcd -g 'took too long'`";
 
-/// `has_cause`: a slow disk, a slow link or elections were found. These findings may then be only their symptoms.
-pub(super) fn findings(seen: &Examination, has_cause: bool) -> Vec<Finding> {
-    let symptoms = [backlog(seen), failed_proposals(seen), slow_applies(seen), slow_reads(seen)];
-    let as_symptom = |finding: Finding| {
-        if has_cause {
-            finding.detail("one of the problems above may be the cause")
-        } else {
-            finding
-        }
-    };
-    symptoms.into_iter().flatten().map(as_symptom).chain(slow_watchers(seen)).collect()
+pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
+    let delays = [false, true]
+        .map(|is_symptom| [slow_applies(seen, is_symptom), slow_reads(seen, is_symptom)]);
+    let others = [backlog(seen), failed_proposals(seen), slow_watchers(seen)];
+    others.into_iter().chain(delays.into_iter().flatten()).flatten().collect()
 }
 
-/// The members for which `measure` has something to say.
-struct Affected {
-    names: String,
-    evidence: Vec<String>,
+/// A read may have to wait for the batch before its own, and so covers the distance twice.
+pub(crate) fn read_limit(seen: &Examination, member: &ExaminedMember) -> Duration {
+    READ_LIMIT + links::distance(seen, member) * 2
 }
 
-impl Affected {
-    fn find(
-        seen: &Examination,
-        measure: impl Fn(&ExaminedMember, &Speed) -> Option<String>,
-    ) -> Option<Self> {
-        let found =
-            seen.speeds().filter_map(|(member, speed)| Some((member, measure(member, speed)?)));
-        let (members, evidence): (Vec<_>, Vec<_>) = found.unzip();
-        (!members.is_empty()).then(|| Self { names: listed(members), evidence })
+/// How the findings rate a member's reads. `None`: they do not mention them.
+pub(crate) fn read_severity(seen: &Examination, member: &ExaminedMember) -> Option<Severity> {
+    let is_slow = member.reads.as_ref()?.usual_wait()? > read_limit(seen, member);
+    is_slow.then(|| if has_cause(seen, member) { Severity::Warning } else { Severity::Error })
+}
+
+/// Whether a problem was found that delays this member: on itself, on the leader, or on so many that each quorum has one.
+fn has_cause(seen: &Examination, member: &ExaminedMember) -> bool {
+    let impaired = seen.members.iter().filter(|member| {
+        disk::is_slow(seen, member)
+            || cpu::is_short(seen, member)
+            || links::is_slow_to_leader(seen, member)
+    });
+    let impaired: Vec<_> = impaired.collect();
+    impaired.iter().any(|other| other.leader || other.id == member.id)
+        || impaired.len() * 2 >= seen.members.len()
+}
+
+/// A symptom needs no action of its own, and its member may be healthy.
+fn delay(code: &'static str, what: &str, affected: Affected<'_>, is_symptom: bool) -> Finding {
+    let Affected { members, names, evidence } = affected;
+    if is_symptom {
+        return Finding::warning(code, format!("as a result, {what} on {names}")).details(evidence);
     }
+    Finding::error(code, format!("{what} on {names}"))
+        .details(evidence)
+        .details(members.into_iter().filter_map(cpu::work))
+        .help(LOG_HELP)
 }
 
 fn backlog(seen: &Examination) -> Option<Finding> {
-    let Affected { names, evidence } = Affected::find(seen, |member, speed| {
+    let Affected { names, evidence, .. } = Affected::find(seen.speeds(), |member, speed| {
         let (unapplied, pending) =
             (speed.unapplied_entries.least(), speed.pending_proposals.least());
         (unapplied.max(pending) >= BACKLOG).then(|| {
@@ -73,7 +84,7 @@ fn backlog(seen: &Examination) -> Option<Finding> {
 }
 
 fn failed_proposals(seen: &Examination) -> Option<Finding> {
-    let Affected { names, evidence } = Affected::find(seen, |member, speed| {
+    let Affected { names, evidence, .. } = Affected::find(seen.speeds(), |member, speed| {
         let failed = &speed.failed_proposals;
         failed.keeps_rising().then(|| {
             format!(
@@ -92,51 +103,51 @@ fn failed_proposals(seen: &Examination) -> Option<Finding> {
     Some(finding.help(LOG_HELP))
 }
 
-fn slow_applies(seen: &Examination) -> Option<Finding> {
-    let Affected { names, evidence } = Affected::find(seen, |member, speed| {
+fn slow_applies(seen: &Examination, is_symptom: bool) -> Option<Finding> {
+    let members = seen.speeds().filter(|(member, _)| has_cause(seen, member) == is_symptom);
+    let affected = Affected::find(members, |member, speed| {
+        // etcd counts the wait of a linearizable read as well. Far from the quorum, that is any read of any client.
+        let is_far = links::distance(seen, member) * 3 > SLOW_APPLY;
         let slow = &speed.slow_applies;
-        // etcd counts the wait of a linearizable read as well, so our own reads may be among them.
-        let own =
-            member.reads.as_ref().map_or(0, |reads| reads.linearizable.count_from(SLOW_APPLY));
-        (slow.keeps_rising() && slow.in_window() > own + 1).then(|| {
+        let of_clients =
+            slow.in_window().saturating_sub(member.reads.as_ref().map_or(0, own_slow_reads));
+        (slow.keeps_rising() && of_clients > 2 && !is_far).then(|| {
             format!(
-                "{member}: {} slow requests in the window, {} since its start",
-                slow.in_window(),
+                "{member}: {of_clients} slow requests in the window, {} since its start",
                 slow.since_start
             )
         })
     })?;
-    let finding = Finding::error("W0714", format!("requests take too long on {names}"))
-        .details(evidence)
-        .detail(format!(
-            "limit: {} to apply a write or to serve a read (etcd's FAQ)",
-            latency(SLOW_APPLY)
-        ));
-    Some(finding.help(LOG_HELP))
+    let limit =
+        format!("limit: {} to apply a write or to serve a read (etcd's FAQ)", latency(SLOW_APPLY));
+    Some(delay("W0714", "requests take too long", affected, is_symptom).detail(limit))
 }
 
-fn slow_reads(seen: &Examination) -> Option<Finding> {
-    let waits = seen
-        .members
-        .iter()
-        .filter_map(|member| Some((member, member.reads.as_ref()?.usual_wait()?)));
-    let slow: Vec<_> = waits.filter(|(_, wait)| *wait > READ_LIMIT).collect();
-    slow.first()?;
-    let names = listed(slow.iter().map(|(member, _)| member));
-    let evidence = slow.iter().map(|(member, wait)| {
-        format!(
+/// How many of etcdplan's reads the member may have counted as slow. It does not see the way from this machine.
+fn own_slow_reads(reads: &Reads) -> u64 {
+    let limit = SLOW_APPLY + reads.serializable.shortest().unwrap_or_default() / 4 * 3;
+    reads.linearizable.count_from(limit) + reads.serializable.count_from(limit)
+}
+
+fn slow_reads(seen: &Examination, is_symptom: bool) -> Option<Finding> {
+    let severity = if is_symptom { Severity::Warning } else { Severity::Error };
+    let slow = seen.members.iter().filter(|member| read_severity(seen, member) == Some(severity));
+    let waits = slow.filter_map(|member| Some((member, member.reads.as_ref()?.usual_wait()?)));
+    let affected = Affected::find(waits, |member, wait| {
+        Some(format!(
             "{member}: a median of {}, excluding the round trip from this machine",
-            latency(*wait)
-        )
-    });
-    let finding = Finding::error("W0715", format!("linearizable reads are slow on {names}"))
-        .details(evidence)
-        .detail(format!("limit: {} (etcd's mixin)", latency(READ_LIMIT)));
-    Some(finding.help(LOG_HELP))
+            latency(wait)
+        ))
+    })?;
+    let limit = format!(
+        "limit: {} (etcd's mixin), plus twice the way to the leader and its quorum",
+        latency(READ_LIMIT)
+    );
+    Some(delay("W0715", "linearizable reads are slow", affected, is_symptom).detail(limit))
 }
 
 fn slow_watchers(seen: &Examination) -> Option<Finding> {
-    let Affected { names, evidence } = Affected::find(seen, |member, speed| {
+    let Affected { names, evidence, .. } = Affected::find(seen.speeds(), |member, speed| {
         let count = speed.slow_watchers.least();
         (count > 0).then(|| format!("{member}: at least {count} throughout the window"))
     })?;

@@ -1,5 +1,6 @@
 //! What fills the database: history, one prefix, leases, or free pages.
 
+use super::retention::{self, COMPACT_HELP};
 use super::{finding, listed};
 use crate::base::amount::{Size, age};
 use crate::base::finding::Finding;
@@ -28,8 +29,15 @@ const LARGE_DATABASE: u64 = 100 << 20;
 const FREE_HELP: &str = "drop the history now: `etcdplan apply -f FILE --free-space`";
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
+    let uncompacted = uncompacted(seen);
+    // Such a retention is the reason why the history is not compacted.
+    let endless = retention::endless(seen, uncompacted.is_some()).map(|finding| {
+        finding.details(
+            uncompacted.iter().filter_map(|history| Some(history.details.first()?.as_str())),
+        )
+    });
     let all = [
-        [long_history(seen), uncompacted(seen)]
+        [long_history(seen), endless.or(uncompacted)]
             .into_iter()
             .flatten()
             .max_by_key(|finding| finding.severity),
@@ -57,9 +65,8 @@ impl History {
             compacted: keys.compacted_revision,
             is_large: revisions >= MANY_REVISIONS || bytes > live.max(NOTABLE),
             evidence: format!(
-                "{revisions} old revisions take {}, and {} keys take {}",
+                "{revisions} old revisions take {}, and the current values {}",
                 Size(bytes),
-                keys.total.keys,
                 Size(live)
             ),
         }
@@ -102,7 +109,7 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
     if !history.is_large {
         return None;
     }
-    if let Some(retention) = seen.auto_compaction() {
+    if let Some(retention) = seen.auto_compaction().filter(|_| !retention::is_overdue(seen)) {
         let message = "auto-compaction is configured, and has not compacted this history yet";
         let setting = format!(
             "its retention is `{}`, if the leader runs with the file's settings",
@@ -111,17 +118,21 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
         let finding = Finding::warning("W0720", message).details([history.evidence, last, setting]);
         return Some(finding.help(FREE_HELP));
     }
+    let unused = seen.auto_compaction().map(|retention| {
+        format!(
+            "the retention `{}` has had no effect, so the leader may run without it",
+            retention.as_str()
+        )
+    });
     let finding = Finding::error("W0720", "nothing compacts the history, so the database grows until it is full")
         .details([history.evidence, last])
+        .details(unused)
         .details(seen.keyspace.as_ref().and_then(most_history))
         .detail(format!(
             "limit: {MANY_REVISIONS} old revisions, or a history that is larger than both {} and the current values (etcdplan's own)",
             Size(NOTABLE)
         ))
-        .help(
-            "unless kube-apiserver is about to compact, write `ETCD_AUTO_COMPACTION_RETENTION: 1h` into `host.env`: \
-             `etcdplan apply -f FILE --restart all`",
-        );
+        .help(COMPACT_HELP);
     Some(finding.help(FREE_HELP))
 }
 

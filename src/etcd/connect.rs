@@ -59,6 +59,12 @@ impl Connector {
         Ok(Self { tls, network, is_https_only, pages })
     }
 
+    /// For pages on a port that the topology file names with `http://`. Requests for pages carry no password.
+    pub(super) fn with_plain_pages(&self) -> Self {
+        let pages = https(&self.network, self.tls.config(b"http/1.1", None), false);
+        Self { pages: HttpClient::builder(TokioExecutor::new()).build(pages), ..self.clone() }
+    }
+
     /// A client pinned to one member. Its calls carry the login's token. It connects on the first call.
     pub(super) async fn client(
         &self,

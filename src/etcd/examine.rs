@@ -1,28 +1,29 @@
-//! Measures the members for `doctor`: their metrics during a window, the time of reads, and two settings.
+//! Measures the members for `doctor`: their metrics during a window, the time of reads, and some settings.
 
+mod http;
 mod pages;
+mod settings;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use etcd_client::{Client, Error};
-use futures_util::future::{join_all, join3};
-use serde::Deserialize;
+use futures_util::future::{join, join_all, join4};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tonic::Code;
 
+use self::http::{HttpPort, Readings};
 use super::connect::Encoding;
 use super::login::is_auth_error;
-use super::metrics::Metrics;
+use super::network::Port;
 use super::{Cluster, error_message, timeouts};
-use crate::base::amount::{now, seconds};
-use crate::base::url::Url;
+use crate::base::url::{Scheme, Url};
 use crate::cluster::member::Role;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::{Key, of_process};
-use crate::evidence::examination::{Examination, ExaminedMember, Leases, Tuning};
+use crate::config::Values;
+use crate::evidence::examination::{ApplyState, Contact, Examination, ExaminedMember, Leases};
 use crate::evidence::histogram::Histogram;
-use crate::evidence::speed::Reads;
+use crate::evidence::hosts::variables;
+use crate::evidence::speed::{Process, Reads};
 use crate::topology::Topology;
 
 /// Into how many intervals the readings of the metrics divide the window.
@@ -37,10 +38,12 @@ const SLOW_FAILURE: Duration = Duration::from_secs(1);
 /// This many leases always fit into the 4 MiB that the client accepts in one answer.
 const MOST_LEASES: u64 = 300_000;
 
-/// The part of the page `/debug/vars` that is read.
-#[derive(Deserialize)]
-struct DebugVariables {
-    cmdline: Vec<String>,
+/// What is known about a member before the window.
+struct Target<'l> {
+    member: &'l LiveMember,
+    /// Its `host.env` in the topology file.
+    variables: Values,
+    http: Option<HttpPort>,
 }
 
 /// A span of time in which all members are measured together.
@@ -64,14 +67,23 @@ impl Cluster {
         topology: Option<&Topology>,
         window_seconds: u64,
     ) -> Examination {
+        let targets =
+            join_all(live.members.iter().map(|member| self.target(member, topology))).await;
         let window = Window { start: Instant::now(), length: Duration::from_secs(window_seconds) };
-        let members =
-            live.members.iter().map(|member| self.examine_member(member, live, topology, window));
+        let members = targets.iter().map(|target| self.examine_member(target, live, window));
         let mut members = join_all(members).await;
         // As in a plan: m2 before m10.
         members.sort_by_key(|member| (member.name.as_str().len(), member.name.clone()));
-        let mut examination =
-            Examination { window_seconds: Some(window_seconds), members, ..Examination::default() };
+        let last_apply = live
+            .last_apply
+            .as_ref()
+            .map(|last| if last.finished { ApplyState::Finished } else { ApplyState::Unfinished });
+        let mut examination = Examination {
+            window_seconds: Some(window_seconds),
+            members,
+            last_apply,
+            ..Examination::default()
+        };
         for member in &live.members {
             name_what_is_missing(&mut examination, member);
         }
@@ -95,59 +107,77 @@ impl Cluster {
         }
     }
 
+    /// The given endpoints that accept a connection, and answer nothing on it.
+    pub(crate) async fn hanging_endpoints(&self) -> Vec<Url> {
+        let endpoints = self.endpoints().into_iter();
+        let hanging = endpoints.map(async |url| self.hangs(&url).await.then_some(url));
+        join_all(hanging).await.into_iter().flatten().collect()
+    }
+
+    async fn hangs(&self, url: &Url) -> bool {
+        let page = self.connector.read_page(url, "/version", Encoding::Identity);
+        self.connector.network.try_port(url).await == Port::Open
+            && timeout(timeouts::ANSWER, page).await.is_err()
+    }
+
+    async fn contact(&self, member: &LiveMember) -> Contact {
+        match client_url(member) {
+            _ if member.endpoint.is_some() => Contact::Answers,
+            Some(url) if self.hangs(url).await => Contact::Hangs,
+            _ => Contact::Fails,
+        }
+    }
+
+    async fn target<'l>(&self, member: &'l LiveMember, topology: Option<&Topology>) -> Target<'l> {
+        let entry = topology.and_then(|topology| topology.member(member.name.as_ref()?));
+        let mut target =
+            Target { member, variables: entry.map(variables).unwrap_or_default(), http: None };
+        if let Some(url) = client_url(member) {
+            let others = settings::metrics_urls(url, &target.variables);
+            target.http = Some(HttpPort::find(&self.connector, member.id, url, others).await);
+        }
+        target
+    }
+
     async fn examine_member(
         &self,
-        member: &LiveMember,
+        target: &Target<'_>,
         live: &Observation,
-        topology: Option<&Topology>,
         window: Window,
     ) -> ExaminedMember {
-        // A member whose disk hangs gives no status, and still serves its metrics.
-        let advertised = member.client_urls.iter().find(|url| !url.is_socket());
-        let endpoint = member.endpoint.as_ref().or(advertised.filter(|_| member.is_heard_of()));
-        let (pages, reads, arguments) = match endpoint {
-            Some(endpoint) => {
-                let pages = self.read_pages(member, endpoint, window);
-                join3(pages, self.time_reads(member, window), self.command_line(endpoint)).await
-            }
-            None => Default::default(),
+        let (member, http) = (target.member, target.http.as_ref());
+        let (readings, pings, reads, contact) = join4(
+            async { Some(http?.readings(window).await) },
+            async { Some(http?.pings(window).await) },
+            self.time_reads(member, window),
+            self.contact(member),
+        )
+        .await;
+        let Readings { pages, span } = readings.unwrap_or_default();
+        let (arguments, clock) = match http.filter(|_| !pages.is_empty()) {
+            Some(http) => join(http.command_line(), http.clock()).await,
+            None => (None, None),
         };
-        let entry = topology.and_then(|topology| topology.member(member.name.as_ref()?));
-        let now = seconds(&now()).and_then(|now| now.try_into().ok());
+        let now = clock.map(|clock| clock.now);
+        // The end of the window may have cut off one more pair.
+        let own_reads = reads.as_ref().map_or(0, |reads| 2 * (reads.linearizable.count() + 1));
         ExaminedMember {
             id: member.id,
             name: member.into(),
             host: member.peer_urls.first_host().into(),
             leader: live.leads(member),
-            settings: tuning(&arguments, entry.map_or(&BTreeMap::new(), |entry| &entry.host.env)),
+            contact,
+            peer_tls: member.peer_urls.iter().any(|url| url.scheme() == Some(Scheme::Https)),
+            settings: settings::tuning(&arguments.unwrap_or_default(), &target.variables),
             database: pages.last().and_then(|page| pages::database(page, now)),
             speed: pages::speed(&pages, live, now),
             reads,
+            process: pages::process(&pages, span, own_reads).map(|process| Process {
+                pings: pings.unwrap_or_default(),
+                clock_ahead_seconds: clock.map(|clock| clock.ahead_seconds),
+                ..process
+            }),
         }
-    }
-
-    /// The readings of a member's metrics. If it restarts meanwhile, only those of the new process count.
-    async fn read_pages(
-        &self,
-        member: &LiveMember,
-        endpoint: &Url,
-        window: Window,
-    ) -> Vec<Metrics> {
-        let mut pages: Vec<Metrics> = Vec::new();
-        for reading in 0..=INTERVALS {
-            // A member that answers slowly gets fewer readings, and no longer window.
-            if reading < INTERVALS && Instant::now() > window.at(reading + 1, INTERVALS) {
-                continue;
-            }
-            sleep_until(window.at(reading, INTERVALS)).await;
-            let page = timeout(timeouts::ANSWER, self.read_metrics(endpoint, Encoding::Gzip)).await;
-            // Behind a load balancer, the page may come from a different member.
-            if let Some(page) = page.ok().flatten().filter(|page| page.owner() == Some(member.id)) {
-                pages.retain(|earlier| earlier.started_at() == page.started_at());
-                pages.push(page);
-            }
-        }
-        pages
     }
 
     async fn time_reads(&self, member: &LiveMember, window: Window) -> Option<Reads> {
@@ -157,7 +187,7 @@ impl Cluster {
         for round in 0..READS {
             sleep_until(window.at(round, READS)).await;
             let began = Instant::now();
-            if timeout_at(end, self.read(endpoint, false)).await.is_err() {
+            if began >= end || timeout_at(end, self.read(endpoint, false)).await.is_err() {
                 break;
             }
             let between = Instant::now();
@@ -166,20 +196,20 @@ impl Cluster {
                 serializable.push(between - began);
                 linearizable.push(between.elapsed());
             }
+            // etcd serves reads in batches. Without a pause that varies, each read would just miss one, and wait for two.
+            sleep_until(end.min(Instant::now() + between.elapsed() * (3 - round % 4) / 7)).await;
         }
         (!linearizable.is_empty()).then(|| Reads {
             serializable: Histogram::from_times(serializable),
             linearizable: Histogram::from_times(linearizable),
         })
     }
+}
 
-    /// etcd's arguments, which Go publishes. Empty if the page is not served.
-    async fn command_line(&self, endpoint: &Url) -> Vec<String> {
-        let page = self.connector.page(endpoint, "/debug/vars", Encoding::Gzip).await;
-        let variables =
-            page.ok().and_then(|page| serde_json::from_str::<DebugVariables>(&page).ok());
-        variables.map(|variables| variables.cmdline).unwrap_or_default()
-    }
+/// A member whose disk hangs gives no status, and still serves its metrics.
+fn client_url(member: &LiveMember) -> Option<&Url> {
+    let advertised = member.client_urls.iter().find(|url| !url.is_socket());
+    member.endpoint.as_ref().or(advertised.filter(|_| member.is_heard_of()))
 }
 
 /// etcd's own words, and for a refusal the role that the call needs.
@@ -188,21 +218,6 @@ pub(crate) fn with_needed_role(message: &str) -> String {
         return format!("this needs a user with the role `root` ({message})");
     }
     message.to_owned()
-}
-
-/// Keeps only the two settings that are needed: the others may hold secrets.
-fn tuning(arguments: &[String], variables: &BTreeMap<String, String>) -> Tuning {
-    let settings = of_process(arguments, variables, |_| false);
-    let setting = |name| settings.get(&Key::named(name));
-    let retention = setting("ETCD_AUTO_COMPACTION_RETENTION");
-    Tuning {
-        heartbeat_milliseconds: setting("ETCD_HEARTBEAT_INTERVAL")
-            .and_then(|value| value.parse().ok()),
-        // `0`, `0s` and `0h` turn it off.
-        auto_compaction_retention: retention
-            .filter(|value| value.contains(|digit| ('1'..='9').contains(&digit)))
-            .map(Into::into),
-    }
 }
 
 fn name_what_is_missing(examination: &mut Examination, member: &LiveMember) {
@@ -219,8 +234,8 @@ fn name_what_is_missing(examination: &mut Examination, member: &LiveMember) {
         return examination.skip(format!("the speed of {member}"), "it does not answer");
     }
     if !has_metrics {
-        let reason = "its client URL has not served its `/metrics`, as with a load balancer or `--listen-client-http-urls`";
-        examination.skip(format!("the disk, links and load of {member}"), reason);
+        examination
+            .skip(format!("the disk, links and load of {member}"), "its metrics were not found");
     }
     if !has_reads {
         let reason = match member.role {
@@ -245,26 +260,6 @@ fn name_idle_measures(examination: &mut Examination) {
     }
     if lacks_probes {
         let reason = "etcd probes each link every 30 s; `--window 35s` includes a probe of each";
-        examination.skip("some round trips in the window", reason);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_flag_wins_over_the_file_and_zero_turns_compaction_off() {
-        let file = [("ETCD_HEARTBEAT_INTERVAL", "250"), ("ETCD_AUTO_COMPACTION_RETENTION", "8")];
-        let file = file.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let seen = |line: &str| {
-            let tuning = tuning(&line.split(' ').map(Into::into).collect::<Vec<_>>(), &file);
-            (tuning.heartbeat_milliseconds, tuning.auto_compaction_retention)
-        };
-        assert_eq!(seen("etcd"), (Some(250), Some("8".into())));
-        assert_eq!(
-            seen("etcd --heartbeat-interval 50 --auto-compaction-retention=0s"),
-            (Some(50), None)
-        );
+        examination.skip_as_usual("some round trips in the window", reason);
     }
 }

@@ -1,7 +1,7 @@
 //! Reads cluster state from a member's `/metrics` page.
 //!
 //! No gRPC call reports peer connections or the process start time. With `--listen-client-http-urls` the
-//! page is served elsewhere, and these values stay unknown.
+//! page is served elsewhere, and only `doctor` looks for it there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -38,6 +38,22 @@ const WANTED: [&str; 18] = [
     "etcd_server_",
     "process_start_time_seconds",
 ];
+
+/// The prefixes of the series that only `doctor` needs.
+const OF_PROCESS: [&str; 9] = [
+    "etcd_debugging_mvcc_events_total",
+    "etcd_debugging_mvcc_total_put_size_in_bytes",
+    "etcd_debugging_mvcc_watch",
+    "etcd_mvcc_put_total",
+    "etcd_network_client_grpc_sent_bytes_total",
+    "go_sched_gomaxprocs_threads",
+    SUCCESSFUL_CALLS,
+    STARTED_CALLS,
+    "process_",
+];
+
+pub(super) const STARTED_CALLS: &str = "grpc_server_started_total{";
+pub(super) const SUCCESSFUL_CALLS: &str = "grpc_server_handled_total{grpc_code=\"OK\",";
 
 /// Marks the series about backups among those of all gRPC calls. They are kept too.
 const BACKUP_CALLS: &str = "grpc_method=\"Snapshot\"";
@@ -103,8 +119,18 @@ impl Cluster {
 impl Metrics {
     /// Parses a page. `None`: it has none of the wanted series.
     pub(super) fn read(page: &str) -> Option<Self> {
+        Self::parse(page, &[])
+    }
+
+    /// Also keeps what the process uses, and the calls of its clients.
+    pub(super) fn read_with_process(page: &str) -> Option<Self> {
+        Self::parse(page, &OF_PROCESS)
+    }
+
+    fn parse(page: &str, more: &[&str]) -> Option<Self> {
         let is_wanted = |line: &&str| {
-            line.contains(BACKUP_CALLS) || WANTED.iter().any(|name| line.starts_with(name))
+            line.contains(BACKUP_CALLS)
+                || WANTED.iter().chain(more).any(|name| line.starts_with(name))
         };
         let series = page.lines().filter(is_wanted).filter_map(|line| {
             let (series, value) = line.rsplit_once(' ')?;
@@ -177,9 +203,16 @@ impl Metrics {
     /// Whether a client is reading a backup: more such calls have started than ended.
     pub(super) fn streams_backup(&self) -> bool {
         let calls = |name: &str| -> f64 {
-            self.0.iter().filter(|(series, _)| series.starts_with(name)).map(|(_, n)| n).sum()
+            let backups = self.0.iter().filter(|(series, _)| series.contains(BACKUP_CALLS));
+            backups.filter(|(series, _)| series.starts_with(name)).map(|(_, n)| n).sum()
         };
         calls("grpc_server_started_total") > calls("grpc_server_handled_total")
+    }
+
+    /// The [`STARTED_CALLS`] or [`SUCCESSFUL_CALLS`] of a gRPC method.
+    pub(super) fn calls(&self, kind: &str, method: &str) -> Option<u64> {
+        let prefix = format!("{kind}grpc_method=\"{method}\"");
+        self.number(self.0.keys().find(|series| series.starts_with(&prefix))?)
     }
 
     /// Says that the member's disk has stalled, if it has since the process started.

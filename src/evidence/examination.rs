@@ -1,5 +1,6 @@
 //! All that `doctor` has measured. Its JSON holds this as it is, so a verdict can be checked without the cluster.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -7,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::text::Text;
 use crate::cluster::member::MemberId;
 use crate::evidence::keyspace::Keyspace;
-use crate::evidence::speed::{Latency, Reads, Speed};
+use crate::evidence::speed::{Latency, Process, Reads, Speed};
 
 /// The measurements of a live cluster, or of a backup.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -20,6 +21,26 @@ pub struct Examination {
     pub(crate) keyspace: Option<Keyspace>,
     pub(crate) leases: Option<Leases>,
     pub(crate) not_measured: Vec<NotMeasured>,
+    /// Absent if etcdplan has never changed this cluster.
+    pub(crate) last_apply: Option<ApplyState>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum ApplyState {
+    Unfinished,
+    Finished,
+}
+
+/// What happens at a member's client URL.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Contact {
+    #[default]
+    Answers,
+    /// The kernel accepts a connection, and the process does not serve it.
+    Hangs,
+    Fails,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -31,10 +52,15 @@ pub(crate) struct ExaminedMember {
     pub host: Text,
     /// Whether it was the leader before the window.
     pub leader: bool,
+    #[serde(default)]
+    pub contact: Contact,
+    #[serde(default, rename = "peerTLS")]
+    pub peer_tls: bool,
     pub settings: Tuning,
     pub database: Option<DatabaseState>,
     pub speed: Option<Speed>,
     pub reads: Option<Reads>,
+    pub process: Option<Process>,
 }
 
 /// Settings that no metric shows. They are known only from etcd's command line or the topology file.
@@ -43,6 +69,11 @@ pub(crate) struct ExaminedMember {
 pub(crate) struct Tuning {
     pub heartbeat_milliseconds: Option<u64>,
     pub auto_compaction_retention: Option<Text>,
+    pub auto_compaction_mode: Option<Text>,
+    pub election_timeout_milliseconds: Option<u64>,
+    /// The settings that all members should share, by their variables. Empty if the command line is unknown.
+    #[serde(default)]
+    pub shared: BTreeMap<String, Text>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -73,6 +104,9 @@ pub(crate) struct Leases {
 pub(crate) struct NotMeasured {
     pub what: Text,
     pub reason: Text,
+    /// Whether most runs lack this check, so that only `-v` names it.
+    #[serde(skip)]
+    pub is_routine: bool,
 }
 
 impl Examination {
@@ -85,14 +119,21 @@ impl Examination {
         self.members.iter().filter_map(|member| Some((member, member.speed.as_ref()?)))
     }
 
+    pub(crate) fn processes(&self) -> impl Iterator<Item = (&ExaminedMember, &Process)> {
+        self.members.iter().filter_map(|member| Some((member, member.process.as_ref()?)))
+    }
+
+    pub(crate) fn leader(&self) -> Option<&ExaminedMember> {
+        self.members.iter().find(|member| member.leader)
+    }
+
     pub(crate) fn databases(&self) -> impl Iterator<Item = (&ExaminedMember, DatabaseState)> {
         self.members.iter().filter_map(|member| Some((member, member.database?)))
     }
 
     /// The retention of the leader's auto-compaction. No other member compacts.
     pub(crate) fn auto_compaction(&self) -> Option<&Text> {
-        let leader = self.members.iter().find(|member| member.leader).or(self.members.first());
-        leader?.settings.auto_compaction_retention.as_ref()
+        self.leader().or(self.members.first())?.settings.auto_compaction_retention.as_ref()
     }
 
     pub(crate) fn set_keyspace(&mut self, keys: Keyspace) {
@@ -109,7 +150,19 @@ impl Examination {
     }
 
     pub(crate) fn skip(&mut self, what: impl Into<Text>, reason: impl Into<Text>) {
-        self.not_measured.push(NotMeasured { what: what.into(), reason: reason.into() });
+        self.not_measured.push(NotMeasured {
+            what: what.into(),
+            reason: reason.into(),
+            is_routine: false,
+        });
+    }
+
+    pub(crate) fn skip_as_usual(&mut self, what: impl Into<Text>, reason: impl Into<Text>) {
+        self.not_measured.push(NotMeasured {
+            what: what.into(),
+            reason: reason.into(),
+            is_routine: true,
+        });
     }
 }
 

@@ -1,10 +1,14 @@
 //! How long something took, many times over: a Prometheus histogram, or times that etcdplan took itself.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::in_seconds;
+
+/// With fewer samples, the 99th percentile is only the longest one.
+const SAMPLES_FOR_P99: u64 = 100;
 
 /// Durations, counted by range.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,7 +103,18 @@ impl Histogram {
     }
 
     pub(crate) fn p99(&self) -> Option<Duration> {
-        self.percentile(99)
+        self.percentile(99).filter(|_| self.count() >= SAMPLES_FOR_P99)
+    }
+
+    /// The bounds of the duration that has this many shorter ones before it.
+    pub(crate) fn nth(&self, mut rank: u64) -> Option<RangeInclusive<Duration>> {
+        for bucket in &self.buckets {
+            if rank < bucket.count {
+                return Some(bucket.from..=bucket.to);
+            }
+            rank -= bucket.count;
+        }
+        None
     }
 
     /// Interpolates within a bucket as Prometheus's `histogram_quantile` does, so that both give the same figure.
@@ -127,7 +142,7 @@ impl From<Histogram> for Summary {
         Self {
             count: histogram.count(),
             median_seconds: histogram.median().map(|time| time.as_secs_f64()),
-            p99_seconds: histogram.p99().map(|time| time.as_secs_f64()),
+            p99_seconds: histogram.percentile(99).map(|time| time.as_secs_f64()),
             sum_seconds: histogram.sum.as_secs_f64(),
             buckets: histogram.buckets,
         }
@@ -159,6 +174,7 @@ mod tests {
             (added.count(), added.median(), added.mean()),
             (2, Some(ms(20)), Some(ms(1000)))
         );
+        assert_eq!(added.p99(), None);
         assert_eq!((early.since(&early).median(), early.since(&early).mean()), (None, None));
     }
 }

@@ -1,7 +1,7 @@
 //! What takes the space in a database. It names keys, and holds no value.
 
 use std::fmt::Write as _;
-use std::ops::AddAssign;
+use std::ops::{AddAssign, Range};
 
 use serde::{Deserialize, Serialize};
 
@@ -70,14 +70,19 @@ impl AddAssign for Usage {
 
 impl NamedUsage {
     /// A key can have any bytes. Those that are no visible text are written as `\xNN`, and so are the backslash and
-    /// the backtick, which would end the name in a message.
+    /// the backtick, which would end the name in a message. A password is written as `***`.
     pub(crate) fn new(key: &[u8], usage: Usage) -> Self {
+        let mut key = key.to_vec();
+        if let Some(password) = password_in(&key) {
+            key.splice(password, *b"***");
+        }
         let mut name = String::new();
-        for chunk in key.get(..LONGEST_NAME).unwrap_or(key).utf8_chunks() {
+        for chunk in key.get(..LONGEST_NAME).unwrap_or(&key).utf8_chunks() {
             for character in chunk.valid().chars() {
-                // `Text` would take `a:b@c` for a URL with a password, and hide a part of the name.
-                let is_special =
-                    ['\\', '`'].contains(&character) || (character == '@' && name.contains(':'));
+                // `Text` would hide all that is before the `@`, except a scheme.
+                let hides_more =
+                    character == '@' && name.contains(':') && !name.ends_with("://***");
+                let is_special = ['\\', '`'].contains(&character) || hides_more;
                 if acts(character) || is_special {
                     escape(character.encode_utf8(&mut [0; 4]).as_bytes(), &mut name);
                 } else {
@@ -91,6 +96,27 @@ impl NamedUsage {
         }
         Self { name: name.into(), usage }
     }
+}
+
+/// The part of a key that may hold a password: from a `:` to the last `@`, or all that follows `password=`.
+pub(crate) fn password_in(key: &[u8]) -> Option<Range<usize>> {
+    if !key.iter().any(|byte| matches!(byte, b'@' | b'%' | b'=')) {
+        return None;
+    }
+    let places = |mark: &'static str| {
+        key.windows(mark.len()).map(move |part| part.eq_ignore_ascii_case(mark.as_bytes()))
+    };
+    let after = |mark: &'static str| Some(places(mark).position(|is_mark| is_mark)? + mark.len());
+    // Service registries store URLs both as they are and percent-encoded.
+    let logins = [["://", ":", "@"], ["%3a%2f%2f", "%3a", "%40"]].map(|[scheme, colon, at]| {
+        let (start, end) = (after(colon)?, places(at).rposition(|is_mark| is_mark)?);
+        let user = after(scheme).filter(|user| user - scheme.len() < start);
+        Some(user.unwrap_or(start)..end)
+    });
+    let parameters = ["password=", "password%3d", "passwd=", "pwd=", "secret=", "token="]
+        .map(|name| Some(after(name)?..key.len()));
+    let parts = logins.into_iter().chain(parameters).flatten().filter(|part| !part.is_empty());
+    parts.reduce(|one, other| one.start.min(other.start)..one.end.max(other.end))
 }
 
 fn escape(bytes: &[u8], name: &mut String) {
@@ -110,7 +136,21 @@ mod tests {
         assert_eq!(name("/größe/<b> a".as_bytes()), "/größe/<b> a");
         assert_eq!(name(b"\x1b[2J\n\xff`\\"), r"\x1b[2J\x0a\xff\x60\x5c");
         assert_eq!(name("\u{202e}".as_bytes()), r"\xe2\x80\xae");
-        assert_eq!(name(b"a@b/mailto:c@d"), r"a@b/mailto:c\x40d");
         assert_eq!(name(&[b'a'; 300]), "a".repeat(200) + "…");
+    }
+
+    #[test]
+    fn a_password_is_hidden() {
+        let long = format!("/db/redis://:{}@h", "p".repeat(300));
+        for (key, shown) in [
+            ("/db/postgres://app:p/w @`d@h:5432/x", "/db/postgres://***@h:5432/x"),
+            (&long, "/db/redis://***@h"),
+            ("/dsn/app:pw@tcp(h)", r"/dsn/app:***\x40tcp(h)"),
+            ("/a/amqp%3A%2F%2Fapp%3Apw%40h", "/a/amqp%3A%2F%2F***%40h"),
+            ("/a/h?user=app&Password=p&w", "/a/h?user=app&Password=***"),
+            ("/users/ann@example.com/port:80", "/users/ann@example.com/port:80"),
+        ] {
+            assert_eq!(NamedUsage::new(key.as_bytes(), Usage::default()).name.as_str(), shown);
+        }
     }
 }

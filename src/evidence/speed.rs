@@ -12,7 +12,7 @@ use crate::evidence::histogram::Histogram;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Speed {
-    /// By this machine's clock.
+    /// By the member's own clock.
     pub uptime_seconds: Option<u64>,
     /// Whether it was the leader at any reading.
     pub has_led: bool,
@@ -22,6 +22,9 @@ pub(crate) struct Speed {
     pub round_trips: BTreeMap<MemberId, Latency>,
     /// The first leader of a process is not counted.
     pub leader_changes: Counter,
+    /// How often it has handed the leadership over because a client asked for that.
+    #[serde(default)]
+    pub leader_transfers: Counter,
     /// Heartbeats that it sent too late as the leader.
     pub late_heartbeats: Counter,
     pub failed_proposals: Counter,
@@ -31,6 +34,41 @@ pub(crate) struct Speed {
     /// Entries that are committed and not applied yet.
     pub unapplied_entries: Gauge,
     pub slow_watchers: Gauge,
+}
+
+/// What a member's process uses, and what its clients ask of it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Process {
+    /// In the window. 100 is one core.
+    pub cpu_percent: Option<u64>,
+    /// How many cores Go may use. Older versions do not say.
+    pub cores: Option<u64>,
+    pub resident_bytes: Option<u64>,
+    pub open_files: Option<u64>,
+    pub open_files_limit: Option<u64>,
+    pub watchers: u64,
+    pub watch_streams: u64,
+    /// The values that it has stored since its start, and their size.
+    pub puts: u64,
+    pub put_bytes: u64,
+    pub per_second: ClientLoad,
+    /// The times of requests that need neither a disk nor a peer, including the way from this machine.
+    pub pings: Histogram,
+    /// By how much its clock is ahead of this machine's.
+    pub clock_ahead_seconds: Option<i64>,
+}
+
+/// The work for clients in the window, without etcdplan's own reads.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct ClientLoad {
+    pub reads: u64,
+    /// Of the whole cluster, since every member applies them.
+    pub writes: u64,
+    pub logins: u64,
+    pub watch_events: u64,
+    pub sent_bytes: u64,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

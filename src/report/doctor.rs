@@ -13,9 +13,12 @@ use crate::cluster::member::ClusterId;
 use crate::diagnosis::{diagnose, needs_action};
 use crate::evidence::examination::{Examination, NotMeasured};
 use crate::report::aligned::bare;
-use crate::report::text::{self, PLAIN, STRONG, paint, paragraph};
+use crate::report::text::{self, CAUTION, PLAIN, STRONG, paint, paragraph};
 use crate::report::{Depth, OUTPUT_VERSION, Status, code, counted};
 use crate::safety::{known_bugs_of, unfinished_apply};
+
+/// After this many lines, the first one has left a small terminal.
+const SCREEN: usize = 40;
 
 /// An examination with its verdicts. Every format and the exit code follow from this.
 #[derive(Debug, Serialize)]
@@ -39,6 +42,11 @@ pub(crate) struct Checkup {
 /// The page for measurements alone, without what `status` adds.
 pub fn checkup_page(name: &str, time: &str, seen: Examination) -> String {
     Checkup::new(name, time, diagnose(&seen), seen).html()
+}
+
+/// The same as text, without `-v`.
+pub fn checkup_text(name: &str, time: &str, seen: Examination) -> String {
+    Checkup::new(name, time, diagnose(&seen), seen).text(Depth::Normal)
 }
 
 impl Checkup {
@@ -88,42 +96,34 @@ impl Checkup {
     pub(crate) fn text(&self, depth: Depth) -> String {
         let headline = paint(STRONG, &self.headline());
         let mut blocks = vec![vec![format!("{}: {headline}", paint(STRONG, &bare(&self.subject)))]];
-        blocks.extend(self.labelled().map(|(label, finding)| text::finding(label, finding)));
-        let speed = [
-            tables::latencies(&self.seen),
-            tables::events(&self.seen),
-            tables::databases(&self.seen),
-        ];
-        let keys = self.seen.keyspace.iter().flat_map(|keys| {
-            [
-                tables::prefixes(keys, depth),
-                tables::largest_keys(keys, depth),
-                tables::most_rewritten_keys(keys, depth),
-            ]
-        });
-        let sections = speed.into_iter().chain(keys).filter(|section| !section.rows.is_empty());
-        blocks.extend(sections.map(|section| text::table(&section, Depth::Normal)));
-        blocks.push(
-            tables::summary(&self.seen)
-                .iter()
-                .flat_map(|line| paragraph("", PLAIN, line))
-                .collect(),
-        );
-        if !self.seen.not_measured.is_empty() {
-            let lines = self.not_measured().flat_map(|line| paragraph("  ", PLAIN, &line));
-            blocks.push([paint(STRONG, "Not measured")].into_iter().chain(lines).collect());
+        blocks.extend(self.findings.iter().map(|problem| text::finding("Problem: ", problem)));
+        match depth {
+            Depth::Normal => blocks.push(self.warnings.iter().map(short_note).collect()),
+            Depth::Verbose => {
+                blocks.extend(self.warnings.iter().map(|note| text::finding("Note: ", note)));
+            }
         }
-        // The first line has scrolled away by now.
-        let worst = self
-            .findings
-            .first()
-            .map(|finding| format!("Most urgent: {}.", finding.message.as_str()));
-        blocks.push(
-            [headline]
-                .into_iter()
-                .chain(worst.into_iter().flat_map(|line| paragraph("", PLAIN, &line.into())))
-                .collect(),
-        );
+        let tables = tables::chosen(&self.seen, &self.findings, depth);
+        blocks.extend(tables.iter().map(|table| text::table(table, Depth::Normal)));
+        let gaps: Vec<_> =
+            self.not_measured(depth).flat_map(|line| paragraph("  ", PLAIN, &line)).collect();
+        if !gaps.is_empty() {
+            blocks.push([vec![paint(STRONG, "Not measured")], gaps].concat());
+        }
+        let summary = match self.seen.window_seconds.filter(|_| depth == Depth::Normal) {
+            Some(seconds) => {
+                let members = counted(self.seen.speeds().count(), "member");
+                vec![format!("Measured {members} for {seconds} s. `-v` shows all figures, and the notes in full.").into()]
+            }
+            None => tables::summary(&self.seen),
+        };
+        blocks.push(summary.iter().flat_map(|line| paragraph("", PLAIN, line)).collect());
+        if blocks.iter().map(|block| block.len() + 1).sum::<usize>() > SCREEN {
+            let worst = self.findings.iter().take(1).flat_map(|problem| {
+                paragraph("", PLAIN, &format!("Most urgent: {}.", problem.message.as_str()).into())
+            });
+            blocks.push([headline].into_iter().chain(worst).collect());
+        }
         let blocks: Vec<_> =
             blocks.iter().filter(|block| !block.is_empty()).map(|block| block.join("\n")).collect();
         blocks.join("\n\n") + "\n"
@@ -134,22 +134,24 @@ impl Checkup {
             0 => String::new(),
             count => format!(" {}.", counted(count, "note")),
         };
+        let has_gaps = self.not_measured(Depth::Normal).next().is_some();
         match self.findings.len() {
+            0 if has_gaps => format!("Nothing needs action in what was measured.{notes}"),
             0 => format!("Nothing needs action.{notes}"),
             1 => format!("1 problem needs action.{notes}"),
             count => format!("{count} problems need action.{notes}"),
         }
     }
 
-    fn labelled(&self) -> impl Iterator<Item = (&'static str, &Finding)> {
-        let problems = self.findings.iter().map(|finding| ("Problem: ", finding));
-        problems.chain(self.warnings.iter().map(|finding| ("Note: ", finding)))
-    }
-
-    fn not_measured(&self) -> impl Iterator<Item = Text> {
-        let lines = self.seen.not_measured.iter();
-        lines.map(|NotMeasured { what, reason }| {
+    fn not_measured(&self, depth: Depth) -> impl Iterator<Item = Text> {
+        let gaps = self.seen.not_measured.iter();
+        let gaps = gaps.filter(move |gap| depth == Depth::Verbose || !gap.is_routine);
+        gaps.map(|NotMeasured { what, reason, .. }| {
             format!("{}: {}", what.as_str(), reason.as_str()).into()
         })
     }
+}
+
+fn short_note(note: &Finding) -> String {
+    format!("{}{}  [{}]", paint(CAUTION, "Note: "), note.message.as_str(), note.code)
 }

@@ -16,7 +16,7 @@ const WIDTH: usize = 80;
 pub(super) const PLAIN: Ink = Ink::new();
 pub(super) const STRONG: Ink = PLAIN.bold();
 const FAINT: Ink = PLAIN.dimmed();
-const CAUTION: Ink = AnsiColor::Yellow.on_default().bold();
+pub(super) const CAUTION: Ink = AnsiColor::Yellow.on_default().bold();
 
 /// Writes the report at the given level of detail.
 pub fn text(report: &Report, depth: Depth) -> String {

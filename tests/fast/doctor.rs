@@ -1,11 +1,14 @@
 //! The verdicts of `doctor` on what `live/doctor/causes.rs` has measured on real clusters.
 
+mod grounds;
+mod process;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 
 use etcdplan::finding::{Finding, Severity};
-use etcdplan::internal::{checkup_page, diagnose};
+use etcdplan::internal::{checkup_page, checkup_text, diagnose};
 use serde_json::{Value, json};
 
 fn recorded(name: &str) -> Value {
@@ -29,6 +32,7 @@ fn verdicts(measured: Value) -> Vec<String> {
 #[test]
 fn each_fault_is_named() {
     let files = fs::read_dir("tests/fast/doctor").unwrap().map(|file| file.unwrap().path());
+    let files = files.filter(|path| path.extension().is_some_and(|kind| kind == "json"));
     let names = files.map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned());
     let all: BTreeMap<_, _> = names.map(|name| (name.clone(), recorded(&name))).collect();
     let mut told = String::new();
@@ -60,13 +64,40 @@ fn the_page_shows_speed_and_space() {
 
 /// The verdicts on a recording in which these values are changed. `*` stands for each member.
 fn with(name: &str, changes: &[(&str, Value)]) -> Vec<String> {
+    verdicts(changed(name, changes))
+}
+
+fn changed(name: &str, changes: &[(&str, Value)]) -> Value {
     let mut measured = recorded(&format!("{name}-3.5"));
     for (path, value) in changes {
         for member in ["0", "1", "2"] {
-            *measured.pointer_mut(&path.replace('*', member)).unwrap() = value.clone();
+            let path = path.replace('*', member);
+            let (parent, field) = path.rsplit_once('/').unwrap();
+            measured.pointer_mut(parent).unwrap()[field] = value.clone();
         }
     }
-    verdicts(measured)
+    measured
+}
+
+/// A histogram from pairs of a count and a time in milliseconds, the shortest first.
+fn times(samples: &[(u32, u32)]) -> Value {
+    let seconds = |milliseconds: u32| f64::from(milliseconds) / 1000.0;
+    let bucket = |&(count, time): &(u32, u32)| json!({ "count": count, "fromSeconds": seconds(time), "toSeconds": seconds(time) });
+    let sum = seconds(samples.iter().map(|(count, time)| count * time).sum());
+    json!({ "sumSeconds": sum, "buckets": samples.iter().map(bucket).collect::<Vec<_>>() })
+}
+
+#[test]
+fn only_the_table_that_bears_on_a_problem_is_printed() {
+    let text = |name| checkup_text("t", "", serde_json::from_value(recorded(name)).unwrap());
+    let titles = ["WAL fsync", "Databases", "Space by prefix", "Largest keys"];
+    let shown =
+        |name| titles.into_iter().filter(|title| text(name).contains(title)).collect::<Vec<_>>();
+    assert_eq!(shown("huge-prefix-3.5"), ["Space by prefix"]);
+    assert_eq!(shown("slow-leader-disk-3.5"), ["WAL fsync"]);
+    for healthy in ["idle-3.5", "under-load-3.5", "repaired-disk-3.5"] {
+        assert!(text(healthy).lines().count() <= 15, "{}", text(healthy));
+    }
 }
 
 #[test]

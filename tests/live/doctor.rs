@@ -8,7 +8,7 @@ use std::process::Command;
 
 use etcd_client::{Client, GetOptions, PutOptions, Txn, TxnOp};
 use serde_json::Value;
-use support::{PASSWORD, Program, Servers};
+use support::{PASSWORD, Program, Servers, Tls};
 
 use crate::writers::connect;
 
@@ -164,7 +164,7 @@ async fn a_snapshot_needs_room_and_leaves_no_file() {
     let servers = Servers::start(&Program::all()[0], 1, None, &[]);
     let with_tmpdir = |folder: &str| {
         let mut doctor = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
-        doctor.args(["doctor", "--window", "1s", "--endpoints", &servers.client_url(1)]);
+        doctor.args(["doctor", "-v", "--window", "1s", "--endpoints", &servers.client_url(1)]);
         String::from_utf8(doctor.env("TMPDIR", servers.file(folder)).output().unwrap().stdout)
             .unwrap()
     };
@@ -174,4 +174,38 @@ async fn a_snapshot_needs_room_and_leaves_no_file() {
     fs::create_dir(servers.file("room")).unwrap();
     assert!(with_tmpdir("room").contains("Space by prefix"));
     assert_eq!(fs::read_dir(servers.file("room")).unwrap().count(), 0);
+}
+
+#[test]
+fn metrics_are_read_where_the_file_says() {
+    let flags = [
+        "--listen-client-http-urls=https://ADDRESS:2382",
+        "--listen-metrics-urls=http://ADDRESS:2383",
+    ];
+    let program = Program::all().pop().unwrap();
+    if program.version.starts_with("3.4") {
+        // Its earlier releases lack the first of these flags.
+        return;
+    }
+    let servers = Servers::start(&program, 1, Some(Tls::SERVER), &flags);
+    let with_env = |env: &str| {
+        let (peer, client) = (servers.peer_url(1), servers.client_url(1));
+        let file = format!(
+            "apiVersion: etcdplan/v1\ncluster: {{ name: t }}\nhost: {{ env: {{ {env} }} }}\n\
+             members: [{{ name: m1, peerURLs: ['{peer}'], clientURLs: ['{client}'] }}]\n"
+        );
+        fs::write(servers.file("t.yaml"), file).unwrap();
+        doctor(&servers, "-f t.yaml --cacert ca.crt --window 1s --no-keys")
+    };
+    let is_unchecked = |seen: &Value| seen["findings"].to_string().contains("W0730");
+    assert!(is_unchecked(&with_env("")));
+    for env in [
+        "ETCD_LISTEN_CLIENT_HTTP_URLS: 'https://${address}:2382'",
+        "ETCD_LISTEN_METRICS_URLS: 'http://0.0.0.0:2383'",
+    ] {
+        let seen = with_env(env);
+        let member = &seen["members"][0];
+        assert!(!is_unchecked(&seen) && member["process"]["openFiles"].is_u64(), "{seen}");
+        assert!(member["speed"]["uptimeSeconds"].is_u64(), "{seen}");
+    }
 }

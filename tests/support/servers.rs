@@ -26,6 +26,7 @@ pub struct Servers {
     pub program: Program,
     /// The port in the peer URLs. Members listen on 2380, so any other needs a relay.
     pub(crate) peer_port: u16,
+    pub(crate) peer_scheme: &'static str,
     network: String,
     /// Reserves the subnet for this cluster.
     _claim: TcpListener,
@@ -37,7 +38,8 @@ pub struct Servers {
 }
 
 impl Servers {
-    /// Starts `count` voters with these etcd flags, and waits until all of them are ready.
+    /// Starts `count` voters with these etcd flags, and waits until all of them are ready. `ADDRESS` in a flag
+    /// stands for each member's own.
     pub fn start(program: &Program, count: usize, tls: Option<Tls>, flags: &[&str]) -> Self {
         Self::start_in(&env::temp_dir(), program, count, tls, flags)
     }
@@ -58,6 +60,7 @@ impl Servers {
         }
         Self {
             peer_port: 2380,
+            peer_scheme: "http",
             program: program.clone(),
             network,
             _claim: claim,
@@ -196,7 +199,7 @@ impl Servers {
 
     /// Where its peers reach a member.
     pub fn peer_url(&self, i: usize) -> String {
-        format!("http://{}:{}", self.address(i), self.peer_port)
+        format!("{}://{}:{}", self.peer_scheme, self.address(i), self.peer_port)
     }
 
     /// A path in the cluster's temporary folder, such as `ca.crt`, `client.crt` or `client.key`.
@@ -223,7 +226,7 @@ impl Servers {
         let mut etcd = Command::new(self.program.path("etcd"));
         etcd.args(["--name", &format!("m{i}"), "--data-dir"]).arg(self.data_dir(i));
         etcd.args(["--initial-cluster", &members.join(","), "--initial-cluster-state", state]);
-        let listener = format!("http://{}:2380", self.address(i));
+        let listener = format!("{}://{}:2380", self.peer_scheme, self.address(i));
         etcd.args(["--listen-peer-urls", &listener, "--initial-advertise-peer-urls", &peer]);
         etcd.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         etcd.args(["--unsafe-no-fsync", "--bcrypt-cost", "4"]);
@@ -234,7 +237,8 @@ impl Servers {
                 etcd.arg("--client-cert-auth").arg("--trusted-ca-file").arg(self.file("ca.crt"));
             }
         }
-        etcd.args(&self.flags).env("ETCD_UNSUPPORTED_ARCH", ARCH);
+        etcd.args(self.flags.iter().map(|flag| flag.replace("ADDRESS", &self.address(i))));
+        etcd.env("ETCD_UNSUPPORTED_ARCH", ARCH);
         etcd.stdout(log.try_clone().unwrap()).stderr(log);
         self.processes[i - 1] = Some(etcd.spawn().unwrap());
     }

@@ -1,4 +1,4 @@
-//! A slow link between two members, on a machine whose kernel cannot delay packets.
+//! Slow links between members, on a machine whose kernel cannot delay packets.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -30,6 +30,33 @@ impl Servers {
         (1..=3).for_each(|member| servers.wait_until_ready(member));
         servers
     }
+
+    /// Starts three members with peer TLS, each a `round_trip` away from the others.
+    pub fn in_regions(parent: &Path, program: &Program, flags: &[&str], round_trip: Duration) -> Self {
+        let mut servers = Self::unstarted(parent, program, 3, None, &[flags, &["--peer-auto-tls"]].concat());
+        (servers.peer_scheme, servers.peer_port) = ("https", 12380);
+        for member in 1..=3 {
+            distant_relay(servers.address(member), round_trip);
+            servers.run(member, "new");
+        }
+        (1..=3).for_each(|member| servers.wait_until_ready(member));
+        servers
+    }
+}
+
+fn distant_relay(address: String, round_trip: Duration) {
+    let listener = TcpListener::bind((&*address, 12380)).unwrap();
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let Ok(server) = TcpStream::connect((&*address, 2380)) else { continue };
+            thread::spawn(move || {
+                // Over a real link, TCP takes this long to connect.
+                thread::sleep(round_trip);
+                forward(client.try_clone().unwrap(), server.try_clone().unwrap(), round_trip / 2);
+                forward(server, client, round_trip / 2);
+            });
+        }
+    });
 }
 
 fn relay(address: &str, server: String, slow_process: Arc<AtomicU32>, delay: Duration) {

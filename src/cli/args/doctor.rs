@@ -25,7 +25,7 @@ pub(in crate::cli) struct Doctor {
     /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: DoctorFormat,
-    /// List more prefixes and keys
+    /// Show all measurements, and the notes in full
     #[arg(short, long)]
     pub verbose: bool,
     /// How long to measure. etcd probes peer links every 30s, so use 35s to cover them all

@@ -1,11 +1,15 @@
-//! Turns the readings of a member's `/metrics` into its speed and the state of its database.
+//! Turns the readings of a member's `/metrics` into its speed, and the state of its process and its database.
+
+use std::time::Duration;
 
 use crate::cluster::observation::Observation;
-use crate::etcd::metrics::{BACKEND_COMMIT, Metrics, ROUND_TRIP, WAL_FSYNC};
+use crate::etcd::metrics::{
+    BACKEND_COMMIT, Metrics, ROUND_TRIP, STARTED_CALLS, SUCCESSFUL_CALLS, WAL_FSYNC,
+};
 use crate::evidence::examination::DatabaseState;
-use crate::evidence::speed::{Counter, Gauge, Latency, Speed};
+use crate::evidence::speed::{ClientLoad, Counter, Gauge, Latency, Process, Speed};
 
-/// `pages` are the readings of one process, in order. `now` is in seconds since 1970.
+/// `pages` are the readings of one process, in order. `now` is in seconds since 1970, by the member's clock.
 pub(super) fn speed(pages: &[Metrics], live: &Observation, now: Option<u64>) -> Option<Speed> {
     let (first, last) = (pages.first()?, pages.last()?);
     let latency = |name, peer| {
@@ -20,6 +24,7 @@ pub(super) fn speed(pages: &[Metrics], live: &Observation, now: Option<u64>) -> 
         let committed = page.number("etcd_server_proposals_committed_total")?;
         Some(committed.saturating_sub(page.number("etcd_server_proposals_applied_total")?))
     };
+    let transfers = pages.iter().filter_map(|page| page.calls(SUCCESSFUL_CALLS, "MoveLeader"));
     Some(Speed {
         uptime_seconds: uptime(last, now),
         has_led: values("etcd_server_is_leader").contains(&1),
@@ -27,12 +32,48 @@ pub(super) fn speed(pages: &[Metrics], live: &Observation, now: Option<u64>) -> 
         backend_commit: latency(BACKEND_COMMIT, None)?,
         round_trips: round_trips.filter_map(|(peer, latency)| Some((peer, latency?))).collect(),
         leader_changes: counter(&leaders.map(|seen| seen.saturating_sub(1)).collect::<Vec<_>>()),
+        leader_transfers: counter(&transfers.collect::<Vec<_>>()),
         late_heartbeats: counter(&values("etcd_server_heartbeat_send_failures_total")),
         failed_proposals: counter(&values("etcd_server_proposals_failed_total")),
         slow_applies: counter(&values("etcd_server_slow_apply_total")),
         pending_proposals: Gauge(values("etcd_server_proposals_pending")),
         unapplied_entries: Gauge(pages.iter().filter_map(unapplied).collect()),
         slow_watchers: Gauge(values("etcd_debugging_mvcc_slow_watcher_total")),
+    })
+}
+
+/// `span` is the time from the first page to the last, in which etcdplan has sent `own_reads`.
+pub(super) fn process(pages: &[Metrics], span: Duration, own_reads: u64) -> Option<Process> {
+    let (first, last) = (pages.first()?, pages.last()?);
+    let per_second =
+        |count: u128| u64::try_from((count * 1000).checked_div(span.as_millis())?).ok();
+    let rate =
+        |count: Option<u64>| count.and_then(|count| per_second(count.into())).unwrap_or_default();
+    let added = |name| last.number(name)?.checked_sub(first.number(name)?);
+    let calls = |method| {
+        last.calls(STARTED_CALLS, method)?.checked_sub(first.calls(STARTED_CALLS, method)?)
+    };
+    let used = |name| last.duration(name)?.checked_sub(first.duration(name)?);
+    let count = |name| last.number(name).unwrap_or_default();
+    Some(Process {
+        cpu_percent: used("process_cpu_seconds_total")
+            .and_then(|time| per_second(time.as_millis() / 10)),
+        cores: last.number("go_sched_gomaxprocs_threads"),
+        resident_bytes: last.number("process_resident_memory_bytes"),
+        open_files: last.number("process_open_fds"),
+        open_files_limit: last.number("process_max_fds"),
+        watchers: count("etcd_debugging_mvcc_watcher_total"),
+        watch_streams: count("etcd_debugging_mvcc_watch_stream_total"),
+        puts: count("etcd_mvcc_put_total"),
+        put_bytes: count("etcd_debugging_mvcc_total_put_size_in_bytes"),
+        per_second: ClientLoad {
+            reads: rate(calls("Range").map(|all| all.saturating_sub(own_reads))),
+            writes: rate(added("etcd_server_proposals_committed_total")),
+            logins: rate(calls("Authenticate")),
+            watch_events: rate(added("etcd_debugging_mvcc_events_total")),
+            sent_bytes: rate(added("etcd_network_client_grpc_sent_bytes_total")),
+        },
+        ..Process::default()
     })
 }
 
@@ -58,7 +99,7 @@ pub(super) fn database(page: &Metrics, now: Option<u64>) -> Option<DatabaseState
     })
 }
 
-/// Absent if the member's clock is so far ahead that the process seems to start in the future.
+/// Absent if the member's clock is unknown, or was set back to before the start.
 fn uptime(page: &Metrics, now: Option<u64>) -> Option<u64> {
     now?.checked_sub(page.started_at()? / 1000)
 }

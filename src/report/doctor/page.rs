@@ -7,9 +7,9 @@ use std::time::Duration;
 use maud::{Markup, html};
 
 use super::Checkup;
-use super::tables::{self, Timing};
+use super::tables::{self, Spread, Timing};
 use crate::base::amount::{Size, latency};
-use crate::evidence::histogram::Histogram;
+use crate::base::finding::Severity;
 use crate::evidence::keyspace::{Keyspace, Usage};
 use crate::report::aligned::bare;
 use crate::report::html::{self, STYLE, inline, section};
@@ -27,7 +27,8 @@ impl Checkup {
                 tables::most_rewritten_keys(keys, Depth::Verbose),
             ]
         });
-        let lists = lists.chain([tables::events(seen), tables::databases(seen)]);
+        let lists =
+            lists.chain([tables::processes(seen), tables::events(seen), tables::databases(seen)]);
         let timings = Timing::all(seen);
         let body = html! {
             header {
@@ -35,12 +36,13 @@ impl Checkup {
                 h1.refused[!self.findings.is_empty()] { (headline) }
             }
             main {
-                @for (label, finding) in self.labelled() { (html::finding(label, finding)) }
+                @for problem in &self.findings { (html::finding("Problem: ", problem)) }
                 @if !timings.is_empty() { (latencies(&timings)) }
                 @if let Some(keys) = &seen.keyspace { (space(keys)) }
+                @for note in &self.warnings { (html::finding("Note: ", note)) }
                 @for list in lists.filter(|list| !list.rows.is_empty()) { div.scrolls { (section(&list)) } }
                 @if !seen.not_measured.is_empty() {
-                    section { h2 { "Not measured" } @for line in self.not_measured() { p { (inline(&line)) } } }
+                    section { h2 { "Not measured" } @for line in self.not_measured(Depth::Verbose) { p { (inline(&line)) } } }
                 }
             }
             footer {
@@ -53,48 +55,59 @@ impl Checkup {
     }
 }
 
-fn latencies(timings: &[Timing<'_>]) -> Markup {
+fn latencies(timings: &[Timing]) -> Markup {
     html! { section {
         h2 { "Latency" }
         p.legend {
-            "Each bar runs from the median to the 99th percentile: the upper one in the window, the lower one since "
-            "the member's start. The line is the limit, and each tick is a factor of ten."
+            "Each bar runs from the median to the 99th percentile: the upper one now, the lower one since the member's "
+            "start. With fewer than 100 samples, a dot shows the median. Red is a problem, and amber a note. The line is "
+            "the limit, and each tick is a factor of ten."
         }
         table.charted { @for group in timings.chunk_by(|one, next| one.kind == next.kind) { @if let [first, ..] = group {
             thead { tr {
                 th scope="col" { (first.kind) }
-                th.limit scope="col" { "limit " (latency(first.limit)) }
-                th.number scope="col" { "window" }
+                th.limit scope="col" { "limit " (limits(group)) }
+                th.number scope="col" { "now" }
                 th.number scope="col" { "since start" }
             } }
             tbody { @for timing in group { tr {
                 td { (inline(&(&timing.subject).into())) }
                 td.bars { (ranges(timing)) }
-                td.number { (html::cell(&timing.cell(Some(timing.in_window)))) }
+                td.number { (html::cell(&timing.cell(timing.now))) }
                 td.number { (html::cell(&timing.cell(timing.since_start))) }
             } } }
         } } }
     } }
 }
 
-fn ranges(timing: &Timing<'_>) -> Markup {
+/// `10 ms`, or `150 ms to 330 ms` where the limit depends on the member.
+fn limits(group: &[Timing]) -> String {
+    let all = || group.iter().map(|timing| timing.limit);
+    let mut ends: Vec<_> = all().min().into_iter().chain(all().max()).map(latency).collect();
+    ends.dedup();
+    ends.join(" to ")
+}
+
+fn ranges(timing: &Timing) -> Markup {
     let place = |time: Duration| {
         let decades = time.div_duration_f64(timing.limit).log(SPAN);
         // A limit of zero gives no number.
         if decades.is_nan() { 0.0 } else { 50.0 + 50.0 * decades.clamp(-1.0, 1.0) }
     };
-    let range = |times: Option<&Histogram>, y: &str, class: &str| {
-        let Some((median, p99)) = times.and_then(|times| times.median().zip(times.p99())) else {
-            return html! {};
+    let range = |times: Option<Spread>, y: &str, class: &str| {
+        let Some(times) = times else { return html! {} };
+        let state = match timing.severity_of(times) {
+            None => "within",
+            Some(Severity::Warning) => "noted",
+            Some(_) => "over",
         };
-        let state = if p99 > timing.limit { "over" } else { "within" };
-        html! { line class={ (class) " " (state) } x1=(percent(place(median))) x2=(percent(place(p99))) y1=(y) y2=(y) {} }
+        html! { line class={ (class) " " (state) } x1=(percent(place(times.median))) x2=(percent(place(times.end()))) y1=(y) y2=(y) {} }
     };
     html! { svg aria-hidden="true" {
         rect.beyond x="50%" width="50%" height="100%" {}
         @for x in ["25%", "75%"] { line.tick x1=(x) x2=(x) y2="100%" {} }
         line.bound x1="50%" x2="50%" y2="100%" {}
-        (range(Some(timing.in_window), "35%", "range"))
+        (range(timing.now, "35%", "range"))
         (range(timing.since_start, "70%", "range earlier"))
     } }
 }

@@ -4,93 +4,169 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use crate::base::amount::{Size, age, latency};
+use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
-use crate::diagnosis::{DiskOperation, READ_LIMIT, heartbeat};
+use crate::diagnosis::{DiskOperation, links, read_limit, read_severity};
 use crate::evidence::examination::Examination;
 use crate::evidence::histogram::Histogram;
 use crate::evidence::keyspace::{Keyspace, NamedUsage, Usage};
-use crate::evidence::speed::{Counter, Latency};
+use crate::evidence::speed::Counter;
 use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
 
 /// How many prefixes and keys are shown without `-v`.
-const PREFIXES: usize = 15;
+const PREFIXES: usize = 10;
 const KEYS: usize = 5;
 
 /// One kind of time on one member, or between two.
-pub(super) struct Timing<'e> {
+pub(super) struct Timing {
     pub kind: &'static str,
     pub subject: String,
-    pub in_window: &'e Histogram,
-    pub since_start: Option<&'e Histogram>,
+    pub now: Option<Spread>,
+    pub since_start: Option<Spread>,
     pub limit: Duration,
+    /// That of the finding about it. Colours follow this, so that they agree with the words.
+    severity: Option<Severity>,
 }
 
-impl<'e> Timing<'e> {
-    fn new(kind: &'static str, subject: String, times: &'e Latency, limit: Duration) -> Self {
-        Self {
-            kind,
-            subject,
-            in_window: &times.in_window,
-            since_start: Some(&times.since_start),
-            limit,
-        }
+#[derive(Clone, Copy)]
+pub(super) struct Spread {
+    pub median: Duration,
+    /// Absent if there are too few samples.
+    pub p99: Option<Duration>,
+}
+
+impl Spread {
+    fn new(times: &Histogram) -> Option<Self> {
+        Some(Self { median: times.median()?, p99: times.p99() })
     }
 
-    /// All of them, grouped by kind, so that members can be compared. A link has the times of its slower direction.
-    pub(super) fn all(seen: &'e Examination) -> Vec<Self> {
+    pub(super) fn end(self) -> Duration {
+        self.p99.unwrap_or(self.median)
+    }
+}
+
+impl Timing {
+    /// All of them, grouped by kind, so that members can be compared.
+    pub(super) fn all(seen: &Examination) -> Vec<Self> {
         let mut all = Vec::new();
         for operation in DiskOperation::ALL {
-            all.extend(seen.speeds().map(|(member, speed)| {
-                Self::new(operation.name(), code(member), operation.of(speed), operation.limit())
+            all.extend(seen.speeds().map(|(member, speed)| Self {
+                kind: operation.name(),
+                subject: code(member),
+                now: Spread::new(&operation.of(speed).in_window),
+                since_start: Spread::new(&operation.of(speed).since_start),
+                limit: operation.limit(),
+                severity: operation.severity(seen, member),
             }));
         }
-        for (one, other) in seen.pairs() {
-            let directions =
-                [one.round_trips_to(other), other.round_trips_to(one)].into_iter().flatten();
-            let slower = directions.max_by_key(|times| times.since_start.mean());
-            let subject = format!("{}–{}", code(one), code(other));
-            all.extend(
-                slower
-                    .map(|times| Self::new("round trip", subject, times, heartbeat([one, other]))),
-            );
-        }
+        all.extend(links(seen).iter().filter_map(|link| {
+            Some(Self {
+                kind: "round trip",
+                subject: link.ends.map(code).join("–"),
+                now: Some(Spread { median: link.round_trip()?, p99: None }),
+                since_start: None,
+                limit: link.limit(),
+                severity: link.severity(),
+            })
+        }));
         all.extend(seen.members.iter().filter_map(|member| {
-            let in_window = &member.reads.as_ref()?.linearizable;
             Some(Self {
                 kind: "linearizable read",
                 subject: code(member),
-                in_window,
+                now: Some(Spread { median: member.reads.as_ref()?.usual_wait()?, p99: None }),
                 since_start: None,
-                limit: READ_LIMIT,
+                limit: read_limit(seen, member),
+                severity: read_severity(seen, member),
             })
         }));
         all
     }
 
+    /// The verdict belongs to the slower of a row's two figures, and to any that is beyond the limit.
+    pub(super) fn severity_of(&self, times: Spread) -> Option<Severity> {
+        let slower = self.now.into_iter().chain(self.since_start).map(Spread::end).max();
+        self.severity.filter(|_| times.end() > self.limit || Some(times.end()) == slower)
+    }
+
     /// `0.5 / 1.9 ms`, in the unit of the larger figure.
-    pub(super) fn cell(&self, times: Option<&Histogram>) -> Cell {
-        let Some((median, p99)) = times.and_then(|times| times.median().zip(times.p99())) else {
-            return "-".into();
-        };
-        let (low, high) = (latency(median), latency(p99));
-        let low = low.strip_suffix(" ms").filter(|_| high.ends_with(" ms")).unwrap_or(&low);
-        Cell { text: format!("{low} / {high}").into(), is_alarming: p99 > self.limit }
+    pub(super) fn cell(&self, times: Option<Spread>) -> Cell {
+        let Some(times) = times else { return "-".into() };
+        let mut text = latency(times.median);
+        if let Some(high) = times.p99.map(latency) {
+            let low = text.strip_suffix(" ms").filter(|_| high.ends_with(" ms")).unwrap_or(&text);
+            text = format!("{low} / {high}");
+        }
+        Cell { text: text.into(), is_alarming: self.severity_of(times) == Some(Severity::Error) }
     }
 }
 
-pub(super) fn latencies(seen: &Examination) -> Section {
+/// With `-v` all tables, and otherwise those that bear on a problem.
+pub(super) fn chosen(seen: &Examination, problems: &[Finding], depth: Depth) -> Vec<Section> {
+    let is_verbose = depth == Depth::Verbose;
+    let bears_on = |codes: &[&str]| {
+        is_verbose || problems.iter().any(|problem| codes.iter().any(|code| problem.code == *code))
+    };
+    let mut tables = vec![latencies(seen, depth)];
+    tables.extend(bears_on(&["W0713", "W0716"]).then(|| events(seen)));
+    tables.extend(bears_on(&["W0717", "W0718", "W0719"]).then(|| processes(seen)));
+    // `status` reports a database that is full or nearly so, and the prefixes say with what.
+    let is_filling = !problems.is_empty()
+        && seen.databases().any(|(_, database)| {
+            database.quota_bytes.is_some_and(|quota| database.file_bytes > quota / 2)
+        });
+    tables.extend((is_filling || bears_on(&["W0723"])).then(|| databases(seen)));
+    if let Some(keys) = &seen.keyspace {
+        let is_backup = seen.members.is_empty();
+        tables.extend(
+            (is_backup || is_filling || bears_on(&["W0720", "W0721"]))
+                .then(|| prefixes(keys, depth)),
+        );
+        tables.extend((is_backup || is_verbose).then(|| largest_keys(keys, depth)));
+        tables.extend(bears_on(&["W0720"]).then(|| most_rewritten_keys(keys, depth)));
+    }
+    tables.retain(|table| !table.rows.is_empty());
+    tables
+}
+
+fn latencies(seen: &Examination, depth: Depth) -> Section {
     let mut rows = Vec::new();
     for group in Timing::all(seen).chunk_by(|one, next| one.kind == next.kind) {
+        if depth == Depth::Normal
+            && group.iter().all(|timing| timing.severity != Some(Severity::Error))
+        {
+            continue;
+        }
         rows.extend(group.iter().enumerate().map(|(index, timing)| {
             let kind = if index == 0 { timing.kind } else { "" };
-            let (window, all) =
-                (timing.cell(Some(timing.in_window)), timing.cell(timing.since_start));
+            let (now, all) = (timing.cell(timing.now), timing.cell(timing.since_start));
             let cells =
-                [kind.into(), (&timing.subject).into(), window, all, latency(timing.limit).into()];
+                [kind.into(), (&timing.subject).into(), now, all, latency(timing.limit).into()];
             Row::new(Sign::Same, cells)
         }));
     }
-    table("Latency: median / p99", &["kind", "member"], &["window", "since start", "limit"], rows)
+    table("Latency: median / p99", &["kind", "member"], &["now", "since start", "limit"], rows)
+}
+
+pub(super) fn processes(seen: &Examination) -> Section {
+    let rows = seen.processes().map(|(member, process)| {
+        let files = process.open_files.zip(process.open_files_limit);
+        let cells = [
+            Some(code(member)),
+            process.cpu_percent.map(|percent| format!("{percent} %")),
+            process.resident_bytes.map(|bytes| Size(bytes).to_string()),
+            files.map(|(open, limit)| format!("{open} / {limit}")),
+            Some(process.watchers.to_string()),
+            Some(process.per_second.reads.to_string()),
+            Some(process.per_second.logins.to_string()),
+        ];
+        Row::new(Sign::Same, cells.map(|cell| cell.unwrap_or("-".to_owned())))
+    });
+    table(
+        "Processes",
+        &["member"],
+        &["CPU", "memory", "files", "watchers", "reads/s", "logins/s"],
+        rows.collect(),
+    )
 }
 
 pub(super) fn events(seen: &Examination) -> Section {
@@ -132,7 +208,7 @@ pub(super) fn databases(seen: &Examination) -> Section {
     )
 }
 
-/// The prefixes to show, in the order of their names. Without `-v`, the largest of those with 1 % of the bytes or keys.
+/// The prefixes to show, the largest first. Without `-v`, only those with 1 % of the bytes or keys.
 pub(super) fn shown_prefixes(keys: &Keyspace, depth: Depth) -> Vec<&NamedUsage> {
     let mut shown: Vec<_> = keys.prefixes.iter().collect();
     if depth == Depth::Normal {
@@ -143,12 +219,12 @@ pub(super) fn shown_prefixes(keys: &Keyspace, depth: Depth) -> Vec<&NamedUsage> 
         shown.retain(|prefix| share(prefix.usage) >= 10);
         shown.sort_by_key(|prefix| Reverse(share(prefix.usage)));
         shown.truncate(PREFIXES);
-        shown.sort_by_key(|prefix| &prefix.name);
     }
+    shown.sort_by_key(|prefix| (Reverse(prefix.usage.bytes()), &prefix.name));
     shown
 }
 
-pub(super) fn prefixes(keys: &Keyspace, depth: Depth) -> Section {
+fn prefixes(keys: &Keyspace, depth: Depth) -> Section {
     let row = |name: String, usage: Usage| {
         let (live, history) =
             (Size(usage.live_bytes).to_string(), Size(usage.history_bytes).to_string());

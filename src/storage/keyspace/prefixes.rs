@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::evidence::keyspace::{NamedUsage, Usage};
+use crate::evidence::keyspace::{NamedUsage, Usage, password_in};
 
 /// How many prefixes are held in memory, and how many of them are reported.
 const MOST_HELD: usize = 20_000;
@@ -134,9 +134,10 @@ const fn weight(usage: Usage) -> u64 {
 }
 
 /// The parts of a key that end a prefix. Where a part ends depends only on the bytes up to there, so that all keys
-/// with a prefix count for it.
+/// with a prefix count for it. But no prefix reaches into a password, where it could not be recognized as one.
 fn segments(key: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let key = key.get(..LONGEST).unwrap_or(key);
+    let end = password_in(key).map_or(LONGEST, |password| password.start.min(LONGEST));
+    let key = key.get(..end).unwrap_or(key);
     // In a key that is no path, such as `session:42`, other punctuation ends the first part too.
     let separators: &[u8] = if key.starts_with(b"/") { b"/" } else { b"/:.-_|#" };
     let is_separator = |byte: &u8| separators.contains(byte);
@@ -194,6 +195,12 @@ mod tests {
         let expected =
             ["//", "/a/", "/a//", "/a/b/", "job:", "job:2/", "kube-", "kube-a/", "kube-a/b-c/"];
         assert_eq!(prefixes, expected);
+    }
+
+    #[test]
+    fn no_prefix_ends_inside_a_password() {
+        let sums = sums(&[("/db/pg://app:pass/word@h/x".to_owned(), 1)]);
+        assert_eq!(sums.last().unwrap().0, "/db/pg://");
     }
 
     #[test]

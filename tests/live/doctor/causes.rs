@@ -44,7 +44,7 @@ fn lead(servers: &Servers, member: usize) -> bool {
     servers.try_etcdctl(&[&others, "move-leader", line.split(',').next().unwrap()]).is_ok()
 }
 
-/// Checks that these problems are found, the first of them first, and no other cause.
+/// Checks that exactly these problems are found.
 fn expect(case: &str, servers: &Servers, flags: &str, problems: &[&str]) -> Value {
     let seen = doctor(servers, flags);
     let found = messages(&seen["findings"]);
@@ -53,12 +53,7 @@ fn expect(case: &str, servers: &Servers, flags: &str, problems: &[&str]) -> Valu
         servers.program.version,
         messages(&seen["warnings"])
     );
-    let findings = seen["findings"].as_array().unwrap().iter();
-    let is_symptom = |finding: &&Value| finding["details"].to_string().contains("may be the cause");
-    let causes: Vec<_> =
-        findings.filter(|it| !is_symptom(it)).map(|it| it["message"].as_str().unwrap()).collect();
-    assert_eq!(causes, problems, "{seen}");
-    assert_eq!(found.first(), problems.first(), "{seen}");
+    assert_eq!(found, problems, "{seen}");
     if env::var_os("BLESS").is_some() {
         let mut measured = seen.clone();
         measured
@@ -260,4 +255,35 @@ async fn a_healthy_cluster_needs_no_action() {
         }
         drop(writers);
     }
+}
+
+#[test]
+#[ignore = "quiet"]
+fn healthy_on_a_lan_across_regions_and_after_maintenance() {
+    let program = Program::all().pop().unwrap();
+    let twenty_times = |case, servers: &Servers| {
+        for _ in 0..20 {
+            expect(case, servers, "", &[]);
+        }
+        let (_, text) = run(servers, "doctor");
+        assert!(text.lines().count() <= 15, "{text}");
+    };
+    // These start first, so that etcd's probes have settled when their turn comes.
+    let flags = ["--unsafe-no-fsync=false", COMPACTS[0]];
+    let regions =
+        Servers::in_regions(Path::new(MEMORY), &program, &flags, Duration::from_millis(60));
+    let lan = start(&program, &COMPACTS);
+    let writers = Writers::start(&endpoints(&lan));
+    twenty_times("lan", &lan);
+    drop(writers);
+
+    run(&lan, "apply -f t.yaml --free-space --yes");
+    for _ in 0..4 {
+        assert_eq!(run(&lan, "apply -f t.yaml --defragment all --yes").0, 0);
+    }
+    twenty_times("after-maintenance", &lan);
+    drop(lan);
+
+    let _writers = Writers::start(&endpoints(&regions));
+    twenty_times("regions", &regions);
 }

@@ -1,0 +1,203 @@
+//! Whether a process gets the CPU that it needs, and what it spends it on.
+//!
+//! No metric shows a CPU limit. But a paused process is late even with answers that need neither a disk nor a peer.
+//! This machine or the way from it can delay those too, so a member is blamed only if there is a second witness:
+//! its own late heartbeats, or another member that answers promptly.
+
+use std::time::Duration;
+
+use super::{Affected, disk, finding, listed};
+use crate::base::amount::{Size, age, latency};
+use crate::base::finding::Finding;
+use crate::evidence::examination::{Examination, ExaminedMember};
+use crate::evidence::speed::Process;
+
+/// Half of the period in which Linux enforces a CPU limit.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// A long pause delays only one ping, so two of this length are enough.
+const LONG_PAUSE: Duration = Duration::from_millis(500);
+
+/// Fewer answers do not show that a member is prompt.
+const WITNESS_PINGS: u64 = 12;
+
+/// From this percentage on, a core counts as fully used.
+const BUSY: u64 = 85;
+
+/// The percentage of a core that one login in a second takes, at most, with etcd's default `--bcrypt-cost`.
+const LOGIN_COST: u64 = 10;
+
+/// Logins may take this percentage of a core.
+const LOGIN_LIMIT: u64 = 25;
+
+/// Fewer late heartbeats than this may come from one stall.
+const LATE_HEARTBEATS: u64 = 10;
+
+const CPU_HELP: &str = "on that host, look for a CPU limit, steal time and swapping: `systemctl show etcd -p CPUQuotaPerSecUSec`, `vmstat 1`";
+
+pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
+    let stalls = stalls(seen).or_else(|| uneven_answers(seen));
+    [logins(seen), stalls, high_use(seen), late_heartbeats(seen)].into_iter().flatten().collect()
+}
+
+pub(super) fn is_stalled(seen: &Examination, member: &ExaminedMember) -> bool {
+    let (Some(process), Some(speed)) = (&member.process, &member.speed) else { return false };
+    if !is_uneven(process) {
+        // A leader also sends no heartbeat while it waits for its disk.
+        return speed.late_heartbeats.keeps_rising() && !disk::has_stalled(speed);
+    }
+    // A witness gets no more leeway than the suspect, or one that is always slow would pass as prompt.
+    let leeway = process.pings.shortest().unwrap_or_default() + PAUSE;
+    let is_prompt = |other: &Process| {
+        let late = other.pings.count_from(other.pings.shortest().unwrap_or_default() + leeway);
+        other.pings.count() >= WITNESS_PINGS && !is_uneven(other) && late * 5 <= late_pings(process)
+    };
+    speed.late_heartbeats.in_window() > 0 || seen.processes().any(|(_, other)| is_prompt(other))
+}
+
+/// Whether a problem with the CPU is reported for this member.
+pub(super) fn is_short(seen: &Examination, member: &ExaminedMember) -> bool {
+    let is_busy = |process: &Process| uses_all_cores(process) || has_costly_logins(process);
+    is_stalled(seen, member) || member.process.as_ref().is_some_and(is_busy)
+}
+
+/// Whether its answers are even enough to measure a link with.
+pub(super) fn is_steady(seen: &Examination, member: &ExaminedMember) -> bool {
+    !is_short(seen, member) && !member.process.as_ref().is_some_and(is_uneven)
+}
+
+/// `m1 uses 93 % of a core, and in each second handles 12 logins and 300 reads`
+pub(super) fn work(member: &ExaminedMember) -> Option<String> {
+    let process = member.process.as_ref()?;
+    let load = client_load(process).map(|load| format!(", and in each second handles {load}"));
+    Some(format!("{member} uses {} % of a core{}", process.cpu_percent?, load.unwrap_or_default()))
+}
+
+fn client_load(process: &Process) -> Option<String> {
+    let load = process.per_second;
+    let counts = [
+        (load.logins, "logins"),
+        (load.reads, "reads"),
+        (load.writes, "writes"),
+        (load.watch_events, "watch events"),
+    ];
+    let counts = counts.iter().filter(|(count, _)| *count > 1);
+    let mut parts: Vec<_> = counts.map(|(count, what)| format!("{count} {what}")).collect();
+    if load.sent_bytes >= 1 << 20 {
+        parts.push(format!("{} of answers", Size(load.sent_bytes)));
+    }
+    (!parts.is_empty()).then(|| listed(parts))
+}
+
+/// The quickest ping shows the way from this machine, and a longer way varies more.
+fn late_from(process: &Process) -> Duration {
+    process.pings.shortest().unwrap_or_default() * 2 + PAUSE
+}
+
+fn late_pings(process: &Process) -> u64 {
+    process.pings.count_from(late_from(process))
+}
+
+fn is_uneven(process: &Process) -> bool {
+    let (late, pings) = (late_pings(process), &process.pings);
+    (late >= 4 && late * 4 >= pings.count())
+        || pings.count_from(LONG_PAUSE.max(late_from(process) * 3)) >= 2
+}
+
+fn pauses(member: &ExaminedMember, process: &Process) -> Option<String> {
+    let (late, pings) = (late_pings(process), &process.pings);
+    Some(format!(
+        "{member} was late with {late} of {} answers that need no disk and no peer; they took from {} to {}",
+        pings.count(),
+        latency(pings.shortest()?),
+        latency(pings.longest()?)
+    ))
+}
+
+fn stalls(seen: &Examination) -> Option<Finding> {
+    let Affected { members, names, evidence } =
+        Affected::find(seen.processes(), |member, process| {
+            pauses(member, process).filter(|_| is_stalled(seen, member))
+        })?;
+    let heartbeats = members.iter().filter_map(|member| {
+        let late = member.speed.as_ref()?.late_heartbeats.in_window();
+        (late > 0).then(|| format!("heartbeats that {member} has sent late in the window: {late}"))
+    });
+    let finding = Finding::error(
+        "W0717",
+        format!("etcd stalls on {names}: it gets too little CPU, or is paused"),
+    )
+    .details(evidence)
+    .details(heartbeats)
+    .details(members.iter().copied().filter_map(work))
+    .detail(format!(
+        "limit: a quarter of the answers {} late, or recurring late heartbeats (etcdplan's own)",
+        latency(PAUSE)
+    ));
+    Some(finding.help(CPU_HELP))
+}
+
+fn uneven_answers(seen: &Examination) -> Option<Finding> {
+    let Affected { names, evidence, .. } = Affected::find(seen.processes(), |member, process| {
+        pauses(member, process).filter(|_| is_uneven(process))
+    })?;
+    let message = format!("a CPU or the network from here stalls answers of {names}");
+    Some(Finding::warning("W0717", message).details(evidence).help(CPU_HELP))
+}
+
+fn late_heartbeats(seen: &Examination) -> Option<Finding> {
+    let Affected { names, evidence, .. } = Affected::find(seen.speeds(), |member, speed| {
+        let (late, uptime) = (speed.late_heartbeats.since_start, speed.uptime_seconds?);
+        let is_explained = is_stalled(seen, member) || disk::is_slow(seen, member);
+        (late >= LATE_HEARTBEATS.max(uptime / 600) && !is_explained)
+            .then(|| format!("{member}: {late} in {}", age(uptime)))
+    })?;
+    let message = format!("heartbeats of {names} were late: the CPU or the disk has stalled");
+    Some(Finding::warning("W0717", message).details(evidence).help(CPU_HELP))
+}
+
+fn uses_all_cores(process: &Process) -> bool {
+    process.cores.is_some_and(|cores| process.cpu_percent >= Some(cores.saturating_mul(BUSY)))
+}
+
+fn high_use(seen: &Examination) -> Option<Finding> {
+    let is_urgent = seen.processes().any(|(_, process)| uses_all_cores(process));
+    let Affected { members, names, evidence } =
+        Affected::find(seen.processes(), |member, process| {
+            let is_high =
+                if is_urgent { uses_all_cores(process) } else { process.cpu_percent >= Some(BUSY) };
+            work(member).filter(|_| is_high && !has_costly_logins(process))
+        })?;
+    let processes = members.iter().filter_map(|member| member.process.as_ref());
+    let message = match client_load(processes.max_by_key(|process| process.cpu_percent)?) {
+        _ if is_urgent => format!("etcd uses all of its CPU cores on {names}"),
+        Some(load) => format!("CPU use is high on {names}, with {load} a second"),
+        None => format!("CPU use is high on {names}"),
+    };
+    let finding = finding(is_urgent, "W0717", message)
+        .details(evidence)
+        .detail(format!("limit: {BUSY} % of the cores that etcd may use (etcdplan's own)"));
+    Some(finding.help("reduce that load, or give etcd more cores"))
+}
+
+fn has_costly_logins(process: &Process) -> bool {
+    let cost = process.per_second.logins.saturating_mul(LOGIN_COST);
+    process.cpu_percent.is_some_and(|used| used.min(cost) >= LOGIN_LIMIT.max(used / 4))
+}
+
+fn logins(seen: &Examination) -> Option<Finding> {
+    let is_urgent = seen.processes().any(|(_, process)| has_costly_logins(process));
+    let Affected { names, evidence, .. } = Affected::find(seen.processes(), |member, process| {
+        work(member).filter(|_| process.per_second.logins > 1)
+    })?;
+    let finding = finding(is_urgent, "W0718", format!("frequent logins take CPU time on {names}"))
+        .details(evidence)
+        .detail(
+            "each login (`Authenticate`) checks a password with bcrypt, which is slow on purpose",
+        )
+        .detail(format!("limit: {LOGIN_LIMIT} % of a core (etcdplan's own)"));
+    Some(
+        finding
+            .help("make the clients keep their connection and token, or use client certificates"),
+    )
+}

@@ -1,0 +1,147 @@
+//! What a process holds: open files, memory and watchers.
+
+use std::fmt::Display;
+
+use super::{Affected, cpu, listed};
+use crate::base::amount::Size;
+use crate::base::finding::Finding;
+use crate::evidence::examination::{Contact, Examination, ExaminedMember};
+use crate::evidence::speed::Process;
+
+/// etcd keeps this many files for itself, and serves no client beyond the rest (`reservedInternalFDNum` in `embed`).
+const RESERVED_FILES: u64 = 150;
+
+/// A process may take this much memory besides twice its database, which it maps and indexes.
+const SPARE_MEMORY: u64 = 256 << 20;
+
+/// The raft log in memory keeps at least this many entries (`DefaultSnapshotCatchUpEntries`).
+const KEPT_ENTRIES: u64 = 5000;
+
+/// Roughly what a watcher takes, and what a connection or a stream takes.
+const WATCHER_BYTES: u64 = 1 << 10;
+const STREAM_BYTES: u64 = 32 << 10;
+
+const MANY_WATCHERS: u64 = 10_000;
+
+/// Bytes in a second.
+const MUCH_TRAFFIC: u64 = 10 << 20;
+
+const CLIENTS_HELP: &str =
+    "on that host, see which clients hold the connections: `ss -tni 'sport = :2379'`";
+const FILES_HELP: &str =
+    "if they need that many, raise `LimitNOFILE` in etcd's unit, or the container's `ulimit`";
+
+pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
+    // If another port serves the metrics, they show the cause.
+    let hanging = seen.members.iter().filter(|member| {
+        member.contact == Contact::Hangs && !member.process.as_ref().is_some_and(lacks_files)
+    });
+    let unserved = unserved_connections(&hanging.collect::<Vec<_>>());
+    [unserved, open_files(seen), memory(seen), watchers(seen), traffic(seen)]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+/// For members or URLs that accept a connection, and answer nothing on it.
+pub(crate) fn unserved_connections(places: &[impl Display]) -> Option<Finding> {
+    places.first()?;
+    let finding = Finding::error("W0719", format!("new connections to {} get no answer", listed(places)))
+        .detail("the port is open: etcd may be at its limit of open files, be paused, or still wait for a quorum after its start")
+        .detail("at that limit, peers and connected clients go on working");
+    Some(finding.help(CLIENTS_HELP).help(FILES_HELP))
+}
+
+fn lacks_files(process: &Process) -> bool {
+    let usable = process.open_files_limit.map(|limit| limit.saturating_sub(RESERVED_FILES));
+    process.open_files.zip(usable).is_some_and(|(open, usable)| open >= usable - usable / 5)
+}
+
+fn open_files(seen: &Examination) -> Option<Finding> {
+    let Affected { names, evidence, .. } = Affected::find(seen.processes(), |member, process| {
+        let (open, limit) = (process.open_files?, process.open_files_limit?);
+        let usable = limit.saturating_sub(RESERVED_FILES);
+        lacks_files(process).then(|| {
+            format!("{member} has {open} of {limit} files open, and serves no new client beyond {usable} connections")
+        })
+    })?;
+    let finding = Finding::error("W0719", format!("etcd is running out of open files on {names}"))
+        .details(evidence)
+        .detail("limit: 80 % of those connections (etcdplan's own)");
+    Some(finding.help(CLIENTS_HELP).help(FILES_HELP))
+}
+
+/// Only a note: the metrics do not say how much memory the host has.
+fn memory(seen: &Examination) -> Option<Finding> {
+    let Affected { members, names, evidence } =
+        Affected::find(seen.processes(), |member, process| {
+            let (used, file) = (process.resident_bytes?, member.database?.file_bytes);
+            (used.saturating_sub(SPARE_MEMORY) / 2 > file)
+                .then(|| format!("{member}: {} for a database of {}", Size(used), Size(file)))
+        })?;
+    let processes = members.iter().filter_map(|member| member.process.as_ref());
+    let largest = processes.max_by_key(|process| process.resident_bytes)?;
+    let cause = use_of_memory(largest).map(|cause| format!(", probably for {cause}"));
+    let message = format!(
+        "etcd takes {} of memory on {names}{}",
+        Size(largest.resident_bytes?),
+        cause.unwrap_or_default()
+    );
+    Some(Finding::warning("W0724", message).details(evidence).detail(format!(
+        "etcd holds its watchers, the answers under way, and the last `--snapshot-count` writes, but at least {KEPT_ENTRIES}"
+    )))
+}
+
+/// The largest of some rough estimates, if it is large enough to matter.
+fn use_of_memory(process: &Process) -> Option<String> {
+    let value = process.put_bytes / process.puts.max(1);
+    let (files, sent) = (process.open_files.unwrap_or_default(), process.per_second.sent_bytes);
+    let estimates = [
+        (
+            value * process.puts.min(KEPT_ENTRIES),
+            format!("values of {} in its raft log", Size(value)),
+        ),
+        (process.watchers.saturating_mul(WATCHER_BYTES), format!("{} watchers", process.watchers)),
+        (
+            process.watch_streams.saturating_mul(STREAM_BYTES),
+            format!("{} watch streams", process.watch_streams),
+        ),
+        (files.saturating_mul(STREAM_BYTES), format!("{files} connections")),
+        (sent, format!("answers of {} a second", Size(sent))),
+    ];
+    let (bytes, cause) = estimates.into_iter().max()?;
+    (bytes >= process.resident_bytes? / 10).then_some(cause)
+}
+
+fn watchers(seen: &Examination) -> Option<Finding> {
+    let Affected { members, names, evidence } =
+        Affected::find(seen.processes(), |member, process| {
+            let Process { watchers, watch_streams, .. } = process;
+            (*watchers >= MANY_WATCHERS).then(|| {
+                format!("{member}: {watchers} watchers; streams that carry them: {watch_streams}")
+            })
+        })?;
+    let count = sum(&members, |process| process.watchers);
+    let finding = Finding::warning("W0716", format!("clients hold {count} watchers on {names}"))
+        .details(evidence)
+        .detail("if that number keeps growing, a client does not cancel its watches");
+    Some(finding.help(CLIENTS_HELP))
+}
+
+fn traffic(seen: &Examination) -> Option<Finding> {
+    let Affected { members, names, evidence } =
+        Affected::find(seen.processes(), |member, process| {
+            cpu::work(member).filter(|_| process.per_second.sent_bytes >= MUCH_TRAFFIC)
+        })?;
+    let bytes = Size(sum(&members, |process| process.per_second.sent_bytes));
+    let message = format!("clients read {bytes} a second from {names}");
+    Some(Finding::warning("W0714", message).details(evidence).help(CLIENTS_HELP))
+}
+
+fn sum(members: &[&ExaminedMember], figure: impl Fn(&Process) -> u64) -> u64 {
+    members
+        .iter()
+        .filter_map(|member| member.process.as_ref())
+        .map(figure)
+        .fold(0, u64::saturating_add)
+}

@@ -1,0 +1,132 @@
+//! The HTTP side of a member: its metrics, its command line, its clock, and how promptly it answers.
+
+use std::time::{Duration, SystemTime};
+
+use serde::Deserialize;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::{INTERVALS, Window};
+use crate::base::amount::{now, seconds};
+use crate::base::url::Url;
+use crate::cluster::member::MemberId;
+use crate::etcd::connect::{Connector, Encoding};
+use crate::etcd::metrics::Metrics;
+use crate::etcd::timeouts;
+use crate::evidence::histogram::Histogram;
+
+/// A prime, so that the pings do not keep step with the period of a CPU limit.
+const PINGS: u32 = 37;
+
+pub(super) struct HttpPort {
+    connector: Connector,
+    url: Url,
+    member: MemberId,
+}
+
+/// The metrics of one process, in order.
+#[derive(Default)]
+pub(super) struct Readings {
+    pub pages: Vec<Metrics>,
+    /// From the first page to the last.
+    pub span: Duration,
+}
+
+/// What a member's clock has shown.
+#[derive(Clone, Copy)]
+pub(super) struct Clock {
+    /// In seconds since 1970.
+    pub now: u64,
+    /// Of this machine's clock, at least.
+    pub ahead_seconds: i64,
+}
+
+/// The part of the page `/debug/vars` that is read.
+#[derive(Deserialize)]
+struct DebugVariables {
+    cmdline: Vec<String>,
+}
+
+impl HttpPort {
+    /// The member's endpoint, unless only one of the `others` serves its metrics.
+    pub(super) async fn find(
+        connector: &Connector,
+        member: MemberId,
+        endpoint: &Url,
+        others: Vec<Url>,
+    ) -> Self {
+        let usual = Self { connector: connector.clone(), url: endpoint.clone(), member };
+        if others.is_empty() || usual.metrics().await.is_some() {
+            return usual;
+        }
+        for url in others {
+            // ssh would take another address for another host, and try to log in there.
+            if connector.network.is_tunnelled() && url.host() != endpoint.host() {
+                continue;
+            }
+            let other = Self { connector: connector.with_plain_pages(), url, member };
+            if other.metrics().await.is_some() {
+                return other;
+            }
+        }
+        usual
+    }
+
+    /// If the member restarts in the window, only the readings of the new process count.
+    pub(super) async fn readings(&self, window: Window) -> Readings {
+        let (mut readings, mut first_at) = (Readings::default(), window.start);
+        for reading in 0..=INTERVALS {
+            // A member that answers slowly gets fewer readings, and no longer window.
+            if reading < INTERVALS && Instant::now() > window.at(reading + 1, INTERVALS) {
+                continue;
+            }
+            sleep_until(window.at(reading, INTERVALS)).await;
+            let Some(page) = self.metrics().await else { continue };
+            let now = Instant::now();
+            readings.pages.retain(|earlier| earlier.started_at() == page.started_at());
+            if readings.pages.is_empty() {
+                first_at = now;
+            }
+            readings.pages.push(page);
+            readings.span = now - first_at;
+        }
+        readings
+    }
+
+    /// Times a page that etcd serves from memory. A port for metrics answers 404, which is as good.
+    pub(super) async fn pings(&self, window: Window) -> Histogram {
+        let mut times = Vec::new();
+        for ping in 0..PINGS {
+            // Catching up after a pause would hide it among many quick answers.
+            if Instant::now() > window.at(ping + 1, PINGS) {
+                continue;
+            }
+            sleep_until(window.at(ping, PINGS)).await;
+            let began = Instant::now();
+            if self.connector.page(&self.url, "/version", Encoding::Identity).await.is_ok() {
+                times.push(began.elapsed());
+            }
+        }
+        Histogram::from_times(times)
+    }
+
+    /// etcd's arguments, which Go publishes.
+    pub(super) async fn command_line(&self) -> Option<Vec<String>> {
+        let page = self.connector.page(&self.url, "/debug/vars", Encoding::Gzip).await.ok()?;
+        Some(serde_json::from_str::<DebugVariables>(&page).ok()?.cmdline)
+    }
+
+    pub(super) async fn clock(&self) -> Option<Clock> {
+        let sent = seconds(&now())?;
+        let date = timeout(timeouts::ANSWER, self.connector.header(&self.url, "/version", "date"));
+        let date = httpdate::parse_http_date(&date.await.ok()??).ok()?;
+        let shown = date.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs();
+        let nearest = shown.cast_signed().max(sent).min(seconds(&now())?);
+        Some(Clock { now: shown, ahead_seconds: shown.cast_signed() - nearest })
+    }
+
+    async fn metrics(&self) -> Option<Metrics> {
+        let page = self.connector.page(&self.url, "/metrics", Encoding::Gzip).await.ok()?;
+        // Behind a load balancer, the page may come from a different member.
+        Metrics::read_with_process(&page).filter(|page| page.owner() == Some(self.member))
+    }
+}

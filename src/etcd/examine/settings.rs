@@ -1,0 +1,92 @@
+//! The settings of a member that `doctor` judges. No other setting is kept, because it may hold a secret.
+
+use std::collections::BTreeMap;
+
+use crate::base::url::Url;
+use crate::config::{Key, Values, of_process};
+use crate::evidence::examination::Tuning;
+
+/// The settings that all members should share, each with its default.
+const SHARED: [(&str, &str); 7] = [
+    ("ETCD_AUTO_COMPACTION_MODE", "periodic"),
+    ("ETCD_AUTO_COMPACTION_RETENTION", "0"),
+    ("ETCD_ELECTION_TIMEOUT", "1000"),
+    ("ETCD_HEARTBEAT_INTERVAL", "100"),
+    ("ETCD_MAX_REQUEST_BYTES", "1572864"),
+    ("ETCD_MAX_TXN_OPS", "128"),
+    // Its default depends on the version.
+    ("ETCD_SNAPSHOT_COUNT", "the default"),
+];
+
+/// From etcd's command line, or else from the topology file.
+pub(super) fn tuning(arguments: &[String], of_file: &Values) -> Tuning {
+    let flags = of_process(arguments, &BTreeMap::new(), |_| false);
+    let setting = |name| {
+        let key = Key::named(name);
+        flags.get(&key).or(of_file.get(&key)).map(String::as_str).filter(|value| !value.is_empty())
+    };
+    let number = |name| setting(name)?.parse().ok();
+    let shared = SHARED.into_iter().filter(|_| !arguments.is_empty());
+    Tuning {
+        heartbeat_milliseconds: number("ETCD_HEARTBEAT_INTERVAL"),
+        election_timeout_milliseconds: number("ETCD_ELECTION_TIMEOUT"),
+        // `0`, `0s` and `0h` turn it off.
+        auto_compaction_retention: setting("ETCD_AUTO_COMPACTION_RETENTION")
+            .filter(|value| value.contains(|digit| ('1'..='9').contains(&digit)))
+            .map(Into::into),
+        auto_compaction_mode: setting("ETCD_AUTO_COMPACTION_MODE").map(Into::into),
+        shared: shared
+            .map(|(name, default)| (name.to_owned(), setting(name).unwrap_or(default).into()))
+            .collect(),
+    }
+}
+
+/// Where else the member at `endpoint` serves its metrics, according to the topology file.
+pub(super) fn metrics_urls(endpoint: &Url, of_file: &Values) -> Vec<Url> {
+    let lists = ["ETCD_LISTEN_CLIENT_HTTP_URLS", "ETCD_LISTEN_METRICS_URLS"].map(Key::named);
+    let listeners =
+        lists.iter().filter_map(|key| of_file.get(key)).flat_map(|list| list.split(','));
+    let mut urls = Vec::new();
+    for listener in listeners.filter_map(|url| Url::parse(url.trim()).ok()) {
+        // From here, `localhost` is another machine than the member's.
+        if listener.is_socket() || (listener.is_localhost() && !endpoint.is_localhost()) {
+            continue;
+        }
+        // The host of the endpoint is known to be reachable, and to be in the certificate.
+        urls.push(listener.on_host(endpoint.host()));
+        if !listener.is_wildcard() {
+            urls.push(listener);
+        }
+    }
+    urls.dedup();
+    urls
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flag_wins_over_the_file_and_zero_turns_compaction_off() {
+        let file = [("ETCD_HEARTBEAT_INTERVAL", "250"), ("ETCD_AUTO_COMPACTION_RETENTION", "8")];
+        let file = file.map(|(name, value)| (Key::named(name), value.to_owned())).into();
+        let seen = |line: &str| {
+            let tuning = tuning(&line.split(' ').map(Into::into).collect::<Vec<_>>(), &file);
+            (tuning.heartbeat_milliseconds, tuning.auto_compaction_retention)
+        };
+        assert_eq!(seen("etcd"), (Some(250), Some("8".into())));
+        assert_eq!(seen("etcd --config-file etcd.yaml"), seen("etcd"));
+        assert_eq!(
+            seen("etcd --heartbeat-interval 50 --auto-compaction-retention=0s"),
+            (Some(50), None)
+        );
+    }
+
+    #[test]
+    fn metrics_are_looked_for_only_on_the_host_of_the_member() {
+        let listeners = "http://127.0.0.1:2381,http://0.0.0.0:2382".to_owned();
+        let file = [(Key::named("ETCD_LISTEN_METRICS_URLS"), listeners)].into();
+        let urls = metrics_urls(&Url::observed("https://m1:2379"), &file);
+        assert_eq!(urls, [Url::observed("http://m1:2382")]);
+    }
+}

@@ -1,0 +1,141 @@
+//! What a verdict must allow for: distance, maintenance, the members' settings, and too little evidence.
+
+use etcdplan::internal::checkup_page;
+use serde_json::{Value, json};
+
+use super::{changed, times, verdicts, with};
+
+#[test]
+fn handshakes_and_distance_are_not_slowness() {
+    let regions = |trip: u32, way: u32| {
+        let mut measured = changed("idle", &[("/members/*/peerTLS", json!(true))]);
+        for member in measured["members"].as_array_mut().unwrap() {
+            let wait = if member["leader"] == true { trip } else { 2 * trip };
+            let linearizable = times(&[(2, way + wait), (8, way + 2 * wait)]);
+            member["reads"] =
+                json!({ "serializable": times(&[(10, way)]), "linearizable": linearizable });
+            member["speed"]["slowApplies"]["increases"] = json!([30, 30, 30, 30, 30]);
+            for probes in member["speed"]["roundTrips"].as_object_mut().unwrap().values_mut() {
+                *probes = json!({ "sinceStart": times(&[(9, trip), (9, 4 * trip)]), "inWindow": times(&[(1, 4 * trip)]) });
+            }
+        }
+        verdicts(measured)
+    };
+    for way in [1, 200] {
+        assert_eq!([regions(45, way), regions(90, way)].concat(), [""; 0]);
+        assert_eq!(regions(120, way), ["problem: network links between m1, m2 and m3 are slow"]);
+    }
+}
+
+#[test]
+fn the_moves_of_an_apply_are_no_elections() {
+    let after = |name, last_apply: &str, in_window: u64| {
+        let transfers = json!({ "sinceStart": 2, "increases": [in_window] });
+        with(
+            name,
+            &[("/lastApply", json!(last_apply)), ("/members/*/speed/leaderTransfers", transfers)],
+        )
+    };
+    for verdicts in
+        [after("changed-leader", "finished", 0), after("changing-leader", "unfinished", 2)]
+    {
+        assert!(
+            matches!(&verdicts[..], [only] if only.starts_with("note: leadership was moved on request 6 times")),
+            "{verdicts:?}"
+        );
+    }
+    let changes = ["problem: the leader keeps changing"];
+    assert_eq!(after("changing-leader", "finished", 2), changes);
+    assert_eq!(with("changed-leader", &[("/lastApply", json!("finished"))]), changes);
+}
+
+#[test]
+fn the_members_are_compared() {
+    let timing = |heartbeat: u64| {
+        json!({
+            "heartbeatMilliseconds": heartbeat,
+            "electionTimeoutMilliseconds": 10 * heartbeat,
+            "shared": { "ETCD_HEARTBEAT_INTERVAL": heartbeat.to_string() },
+        })
+    };
+    let with_m3 = |heartbeat| {
+        with(
+            "idle",
+            &[("/members/*/settings", timing(100)), ("/members/2/settings", timing(heartbeat))],
+        )
+    };
+    assert_eq!(with_m3(100), [""; 0]);
+    assert_eq!(
+        with_m3(150),
+        ["note: `ETCD_HEARTBEAT_INTERVAL` differs: 100 on m1 and m2; 150 on m3"]
+    );
+    assert_eq!(
+        with_m3(900)[0],
+        "problem: the election timeout of m1 is too short for the heartbeat interval of m3"
+    );
+    assert_eq!(
+        with("idle", &[("/members/2/database/quotaBytes", json!(1 << 30))]),
+        ["note: the quota differs: 1.0 GiB on m3; 2.0 GiB on m1 and m2"]
+    );
+
+    let ahead = |path, seconds| (path, json!({ "clockAheadSeconds": seconds }));
+    let clocks =
+        |m1| with("idle", &[ahead("/members/*/process", 7200), ahead("/members/0/process", m1)]);
+    assert_eq!(clocks(7201), [""; 0]);
+    assert_eq!(clocks(7260), ["note: the clock of m1 is 60 s ahead of that of m2"]);
+}
+
+#[test]
+fn a_retention_is_read_as_etcd_reads_it() {
+    let verdict = |mode: &str, retention: &str| {
+        let settings = json!({ "autoCompactionMode": mode, "autoCompactionRetention": retention });
+        let idle = ("/members/*/database/secondsWithoutCompaction", json!(3000));
+        with("uncompacted-without-keys", &[("/members/*/settings", settings), idle]).concat()
+    };
+    let endless = "problem: the retention on m1, m2 and m3 is too long for its compaction mode";
+    assert_eq!([verdict("revision", "1h"), verdict("periodic", "10000")], [endless; 2]);
+    for waiting in [verdict("periodic", "1h"), verdict("revision", "10000")] {
+        assert!(waiting.starts_with("note: auto-compaction is configured"), "{waiting}");
+    }
+    assert!(verdict("periodic", "5m").starts_with("problem: nothing compacts"));
+}
+
+fn with_syncs(of_members: [&[(u32, u32)]; 3]) -> Value {
+    let mut measured = changed("idle", &[]);
+    for (member, syncs) in of_members.into_iter().enumerate() {
+        measured["members"][member]["speed"]["walFsync"] =
+            json!({ "sinceStart": times(syncs), "inWindow": times(syncs) });
+    }
+    measured
+}
+
+fn red_bars(measured: Value) -> usize {
+    checkup_page("t", "", serde_json::from_value(measured).unwrap()).matches("range over").count()
+}
+
+#[test]
+fn four_samples_give_no_verdict() {
+    let measured = with_syncs([&[(1, 2), (2, 17), (1, 70)]; 3]);
+    assert_eq!((verdicts(measured.clone()).len(), red_bars(measured)), (0, 0));
+}
+
+#[test]
+fn like_figures_get_one_verdict_and_one_colour() {
+    let alike = with_syncs([&[(30, 9)], &[(30, 11)], &[(30, 10)]]);
+    assert_eq!(verdicts(alike.clone()), ["problem: the disks of m1, m2 and m3 are slow"]);
+    assert_eq!(red_bars(alike), 3);
+    let unlike = with_syncs([&[(30, 2)], &[(30, 11)], &[(190, 1), (10, 20)]]);
+    assert_eq!(
+        verdicts(unlike.clone()),
+        ["problem: the disk of m2 is slow", "note: the disk of m3 is slow at times"]
+    );
+    assert_eq!(red_bars(unlike), 1);
+}
+
+#[test]
+fn without_metrics_there_is_no_all_clear() {
+    assert_eq!(
+        with("idle", &[("/members/2/speed", Value::Null)]),
+        ["problem: the disk, links and process of m3 could not be checked"]
+    );
+}

@@ -1,0 +1,79 @@
+//! The verdicts on a process: CPU, logins, open files, memory and watchers.
+
+use serde_json::{Value, json};
+
+use super::{times, with};
+
+fn on_m2(process: Value) -> Vec<String> {
+    with("idle", &[("/members/1/process", process)])
+}
+
+#[test]
+fn a_stall_needs_a_second_witness() {
+    const STALLS: [&str; 1] = ["problem: etcd stalls on m1: it gets too little CPU, or is paused"];
+    // On the same network, and through a jump host.
+    for way in [1, 45, 150] {
+        let prompt = ("/members/*/process", json!({ "pings": times(&[(20, way), (2, 4 * way)]) }));
+        assert_eq!(with("idle", std::slice::from_ref(&prompt)), [""; 0]);
+        let paused = json!({ "pings": times(&[(4, way), (10, way + 250)]) });
+        assert_eq!(with("idle", &[prompt, ("/members/0/process", paused.clone())]), STALLS);
+
+        let all = ("/members/*/process", paused);
+        assert_eq!(
+            with("idle", std::slice::from_ref(&all)),
+            ["note: a CPU or the network from here stalls answers of m1, m2 and m3"]
+        );
+        let late = ("/members/0/speed/lateHeartbeats/increases", json!([2, 0, 0, 2, 0]));
+        assert_eq!(with("idle", &[all, late]), STALLS);
+    }
+}
+
+#[test]
+fn a_member_that_is_always_slow_is_no_witness() {
+    let slow = ("/members/*/process", json!({ "pings": times(&[(4, 150), (8, 300)]) }));
+    let once_quick = ("/members/2/process", json!({ "pings": times(&[(1, 39), (11, 300)]) }));
+    assert_eq!(
+        with("idle", &[slow, once_quick]),
+        ["note: a CPU or the network from here stalls answers of m3"]
+    );
+}
+
+#[test]
+fn the_use_of_the_cpu_is_explained() {
+    let reading =
+        |cores| on_m2(json!({ "cpuPercent": 190, "cores": cores, "perSecond": { "reads": 9000 } }));
+    assert_eq!(reading(2), ["problem: etcd uses all of its CPU cores on m2"]);
+    assert_eq!(reading(8), ["note: CPU use is high on m2, with 9000 reads a second"]);
+    let logins = |count: u64| {
+        on_m2(json!({ "cpuPercent": 3 + 7 * count, "perSecond": { "logins": count } }))
+    };
+    assert_eq!(logins(14), ["problem: frequent logins take CPU time on m2"]);
+    assert_eq!(logins(1), [""; 0]);
+}
+
+#[test]
+fn open_files_are_named_before_and_at_their_limit() {
+    let files = |open, limit| on_m2(json!({ "openFiles": open, "openFilesLimit": limit }));
+    assert_eq!(files(750, 1024), ["problem: etcd is running out of open files on m2"]);
+    assert_eq!([files(90, 1024), files(750, 65536)].concat(), [""; 0]);
+    let hangs = [("/members/1/contact", json!("hangs")), ("/members/1/speed", Value::Null)];
+    assert_eq!(with("idle", &hangs), ["problem: new connections to m2 get no answer"]);
+}
+
+#[test]
+fn much_memory_is_explained() {
+    assert_eq!(
+        on_m2(json!({ "residentBytes": 1 << 30, "watchers": 600_000 })),
+        [
+            "note: etcd takes 1.0 GiB of memory on m2, probably for 600000 watchers",
+            "note: clients hold 600000 watchers on m2"
+        ]
+    );
+    assert_eq!(
+        on_m2(json!({ "residentBytes": 1 << 30, "puts": 700, "putBytes": 700 << 20 })),
+        [
+            "note: etcd takes 1.0 GiB of memory on m2, probably for values of 1.0 MiB in its raft log"
+        ]
+    );
+    assert_eq!(on_m2(json!({ "residentBytes": 90 << 20, "watchers": 600 })), [""; 0]);
+}
