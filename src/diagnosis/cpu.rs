@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
-use super::{Affected, disk, finding, listed};
+use super::{Affected, finding, listed};
 use crate::base::amount::{Size, age, latency};
 use crate::base::finding::Finding;
 use crate::evidence::examination::{Examination, ExaminedMember};
-use crate::evidence::speed::Process;
+use crate::evidence::speed::{Process, Speed};
 
 /// Half of the period in which Linux enforces a CPU limit.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -44,7 +44,7 @@ pub(super) fn is_stalled(seen: &Examination, member: &ExaminedMember) -> bool {
     let (Some(process), Some(speed)) = (&member.process, &member.speed) else { return false };
     if !is_uneven(process) {
         // A leader also sends no heartbeat while it waits for its disk.
-        return speed.late_heartbeats.keeps_rising() && !disk::has_stalled(speed);
+        return speed.late_heartbeats.keeps_rising() && !has_waited_for_disk(speed);
     }
     // A witness gets no more leeway than the suspect, or one that is always slow would pass as prompt.
     let leeway = process.pings.shortest().unwrap_or_default() + PAUSE;
@@ -87,6 +87,12 @@ fn client_load(process: &Process) -> Option<String> {
         parts.push(format!("{} of answers", Size(load.sent_bytes)));
     }
     (!parts.is_empty()).then(|| listed(parts))
+}
+
+fn has_waited_for_disk(speed: &Speed) -> bool {
+    [&speed.wal_fsync, &speed.backend_commit]
+        .iter()
+        .any(|times| times.in_window.count_from(PAUSE) > 0)
 }
 
 /// The quickest ping shows the way from this machine, and a longer way varies more.
@@ -148,7 +154,7 @@ fn uneven_answers(seen: &Examination) -> Option<Finding> {
 fn late_heartbeats(seen: &Examination) -> Option<Finding> {
     let Affected { names, evidence, .. } = Affected::find(seen.speeds(), |member, speed| {
         let (late, uptime) = (speed.late_heartbeats.since_start, speed.uptime_seconds?);
-        let is_explained = is_stalled(seen, member) || disk::is_slow(seen, member);
+        let is_explained = is_stalled(seen, member) || has_waited_for_disk(speed);
         (late >= LATE_HEARTBEATS.max(uptime / 600) && !is_explained)
             .then(|| format!("{member}: {late} in {}", age(uptime)))
     })?;

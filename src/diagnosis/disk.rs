@@ -142,13 +142,6 @@ pub(super) fn is_slow(seen: &Examination, member: &ExaminedMember) -> bool {
     verdict(seen, member) == Verdict::IsSlow
 }
 
-/// Whether any sync in the window was a stall.
-pub(super) fn has_stalled(speed: &Speed) -> bool {
-    DiskOperation::ALL
-        .into_iter()
-        .any(|operation| operation.of(speed).in_window.count_from(operation.limit() * STALL) > 0)
-}
-
 /// One finding for all members with the same verdict.
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     let verdicts = [Verdict::IsSlow, Verdict::WasSlow, Verdict::MissesLimit];

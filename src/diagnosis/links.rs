@@ -19,7 +19,7 @@ use crate::evidence::speed::{Latency, Reads, Speed};
 /// etcd records two probes at a time: one on a connection that stays open, and one on a new connection.
 const PAIR: u64 = 2;
 
-/// A link within its limit is still noted if it takes this share of it, and this many times as long as the quickest.
+/// A link within its limit is still noted if it takes a quarter of it, and this many times as long as the quickest.
 const NOTABLE: u32 = 10;
 
 pub(crate) struct Link<'e> {
@@ -34,9 +34,8 @@ pub(crate) struct Link<'e> {
 pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
     let links = links(seen);
     let quickest = links.iter().filter_map(Link::round_trip).min().unwrap_or_default();
-    let is_notable = |link: &Link<'_>| {
-        link.round_trip() > Some((link.limit() / NOTABLE).max(quickest * NOTABLE))
-    };
+    let is_notable =
+        |link: &Link<'_>| link.round_trip() > Some((link.limit() / 4).max(quickest * NOTABLE));
     let those = |is_meant: &dyn Fn(&Link<'_>) -> bool| -> Vec<_> {
         links.iter().filter(|link| is_meant(link)).collect()
     };
@@ -144,7 +143,7 @@ impl Link<'_> {
         match self.by_reads {
             _ if self.has_stalled_end => None,
             // Slow probes may be long past.
-            Some(now) if now < self.limit() / 2 => Some(now),
+            Some(now) if now < self.limit() * 2 / 3 => Some(now),
             now => now.max(probed.max()),
         }
     }
@@ -179,9 +178,12 @@ impl Link<'_> {
         let count = times.count().checked_sub(skipped).filter(|count| *count >= PAIR)?;
         let (quarter, trips) = ((count - 1) / 4, self.trips_to_connect());
         // The middle of the quicker half, and of the slower half.
-        let (open, new) = (times.nth(skipped + quarter)?, times.nth(times.count() - 1 - quarter)?);
+        let (open, new) =
+            (times.nth(skipped.max(quarter))?, times.nth(times.count() - 1 - quarter)?);
         let by_mean = times.mean()? / (1 + trips) * 2;
-        Some(by_mean.min(*open.end()).max(*open.start()).max(*new.start() / trips))
+        // A busy minute inflates the mean and the handshakes. So the mean only refines a bucket, and they get a spare trip.
+        let of_open = if open.contains(&by_mean) { by_mean } else { *open.start() };
+        Some(of_open.max(*new.start() / (trips + 1)))
     }
 
     /// What a round trip may take: the limit, or less if the probes show that the ends are near each other.

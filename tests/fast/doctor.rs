@@ -146,7 +146,7 @@ fn leader_changes_count_by_their_rate() {
 fn a_longer_heartbeat_allows_a_longer_link() {
     let verdicts = with(
         "slow-link-of-followers",
-        &[("/members/*/settings/heartbeatMilliseconds", json!(500))],
+        &[("/members/*/settings/heartbeatMilliseconds", json!(300))],
     );
     assert_eq!(verdicts, ["note: the link between m2 and m3 is far slower than the others"]);
 }

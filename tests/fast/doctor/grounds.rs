@@ -28,6 +28,19 @@ fn handshakes_and_distance_are_not_slowness() {
 }
 
 #[test]
+fn a_busy_minute_in_the_probes_is_no_slow_link() {
+    let mut measured =
+        changed("idle", &[("/members/*/peerTLS", json!(true)), ("/members/*/reads", Value::Null)]);
+    for member in measured["members"].as_array_mut().unwrap() {
+        for probes in member["speed"]["roundTrips"].as_object_mut().unwrap().values_mut() {
+            let history = times(&[(3, 60), (1, 110), (5, 240), (3, 410)]);
+            *probes = json!({ "sinceStart": history, "inWindow": times(&[]) });
+        }
+    }
+    assert_eq!(verdicts(measured), ["note: network links between m1, m2 and m3 are slow at times"]);
+}
+
+#[test]
 fn the_moves_of_an_apply_are_no_elections() {
     let after = |name, last_apply: &str, in_window: u64| {
         let transfers = json!({ "sinceStart": 2, "increases": [in_window] });
