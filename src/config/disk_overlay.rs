@@ -82,6 +82,19 @@ pub(super) fn absolute(directory: &str, path: &str) -> String {
     format!("{}/{}", directory.trim_end_matches('/'), path.trim_start_matches("./"))
 }
 
+/// An absolute path as container engines record it: `..` is resolved without regard to symbolic links.
+pub(super) fn cleaned(path: &str) -> String {
+    let mut parts = Vec::new();
+    for part in path.split('/').filter(|part| !matches!(*part, "" | ".")) {
+        if part == ".." {
+            parts.pop();
+        } else {
+            parts.push(part);
+        }
+    }
+    format!("/{}", parts.join("/"))
+}
+
 pub(super) fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::config::disk_overlay::absolute;
+use crate::config::disk_overlay::{absolute, cleaned};
 
 /// A scalar as the container gets it.
 pub(super) fn text(value: &Value) -> Option<String> {
@@ -51,16 +51,7 @@ pub(super) fn map_strings(value: &Value, change: &mut impl FnMut(&str) -> String
     }
 }
 
-/// An absolute path. Compose resolves `..` without regard to symbolic links.
+/// A path of a compose file, as an absolute one.
 pub(super) fn path_in(directory: &str, path: &str) -> String {
-    let path = absolute(directory, path);
-    let mut parts = Vec::new();
-    for part in path.split('/').filter(|part| !matches!(*part, "" | ".")) {
-        if part == ".." {
-            parts.pop();
-        } else {
-            parts.push(part);
-        }
-    }
-    format!("/{}", parts.join("/"))
+    cleaned(&absolute(directory, path))
 }

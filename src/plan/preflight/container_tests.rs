@@ -79,7 +79,7 @@ fn a_member_that_cannot_be_kept_down_is_not_removed() {
         (
             |bed| {
                 (bed.host(3).supervisor, bed.host(3).doubt) =
-                    (Supervisor::Unknown, Some("no unit".into()))
+                    (Supervisor::Unknown, Some("no unit".into()));
             },
             "would call it stopped",
         ),

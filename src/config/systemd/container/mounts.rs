@@ -1,6 +1,6 @@
 //! The values of `--volume`, `--mount` and `--tmpfs`.
 
-use crate::config::disk_overlay::absolute;
+use crate::config::disk_overlay::{absolute, cleaned};
 use crate::config::systemd::container::run_command::RunCommand;
 use crate::config::{ContainerSpec, Mount, Volume};
 
@@ -66,17 +66,4 @@ fn add_mount(spec: &mut ContainerSpec, mount: &str, directory: &str) -> Result<(
 
 fn add_anonymous(spec: &mut ContainerSpec, target: &str) {
     spec.volumes.push(Volume { name: None, container: cleaned(target) });
-}
-
-/// The path as the engines record it.
-fn cleaned(path: &str) -> String {
-    let mut parts = Vec::new();
-    for part in path.split('/').filter(|part| !matches!(*part, "" | ".")) {
-        if part == ".." {
-            parts.pop();
-        } else {
-            parts.push(part);
-        }
-    }
-    format!("/{}", parts.join("/"))
 }
