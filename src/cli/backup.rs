@@ -2,6 +2,7 @@
 
 mod names;
 mod newest;
+mod parsed_name;
 pub(super) mod verify;
 
 use std::fs;

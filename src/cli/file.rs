@@ -1,12 +1,11 @@
 //! The files that a command reads and writes.
 
-use std::fmt::Display;
-use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf, absolute};
+mod write;
 
-use tempfile::NamedTempFile;
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf, absolute};
 
 use crate::backend::journal::ShownLine;
 use crate::base::finding::Finding;
@@ -25,6 +24,8 @@ use crate::report::{PlanView, commands};
 use crate::topology::{
     self, Contents, ExtraPolicy, Hooks, SharedFiles, SshAccess, Topology, TopologyFile,
 };
+
+pub(super) use write::{read_back, replace, save};
 
 /// The size limit for input files. It is generous: a member or a step takes a few kilobytes.
 const LARGEST: u64 = 64 << 20;
@@ -80,7 +81,7 @@ impl Wanted {
         let (source, topology) = (plan.source.clone(), plan.topology.clone());
         let path = Path::new(&source.file);
         let mut extended = ExtendedFiles::default();
-        let now: Option<Result<Self, Vec<Finding>>> = (path.is_file() && !is_descriptor(path))
+        let now: Option<Result<Self, Vec<Finding>>> = can_be_read_again(path)
             .then(|| Ok(contents(path, &mut extended)?.cluster(&source.file)?));
         let shared = extended.paths.iter();
         let shared =
@@ -89,14 +90,9 @@ impl Wanted {
         let is_same = |now: &Self| [&now.source.sha256, &now.text_digest].contains(&&source.sha256);
         let changed = now.as_ref().filter(|now| !now.as_ref().is_ok_and(is_same)).map(|_| {
             let message = format!("`{}` has changed since this plan was made", source.file);
-            let changed = Finding::warning("W0422", message).details(shared.clone());
-            if plan.is_recovery() {
-                return changed.help("plan the recovery again: `etcdplan recover`");
-            }
-            changed.help(format!(
-                "apply the file as it is now: `etcdplan apply -f {}`",
-                shell_words::quote(&source.file)
-            ))
+            Finding::warning("W0422", message)
+                .details(shared.clone())
+                .help("to apply the file as it is now, plan again with the same flags")
         });
         let secrets = now.and_then(Result::ok).map(|now| now.secrets).unwrap_or_default();
         if let Some(name) = secret::first_withheld(&secrets.reveal_all(&topology)) {
@@ -272,61 +268,6 @@ pub(super) fn journal(path: &Path) -> Result<Journal, Finding> {
     Ok(journal)
 }
 
-/// Saves a plan atomically, readable only by its owner.
-///
-/// It overwrites only an earlier plan or an empty file.
-pub(super) fn save(plan: &Document, path: &Path) -> Result<(), Finding> {
-    read_back(plan)?;
-    let folder = path.parent().filter(|folder| *folder != Path::new(""));
-    let exists = path.exists();
-    if exists && !is_replaceable(path) {
-        let message = format!("`{}` exists and is not a plan", path.display());
-        return Err(Finding::error("E0004", message).help("name another file"));
-    }
-    let folder = folder.unwrap_or(Path::new("."));
-    let write = || {
-        fs::create_dir_all(folder)?;
-        // Write in the same folder, so that the final rename is atomic.
-        let mut file = NamedTempFile::new_in(folder)?;
-        file.write_all(json::write(&plan).as_bytes())?;
-        file.as_file().sync_all()?;
-        let placed = if exists { file.persist(path) } else { file.persist_noclobber(path) };
-        placed.map_err(|error| error.error)
-    };
-    write().map(drop).map_err(|error: io::Error| unwritable(path, &error))
-}
-
-/// Checks that `apply` will be able to read a plan that is about to be written as JSON.
-pub(super) fn read_back(plan: &Document) -> Result<(), Finding> {
-    let Err(findings) = Document::from_json(&json::write(plan)) else { return Ok(()) };
-    let reasons = findings.into_iter().flat_map(|why| [why.message].into_iter().chain(why.details));
-    Err(Finding::error("E0009", "this plan is not saved, because `apply` could not read it")
-        .details(reasons)
-        .detail("this is a bug in etcdplan; nothing was changed"))
-}
-
-/// Writes a file atomically, in place of any that is there. The umask applies to `mode`.
-pub(super) fn replace(path: &Path, text: &str, mode: u32) -> Result<(), Finding> {
-    let write = || {
-        // A rename would replace `/dev/stdout` itself.
-        if path.starts_with("/dev/fd") || path.parent() == Some("/dev".as_ref()) {
-            return File::options().append(true).open(path)?.write_all(text.as_bytes());
-        }
-        let mut options = tempfile::Builder::new();
-        options.permissions(fs::Permissions::from_mode(mode));
-        let mut file = options.tempfile_in(path.with_file_name("."))?;
-        file.write_all(text.as_bytes())?;
-        file.as_file().sync_all()?;
-        file.persist(path).map(drop).map_err(|error| error.error)
-    };
-    write().map_err(|error| unwritable(path, &error))
-}
-
-/// Whether a file is safe to overwrite: it is empty, or an earlier plan.
-fn is_replaceable(path: &Path) -> bool {
-    !is_descriptor(path) && read(path).is_ok_and(|bytes| bytes.is_empty() || is_plan(&bytes))
-}
-
 fn is_plan(bytes: &[u8]) -> bool {
     let document = serde_json::from_slice::<serde_json::Value>(bytes);
     document.is_ok_and(|document| document.get("planID").is_some())
@@ -349,6 +290,10 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, Finding> {
         Ok(_) => Ok(bytes),
         Err(error) => Err(unreadable(path, &error)),
     }
+}
+
+pub(super) fn can_be_read_again(path: &Path) -> bool {
+    path.is_file() && !is_descriptor(path)
 }
 
 /// Whether the path names a descriptor that the caller has opened, as with `<(...)`. A link to one does not count.
@@ -387,22 +332,4 @@ pub(super) fn unreadable(path: &Path, reason: &dyn Display) -> Finding {
 
 pub(super) fn unwritable(path: &Path, reason: &dyn Display) -> Finding {
     Finding::error("E0003", format!("cannot write `{}`: {reason}", path.display()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::plan::{PlanOptions, build};
-
-    #[test]
-    fn a_plan_that_cannot_be_read_is_not_saved() {
-        let (topology, live) = ("m1".parse().unwrap(), "voters=(m1*)".parse().unwrap());
-        let mut plan = build(&topology, &live, &PlanOptions::default());
-        let folder = tempfile::tempdir().unwrap();
-        assert_eq!(save(&plan.clone().into(), &folder.path().join("good.json")), Ok(()));
-        plan.summary.add += 1;
-        let path = folder.path().join("bad.json");
-        assert_eq!(save(&plan.into(), &path).unwrap_err().code, "E0009");
-        assert!(!path.exists());
-    }
 }

@@ -74,3 +74,35 @@ fn missing_old_and_damaged_backups_fail() {
     after("mv kept/eu-2999* .", 0);
     after("echo damaged > kept/eu-0bee6df1cc14a7d2.db; touch -d '1 minute' kept/eu-0b*", 1);
 }
+
+#[test]
+fn the_names_of_other_programs_tell_clusters_apart() {
+    let checked = |names: [&str; 2]| {
+        let told = expect(&desk(&names), "verify kept", 0);
+        told.lines().filter(|line| line.starts_with("kept/")).count()
+    };
+    for of_two in [
+        ["2020-12-01-prod.db", "2020-12-28-staging.db"],
+        ["etcd-2379-20201201.db", "etcd-2479-20201228.db"],
+        ["10.0.11.12-2020-12-01.db", "10.0.11.11-2020-12-01.db"],
+    ] {
+        assert_eq!(checked(of_two), 2, "{of_two:?}");
+    }
+    for of_one in [
+        ["etcd-Mon.db", "etcd-Sat.db"],
+        ["x-26-12-2020.db", "x-28-12-2020.db"],
+        ["cp1-1600000000.db", "cp1-1600086400.db"],
+        ["x_20201201T0300-c0ffee12.db", "x_20201202T0301-deadbeef.db"],
+    ] {
+        assert_eq!(checked(of_one), 1, "{of_one:?}");
+    }
+    let copied_today = expect(&desk(&["prod-2020-01-01.db"]), "verify kept --max-age 26h", 1);
+    assert!(copied_today.contains("days old"), "{copied_today}");
+}
+
+#[test]
+fn metrics_never_replace_a_backup() {
+    let desk = desk(&["a.db", "b.db"]);
+    assert!(expect(&desk, "verify --metrics kept/*.db", 1).contains("E0004"));
+    expect(&desk, "cmp good kept/a.db", 0);
+}

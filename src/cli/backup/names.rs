@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::Path;
 
-use crate::base::amount::seconds;
 use crate::base::finding::Finding;
 use crate::cli::file::unreadable;
 use crate::cluster::member::ClusterId;
@@ -82,84 +81,12 @@ struct Taken {
     revision: Option<u64>,
 }
 
-/// The cluster that a backup is of, as far as the name of the file tells.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct NamedCluster {
-    pub name: String,
-    pub id: Option<String>,
-}
-
-/// What the name of any backup tells.
-pub(super) struct ParsedName {
-    pub cluster: NamedCluster,
-    /// In seconds since 1970.
-    pub taken_at: Option<i64>,
-}
-
-impl ParsedName {
-    /// `None`: the name is not that of a backup. Hidden files are still being written.
-    pub(super) fn parse(file: &str) -> Option<Self> {
-        if file.starts_with('.') {
-            return None;
-        }
-        let endings = [".db", ".db.gz", ".snap", ".snapshot", ".tar.gz", ".tgz", ".zip"];
-        let stem = endings.iter().find_map(|ending| file.strip_suffix(ending))?;
-        let stem = stem.trim_end_matches(".db");
-        Some(Self::long(stem).or_else(|| Self::short(stem)).unwrap_or_else(|| Self::other(stem)))
-    }
-
-    fn long(stem: &str) -> Option<Self> {
-        let (start, time) = stem.rsplit_once('-')?;
-        let (cluster, _revision) = start.rsplit_once("-rev")?;
-        let (name, id) = cluster.rsplit_once('-')?;
-        Some(Self::new(name, Some(id), Some(parse_time(time)?)))
-    }
-
-    fn short(stem: &str) -> Option<Self> {
-        let (name, time) =
-            stem.split_at_checked(stem.len().checked_sub("-0000-00-00T000000Z".len())?)?;
-        let time = Some(parse_time(&time.replace('-', ""))?);
-        Some(if is_hex(name, 16) {
-            Self::new("", Some(name), time)
-        } else {
-            Self::new(name, None, time)
-        })
-    }
-
-    /// A plan's backup ends in the plan's id. Other programs write a date, whose time zone is unknown.
-    fn other(stem: &str) -> Self {
-        if let Some((name, plan_id)) = stem.rsplit_once('-')
-            && is_hex(plan_id, 16)
-        {
-            return Self::new(name, None, None);
-        }
-        let year = stem.as_bytes().windows(4).position(|four| four.iter().all(u8::is_ascii_digit));
-        let name = year.and_then(|year| stem.get(..year)).unwrap_or(stem);
-        Self::new(name.trim_end_matches(['-', '_', '.']), None, None)
-    }
-
-    fn new(name: &str, id: Option<&str>, taken_at: Option<i64>) -> Self {
-        Self { cluster: NamedCluster { name: portable(name), id: id.map(str::to_owned) }, taken_at }
-    }
-}
-
 /// A cluster's name, as every file system can store it.
-fn portable(name: &str) -> String {
+pub(super) fn portable(name: &str) -> String {
     let safe = |c: char| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' };
     let name: String = name.chars().map(safe).take(100).collect();
     match name.trim_start_matches(['.', '-']) {
         "" => "etcd".to_owned(),
         name => name.to_owned(),
     }
-}
-
-/// Reads `20261128T041500Z`.
-fn parse_time(time: &str) -> Option<i64> {
-    let day = [time.get(..4)?, time.get(4..6)?, time.get(6..8)?].join("-");
-    let hour = [time.get(8..11)?, time.get(11..13)?, time.get(13..)?].join(":");
-    seconds(&(day + &hour))
-}
-
-fn is_hex(word: &str, digits: usize) -> bool {
-    word.len() == digits && word.chars().all(|digit| digit.is_ascii_hexdigit())
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::base::amount::{TimeSpan, age, date};
 use crate::base::finding::Finding;
-use crate::cli::backup::names::{NamedCluster, ParsedName};
+use crate::cli::backup::parsed_name::{NamedCluster, NamedTime, ParsedName};
 use crate::cli::file::unreadable;
 use crate::report::code;
 use crate::storage::entries;
@@ -62,8 +62,12 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
 impl BackupFile {
     fn new(path: &Path) -> Self {
         let name = ParsedName::parse(&path.file_name().unwrap_or_default().to_string_lossy());
-        let modified = || Some(path.metadata().ok()?.mtime());
-        let taken_at = name.as_ref().and_then(|name| name.taken_at).or_else(modified);
+        let modified = path.metadata().ok().map(|file| file.mtime());
+        let taken_at = match name.as_ref().and_then(|name| name.time) {
+            Some(NamedTime::Exact(time)) => Some(time),
+            Some(NamedTime::Latest(time)) => modified.map(|modified| modified.min(time)),
+            None => modified,
+        };
         Self { path: path.to_owned(), cluster: name.map(|name| name.cluster), taken_at }
     }
 
@@ -83,7 +87,7 @@ impl BackupFile {
             return Ok(());
         }
         Err(Finding::error("E0498", format!("{file} is {} old", age(seconds)))
-            .detail(format!("`--max-age` is {limit}"))
+            .detail(format!("`--max-age` is {}", age(limit.0.as_secs())))
             .help("take a backup, and check the job that should have taken one")
             .help(
                 "if that cluster is gone, or has a new id, move its old backups to another folder",

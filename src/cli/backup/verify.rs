@@ -64,6 +64,7 @@ pub(super) async fn run(
     args: &Backup,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
+    metrics::check_is_replaceable(asked)?;
     let etcdutl = args.etcdutl.as_deref();
     let now = seconds(&now()).unwrap_or_default();
     let programs = if asked.restore {
@@ -221,7 +222,7 @@ impl Verified {
         let restored = |drill: Drill| {
             format!("in {}, and read with etcd {}", latency(drill.time), drill.etcd_version)
         };
-        let unread = "not read back: there is no etcdutl on PATH";
+        let unread = "not read back, which is optional: there is no etcdutl on PATH";
         let rows = [
             ("taken", self.taken_at.clone()),
             ("packed", self.packed.clone()),

@@ -1,10 +1,28 @@
 //! The results of `backup verify`, for the textfile collector of Prometheus.
 
+use std::fs::File;
+use std::io::Read as _;
+
 use crate::base::finding::Finding;
 use crate::cli::args::Verify;
 use crate::cli::backup::verify::Checked;
 use crate::cli::file;
 use crate::report::gauges::{Gauges, label};
+
+/// In `--metrics backups/*.db`, the flag takes the first backup for its file.
+pub(super) fn check_is_replaceable(asked: &Verify) -> Result<(), Finding> {
+    let Some(path) = &asked.metrics else { return Ok(()) };
+    if !file::can_be_read_again(path) || path.starts_with("/dev/stdout") {
+        return Ok(());
+    }
+    let mut start = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(7).read_to_end(&mut start));
+    if read.is_ok() && b"# HELP ".starts_with(&start) {
+        return Ok(());
+    }
+    let message = format!("`--metrics` would replace `{}`, which holds no metrics", path.display());
+    Err(Finding::error("E0004", message).help("name another file"))
+}
 
 /// Replaces the file of `--metrics` in one step, so that the collector never reads half of it.
 pub(super) fn write(asked: &Verify, all: &[Checked<'_>], now: i64) -> Result<(), Finding> {

@@ -1,0 +1,128 @@
+//! What the name of a backup tells, whichever program has written it: the cluster, and the time.
+
+use crate::base::amount::seconds;
+use crate::cli::backup::names::portable;
+
+/// The cluster that a backup is of, as far as the name of the file tells.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct NamedCluster {
+    pub name: String,
+    pub id: Option<String>,
+}
+
+/// What the name of any backup tells.
+pub(super) struct ParsedName {
+    pub cluster: NamedCluster,
+    pub time: Option<NamedTime>,
+}
+
+/// When a backup was taken, in seconds since 1970.
+#[derive(Clone, Copy)]
+pub(super) enum NamedTime {
+    Exact(i64),
+    /// Other programs do not name their time zone.
+    Latest(i64),
+}
+
+impl ParsedName {
+    /// `None`: the name is not that of a backup. Hidden files are still being written.
+    pub(super) fn parse(file: &str) -> Option<Self> {
+        if file.starts_with('.') {
+            return None;
+        }
+        let endings = [".db", ".snap", ".snapshot", ".tar", ".tgz", ".zip"];
+        // A backup that cannot be unpacked must fail, and not be passed over.
+        let packings = [".gz", ".zst", ".xz", ".bz2"];
+        let file = packings.iter().find_map(|ending| file.strip_suffix(ending)).unwrap_or(file);
+        let stem = endings.iter().find_map(|ending| file.strip_suffix(ending))?;
+        let stem = stem.trim_end_matches(".db");
+        Some(Self::long(stem).or_else(|| Self::short(stem)).unwrap_or_else(|| Self::other(stem)))
+    }
+
+    fn long(stem: &str) -> Option<Self> {
+        let (start, time) = stem.rsplit_once('-')?;
+        let (cluster, _revision) = start.rsplit_once("-rev")?;
+        let (name, id) = cluster.rsplit_once('-')?;
+        Some(Self::new(name, Some(id), Some(NamedTime::Exact(parse_time(time)?))))
+    }
+
+    fn short(stem: &str) -> Option<Self> {
+        let (name, time) =
+            stem.split_at_checked(stem.len().checked_sub("-0000-00-00T000000Z".len())?)?;
+        let time = Some(NamedTime::Exact(parse_time(&time.replace('-', ""))?));
+        Some(if is_hex(name, 16) {
+            Self::new("", Some(name), time)
+        } else {
+            Self::new(name, None, time)
+        })
+    }
+
+    /// A plan's backup ends in the plan's id. Other programs write the cluster before or after a date.
+    fn other(stem: &str) -> Self {
+        if let Some((name, plan_id)) = stem.rsplit_once('-')
+            && is_hex(plan_id, 16)
+        {
+            return Self::new(name, None, None);
+        }
+        let mut splits = stem.char_indices().map(|(index, _)| stem.split_at(index));
+        let dated = splits.find_map(|(start, rest)| Some((start, rest, end_of_day(rest)?)));
+        let (start, rest) = dated.map_or((stem, ""), |(start, rest, _)| (start, rest));
+        let start = words(start).filter(|word| !is_weekday(word));
+        let rest = words(rest).filter(|word| !is_weekday(word) && !is_stamp(word));
+        let name = start.chain(rest).collect::<Vec<_>>().join("-");
+        Self::new(&name, None, dated.map(|(_, _, time)| NamedTime::Latest(time)))
+    }
+
+    fn new(name: &str, id: Option<&str>, time: Option<NamedTime>) -> Self {
+        Self { cluster: NamedCluster { name: portable(name), id: id.map(str::to_owned) }, time }
+    }
+}
+
+/// If a text begins with a date, the time at which that day has ended in all time zones.
+fn end_of_day(text: &str) -> Option<i64> {
+    let shape = text.replace(|c: char| c.is_ascii_digit(), "0").replace(['_', '.'], "-");
+    let digits = text.replace(['-', '_', '.'], "");
+    let date = |year: usize, month: usize, day: usize| {
+        let parts =
+            [digits.get(year..year + 4)?, digits.get(month..month + 2)?, digits.get(day..day + 2)?];
+        let date = parts.join("-");
+        Some(seconds(&format!("{date}T00:00:00Z")).filter(|_| date.starts_with("20"))? + 36 * 3600)
+    };
+    if shape.starts_with("0000000000") && text.starts_with('1') {
+        // Seconds since 1970.
+        text.get(..10)?.parse().ok()
+    } else if shape.starts_with("0000-00-00") || shape.starts_with("00000000") {
+        date(0, 4, 6)
+    } else if shape.starts_with("00-00-0000") && text.get(6..).and_then(end_of_day).is_none() {
+        // Either the day or the month comes first.
+        date(4, 2, 0).max(date(4, 0, 2))
+    } else {
+        None
+    }
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
+}
+
+fn is_weekday(word: &str) -> bool {
+    let days = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+    let word = word.to_lowercase();
+    days.iter().any(|day| *day == word || day.get(..3) == Some(&word))
+}
+
+/// Whether a word differs from one backup to the next: a part of the time, or a random id.
+fn is_stamp(word: &str) -> bool {
+    word.starts_with(|c: char| c.is_ascii_digit()) || (word.len() >= 6 && is_hex(word, word.len()))
+}
+
+/// Reads `20261128T041500Z`.
+fn parse_time(time: &str) -> Option<i64> {
+    let day = [time.get(..4)?, time.get(4..6)?, time.get(6..8)?].join("-");
+    let hour = [time.get(8..11)?, time.get(11..13)?, time.get(13..)?].join(":");
+    seconds(&(day + &hour))
+}
+
+fn is_hex(word: &str, digits: usize) -> bool {
+    word.len() == digits && word.chars().all(|digit| digit.is_ascii_hexdigit())
+}
