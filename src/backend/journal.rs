@@ -39,6 +39,8 @@ pub struct Journal {
 pub(crate) struct Invocation {
     pub command: String,
     pub directory: String,
+    /// The saved plan that it names. `None`: it names the topology file.
+    pub plan: Option<PathBuf>,
 }
 
 /// A line of a journal.
@@ -78,9 +80,13 @@ struct Beginning<P> {
 
 /// A description of work that is not an action of the plan.
 #[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Remark {
     at: String,
     remark: String,
+    /// Whether it says that the check after the last step has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    falls_short: bool,
 }
 
 /// A line of a journal, as `show` prints it.
@@ -105,6 +111,7 @@ pub(crate) enum LineKind {
     End {
         code: Option<String>,
     },
+    Shortfall,
     Other,
 }
 
@@ -169,7 +176,12 @@ impl Journal {
 
     /// Writes what is done besides the actions.
     pub(crate) fn remark(&mut self, text: &str) -> Result<(), Finding> {
-        self.append(&Remark { at: now(), remark: text.to_owned() })
+        self.append(&Remark { at: now(), remark: text.to_owned(), falls_short: false })
+    }
+
+    /// Writes why the goal is not reached, although every step is done.
+    pub(crate) fn shortfall(&mut self, text: &str) -> Result<(), Finding> {
+        self.append(&Remark { at: now(), remark: text.to_owned(), falls_short: true })
     }
 
     fn append(&mut self, entry: &impl Serialize) -> Result<(), Finding> {
@@ -190,8 +202,9 @@ impl JournalEntry {
 impl ShownLine {
     /// `None`: the line is damaged, or has another format.
     pub(crate) fn read(line: &str) -> Option<Self> {
-        if let Ok(Remark { at, remark }) = serde_json::from_str(line) {
-            return Some(Self { at, text: remark, plan: None, kind: LineKind::Other });
+        if let Ok(Remark { at, remark, falls_short }) = serde_json::from_str(line) {
+            let kind = if falls_short { LineKind::Shortfall } else { LineKind::Other };
+            return Some(Self { at, text: remark, plan: None, kind });
         }
         let JournalEntry { at, fact } = serde_json::from_str(line).ok()?;
         // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.

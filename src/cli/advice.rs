@@ -1,13 +1,14 @@
 //! What this invocation and this machine add to a help: the real file, and the command of an unfinished apply.
 
 use std::env;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use crate::backend::journal::{Invocation, LineKind};
 use crate::base::finding::{Finding, code};
 use crate::cli::args::{command_line, connection_flags, only_file};
 use crate::cli::{file, journals};
+use crate::plan::document::Document;
 use crate::report::commands::{self, is_shown_as_it_is};
 use crate::safety::unfinished_plan_id;
 
@@ -31,20 +32,19 @@ pub(super) fn complete(findings: &mut [Finding]) {
     let Some(command) = findings.iter().find_map(unfinished_plan_id).and_then(command_of) else {
         return;
     };
-    for finding in findings {
-        if matches!(&*finding.code, code::UNFINISHED_APPLY | code::WORK_LEFT)
-            && let Some(help) = finding.help.first_mut()
-        {
-            *help = format!("{}: `{command}`", help.as_str()).into();
-        }
+    let mut about_it = findings
+        .iter_mut()
+        .filter(|finding| matches!(&*finding.code, code::UNFINISHED_APPLY | code::WORK_LEFT));
+    if let Some(help) = about_it.find_map(|finding| finding.help.first_mut()) {
+        *help = format!("{}: `{command}`", help.as_str()).into();
     }
 }
 
 /// This `apply`, as it is repeated later. Whoever does that has confirmed nothing yet.
-pub(super) fn invocation() -> Option<Invocation> {
+pub(super) fn invocation(plan: Option<PathBuf>) -> Option<Invocation> {
     let left_out = ["yes", "no_input", "confirm_lost", "confirm_destroy", "until"];
     let directory = env::current_dir().ok()?.to_str()?.to_owned();
-    Some(Invocation { command: command_line(&["apply"], &left_out), directory })
+    Some(Invocation { command: command_line(&["apply"], &left_out), directory, plan })
 }
 
 /// The command that continues a plan. It comes from the user's own journal, and never from the cluster, to which others
@@ -52,12 +52,29 @@ pub(super) fn invocation() -> Option<Invocation> {
 pub(super) fn command_of(plan_id: &str) -> Option<String> {
     let path = journals::all().ok()?.into_iter().find(|path| journals::plan_id(path) == plan_id)?;
     let mut lines = file::journal(&path).ok()?.lines.into_iter().rev();
-    let Invocation { mut command, directory } = lines.find_map(|line| match line.kind {
-        LineKind::Begin { invocation, .. } => invocation,
+    let (invocation, plan) = lines.find_map(|line| match line.kind {
+        LineKind::Begin { invocation, .. } => invocation.zip(line.plan),
         _ => None,
     })?;
+    if !still_means(&invocation, &Document::from_json(&plan).ok()?) {
+        return None;
+    }
+    let Invocation { mut command, directory, .. } = invocation;
     if env::current_dir().ok()? != Path::new(&directory) {
         command = format!("cd {} && {command}", shell_words::quote(&directory));
     }
     is_shown_as_it_is(&command).then_some(command)
+}
+
+/// If the file that a command names has changed since, the command would perform another plan.
+fn still_means(invocation: &Invocation, plan: &Document) -> bool {
+    let named = invocation.plan.as_deref().unwrap_or(plan.source.file.as_ref());
+    let path = Path::new(&invocation.directory).join(named);
+    if !file::can_be_read_again(&path) {
+        return false;
+    }
+    match invocation.plan {
+        Some(_) => file::plan(&path).is_ok_and(|now| now.plan_id == plan.plan_id),
+        None => file::topology(&path).is_ok_and(|now| now.source.sha256 == plan.source.sha256),
+    }
 }

@@ -32,7 +32,7 @@ use crate::plan::Plan;
 use crate::plan::document::Document;
 use crate::plan::request::{Request, Task};
 
-use conclusion::{conclude, name_new_cluster};
+use conclusion::{conclude, name_new_cluster, reservation};
 use confirmation::{check_can_ask, confirm};
 
 /// What the command line names.
@@ -124,12 +124,17 @@ async fn perform(
     let mut progress = ProgressView::new(plan, interrupts.clone(), console);
     progress.pauses = args.pause;
     let mut journal = Journal::open(&journal::folder()?, plan)?;
-    journal.invocation = advice::invocation();
+    journal.invocation = advice::invocation(args.plan.clone());
     let mut access = Access { cluster, machines, lock, journal, interrupts };
 
     let end = run_session(plan, options, &flags, &mut access, &mut progress).await;
     let say = &mut |line| console.note(line);
     let ending = Ending::after(plan, end, !args.no_verify, &access, say).await;
+    if ending.has_acted
+        && let Some(text) = ending.result.as_ref().ok().and_then(reservation)
+    {
+        console.report(access.journal.shortfall(text).err().as_slice());
+    }
     conclude(plan, &ending, (&progress, &access.machines), args, console)?;
     Ok(ending.exit())
 }

@@ -43,22 +43,25 @@ pub(super) fn find(id: &str) -> Result<PathBuf, Finding> {
 pub(super) fn runs(path: &Path) -> Result<Vec<PastRun>, Finding> {
     let lines = file::journal(path)?.lines;
     let plan = lines.iter().find_map(|line| file::plan_of_journal(line.plan.as_deref()?).ok());
-    let mut runs = Vec::new();
+    let mut runs = Vec::<PastRun>::new();
+    let mut has_acted = false;
     for line in lines {
-        match line.kind {
-            LineKind::Begin { by, .. } => {
+        match (line.kind, runs.last_mut()) {
+            (LineKind::Begin { by, .. }, _) => {
                 runs.push(PastRun::new(line.at, by, plan_id(path), plan.as_ref()));
+                has_acted = false;
             }
-            LineKind::End { code } => {
-                let Some(run) = runs.last_mut() else { continue };
+            (LineKind::End { code }, Some(run)) => {
                 run.result = match code.as_deref() {
                     None => RunResult::Done,
+                    Some(_) if !has_acted => RunResult::Unchanged,
                     Some(code::INTERRUPTED | code::STOPPED_AS_ASKED) => RunResult::Stopped,
                     Some(_) => RunResult::Incomplete,
                 };
                 run.code = code;
             }
-            LineKind::Act(_) | LineKind::Other => {}
+            (LineKind::Shortfall, Some(run)) => run.result = RunResult::FailedCheck,
+            _ => has_acted = true,
         }
     }
     Ok(runs)

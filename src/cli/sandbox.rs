@@ -16,7 +16,8 @@ pub(super) fn run(args: &Sandbox, console: Console) -> Result<Exit, Vec<Finding>
             let (members, first_address) = (*members, *first_address);
             let wanted = sandbox::Sandbox { folder, etcd, members, first_address };
             let file = block_on(sandbox::up_named(&wanted, name))?;
-            console.note(format!("Change the file, then: `etcdplan plan -f {}`", file.display()));
+            let plan = shell_words::join(["etcdplan", "plan", "-f", &file.to_string_lossy()]);
+            console.note(format!("Change the file, then: `{plan}`"));
             console.print(&format!("{}\n", file.display()))
         }
         Sandbox::Down { dir, keep_data } => block_on(async {

@@ -14,7 +14,7 @@ use crate::cli::plan::{fail, print};
 use crate::cli::{Exit, file, journals};
 use crate::compat::format1;
 use crate::plan::document::Document;
-use crate::report::runs::{PastRun, restart_line};
+use crate::report::runs::{PastRun, action_line};
 use crate::report::{OUTPUT_VERSION, PlanView, counted};
 
 pub(super) fn run(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -104,11 +104,11 @@ fn journal(path: &Path, args: &Show, console: Console) -> Result<Exit, Vec<Findi
 fn entries(lines: &[ShownLine]) -> String {
     let plan = lines.iter().find_map(|line| Document::from_json(line.plan.as_deref()?).ok());
     let entry = |line: &ShownLine| {
-        let restart = match (&line.kind, &plan) {
-            (LineKind::Act(action), Some(plan)) => restart_line(plan, action),
+        let action = match (&line.kind, &plan) {
+            (LineKind::Act(action), Some(plan)) => action_line(plan, action),
             _ => None,
         };
-        format!("{}  {}", line.at, restart.as_ref().unwrap_or(&line.text))
+        format!("{}  {}", line.at, action.as_ref().unwrap_or(&line.text))
     };
     let entries: Vec<_> = lines.iter().map(entry).collect();
     entries.join("\n").lines().map(|line| Text::from(line).as_str().to_owned() + "\n").collect()

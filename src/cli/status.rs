@@ -152,11 +152,15 @@ fn add_duplicates(all: &mut [FileStatus], files: &[&FleetFile], fleet: &Fleet) {
 fn as_text(status: &Status) -> String {
     let mut report = status.report();
     advice::complete(&mut report.findings);
-    if let Some(last) = &status.live.last_apply
-        && !last.finished
-        && let Some(command) = advice::command_of(last.plan_id.as_str())
-    {
-        report.notes.push(format!("If that apply no longer runs, continue it: `{command}`").into());
+    if let Some(last) = &status.live.last_apply {
+        let (plan, by) = (last.plan_id.as_str(), last.by.as_str());
+        if last.finished {
+            report.notes.push(format!("Last apply: plan {plan}, by {by}.").into());
+        } else if let Some(command) = advice::command_of(plan) {
+            report
+                .notes
+                .push(format!("If that apply no longer runs, continue it: `{command}`").into());
+        }
     }
     text(&report, Depth::Normal)
 }

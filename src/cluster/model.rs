@@ -316,7 +316,7 @@ impl ClusterModel {
         let finding = if !most(Health::may_run) {
             Finding::not_yet("E0301", "the cluster has no quorum")
                 .help("start the members that are down: a majority brings the cluster back")
-                .help("if their data is lost for good: `etcdplan recover`")
+                .help("if their data is lost for good: `etcdplan recover -f FILE`")
         } else if most(could_work) {
             kept_apart()
         } else if self.leader.is_some()
@@ -331,7 +331,7 @@ impl ClusterModel {
             let message = "quorum may be lost: too few voters answer, and no leader was seen";
             look_elsewhere(Finding::not_yet("E0303", message))
                 .help("start the members that are down: a majority brings the cluster back")
-                .help("if a majority is lost for good: `etcdplan recover`")
+                .help("if a majority is lost for good: `etcdplan recover -f FILE`")
         };
         Some(finding.detail(standing))
     }

@@ -18,7 +18,7 @@ use crate::base::finding::{Finding, code};
 use crate::base::url::{Scheme, Url};
 
 /// The last resort. It is never offered where a member may be serving others.
-pub(super) const RECOVER_HELP: &str = "if a majority is lost for good: `etcdplan recover`";
+pub(super) const RECOVER_HELP: &str = "if a majority is lost for good: `etcdplan recover -f FILE`";
 
 /// Why an endpoint cannot be used.
 #[derive(Clone, Debug)]

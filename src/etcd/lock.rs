@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_client::{Client, Compare, CompareOp, Error, PutOptions, ResponseHeader, Txn, TxnOp};
+use rustix::process::geteuid;
 use rustix::system::uname;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
@@ -233,7 +234,14 @@ const fn cluster_id(header: &ResponseHeader) -> ClusterId {
 
 /// Identifies this run, so that other operators can find it: `alice on bastion (process 4711)`.
 pub fn lock_holder() -> String {
-    let who = env::var("USER").unwrap_or_else(|_| "somebody".to_owned());
+    // The person comes before the account that acts for them.
+    let mut names = ["GITHUB_ACTOR", "GITLAB_USER_LOGIN", "SUDO_USER", "USER", "LOGNAME"]
+        .into_iter()
+        .flat_map(env::var);
+    let who = names.find(|name| !name.is_empty()).unwrap_or_else(|| match geteuid() {
+        id if id.is_root() => "root".to_owned(),
+        id => format!("user {}", id.as_raw()),
+    });
     format!("{who} on {} (process {})", uname().nodename().to_string_lossy(), process::id())
 }
 

@@ -26,7 +26,7 @@ use crate::safety::Limits;
 // The path of earlier releases.
 pub use crate::compat::planning::digest;
 
-const HELP: &str = "make the plan again: `etcdplan plan -o PLAN`";
+const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PLAN`";
 
 /// The part that is read first, because all other fields may differ in another format.
 #[derive(Deserialize)]

@@ -53,7 +53,7 @@ pub(super) fn ports_in_use(draft: &Draft, task: &Task, listening: &[Url]) -> Opt
     let (finding, urls): (_, Vec<_>) = if matches!(task, Task::Bootstrap) {
         let finding =
             Finding::refusal("E0542", "a process already listens at an address of the new cluster")
-                .help("if it is an etcd that has lost its quorum: `etcdplan recover`");
+                .help("if it is an etcd that has lost its quorum: `etcdplan recover -f FILE`");
         (finding, listening.iter().collect())
     } else {
         // A plan that continues an apply may still have to stop the process of a removed member.
@@ -171,6 +171,6 @@ fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
         "the file names an existing cluster, but that cluster does not answer",
     )
     .details(ids)
-    .help("to bring that cluster back: `etcdplan recover`")
+    .help("to bring that cluster back: `etcdplan recover -f FILE`")
     .help("if the cluster is gone and nobody needs its data: delete these ids from the file"))
 }

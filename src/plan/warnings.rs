@@ -176,7 +176,7 @@ fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
 }
 
 /// The quota is the only setting of `host.env` that can be compared without inspecting the hosts.
-fn other_quota(plan: &Plan) -> Option<Finding> {
+fn other_quota(plan: &Document) -> Option<Finding> {
     let kept = plan.changes.iter().filter(|change| change.kind == ChangeKind::Keep);
     let lines = kept.filter_map(|change| {
         let (wanted, has) = (plan.wanted(change)?.host.env.get(QUOTA)?, plan.live(change)?.quota?);
@@ -194,6 +194,11 @@ fn other_quota(plan: &Plan) -> Option<Finding> {
         "the quota differs from the file, and this plan does not change it",
     )
     .help(format!("restart the members with the file's settings: `{flag}`"));
+    let finding = if plan.settings_base().is_some() {
+        finding
+    } else {
+        finding.help("to let every plan apply changed settings, add `policy: { syncSettings: true }` to the file")
+    };
     (!lines.is_empty()).then(|| finding.details(lines))
 }
 

@@ -106,7 +106,7 @@ impl File {
         }
         if let Some(alias) = &access.like {
             self.line(&format!(
-                "  sshLike: {:<22} # its jump host also leads to hosts that ssh does not know",
+                "  sshLike: {:<22} # lends its ssh settings to hosts that have none",
                 scalar(alias)
             ));
         }

@@ -50,7 +50,7 @@ pub(super) fn notes(plan: &Document) -> Vec<Text> {
     let mut notes = Vec::new();
     let unrecorded = plan.steps.iter().filter(lacks_record).map(|step| code(&step.action.member));
     if let Some(members) = list(unrecorded) {
-        notes.push(format!("The cluster has no record of the settings of {members}, so all of them count as changed."));
+        notes.push(format!("The cluster has no record of the settings of {members} yet, so each setting of the file counts as new."));
     }
     if let Some(members) = list(base.found.iter().filter_map(|id| plan.base.member(*id)).map(code))
     {

@@ -35,6 +35,10 @@ pub(crate) struct PastRun {
 #[serde(rename_all = "camelCase")]
 pub(crate) enum RunResult {
     Done,
+    /// Every step is done, but the cluster was not well afterwards.
+    FailedCheck,
+    /// It has ended before its first action.
+    Unchanged,
     /// By Ctrl-C or `--until`.
     Stopped,
     /// It has failed, or has left work for a person.
@@ -60,7 +64,7 @@ impl PastRun {
 
     /// One line for each run, however long, so that `grep` finds all of it.
     pub(crate) fn table(runs: &[Self]) -> String {
-        let headings = ["time", "plan", "user", "cluster", "result", "change"];
+        let headings = ["time", "plan", "user", "cluster", "result", "planned change"];
         let rows = [Row::new(Sign::Same, headings)].into_iter().chain(runs.iter().map(Self::row));
         let columns = headings.map(Column::Text).into();
         let section =
@@ -70,12 +74,13 @@ impl PastRun {
     }
 
     fn row(&self) -> Row {
+        let code = self.code.as_deref().unwrap_or_default();
         let result = match self.result {
             RunResult::Done => "done",
+            RunResult::FailedCheck => "final check failed",
+            RunResult::Unchanged => &format!("no action: {code}"),
             RunResult::Stopped => "stopped",
-            RunResult::Incomplete => {
-                &format!("incomplete: {}", self.code.as_deref().unwrap_or_default())
-            }
+            RunResult::Incomplete => &format!("incomplete: {code}"),
             RunResult::Unknown => "killed or running",
         };
         let user = self.by.split(" (process ").next().unwrap_or_default();
@@ -88,8 +93,11 @@ impl PastRun {
     }
 }
 
-/// The line for a restart in a journal. `None`: the action is no restart of this plan.
-pub(crate) fn restart_line(plan: &Document, action: &Action) -> Option<String> {
+/// The line for an action in a journal. `None`: its kind and its member say enough.
+pub(crate) fn action_line(plan: &Document, action: &Action) -> Option<String> {
+    if let Op::MoveLeader { to } = action.op() {
+        return Some(format!("{action} to {to}"));
+    }
     let step = plan.steps.iter().find(|step| step.action == *action && step.op().restarts())?;
     Some(clause(plan, verb(plan, step)?, &[step]))
 }

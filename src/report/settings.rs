@@ -126,9 +126,12 @@ pub(super) fn not_compared(plan: &Document) -> Option<Text> {
     match topology.driver.capabilities().probes_hosts {
         _ if !plan.applyable || !plan.steps.is_empty() || plan.settings().is_some() => None,
         _ if plan.leaves_file_out() => None,
-        _ if plan.settings_base().is_some() => has_settings.then(|| "The settings were compared with what the members were last given, and not with the hosts.".into()),
+        _ if plan.settings_base().is_some() => has_settings.then(|| {
+            "The settings are those that were last applied. The hosts were not checked.".into()
+        }),
         true => Some(format!("{settings} were not compared: `--check-hosts` does that.").into()),
-        false => has_settings
-            .then(|| format!("{settings} were not compared: `policy.syncSettings` does that.").into()),
+        false => has_settings.then(|| {
+            format!("{settings} were not compared: `policy.syncSettings` does that.").into()
+        }),
     }
 }

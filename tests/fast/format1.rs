@@ -101,7 +101,7 @@ fn plans_are_applied_only_with_the_same_steps() {
         let saved = json(file);
         let (exit, expected) = match saved["steps"].as_array().unwrap().len() {
             _ if saved["applyable"] == false => (3, "[E0415]".to_owned()),
-            _ if saved["recovery"].is_object() => (4, "`etcdplan recover`".to_owned()),
+            _ if saved["recovery"].is_object() => (4, "plan the recovery again".to_owned()),
             _ if file.ends_with("large.json") => (4, "now: addLearner infra1".to_owned()),
             0 => (0, "No changes.".to_owned()),
             steps => (64, format!("the plan has {steps} ")),

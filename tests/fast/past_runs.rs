@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use etcdplan::finding::Finding;
+
 use crate::plans::inputs;
 use crate::sessions::run;
 
@@ -34,7 +36,10 @@ fn a_restart_says_what_it_brought() {
     let begin =
         format!(r#""begin":["ada on desk (process 7)",{}]"#, serde_json::to_string(&plan).unwrap());
     let act = format!(r#""act":{}"#, serde_json::to_string(&plan.steps[0].action).unwrap());
-    let lines = [begin.as_str(), &begin, &act, r#""end":[]"#];
+    let stale = Finding::error("E0422", "the plan is stale");
+    let refused = format!(r#""end":[{}]"#, serde_json::to_string(&stale).unwrap());
+    let (end, but) = (r#""end":[]"#, r#""remark":"But it is down.","fallsShort":true"#);
+    let lines = [begin.as_str(), &begin, &act, end, &begin, &refused, &begin, &act, end, but];
     let lines = lines.map(|fact| format!(r#"{{"at":"2026-11-24T11:55:47Z",{fact}}}"#));
     let (id, folder) = (&plan.plan_id, desk.path().join("1d"));
     fs::create_dir(&folder).unwrap();
@@ -43,7 +48,7 @@ fn a_restart_says_what_it_brought() {
 
     let restart = "restart m3 (etcd 3.5.30 to 3.5.32, sets ETCD_MAX_WALS as in the file)";
     let list = show("").split_whitespace().collect::<Vec<_>>().join(" ");
-    for result in ["killed or running", "done"] {
+    for result in ["killed or running", "done", "no action: E0422", "final check failed"] {
         let line = format!("{id} ada on desk prod-eu {result} {restart}");
         assert!(list.contains(&line) && list.contains("torn.jsonl"), "{list}");
     }

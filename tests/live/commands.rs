@@ -78,6 +78,14 @@ async fn a_cluster_from_its_first_day() {
         let half = desk.run("apply plan.json --yes --until s2", 0);
         assert!(half.contains("Stopped after 2 of "), "{half}");
         assert!(half.contains("To continue: etcdplan apply plan.json --yes\n"), "{half}");
+        // The command is advised only while its file holds that plan.
+        let is_advised = || desk.run("status -f sandbox/next.yaml", 0).contains("apply plan.json");
+        let saved = desk.folder.path().join("plan.json");
+        let reviewed = fs::read(&saved).unwrap();
+        desk.run("plan -f sandbox/topology.yaml -o plan.json", 0);
+        assert!(!is_advised());
+        fs::write(&saved, reviewed).unwrap();
+        assert!(is_advised());
         let again = desk.run("apply plan.json --yes --until s2", 0);
         assert!(again.contains("Nothing was changed."), "{again}");
         let whole = desk.run("apply plan.json --yes", 0);

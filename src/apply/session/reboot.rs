@@ -192,6 +192,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 return Err(not_back.detail(why.message.as_str()));
             }
         };
+        if has_booted {
+            self.tell(&format!("the host of {member} is back").into())?;
+        }
         if is_accepted && !has_booted { Err(not_down) } else { Ok(has_booted) }
     }
 

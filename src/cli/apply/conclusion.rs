@@ -82,15 +82,20 @@ fn print_outcome(
     } else {
         "No changes. Every step was already done.".to_owned()
     };
-    let but = match (outcome.shortfall, outcome.alarms.first()) {
-        (Some(Shortfall::DifferentData), _) => "But the members hold different data.\n",
-        (_, Some(Disturbance::NoSpace)) => "But the NOSPACE alarm still blocks writes.\n",
-        (_, Some(_)) => "But the CORRUPT alarm still blocks writes.\n",
-        (Some(Shortfall::OtherVersion), None) => "But a member runs another version of etcd.\n",
-        (Some(Shortfall::Unhealthy), None) => "But the cluster is not healthy.\n",
-        (None, None) => "",
-    };
+    let but = reservation(outcome).map(|line| format!("{line}\n")).unwrap_or_default();
     console.print(&format!("{verdict}{last_line}\n{but}")).map(drop)
+}
+
+/// What is wrong although every step is done.
+pub(super) fn reservation(outcome: &Outcome) -> Option<&'static str> {
+    Some(match (outcome.shortfall, outcome.alarms.first()) {
+        (Some(Shortfall::DifferentData), _) => "But the members hold different data.",
+        (_, Some(Disturbance::NoSpace)) => "But the NOSPACE alarm still blocks writes.",
+        (_, Some(_)) => "But the CORRUPT alarm still blocks writes.",
+        (Some(Shortfall::OtherVersion), None) => "But a member runs another version of etcd.",
+        (Some(Shortfall::Unhealthy), None) => "But the cluster is not healthy.",
+        (None, None) => return None,
+    })
 }
 
 /// Prints the cluster's standing, the steps that are left, and the command that continues.

@@ -3,7 +3,10 @@
 use crate::base::finding::Finding;
 use crate::cli::args::Apply;
 use crate::cli::console::Console;
+use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
+use crate::cluster::op::Op;
+use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 
@@ -54,6 +57,11 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
         ask(&question, cluster, console)
     } else if plan.purpose() == Purpose::Bootstrap {
         ask(&format!("This creates `{cluster}`. To continue,"), "yes", console)
+    } else if plan.steps.iter().any(restores_backup) {
+        let question = format!(
+            "This restores `{cluster}`, and discards all writes after the backup. To continue,"
+        );
+        ask(&question, cluster, console)
     } else if !removed.is_empty() {
         let question =
             format!("This removes {} from `{cluster}`. To continue,", removed.join(" and "));
@@ -67,6 +75,10 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
     } else {
         ask(&format!("This changes `{cluster}`. To continue,"), "yes", console)
     }
+}
+
+fn restores_backup(step: &Step) -> bool {
+    matches!(step.op(), Op::Restore { from: Origin::Backup { .. }, .. })
 }
 
 /// `--yes` may stand in a script that is run with another file, so it does not replace the name.

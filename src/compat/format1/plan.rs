@@ -20,7 +20,7 @@ use crate::compat::format1::recording::{Disturbance, add_disturbances};
 use crate::plan::{Performer, Source, Summary};
 use crate::topology::Cluster;
 
-pub(super) const HELP: &str = "make the plan again: `etcdplan plan -o PLAN`";
+pub(super) const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PLAN`";
 
 /// A plan of format 1.
 #[derive(Debug, Deserialize)]

@@ -30,7 +30,7 @@ impl SavedPlan {
         if self.recovery.is_some() {
             return Err(stale()
                 .detail("a recovery is planned from the members' disks, and this plan has no record of them")
-                .help("plan the recovery again: `etcdplan recover`")
+                .help("plan the recovery again, with the same flags")
                 .into());
         }
         let TopologyFile { topology, mut warnings, extra_policy, .. } =

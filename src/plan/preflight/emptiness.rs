@@ -102,6 +102,6 @@ fn has_data(entry: &MemberSpec, evidence: String) -> Finding {
         format!("the host of {} is not empty: `{}`", entry.name, entry.address()),
     )
     .detail(evidence)
-    .help("to bring that cluster back: `etcdplan recover`")
+    .help("to bring that cluster back: `etcdplan recover -f FILE`")
     .help("if nobody needs that data: stop its etcd, and move the data out of the data directory")
 }

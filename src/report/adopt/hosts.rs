@@ -34,6 +34,9 @@ impl File {
         if let Some(fields) = flow(fields) {
             self.line(&format!("  ssh: {fields}"));
         }
+        if ssh.config_file.as_ref().is_some_and(|path| path.starts_with('/')) {
+            self.line("  # Other machines may lack that file. Without configFile, ssh reads ~/.ssh/config.");
+        }
         let shared = shared_needs(hosts);
         let all = hosts.0.iter().filter_map(|site| site.facts().ok());
         let not_understood = all.into_iter().find_map(|facts| facts.not_understood.as_ref());

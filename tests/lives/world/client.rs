@@ -70,7 +70,7 @@ impl<'w> Answer<'w> {
 fn no_answer() -> Finding {
     Finding::not_yet("E0402", "no member of the cluster answers")
         .help("if the cluster has other addresses now, name one: `--endpoints`")
-        .help("if a majority is lost for good: `etcdplan recover`")
+        .help("if a majority is lost for good: `etcdplan recover -f FILE`")
 }
 
 impl State {

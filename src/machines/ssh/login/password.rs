@@ -11,8 +11,8 @@ use crate::machines::Terminal;
 use crate::machines::ssh::login::failure::cannot_work;
 use crate::machines::subprocess::SUDO_PASSWORD;
 
-/// There is one for the process, which may plan several files. It stays locked while a host tries it, so that no second
-/// host sees a wrong one.
+/// One sudo password for the whole process, even if it plans several files. It stays locked while a host tries it, so
+/// that no second host sees a wrong one.
 pub(super) static PASSWORD: Mutex<SudoPassword> = Mutex::const_new(SudoPassword::Unasked);
 
 #[derive(Debug)]

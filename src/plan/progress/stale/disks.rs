@@ -57,7 +57,7 @@ pub(crate) fn check_disks(
     if let Some(name) = first.filter(lost_its_data) {
         let message = format!("`{name}` no longer has the data that this plan recovers from");
         return Err(Finding::refusal(code::STALE_PLAN, message)
-            .help("plan the recovery again: `etcdplan recover`"));
+            .help("plan the recovery again, with the same flags"));
     }
     let farthest = begin.map(|(_, disk)| disk.log.end()).max().filter(|_| first.is_some());
     let has_part = |name: &Name| plan.steps.iter().any(|step| step.action.member == *name);
@@ -69,7 +69,7 @@ pub(crate) fn check_disks(
     let Some((name, _)) = disks().find(is_stale) else { return Ok(()) };
     let message = format!("`{name}` has data that this plan does not take into account");
     Err(Finding::refusal(code::STALE_PLAN, message)
-        .help("plan the recovery again: `etcdplan recover`"))
+        .help("plan the recovery again, with the same flags"))
 }
 
 /// The plan may continue the cluster that it has restored, but must not begin it again: a second restore would get
@@ -82,7 +82,7 @@ fn check_restored_cluster(
     let stale = |detail: String| {
         Finding::refusal(code::STALE_PLAN, "this plan has already restored the cluster once")
             .detail(detail)
-            .help("plan the recovery again: `etcdplan recover`")
+            .help("plan the recovery again, with the same flags")
     };
     let restore = plan.steps.iter().find(|step| step.op().replaces_cluster());
     let first = restore.and_then(|step| survey.disks.get_key_value(&step.action.member));

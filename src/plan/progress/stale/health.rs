@@ -61,7 +61,7 @@ pub(crate) fn check_lost_members(
     let message = format!("there may be a quorum: `{name}` is {}", voter.health);
     let lost = plan.base.cluster_id;
     Err(Finding::refusal(code::MAY_HAVE_QUORUM, message)
-        .help("plan the recovery again: `etcdplan recover`")
+        .help("plan the recovery again, with the same flags")
         .help(format!(
             "on each host where the recovery renamed the data: move `member` away, and rename `member.{lost}` to `member`"
         )))
