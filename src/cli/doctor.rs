@@ -5,7 +5,7 @@ use std::path::Path;
 use tokio::fs::File;
 use tokio::time::Instant;
 
-use crate::base::amount::{Size, now};
+use crate::base::amount::{Size, date, now, seconds};
 use crate::base::finding::{Finding, Severity};
 use crate::base::json;
 use crate::base::text::Text;
@@ -63,9 +63,14 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     named.map(|named| named.check_id(&live)).transpose()?;
 
     // These checks come before the window, so that their requests are not measured.
-    let status = assess(&cluster, &live, began.elapsed(), named, false).await;
+    let mut status = assess(&cluster, &live, began.elapsed(), named, false).await;
     console.redraw(&format!("Watching the members for {} s", args.window));
     let mut seen = cluster.examine(&live, topology, args.window).await;
+    // The member whose clock is furthest ahead is the first to reject a certificate.
+    let ahead = seen.clocks().map(|(_, seconds)| seconds).max();
+    if let Some((own, ahead)) = seconds(&live.observed_at).zip(ahead) {
+        status.judge_certificates_at(date(own + ahead));
+    }
     // The snapshot comes after the window, because it loads a disk and the network.
     let keys = if args.no_keys {
         Err("`--no-keys` is set".into())

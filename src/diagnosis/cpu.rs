@@ -2,7 +2,7 @@
 //!
 //! No metric shows a CPU limit. But a paused process is late even with answers that need neither a disk nor a peer.
 //! This machine or the way from it can delay those too, so a member is blamed only if there is a second witness:
-//! its own late heartbeats, or another member that answers promptly.
+//! late heartbeats, another member that answers promptly, or a short way from a machine that is itself on time.
 
 use std::time::Duration;
 
@@ -14,6 +14,12 @@ use crate::evidence::speed::{Process, Speed};
 
 /// Half of the period in which Linux enforces a CPU limit.
 const PAUSE: Duration = Duration::from_millis(50);
+
+/// A milder limit still pauses a process for this long.
+const BRIEF_PAUSE: Duration = Duration::from_millis(20);
+
+/// A network that is this quick does not hold up every fifth answer by a [`PAUSE`].
+const SHORT_WAY: Duration = Duration::from_millis(2);
 
 /// A long pause delays only one ping, so two of this length are enough.
 const LONG_PAUSE: Duration = Duration::from_millis(500);
@@ -33,10 +39,10 @@ const LOGIN_LIMIT: u64 = 25;
 /// Fewer late heartbeats than this may come from one stall.
 const LATE_HEARTBEATS: u64 = 10;
 
-const CPU_HELP: &str = "on that host, look for a CPU limit, steal time and swapping: `systemctl show etcd -p CPUQuotaPerSecUSec`, `vmstat 1`";
+const CPU_HELP: &str = "on that host, look for a CPU limit, steal time and swapping: `systemctl show etcd -p CPUQuotaPerSecUSec`, `vmstat 1 5`";
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
-    let stalls = stalls(seen).or_else(|| uneven_answers(seen));
+    let stalls = stalls(seen).or_else(|| uneven_answers(seen)).or_else(|| brief_pauses(seen));
     [logins(seen), stalls, high_use(seen), late_heartbeats(seen)].into_iter().flatten().collect()
 }
 
@@ -52,7 +58,20 @@ pub(super) fn is_stalled(seen: &Examination, member: &ExaminedMember) -> bool {
         let late = other.pings.count_from(other.pings.shortest().unwrap_or_default() + leeway);
         other.pings.count() >= WITNESS_PINGS && !is_uneven(other) && late * 5 <= late_pings(process)
     };
-    speed.late_heartbeats.in_window() > 0 || seen.processes().any(|(_, other)| is_prompt(other))
+    // Only a leader sends heartbeats. If they show that its pauses are real, the like pauses of the others are too.
+    let has_proven_pauses = |(other, speed): (&ExaminedMember, &Speed)| {
+        speed.late_heartbeats.in_window() > 0 && other.process.as_ref().is_some_and(is_uneven)
+    };
+    is_way_reliable(seen, process)
+        || seen.speeds().any(has_proven_pauses)
+        || seen.processes().any(|(_, other)| is_prompt(other))
+}
+
+fn is_way_reliable(seen: &Examination, process: &Process) -> bool {
+    let own = &seen.own_delays;
+    process.pings.shortest().is_some_and(|way| way < SHORT_WAY)
+        && own.count() >= WITNESS_PINGS
+        && own.count_from(BRIEF_PAUSE) * 5 <= late_pings(process)
 }
 
 /// Whether a problem with the CPU is reported for this member.
@@ -106,16 +125,16 @@ fn late_pings(process: &Process) -> u64 {
 
 fn is_uneven(process: &Process) -> bool {
     let (late, pings) = (late_pings(process), &process.pings);
-    (late >= 4 && late * 4 >= pings.count())
+    (late >= 4 && late * 5 >= pings.count())
         || pings.count_from(LONG_PAUSE.max(late_from(process) * 3)) >= 2
 }
 
 fn pauses(member: &ExaminedMember, process: &Process) -> Option<String> {
     let (late, pings) = (late_pings(process), &process.pings);
+    let role = if member.leader { ", the leader," } else { "" };
     Some(format!(
-        "{member} was late with {late} of {} answers that need no disk and no peer; they took from {} to {}",
+        "{member}{role} answered {late} of {} simple requests late; the slowest took {}",
         pings.count(),
-        latency(pings.shortest()?),
         latency(pings.longest()?)
     ))
 }
@@ -137,28 +156,56 @@ fn stalls(seen: &Examination) -> Option<Finding> {
     .details(heartbeats)
     .details(members.iter().copied().filter_map(work))
     .detail(format!(
-        "limit: a quarter of the answers {} late, or recurring late heartbeats (etcdplan's own)",
+        "limit: a fifth of the answers {} late, or recurring late heartbeats (etcdplan's own)",
         latency(PAUSE)
     ));
-    Some(finding.help(CPU_HELP))
+    Some(
+        finding
+            .help(CPU_HELP)
+            .help("if `ps -o stat= -C etcd` prints `T`, another program pauses etcd"),
+    )
+}
+
+fn brief_pauses(seen: &Examination) -> Option<Finding> {
+    let quickest = seen.processes().filter_map(|(_, process)| process.pings.mean()).min()?;
+    let Affected { names, evidence, .. } = Affected::find(seen.processes(), |member, process| {
+        let (pings, mean) = (&process.pings, process.pings.mean()?);
+        let late = pings.count_from(pings.shortest()? * 2 + BRIEF_PAUSE);
+        (late * 4 >= pings.count().max(WITNESS_PINGS) && mean > quickest * 5).then(|| {
+            format!(
+                "a simple request takes {} on {member}, and {} on the quickest member",
+                latency(mean),
+                latency(quickest)
+            )
+        })
+    })?;
+    let message = format!("etcd often pauses briefly on {names}, as under a CPU limit");
+    Some(Finding::warning("W0717", message).details(evidence).help(CPU_HELP))
 }
 
 fn uneven_answers(seen: &Examination) -> Option<Finding> {
     let Affected { names, evidence, .. } = Affected::find(seen.processes(), |member, process| {
         pauses(member, process).filter(|_| is_uneven(process))
     })?;
-    let message = format!("a CPU or the network from here stalls answers of {names}");
+    let message =
+        format!("answers of {names} are often late: the cause is a CPU, or the network from here");
     Some(Finding::warning("W0717", message).details(evidence).help(CPU_HELP))
 }
 
 fn late_heartbeats(seen: &Examination) -> Option<Finding> {
-    let Affected { names, evidence, .. } = Affected::find(seen.speeds(), |member, speed| {
+    let Affected { members, names, evidence } = Affected::find(seen.speeds(), |member, speed| {
         let (late, uptime) = (speed.late_heartbeats.since_start, speed.uptime_seconds?);
         let is_explained = is_stalled(seen, member) || has_waited_for_disk(speed);
         (late >= LATE_HEARTBEATS.max(uptime / 600) && !is_explained)
             .then(|| format!("{member}: {late} in {}", age(uptime)))
     })?;
-    let message = format!("heartbeats of {names} were late: the CPU or the disk has stalled");
+    let mut speeds = members.iter().filter_map(|member| member.speed.as_ref());
+    let when = if speeds.any(|speed| speed.late_heartbeats.in_window() > 0) {
+        "again and again"
+    } else {
+        "earlier, but not now"
+    };
+    let message = format!("the CPU or the disk has delayed heartbeats of {names} {when}");
     Some(Finding::warning("W0717", message).details(evidence).help(CPU_HELP))
 }
 
@@ -188,20 +235,24 @@ fn high_use(seen: &Examination) -> Option<Finding> {
 
 fn has_costly_logins(process: &Process) -> bool {
     let cost = process.per_second.logins.saturating_mul(LOGIN_COST);
-    process.cpu_percent.is_some_and(|used| used.min(cost) >= LOGIN_LIMIT.max(used / 4))
+    // A process with a CPU limit may never reach the usual one.
+    let limit = if is_uneven(process) { LOGIN_COST } else { LOGIN_LIMIT };
+    process.cpu_percent.is_some_and(|used| used.min(cost) >= limit.max(used / 4))
 }
 
 fn logins(seen: &Examination) -> Option<Finding> {
     let is_urgent = seen.processes().any(|(_, process)| has_costly_logins(process));
     let Affected { names, evidence, .. } = Affected::find(seen.processes(), |member, process| {
-        work(member).filter(|_| process.per_second.logins > 1)
+        work(member).filter(|_| process.per_second.logins > 1 || has_costly_logins(process))
     })?;
     let finding = finding(is_urgent, "W0718", format!("frequent logins take CPU time on {names}"))
         .details(evidence)
         .detail(
             "each login (`Authenticate`) checks a password with bcrypt, which is slow on purpose",
         )
-        .detail(format!("limit: {LOGIN_LIMIT} % of a core (etcdplan's own)"));
+        .detail(format!(
+            "limit: {LOGIN_LIMIT} % of a core, or {LOGIN_COST} % if etcd stalls (etcdplan's own)"
+        ));
     Some(
         finding
             .help("make the clients keep their connection and token, or use client certificates"),

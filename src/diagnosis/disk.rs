@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use super::{cpu, figures, finding, listed};
-use crate::base::amount::latency;
+use crate::base::amount::{Size, latency};
 use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
@@ -24,6 +24,9 @@ const RECURRING: u64 = 5;
 
 /// How many samples show that the usual sync is slow, if it takes this many times its limit.
 const ENOUGH_SAMPLES: [(u64, u32); 3] = [(10, 1), (5, 2), (3, STALL)];
+
+/// With values of this many bytes on average, a commit takes long on any disk.
+const LARGE_VALUE: u64 = 100 << 10;
 
 /// What etcd waits for its disk for.
 #[derive(Clone, Copy, Debug)]
@@ -87,7 +90,14 @@ impl DiskOperation {
         let alike = seen.speeds().filter(|&(other, speed)| {
             is_of_disk(other, speed) && self.is_about_as_slow(self.of(own), self.of(speed))
         });
-        alike.map(|(_, speed)| self.verdict_on(self.of(speed))).fold(Verdict::Fine, Ord::max)
+        let verdict =
+            alike.map(|(_, speed)| self.verdict_on(self.of(speed))).fold(Verdict::Fine, Ord::max);
+        if large_values(member).is_some()
+            && Self::WalFsync.verdict_on(&own.wal_fsync) == Verdict::Fine
+        {
+            return verdict.min(Verdict::MissesLimit);
+        }
+        verdict
     }
 
     fn is_about_as_slow(self, one: &Latency, other: &Latency) -> bool {
@@ -123,6 +133,11 @@ impl DiskOperation {
             .into_iter()
             .any(|(count, factor)| times.count() >= count && usual > Some(self.limit() * factor))
     }
+}
+
+/// The mean size of the values that a member has stored, if it is large.
+fn large_values(member: &ExaminedMember) -> Option<u64> {
+    Some(member.process.as_ref()?.mean_value_bytes()).filter(|bytes| *bytes >= LARGE_VALUE)
 }
 
 /// Whether more than 1 % of the times, and at least this many, have reached a limit.
@@ -174,6 +189,12 @@ fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
                 format!("limit: {} for 99 % of them (etcd's FAQ)", latency(operation.limit()));
             finding = finding.details(evidence).detail(limit);
         }
+    }
+    if let Some(bytes) = members.iter().find_map(|(member, _)| large_values(member)) {
+        finding = finding.detail(format!(
+            "the values have {} on average, which takes time on any disk",
+            Size(bytes)
+        ));
     }
     let hosts = listed(members.iter().map(|(member, _)| format!("`{}`", member.host.as_str())));
     let finding = finding.help(format!("on {hosts}, see what keeps the disk busy: `iostat -x 1`"));

@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use super::{Affected, cpu, disk, finding, links};
-use crate::base::amount::latency;
+use crate::base::amount::{age, latency};
 use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Examination, ExaminedMember};
-use crate::evidence::speed::Reads;
+use crate::evidence::speed::{Counter, Reads};
 
 /// How long a linearizable read may wait on one LAN. etcd's mixin alerts at this time for any request.
 const READ_LIMIT: Duration = Duration::from_millis(150);
@@ -22,13 +22,17 @@ const FAILURES: u64 = 5;
 /// etcd's default `--warning-apply-duration`.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
+/// Fewer slow requests than this may come from one stall.
+const MANY_SLOW_APPLIES: u64 = 20;
+
 const LOG_HELP: &str =
     "find the expensive requests in etcd's log: `journalctl -u etcd -g 'took too long'`";
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     let delays = [false, true]
         .map(|is_symptom| [slow_applies(seen, is_symptom), slow_reads(seen, is_symptom)]);
-    let others = [backlog(seen), failed_proposals(seen), slow_watchers(seen)];
+    let others =
+        [backlog(seen), failed_proposals(seen), slow_watchers(seen), occasional_slow_applies(seen)];
     others.into_iter().chain(delays.into_iter().flatten()).flatten().collect()
 }
 
@@ -39,6 +43,8 @@ pub(crate) fn read_limit(seen: &Examination, member: &ExaminedMember) -> Duratio
 
 /// How the findings rate a member's reads. `None`: they do not mention them.
 pub(crate) fn read_severity(seen: &Examination, member: &ExaminedMember) -> Option<Severity> {
+    // Without a leader, the reads have failed.
+    seen.leader()?;
     let is_slow = member.reads.as_ref()?.usual_wait()? > read_limit(seen, member);
     is_slow.then(|| if has_cause(seen, member) { Severity::Warning } else { Severity::Error })
 }
@@ -106,12 +112,8 @@ fn failed_proposals(seen: &Examination) -> Option<Finding> {
 fn slow_applies(seen: &Examination, is_symptom: bool) -> Option<Finding> {
     let members = seen.speeds().filter(|(member, _)| has_cause(seen, member) == is_symptom);
     let affected = Affected::find(members, |member, speed| {
-        // etcd counts the wait of a linearizable read as well. Far from the quorum, that is any read of any client.
-        let is_far = links::distance(seen, member) * 3 > SLOW_APPLY;
-        let slow = &speed.slow_applies;
-        let of_clients =
-            slow.in_window().saturating_sub(member.reads.as_ref().map_or(0, own_slow_reads));
-        (slow.keeps_rising() && of_clients > 2 && !is_far).then(|| {
+        let (slow, of_clients) = (&speed.slow_applies, slow_applies_of_clients(seen, member)?);
+        is_lasting(slow, of_clients).then(|| {
             format!(
                 "{member}: {of_clients} slow requests in the window, {} since its start",
                 slow.since_start
@@ -121,6 +123,33 @@ fn slow_applies(seen: &Examination, is_symptom: bool) -> Option<Finding> {
     let limit =
         format!("limit: {} to apply a write or to serve a read (etcd's FAQ)", latency(SLOW_APPLY));
     Some(delay("W0714", "requests take too long", affected, is_symptom).detail(limit))
+}
+
+/// A client that lists all keys every few seconds falls into a short window only once or twice.
+fn occasional_slow_applies(seen: &Examination) -> Option<Finding> {
+    let members = seen.speeds().filter(|(member, _)| !has_cause(seen, member));
+    let Affected { names, evidence, .. } = Affected::find(members, |member, speed| {
+        let (slow, uptime) = (&speed.slow_applies, speed.uptime_seconds?);
+        let is_often = slow.since_start >= MANY_SLOW_APPLIES.max(uptime / 60);
+        (is_often && !is_lasting(slow, slow_applies_of_clients(seen, member)?))
+            .then(|| format!("{member}: {} in {}", slow.since_start, age(uptime)))
+    })?;
+    let message = format!("some requests took more than {} on {names}", latency(SLOW_APPLY));
+    Some(Finding::warning("W0714", message).details(evidence).help(LOG_HELP))
+}
+
+fn is_lasting(slow_applies: &Counter, of_clients: u64) -> bool {
+    slow_applies.keeps_rising() && of_clients > 2
+}
+
+/// Those in the window. `None`: the counter says nothing about this member.
+fn slow_applies_of_clients(seen: &Examination, member: &ExaminedMember) -> Option<u64> {
+    // etcd counts the wait of a linearizable read as well. Far from the quorum or without one, that is any read.
+    if seen.leader().is_none() || links::distance(seen, member) * 3 > SLOW_APPLY {
+        return None;
+    }
+    let own = member.reads.as_ref().map_or(0, own_slow_reads);
+    Some(member.speed.as_ref()?.slow_applies.in_window().saturating_sub(own))
 }
 
 /// How many of etcdplan's reads the member may have counted as slow. It does not see the way from this machine.

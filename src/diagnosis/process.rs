@@ -94,7 +94,7 @@ fn memory(seen: &Examination) -> Option<Finding> {
 
 /// The largest of some rough estimates, if it is large enough to matter.
 fn use_of_memory(process: &Process) -> Option<String> {
-    let value = process.put_bytes / process.puts.max(1);
+    let value = process.mean_value_bytes();
     let (files, sent) = (process.open_files.unwrap_or_default(), process.per_second.sent_bytes);
     let estimates = [
         (

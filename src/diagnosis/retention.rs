@@ -15,6 +15,7 @@ const REVISION_PERIOD_SECONDS: u64 = 5 * 60;
 pub(super) const COMPACT_HELP: &str = "unless kube-apiserver compacts, write `ETCD_AUTO_COMPACTION_MODE: periodic` and \
     `ETCD_AUTO_COMPACTION_RETENTION: 1h` into `host.env`: `etcdplan apply -f FILE --restart all`";
 
+#[derive(PartialEq)]
 enum Retention {
     Seconds(u64),
     Revisions(u64),
@@ -30,6 +31,11 @@ impl Retention {
         let of_hours = number.map(|hours| hours.saturating_mul(3600));
         of_hours.or(time.map(|time| time.as_secs())).map(Self::Seconds)
     }
+}
+
+pub(super) fn is_same_everywhere(seen: &Examination) -> bool {
+    seen.pairs()
+        .all(|(one, other)| Retention::new(&one.settings) == Retention::new(&other.settings))
 }
 
 /// A retention so long that it never takes effect. `is_urgent`: nothing else compacts either.

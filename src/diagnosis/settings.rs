@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::listed;
+use super::{listed, retention};
 use crate::base::amount::{Size, age};
 use crate::base::finding::Finding;
 use crate::evidence::examination::{Examination, ExaminedMember};
 
 pub(super) const DEFAULT_HEARTBEAT_MILLISECONDS: u64 = 100;
-const DEFAULT_ELECTION_MILLISECONDS: u64 = 1000;
 
 /// etcd does not start with an election timeout of fewer heartbeats. But it compares only its own two settings.
 const HEARTBEATS: u64 = 5;
@@ -16,18 +15,29 @@ const HEARTBEATS: u64 = 5;
 /// A clock is read in whole seconds, and its answer may take three.
 const CLOCK_SECONDS: u64 = 5;
 
+/// Other commands judge certificates and backups by this machine's clock, for which hours do not matter.
+const OWN_CLOCK_SECONDS: u64 = 24 * 60 * 60;
+
+const SOURCES: &str =
+    "these values are flags, `host.env` or defaults; etcd's environment is not visible";
+
 const SAME_HELP: &str =
     "give all members the same values in `host.env`: `etcdplan apply -f FILE --restart all`";
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     let names: BTreeSet<_> =
         seen.members.iter().flat_map(|member| member.settings.shared.keys()).collect();
-    let differences = names.into_iter().map(|name| {
-        difference(seen, &format!("`{name}`"), |member| {
-            Some(member.settings.shared.get(name)?.as_str().to_owned())
-        })
+    // `1`, `1h` and `60m` are the same retention.
+    let names = names.into_iter().filter(|name| {
+        *name != "ETCD_AUTO_COMPACTION_RETENTION" || !retention::is_same_everywhere(seen)
     });
-    [early_elections(seen), quotas(seen), clocks(seen)]
+    let differences = names.map(|name| {
+        let finding = difference(seen, &format!("`{name}`"), |member| {
+            Some(member.settings.shared.get(name)?.as_str().to_owned())
+        });
+        Some(finding?.detail(SOURCES))
+    });
+    [early_elections(seen), quotas(seen), clocks(seen), own_clock(seen)]
         .into_iter()
         .chain(differences)
         .flatten()
@@ -61,32 +71,29 @@ fn quotas(seen: &Examination) -> Option<Finding> {
 }
 
 fn early_elections(seen: &Examination) -> Option<Finding> {
-    let known = || seen.members.iter().filter(|member| !member.settings.shared.is_empty());
-    let heartbeat = |member: &&ExaminedMember| {
-        member.settings.heartbeat_milliseconds.unwrap_or(DEFAULT_HEARTBEAT_MILLISECONDS)
-    };
-    let timeout = |member: &&ExaminedMember| {
-        member.settings.election_timeout_milliseconds.unwrap_or(DEFAULT_ELECTION_MILLISECONDS)
-    };
-    // A member whose own two values do not fit has one of them from a source that is not known here.
-    let plausible = || known().filter(|member| timeout(member) / HEARTBEATS >= heartbeat(member));
-    let (sender, waiter) = (plausible().max_by_key(heartbeat)?, plausible().min_by_key(timeout)?);
-    let (interval, patience) = (heartbeat(&sender), timeout(&waiter));
+    let timings = seen.members.iter().filter_map(|member| {
+        let number = |name| member.settings.shared.get(name)?.as_str().parse::<u64>().ok();
+        let (interval, timeout) =
+            (number("ETCD_HEARTBEAT_INTERVAL")?, number("ETCD_ELECTION_TIMEOUT")?);
+        // A member whose own two values do not fit has one of them from a source that is not known here.
+        (timeout / HEARTBEATS >= interval).then_some((member, interval, timeout))
+    });
+    let (sender, interval, _) = timings.clone().max_by_key(|(_, interval, _)| *interval)?;
+    let patience = timings.clone().map(|(_, _, timeout)| timeout).min()?;
+    let waiters =
+        listed(timings.filter(|(_, _, timeout)| *timeout == patience).map(|(member, ..)| member));
     (patience / HEARTBEATS < interval).then(|| {
-        Finding::error("W0725", format!("the election timeout of {waiter} is too short for the heartbeat interval of {sender}"))
-            .detail(format!("as the leader, {sender} sends a heartbeat every {interval} ms, and {waiter} starts an election after {patience} ms"))
+        Finding::error("W0725", format!("the election timeout of {waiters} is too short for the heartbeat interval of {sender}"))
+            .detail(format!("as the leader, {sender} sends a heartbeat every {interval} ms, and an election starts after {patience} ms"))
+            .detail(SOURCES)
             .detail(format!("limit: {HEARTBEATS} heartbeats in an election timeout (etcd's own rule)"))
             .help(SAME_HELP)
     })
 }
 
 fn clocks(seen: &Examination) -> Option<Finding> {
-    let clocks = || {
-        seen.processes()
-            .filter_map(|(member, process)| Some((member, process.clock_ahead_seconds?)))
-    };
-    let (behind, least) = clocks().min_by_key(|(_, seconds)| *seconds)?;
-    let (ahead, most) = clocks().max_by_key(|(_, seconds)| *seconds)?;
+    let (behind, least) = seen.clocks().min_by_key(|(_, seconds)| *seconds)?;
+    let (ahead, most) = seen.clocks().max_by_key(|(_, seconds)| *seconds)?;
     let gap = most.abs_diff(least);
     (gap >= CLOCK_SECONDS).then(|| {
         Finding::warning(
@@ -95,4 +102,10 @@ fn clocks(seen: &Examination) -> Option<Finding> {
         )
         .help("on both hosts, check that the clock is synchronized: `timedatectl`")
     })
+}
+
+fn own_clock(seen: &Examination) -> Option<Finding> {
+    let gap = seen.clocks().map(|(_, seconds)| seconds.unsigned_abs()).min()?;
+    let message = format!("the clock of this machine differs from the members' by {}", age(gap));
+    (gap >= OWN_CLOCK_SECONDS).then(|| Finding::warning("W0726", message))
 }

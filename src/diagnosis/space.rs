@@ -124,9 +124,12 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
             retention.as_str()
         )
     });
+    let unseen = idle.filter(|idle| *idle <= COMPACTION_PERIOD).map(|idle| {
+        format!("etcd has run for only {}, so a retention in its environment or configuration file may yet take effect", age(idle))
+    });
     let finding = Finding::error("W0720", "nothing compacts the history, so the database grows until it is full")
         .details([history.evidence, last])
-        .details(unused)
+        .details(unused.or(unseen))
         .details(seen.keyspace.as_ref().and_then(most_history))
         .detail(format!(
             "limit: {MANY_REVISIONS} old revisions, or a history that is larger than both {} and the current values (etcdplan's own)",

@@ -11,7 +11,7 @@ use futures_util::future::{join, join_all, join4};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tonic::Code;
 
-use self::http::{HttpPort, Readings};
+use self::http::{HttpPort, PINGS, Readings};
 use super::connect::Encoding;
 use super::login::is_auth_error;
 use super::network::Port;
@@ -24,7 +24,7 @@ use crate::evidence::examination::{ApplyState, Contact, Examination, ExaminedMem
 use crate::evidence::histogram::Histogram;
 use crate::evidence::hosts::variables;
 use crate::evidence::speed::{Process, Reads};
-use crate::topology::Topology;
+use crate::topology::{DriverKind, Topology};
 
 /// Into how many intervals the readings of the metrics divide the window.
 const INTERVALS: u32 = 5;
@@ -43,6 +43,8 @@ struct Target<'l> {
     member: &'l LiveMember,
     /// Its `host.env` in the topology file.
     variables: Values,
+    /// Whether etcdplan starts it, and with no other settings.
+    has_only_those: bool,
     http: Option<HttpPort>,
 }
 
@@ -56,6 +58,17 @@ struct Window {
 impl Window {
     fn at(self, part: u32, parts: u32) -> Instant {
         self.start + self.length / parts * part
+    }
+
+    /// A machine that is busy itself would take every member for slow.
+    async fn own_delays(self) -> Histogram {
+        let mut delays = Vec::new();
+        for tick in 0..PINGS {
+            let due = self.at(2 * tick + 1, 2 * PINGS);
+            sleep_until(due).await;
+            delays.push(due.elapsed());
+        }
+        Histogram::from_times(delays)
     }
 }
 
@@ -71,7 +84,7 @@ impl Cluster {
             join_all(live.members.iter().map(|member| self.target(member, topology))).await;
         let window = Window { start: Instant::now(), length: Duration::from_secs(window_seconds) };
         let members = targets.iter().map(|target| self.examine_member(target, live, window));
-        let mut members = join_all(members).await;
+        let (mut members, own_delays) = join(join_all(members), window.own_delays()).await;
         // As in a plan: m2 before m10.
         members.sort_by_key(|member| (member.name.as_str().len(), member.name.clone()));
         let last_apply = live
@@ -81,12 +94,16 @@ impl Cluster {
         let mut examination = Examination {
             window_seconds: Some(window_seconds),
             members,
+            own_delays,
             last_apply,
             ..Examination::default()
         };
-        for member in &live.members {
+        let sorted: Vec<_> =
+            examination.members.iter().filter_map(|member| live.member(member.id)).collect();
+        for member in sorted {
             name_what_is_missing(&mut examination, member);
         }
+        name_unknown_settings(&mut examination);
         name_idle_measures(&mut examination);
         examination
     }
@@ -130,8 +147,12 @@ impl Cluster {
 
     async fn target<'l>(&self, member: &'l LiveMember, topology: Option<&Topology>) -> Target<'l> {
         let entry = topology.and_then(|topology| topology.member(member.name.as_ref()?));
-        let mut target =
-            Target { member, variables: entry.map(variables).unwrap_or_default(), http: None };
+        let mut target = Target {
+            member,
+            variables: entry.map(variables).unwrap_or_default(),
+            has_only_those: topology.is_some_and(|file| file.driver.kind == DriverKind::Process),
+            http: None,
+        };
         if let Some(url) = client_url(member) {
             let others = settings::metrics_urls(url, &target.variables);
             target.http = Some(HttpPort::find(&self.connector, member.id, url, others).await);
@@ -168,7 +189,11 @@ impl Cluster {
             leader: live.leads(member),
             contact,
             peer_tls: member.peer_urls.iter().any(|url| url.scheme() == Some(Scheme::Https)),
-            settings: settings::tuning(&arguments.unwrap_or_default(), &target.variables),
+            settings: settings::tuning(
+                &arguments.unwrap_or_default(),
+                &target.variables,
+                target.has_only_those,
+            ),
             database: pages.last().and_then(|page| pages::database(page, now)),
             speed: pages::speed(&pages, live, now),
             reads,
@@ -238,11 +263,21 @@ fn name_what_is_missing(examination: &mut Examination, member: &LiveMember) {
             .skip(format!("the disk, links and load of {member}"), "its metrics were not found");
     }
     if !has_reads {
-        let reason = match member.role {
-            Role::Learner => "a learner does not serve them",
-            Role::Voter => "the member did not serve any",
-        };
-        examination.skip(format!("linearizable reads of {member}"), reason);
+        let reads = format!("linearizable reads of {member}");
+        match member.role {
+            Role::Learner => examination.skip_as_usual(reads, "a learner does not serve them"),
+            Role::Voter => examination.skip(reads, "the member did not serve any"),
+        }
+    }
+}
+
+fn name_unknown_settings(examination: &mut Examination) {
+    let members = examination.speeds().map(|(member, _)| member);
+    let unknown = members.filter(|member| !settings::are_all_known(&member.settings));
+    let names: Vec<_> = unknown.map(ToString::to_string).collect();
+    if !names.is_empty() {
+        let what = format!("some settings of {}", names.join(", "));
+        examination.skip(what, "only flags and `host.env` are visible");
     }
 }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::text::Text;
 use crate::cluster::member::MemberId;
+use crate::evidence::histogram::Histogram;
 use crate::evidence::keyspace::Keyspace;
 use crate::evidence::speed::{Latency, Process, Reads, Speed};
 
@@ -21,6 +22,9 @@ pub struct Examination {
     pub(crate) keyspace: Option<Keyspace>,
     pub(crate) leases: Option<Leases>,
     pub(crate) not_measured: Vec<NotMeasured>,
+    /// How late the timers of this machine were during the window.
+    #[serde(default)]
+    pub(crate) own_delays: Histogram,
     /// Absent if etcdplan has never changed this cluster.
     pub(crate) last_apply: Option<ApplyState>,
 }
@@ -71,7 +75,7 @@ pub(crate) struct Tuning {
     pub auto_compaction_retention: Option<Text>,
     pub auto_compaction_mode: Option<Text>,
     pub election_timeout_milliseconds: Option<u64>,
-    /// The settings that all members should share, by their variables. Empty if the command line is unknown.
+    /// The settings that all members should share, by their variables, as far as they are known.
     #[serde(default)]
     pub shared: BTreeMap<String, Text>,
 }
@@ -123,6 +127,12 @@ impl Examination {
         self.members.iter().filter_map(|member| Some((member, member.process.as_ref()?)))
     }
 
+    /// By how many seconds the clock of each member is ahead of this machine's.
+    pub(crate) fn clocks(&self) -> impl Iterator<Item = (&ExaminedMember, i64)> {
+        self.processes()
+            .filter_map(|(member, process)| Some((member, process.clock_ahead_seconds?)))
+    }
+
     pub(crate) fn leader(&self) -> Option<&ExaminedMember> {
         self.members.iter().find(|member| member.leader)
     }
@@ -141,7 +151,7 @@ impl Examination {
             (Some(Leases { count: keys.leases, exact: true }), Some(keys));
     }
 
-    /// Every two members, once.
+    /// Each unordered pair of members.
     pub(crate) fn pairs(&self) -> impl Iterator<Item = (&ExaminedMember, &ExaminedMember)> {
         let members = self.members.iter().enumerate();
         members.flat_map(|(index, one)| {

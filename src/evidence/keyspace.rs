@@ -6,6 +6,7 @@ use std::ops::{AddAssign, Range};
 use serde::{Deserialize, Serialize};
 
 use crate::base::text::{Text, acts};
+use crate::evidence::secret::is_secret_name;
 
 /// How many bytes of a key's name are shown.
 const LONGEST_NAME: usize = 200;
@@ -98,25 +99,56 @@ impl NamedUsage {
     }
 }
 
-/// The part of a key that may hold a password: from a `:` to the last `@`, or all that follows `password=`.
+/// The part of a key that may hold a password: from a `:` to the last `@`, or all that follows a secret's name.
 pub(crate) fn password_in(key: &[u8]) -> Option<Range<usize>> {
-    if !key.iter().any(|byte| matches!(byte, b'@' | b'%' | b'=')) {
+    if !key.iter().any(|byte| matches!(byte, b'@' | b'%' | b'=' | b'"' | b' ')) {
         return None;
     }
-    let places = |mark: &'static str| {
-        key.windows(mark.len()).map(move |part| part.eq_ignore_ascii_case(mark.as_bytes()))
-    };
-    let after = |mark: &'static str| Some(places(mark).position(|is_mark| is_mark)? + mark.len());
-    // Service registries store URLs both as they are and percent-encoded.
-    let logins = [["://", ":", "@"], ["%3a%2f%2f", "%3a", "%40"]].map(|[scheme, colon, at]| {
-        let (start, end) = (after(colon)?, places(at).rposition(|is_mark| is_mark)?);
-        let user = after(scheme).filter(|user| user - scheme.len() < start);
-        Some(user.unwrap_or(start)..end)
-    });
-    let parameters = ["password=", "password%3d", "passwd=", "pwd=", "secret=", "token="]
-        .map(|name| Some(after(name)?..key.len()));
-    let parts = logins.into_iter().chain(parameters).flatten().filter(|part| !part.is_empty());
-    parts.reduce(|one, other| one.start.min(other.start)..one.end.max(other.end))
+    let (places, text) = decoded(key);
+    let parts = [login_in(&text), secret_parameter_in(&text)].into_iter().flatten();
+    let part = parts
+        .filter(|part| !part.is_empty())
+        .reduce(|one, other| one.start.min(other.start)..one.end.max(other.end))?;
+    let place = |index: usize| places.get(index).copied().unwrap_or(key.len());
+    Some(place(part.start)..place(part.end))
+}
+
+/// A key as ASCII in upper case, and the place of each character in the key. Service registries percent-encode URLs,
+/// wholly or in part.
+fn decoded(key: &[u8]) -> (Vec<usize>, String) {
+    let (mut places, mut text, mut place) = (Vec::new(), String::new(), 0);
+    while let Some(&byte) = key.get(place) {
+        let digits = key.get(place..place + 3).and_then(|three| three.strip_prefix(b"%"));
+        let encoded =
+            digits.and_then(|digits| u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok());
+        let character = char::from(encoded.unwrap_or(byte));
+        text.push(if character.is_ascii() { character.to_ascii_uppercase() } else { '?' });
+        places.push(place);
+        place += if encoded.is_some() { 3 } else { 1 };
+    }
+    (places, text)
+}
+
+fn login_in(text: &str) -> Option<Range<usize>> {
+    let (_, rest) = text.split_once(':')?;
+    Some(text.len() - rest.strip_prefix("//").unwrap_or(rest).len()..text.rfind('@')?)
+}
+
+/// As in `?api_key=…`, `"password":…` and `--password …`.
+fn secret_parameter_in(text: &str) -> Option<Range<usize>> {
+    text.match_indices(['=', ':', ' ']).find_map(|(index, mark)| {
+        let before = text.get(..index)?;
+        let is_of_name = |c: char| c.is_ascii_alphanumeric() || "_-".contains(c);
+        let name = before.trim_end_matches([' ', '"']).rsplit(|c| !is_of_name(c)).next()?;
+        let assigns = match mark {
+            ":" => before.ends_with('"'),
+            " " => name.starts_with("--"),
+            _ => true,
+        };
+        // In a store of keys, `key=` is no secret.
+        let is_secret = name.ends_with("PWD") || (is_secret_name(name) && name != "KEY");
+        (assigns && is_secret).then_some(index + 1..text.len())
+    })
 }
 
 fn escape(bytes: &[u8], name: &mut String) {
@@ -148,6 +180,13 @@ mod tests {
             ("/dsn/app:pw@tcp(h)", r"/dsn/app:***\x40tcp(h)"),
             ("/a/amqp%3A%2F%2Fapp%3Apw%40h", "/a/amqp%3A%2F%2F***%40h"),
             ("/a/h?user=app&Password=p&w", "/a/h?user=app&Password=***"),
+            (r#"/b/{"user":"u","password":"p"}"#, r#"/b/{"user":"u","password":***"#),
+            ("/é/h?key=1&api_key=p", "/é/h?key=1&api_key=***"),
+            ("/g/h%3Ftoken%3Dp", "/g/h%3Ftoken%3D***"),
+            ("/h/redis:%2F%2Fu:p%40h", "/h/redis:%2F%2F***%40h"),
+            ("/i/host=h password = p", "/i/host=h password =***"),
+            ("/j/mysql --password p", "/j/mysql --password ***"),
+            ("/registry/secrets/a=b", "/registry/secrets/a=b"),
             ("/users/ann@example.com/port:80", "/users/ann@example.com/port:80"),
         ] {
             assert_eq!(NamedUsage::new(key.as_bytes(), Usage::default()).name.as_str(), shown);

@@ -39,7 +39,8 @@ pub(crate) fn is_secret(name: &str, value: &str) -> bool {
     !value.is_empty() && (is_secret_name(&name) || has_flag || has_password || is_login)
 }
 
-fn is_secret_name(name: &str) -> bool {
+/// `name` is in upper case.
+pub(super) fn is_secret_name(name: &str) -> bool {
     let has_word = ["PASS", "SECRET", "TOKEN", "CREDENTIAL"].iter().any(|word| name.contains(word));
     let is_reference = name.starts_with("ETCD_AUTH_TOKEN") || name.ends_with("_FILE");
     (has_word || name.ends_with("KEY")) && !is_reference

@@ -99,6 +99,12 @@ pub(crate) struct Reads {
     pub linearizable: Histogram,
 }
 
+impl Process {
+    pub(crate) fn mean_value_bytes(&self) -> u64 {
+        self.put_bytes / self.puts.max(1)
+    }
+}
+
 impl Counter {
     pub(crate) fn in_window(&self) -> u64 {
         self.increases.iter().sum()

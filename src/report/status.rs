@@ -87,6 +87,14 @@ impl Status {
         Self { certificates, ..self }
     }
 
+    /// Judges the certificates by another clock than this machine's.
+    pub(crate) fn judge_certificates_at(&mut self, time: String) {
+        let by_own_clock = self.certificates.warnings(&self.live);
+        self.warnings.retain(|warning| !by_own_clock.contains(warning));
+        let then = Observation { observed_at: time, ..self.live.clone() };
+        self.warnings.extend(self.certificates.warnings(&then));
+    }
+
     /// Adds what was seen on the members' hosts.
     pub(crate) fn with_hosts(self, hosts: &Hosts) -> Self {
         Self { hosts: HostStatus::all(&self.live, hosts), ..self }

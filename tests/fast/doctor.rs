@@ -108,6 +108,10 @@ fn only_load_that_lasts_needs_action() {
         speed("slowApplies/increases", json!([1, 2, 0, 1, 1])),
         ["problem: requests take too long on m2"]
     );
+    assert_eq!(
+        speed("slowApplies/sinceStart", json!(39)),
+        ["note: some requests took more than 100 ms on m2"]
+    );
     assert_eq!(speed("slowWatchers", json!([0, 3, 3, 0, 1, 1])), [""; 0]);
     assert_eq!(
         speed("slowWatchers", json!([2, 3, 3, 1, 1, 1])),

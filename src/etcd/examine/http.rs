@@ -15,7 +15,7 @@ use crate::etcd::timeouts;
 use crate::evidence::histogram::Histogram;
 
 /// A prime, so that the pings do not keep step with the period of a CPU limit.
-const PINGS: u32 = 37;
+pub(super) const PINGS: u32 = 37;
 
 pub(super) struct HttpPort {
     connector: Connector,

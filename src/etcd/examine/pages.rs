@@ -45,8 +45,9 @@ pub(super) fn speed(pages: &[Metrics], live: &Observation, now: Option<u64>) -> 
 /// `span` is the time from the first page to the last, in which etcdplan has sent `own_reads`.
 pub(super) fn process(pages: &[Metrics], span: Duration, own_reads: u64) -> Option<Process> {
     let (first, last) = (pages.first()?, pages.last()?);
-    let per_second =
-        |count: u128| u64::try_from((count * 1000).checked_div(span.as_millis())?).ok();
+    let per_second = |count: u128| {
+        u64::try_from((count * 1000 + span.as_millis() / 2).checked_div(span.as_millis())?).ok()
+    };
     let rate =
         |count: Option<u64>| count.and_then(|count| per_second(count.into())).unwrap_or_default();
     let added = |name| last.number(name)?.checked_sub(first.number(name)?);

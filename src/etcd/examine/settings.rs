@@ -18,15 +18,21 @@ const SHARED: [(&str, &str); 7] = [
     ("ETCD_SNAPSHOT_COUNT", "the default"),
 ];
 
-/// From etcd's command line, or else from the topology file.
-pub(super) fn tuning(arguments: &[String], of_file: &Values) -> Tuning {
+/// From etcd's command line, or else from the topology file. `is_all`: etcd has no other source.
+pub(super) fn tuning(arguments: &[String], of_file: &Values, is_all: bool) -> Tuning {
     let flags = of_process(arguments, &BTreeMap::new(), |_| false);
     let setting = |name| {
         let key = Key::named(name);
         flags.get(&key).or(of_file.get(&key)).map(String::as_str).filter(|value| !value.is_empty())
     };
     let number = |name| setting(name)?.parse().ok();
-    let shared = SHARED.into_iter().filter(|_| !arguments.is_empty());
+    // Whoever passes even the member's URLs as flags is taken to pass all settings that way.
+    let uses_flags = flags.contains_key(&Key::named("ETCD_ADVERTISE_CLIENT_URLS"));
+    let has_defaults =
+        uses_flags || (is_all && !arguments.is_empty() && !flags.contains_key(&Key::CONFIG_FILE));
+    let shared = SHARED.into_iter().filter_map(|(name, default)| {
+        Some((name.to_owned(), setting(name).or(has_defaults.then_some(default))?.into()))
+    });
     Tuning {
         heartbeat_milliseconds: number("ETCD_HEARTBEAT_INTERVAL"),
         election_timeout_milliseconds: number("ETCD_ELECTION_TIMEOUT"),
@@ -35,10 +41,12 @@ pub(super) fn tuning(arguments: &[String], of_file: &Values) -> Tuning {
             .filter(|value| value.contains(|digit| ('1'..='9').contains(&digit)))
             .map(Into::into),
         auto_compaction_mode: setting("ETCD_AUTO_COMPACTION_MODE").map(Into::into),
-        shared: shared
-            .map(|(name, default)| (name.to_owned(), setting(name).unwrap_or(default).into()))
-            .collect(),
+        shared: shared.collect(),
     }
+}
+
+pub(super) fn are_all_known(settings: &Tuning) -> bool {
+    settings.shared.len() == SHARED.len()
 }
 
 /// Where else the member at `endpoint` serves its metrics, according to the topology file.
@@ -71,7 +79,7 @@ mod tests {
         let file = [("ETCD_HEARTBEAT_INTERVAL", "250"), ("ETCD_AUTO_COMPACTION_RETENTION", "8")];
         let file = file.map(|(name, value)| (Key::named(name), value.to_owned())).into();
         let seen = |line: &str| {
-            let tuning = tuning(&line.split(' ').map(Into::into).collect::<Vec<_>>(), &file);
+            let tuning = tuning(&line.split(' ').map(Into::into).collect::<Vec<_>>(), &file, false);
             (tuning.heartbeat_milliseconds, tuning.auto_compaction_retention)
         };
         assert_eq!(seen("etcd"), (Some(250), Some("8".into())));
@@ -80,6 +88,16 @@ mod tests {
             seen("etcd --heartbeat-interval 50 --auto-compaction-retention=0s"),
             (Some(50), None)
         );
+    }
+
+    #[test]
+    fn a_setting_that_may_come_from_elsewhere_is_not_the_default() {
+        let are_known = |line: &str| {
+            let arguments: Vec<_> = line.split(' ').map(Into::into).collect();
+            are_all_known(&tuning(&arguments, &Values::new(), false))
+        };
+        assert!(are_known("etcd --advertise-client-urls http://m1:2379"));
+        assert!(!are_known("etcd") && !are_known("etcd --config-file etcd.yaml"));
     }
 
     #[test]

@@ -65,11 +65,8 @@ fn the_moves_of_an_apply_are_no_elections() {
 #[test]
 fn the_members_are_compared() {
     let timing = |heartbeat: u64| {
-        json!({
-            "heartbeatMilliseconds": heartbeat,
-            "electionTimeoutMilliseconds": 10 * heartbeat,
-            "shared": { "ETCD_HEARTBEAT_INTERVAL": heartbeat.to_string() },
-        })
+        let timeout = 1000.max(5 * heartbeat).to_string();
+        json!({ "shared": { "ETCD_HEARTBEAT_INTERVAL": heartbeat.to_string(), "ETCD_ELECTION_TIMEOUT": timeout } })
     };
     let with_m3 = |heartbeat| {
         with(
@@ -84,7 +81,7 @@ fn the_members_are_compared() {
     );
     assert_eq!(
         with_m3(900)[0],
-        "problem: the election timeout of m1 is too short for the heartbeat interval of m3"
+        "problem: the election timeout of m1 and m2 is too short for the heartbeat interval of m3"
     );
     assert_eq!(
         with("idle", &[("/members/2/database/quotaBytes", json!(1 << 30))]),
@@ -96,6 +93,25 @@ fn the_members_are_compared() {
         |m1| with("idle", &[ahead("/members/*/process", 7200), ahead("/members/0/process", m1)]);
     assert_eq!(clocks(7201), [""; 0]);
     assert_eq!(clocks(7260), ["note: the clock of m1 is 60 s ahead of that of m2"]);
+    assert_eq!(
+        with("idle", &[ahead("/members/*/process", -864_000)]),
+        ["note: the clock of this machine differs from the members' by 10 days"]
+    );
+
+    let retention = |path, text| {
+        (
+            path,
+            json!({ "autoCompactionRetention": text, "shared": { "ETCD_AUTO_COMPACTION_RETENTION": text } }),
+        )
+    };
+    let beside_one_hour = |text| {
+        with(
+            "idle",
+            &[retention("/members/*/settings", "1"), retention("/members/0/settings", text)],
+        )
+        .len()
+    };
+    assert_eq!(["60m", "2h"].map(beside_one_hour), [0, 1]);
 }
 
 #[test]
@@ -151,4 +167,21 @@ fn without_metrics_there_is_no_all_clear() {
         with("idle", &[("/members/2/speed", Value::Null)]),
         ["problem: the disk, links and process of m3 could not be checked"]
     );
+}
+
+#[test]
+fn large_values_explain_slow_commits() {
+    let with_values = |bytes: u64| {
+        let commits = ("/members/0/speed/backendCommit/sinceStart", times(&[(30, 45)]));
+        with("idle", &[commits, ("/members/0/process", json!({ "puts": 1, "putBytes": bytes }))])
+    };
+    assert_eq!(with_values(100), ["problem: the disk of m1 is slow"]);
+    assert_eq!(with_values(1 << 20), ["note: the disk of m1 is slow at times"]);
+}
+
+#[test]
+fn reads_without_a_leader_are_not_slow() {
+    let reads = ("/members/*/reads/linearizable", times(&[(3, 1000)]));
+    assert_eq!(with("idle", std::slice::from_ref(&reads)).len(), 1);
+    assert_eq!(with("idle", &[reads, ("/members/*/leader", json!(false))]), [""; 0]);
 }

@@ -4,6 +4,9 @@ use serde_json::{Value, json};
 
 use super::{times, with};
 
+const ALL_STALL: [&str; 1] =
+    ["problem: etcd stalls on m1, m2 and m3: it gets too little CPU, or is paused"];
+
 fn on_m2(process: Value) -> Vec<String> {
     with("idle", &[("/members/1/process", process)])
 }
@@ -21,11 +24,38 @@ fn a_stall_needs_a_second_witness() {
         let all = ("/members/*/process", paused);
         assert_eq!(
             with("idle", std::slice::from_ref(&all)),
-            ["note: a CPU or the network from here stalls answers of m1, m2 and m3"]
+            [
+                "note: answers of m1, m2 and m3 are often late: the cause is a CPU, or the network from here"
+            ]
         );
         let late = ("/members/0/speed/lateHeartbeats/increases", json!([2, 0, 0, 2, 0]));
-        assert_eq!(with("idle", &[all, late]), STALLS);
+        assert_eq!(with("idle", &[all, late]), ALL_STALL);
     }
+}
+
+#[test]
+fn a_short_way_from_a_punctual_machine_is_a_witness() {
+    let verdicts = |way: u32, own_delay: u32| {
+        let paused = json!({ "pings": times(&[(20, way), (17, way * 2 + 70)]) });
+        with(
+            "idle",
+            &[("/members/*/process", paused), ("/ownDelays", times(&[(20, 1), (17, own_delay)]))],
+        )
+    };
+    assert_eq!(verdicts(1, 1), ALL_STALL);
+    for unproven in [verdicts(45, 1), verdicts(1, 70)] {
+        assert!(unproven.concat().starts_with("note: answers of"), "{unproven:?}");
+    }
+}
+
+#[test]
+fn a_mild_limit_is_a_note() {
+    let pings = |path, slow| (path, json!({ "pings": times(&[(22, 1), (15, slow)]) }));
+    assert_eq!(
+        with("idle", &[pings("/members/*/process", 2), pings("/members/0/process", 40)]),
+        ["note: etcd often pauses briefly on m1, as under a CPU limit"]
+    );
+    assert_eq!(with("idle", &[pings("/members/*/process", 40)]), [""; 0]);
 }
 
 #[test]
@@ -34,7 +64,7 @@ fn a_member_that_is_always_slow_is_no_witness() {
     let once_quick = ("/members/2/process", json!({ "pings": times(&[(1, 39), (11, 300)]) }));
     assert_eq!(
         with("idle", &[slow, once_quick]),
-        ["note: a CPU or the network from here stalls answers of m3"]
+        ["note: answers of m3 are often late: the cause is a CPU, or the network from here"]
     );
 }
 
@@ -49,6 +79,8 @@ fn the_use_of_the_cpu_is_explained() {
     };
     assert_eq!(logins(14), ["problem: frequent logins take CPU time on m2"]);
     assert_eq!(logins(1), [""; 0]);
+    let limited = json!({ "cpuPercent": 17, "perSecond": { "logins": 2 }, "pings": times(&[(20, 1), (17, 70)]) });
+    assert_eq!(on_m2(limited)[0], "problem: frequent logins take CPU time on m2");
 }
 
 #[test]
