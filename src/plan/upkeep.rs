@@ -205,11 +205,14 @@ impl Planner<'_> {
         is_without_history && self.databases.has_nothing_to_free(member)
     }
 
+    /// A follower may have acknowledged a large deletion that the leader is still applying.
     fn revision(&self) -> Result<u64, Finding> {
-        let revision = self
-            .leader_database()
-            .map(|database| database.revision)
-            .filter(|revision| *revision > 0);
+        let healthy = self.plan.base.voters().filter(|voter| voter.health == Health::Healthy);
+        let others = healthy.filter_map(|voter| Some(self.databases.get(voter)?.revision));
+        let of_leader = self.leader_database().map(|database| database.revision);
+        let revision = of_leader
+            .filter(|revision| *revision > 0)
+            .map(|revision| others.fold(revision, u64::max));
         revision.ok_or_else(|| {
             Finding::refusal(
                 "E0380",

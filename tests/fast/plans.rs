@@ -290,3 +290,13 @@ fn is_carried_out(live: &str, wanted: &str) -> bool {
     assert!(world.servers.cluster.members.keys().eq(names));
     true
 }
+
+#[test]
+fn history_is_compacted_to_the_newest_revision_of_any_voter() {
+    let mut inputs = inputs("voters=(m1* m2 m3)", "m1 m2 m3 --free-space --in-use 50 50 50");
+    let mut databases = serde_json::to_value(&inputs.recording.evidence.databases).unwrap();
+    databases[inputs.recording.live.members[1].id.to_string()]["revision"] = json!(1001);
+    inputs.recording.evidence.databases = serde_json::from_value(databases).unwrap();
+    let compaction = serde_json::to_string(&inputs.document().steps[0].action).unwrap();
+    assert!(compaction.contains("1001"), "{compaction}");
+}

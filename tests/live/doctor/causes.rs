@@ -191,7 +191,8 @@ async fn history_that_nothing_compacts() {
         let seen = expect("uncompacted", &servers, "--window 1s", &GROWS);
         assert!(seen["findings"][0]["details"].to_string().contains("under `/locks/`"), "{seen}");
         expect("uncompacted-without-keys", &servers, "--window 1s --no-keys", &GROWS);
-        run(&servers, "apply -f t.yaml --free-space --yes");
+        let (code, printed) = run(&servers, "apply -f t.yaml --free-space --yes");
+        assert_eq!(code, 0, "{printed}");
         expect("freed", &servers, "--window 1s", &[]);
     }
 }
@@ -217,7 +218,8 @@ async fn one_huge_prefix() {
             &["`/registry/events/` holds 91 % of the data"],
         );
         servers.etcdctl(&["del", "--prefix", "/registry/events/"]);
-        run(&servers, "apply -f t.yaml --free-space --yes");
+        let (code, printed) = run(&servers, "apply -f t.yaml --free-space --yes");
+        assert_eq!(code, 0, "{printed}");
         assert_eq!(messages(&doctor(&servers, "--window 1s")["findings"]), [""; 0]);
     }
 }
