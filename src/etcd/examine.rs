@@ -11,7 +11,7 @@ use futures_util::future::{join, join_all, join4};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tonic::Code;
 
-use self::http::{HttpPort, PINGS, Readings};
+use self::http::{HttpPort, PING_PATH, PINGS, Readings};
 use super::connect::Encoding;
 use super::login::is_auth_error;
 use super::network::Port;
@@ -132,7 +132,7 @@ impl Cluster {
     }
 
     async fn hangs(&self, url: &Url) -> bool {
-        let page = self.connector.read_page(url, "/version", Encoding::Identity);
+        let page = self.connector.read_page(url, PING_PATH, Encoding::Identity);
         self.connector.network.try_port(url).await == Port::Open
             && timeout(timeouts::ANSWER, page).await.is_err()
     }

@@ -17,6 +17,9 @@ use crate::evidence::histogram::Histogram;
 /// A prime, so that the pings do not keep step with the period of a CPU limit.
 pub(super) const PINGS: u32 = 37;
 
+/// etcd answers this with 404, from memory. `/version` would wait for the disk in etcd 3.6.
+pub(super) const PING_PATH: &str = "/etcdplan-ping";
+
 pub(super) struct HttpPort {
     connector: Connector,
     url: Url,
@@ -92,7 +95,7 @@ impl HttpPort {
         readings
     }
 
-    /// Times a page that etcd serves from memory. A port for metrics answers 404, which is as good.
+    /// Times requests that need neither a disk nor a peer.
     pub(super) async fn pings(&self, window: Window) -> Histogram {
         let mut times = Vec::new();
         for ping in 0..PINGS {
@@ -102,7 +105,7 @@ impl HttpPort {
             }
             sleep_until(window.at(ping, PINGS)).await;
             let began = Instant::now();
-            if self.connector.page(&self.url, "/version", Encoding::Identity).await.is_ok() {
+            if self.connector.page(&self.url, PING_PATH, Encoding::Identity).await.is_ok() {
                 times.push(began.elapsed());
             }
         }
@@ -117,7 +120,7 @@ impl HttpPort {
 
     pub(super) async fn clock(&self) -> Option<Clock> {
         let sent = seconds(&now())?;
-        let date = timeout(timeouts::ANSWER, self.connector.header(&self.url, "/version", "date"));
+        let date = timeout(timeouts::ANSWER, self.connector.header(&self.url, PING_PATH, "date"));
         let date = httpdate::parse_http_date(&date.await.ok()??).ok()?;
         let shown = date.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs();
         let nearest = shown.cast_signed().max(sent).min(seconds(&now())?);
