@@ -83,7 +83,8 @@ struct Beginning<P> {
 #[serde(rename_all = "camelCase")]
 struct Remark {
     at: String,
-    remark: String,
+    #[serde(rename = "remark")]
+    text: String,
     /// Whether it says that the check after the last step has failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     falls_short: bool,
@@ -176,12 +177,12 @@ impl Journal {
 
     /// Writes what is done besides the actions.
     pub(crate) fn remark(&mut self, text: &str) -> Result<(), Finding> {
-        self.append(&Remark { at: now(), remark: text.to_owned(), falls_short: false })
+        self.append(&Remark { at: now(), text: text.to_owned(), falls_short: false })
     }
 
     /// Writes why the goal is not reached, although every step is done.
     pub(crate) fn shortfall(&mut self, text: &str) -> Result<(), Finding> {
-        self.append(&Remark { at: now(), remark: text.to_owned(), falls_short: true })
+        self.append(&Remark { at: now(), text: text.to_owned(), falls_short: true })
     }
 
     fn append(&mut self, entry: &impl Serialize) -> Result<(), Finding> {
@@ -202,9 +203,9 @@ impl JournalEntry {
 impl ShownLine {
     /// `None`: the line is damaged, or has another format.
     pub(crate) fn read(line: &str) -> Option<Self> {
-        if let Ok(Remark { at, remark, falls_short }) = serde_json::from_str(line) {
+        if let Ok(Remark { at, text, falls_short }) = serde_json::from_str(line) {
             let kind = if falls_short { LineKind::Shortfall } else { LineKind::Other };
-            return Some(Self { at, text: remark, plan: None, kind });
+            return Some(Self { at, text, plan: None, kind });
         }
         let JournalEntry { at, fact } = serde_json::from_str(line).ok()?;
         // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.

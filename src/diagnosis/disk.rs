@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::{cpu, figures, finding, listed};
 use crate::base::amount::{Size, latency};
 use crate::base::finding::{Finding, Severity};
-use crate::evidence::examination::{Examination, ExaminedMember};
+use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 use crate::evidence::speed::{Latency, Speed};
 
@@ -160,7 +160,26 @@ pub(super) fn is_slow(seen: &Examination, member: &ExaminedMember) -> bool {
 /// One finding for all members with the same verdict.
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     let verdicts = [Verdict::IsSlow, Verdict::WasSlow, Verdict::MissesLimit];
-    verdicts.into_iter().filter_map(|verdict| with_verdict(seen, verdict)).collect()
+    let measured = verdicts.into_iter().filter_map(|verdict| with_verdict(seen, verdict));
+    blocked(seen).into_iter().chain(measured).collect()
+}
+
+fn blocked(seen: &Examination) -> Option<Finding> {
+    let members: Vec<_> =
+        seen.members.iter().filter(|member| member.contact == Contact::Blocked).collect();
+    members.first()?;
+    let message = format!("the disk of {} probably hangs", listed(&members));
+    let finding = Finding::error("W0710", message)
+        .detail("etcd answers simple requests, but its metrics wait for the database, as when a compaction or a defragmentation cannot finish");
+    Some(with_help(finding, members))
+}
+
+fn with_help<'m>(
+    finding: Finding,
+    members: impl IntoIterator<Item = &'m ExaminedMember>,
+) -> Finding {
+    let hosts = listed(members.into_iter().map(|member| format!("`{}`", member.host.as_str())));
+    finding.help(format!("on {hosts}, see what keeps the disk busy: `iostat -x 1`"))
 }
 
 fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
@@ -196,8 +215,7 @@ fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
             Size(bytes)
         ));
     }
-    let hosts = listed(members.iter().map(|(member, _)| format!("`{}`", member.host.as_str())));
-    let finding = finding.help(format!("on {hosts}, see what keeps the disk busy: `iostat -x 1`"));
+    let finding = with_help(finding, members.iter().map(|(member, _)| *member));
     if verdict != Verdict::IsSlow {
         return Some(finding);
     }

@@ -174,7 +174,10 @@ impl Cluster {
             self.contact(member),
         )
         .await;
-        let Readings { pages, span } = readings.unwrap_or_default();
+        let Readings { pages, span, missed } = readings.unwrap_or_default();
+        let is_prompt = pings.as_ref().is_some_and(|pings| pings.count() > u64::from(PINGS / 2));
+        let contact =
+            if pages.is_empty() && missed > 0 && is_prompt { Contact::Blocked } else { contact };
         let (arguments, clock) = match http.filter(|_| !pages.is_empty()) {
             Some(http) => join(http.command_line(), http.clock()).await,
             None => (None, None),

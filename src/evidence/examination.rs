@@ -44,6 +44,8 @@ pub(crate) enum Contact {
     Answers,
     /// The kernel accepts a connection, and the process does not serve it.
     Hangs,
+    /// The process answers, but not with its metrics, which wait for a lock of the database.
+    Blocked,
     Fails,
 }
 

@@ -32,6 +32,8 @@ pub(super) struct Readings {
     pub pages: Vec<Metrics>,
     /// From the first page to the last.
     pub span: Duration,
+    /// How many pages did not come in time.
+    pub missed: u32,
 }
 
 /// What a member's clock has shown.
@@ -83,7 +85,11 @@ impl HttpPort {
                 continue;
             }
             sleep_until(window.at(reading, INTERVALS)).await;
-            let Some(page) = self.metrics().await else { continue };
+            let began = Instant::now();
+            let Some(page) = self.metrics().await else {
+                readings.missed += u32::from(began.elapsed() >= timeouts::ANSWER);
+                continue;
+            };
             let now = Instant::now();
             readings.pages.retain(|earlier| earlier.started_at() == page.started_at());
             if readings.pages.is_empty() {

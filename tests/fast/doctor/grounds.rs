@@ -185,3 +185,9 @@ fn reads_without_a_leader_are_not_slow() {
     assert_eq!(with("idle", std::slice::from_ref(&reads)).len(), 1);
     assert_eq!(with("idle", &[reads, ("/members/*/leader", json!(false))]), [""; 0]);
 }
+
+#[test]
+fn metrics_that_wait_for_the_database_point_to_the_disk() {
+    let blocked = [("/members/2/speed", Value::Null), ("/members/2/contact", json!("blocked"))];
+    assert_eq!(with("idle", &blocked), ["problem: the disk of m3 probably hangs"]);
+}

@@ -98,7 +98,8 @@ impl Drop for SlowDisk {
 #[ignore = "quiet"]
 async fn a_slow_disk() {
     for program in Program::all() {
-        let servers = start(&program, &COMPACTS);
+        // A compaction on the slow disk would block the metrics, which is the next test.
+        let servers = start(&program, &["--auto-compaction-retention=1h"]);
         assert!(lead(&servers, 1));
         let writers = Writers::start(&endpoints(&servers));
         // Thousands of quick syncs hide the slow ones in the figures since the start.
@@ -130,6 +131,23 @@ async fn a_slow_disk() {
         );
         drop(writers);
     }
+}
+
+#[test]
+#[ignore = "quiet"]
+fn a_compaction_on_a_disk_that_hangs() {
+    let servers = start(&Program::all().pop().unwrap(), &[]);
+    assert!(lead(&servers, 1));
+    servers.etcdctl(&["put", "a", "b"]);
+    // etcd commits that write a moment later, and the compaction must not queue behind it.
+    sleep(Duration::from_secs(2));
+    let _disk = SlowDisk::new(&servers, 3, Duration::from_secs(15));
+    sleep(Duration::from_secs(1));
+    servers.etcdctl(&["compact", "2"]);
+    // The entry first waits for the WAL.
+    sleep(Duration::from_secs(16));
+    let seen = doctor(&servers, "--no-keys");
+    assert!(messages(&seen["findings"]).contains(&"the disk of m3 probably hangs"), "{seen}");
 }
 
 #[tokio::test]
