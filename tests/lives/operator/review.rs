@@ -43,12 +43,6 @@ impl Life {
         else {
             return;
         };
-        // Where there was no member to replace, the flag now means the new one, whose removal nobody has reviewed.
-        let is_only_added =
-            |name: &String| !plan.base.members.iter().any(|old| old.name.as_deref() == Some(name));
-        if flags.replace.iter().any(is_only_added) {
-            return;
-        }
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
         let is_refused = scene.play(Box::pin(async {
             let Ok((rest, _)) = self.plan(&flags, &scene).await else { return false };
