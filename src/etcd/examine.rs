@@ -43,8 +43,8 @@ struct Target<'l> {
     member: &'l LiveMember,
     /// Its `host.env` in the topology file.
     variables: Values,
-    /// Whether etcdplan starts it, and with no other settings.
-    has_only_those: bool,
+    /// The driver `process` gives etcd no other settings.
+    file_has_all_settings: bool,
     http: Option<HttpPort>,
 }
 
@@ -150,7 +150,8 @@ impl Cluster {
         let mut target = Target {
             member,
             variables: entry.map(variables).unwrap_or_default(),
-            has_only_those: topology.is_some_and(|file| file.driver.kind == DriverKind::Process),
+            file_has_all_settings: topology
+                .is_some_and(|file| file.driver.kind == DriverKind::Process),
             http: None,
         };
         if let Some(url) = client_url(member) {
@@ -195,7 +196,7 @@ impl Cluster {
             settings: settings::tuning(
                 &arguments.unwrap_or_default(),
                 &target.variables,
-                target.has_only_those,
+                target.file_has_all_settings,
             ),
             database: pages.last().and_then(|page| pages::database(page, now)),
             speed: pages::speed(&pages, live, now),

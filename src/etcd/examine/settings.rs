@@ -18,8 +18,12 @@ const SHARED: [(&str, &str); 7] = [
     ("ETCD_SNAPSHOT_COUNT", "the default"),
 ];
 
-/// From etcd's command line, or else from the topology file. `is_all`: etcd has no other source.
-pub(super) fn tuning(arguments: &[String], of_file: &Values, is_all: bool) -> Tuning {
+/// From etcd's command line, or else from the topology file.
+pub(super) fn tuning(
+    arguments: &[String],
+    of_file: &Values,
+    file_has_all_settings: bool,
+) -> Tuning {
     let flags = of_process(arguments, &BTreeMap::new(), |_| false);
     let setting = |name| {
         let key = Key::named(name);
@@ -28,8 +32,10 @@ pub(super) fn tuning(arguments: &[String], of_file: &Values, is_all: bool) -> Tu
     let number = |name| setting(name)?.parse().ok();
     // Whoever passes even the member's URLs as flags is taken to pass all settings that way.
     let uses_flags = flags.contains_key(&Key::named("ETCD_ADVERTISE_CLIENT_URLS"));
-    let has_defaults =
-        uses_flags || (is_all && !arguments.is_empty() && !flags.contains_key(&Key::CONFIG_FILE));
+    let has_defaults = uses_flags
+        || (file_has_all_settings
+            && !arguments.is_empty()
+            && !flags.contains_key(&Key::CONFIG_FILE));
     let shared = SHARED.into_iter().filter_map(|(name, default)| {
         Some((name.to_owned(), setting(name).or(has_defaults.then_some(default))?.into()))
     });
