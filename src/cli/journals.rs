@@ -53,8 +53,8 @@ pub(super) fn runs(path: &Path) -> Result<Vec<PastRun>, Finding> {
             }
             (LineKind::End { code }, Some(run)) => {
                 run.result = match code.as_deref() {
+                    _ if !has_acted => RunResult::Unchanged,
                     None => RunResult::Done,
-                    Some(_) if !has_acted => RunResult::Unchanged,
                     Some(code::INTERRUPTED | code::STOPPED_AS_ASKED) => RunResult::Stopped,
                     Some(_) => RunResult::Incomplete,
                 };

@@ -37,7 +37,7 @@ pub(crate) enum RunResult {
     Done,
     /// Every step is done, but the cluster was not well afterwards.
     FailedCheck,
-    /// It has ended before its first action.
+    /// It has had nothing left to do, or has ended before its first action.
     Unchanged,
     /// By Ctrl-C or `--until`.
     Stopped,
@@ -74,13 +74,13 @@ impl PastRun {
     }
 
     fn row(&self) -> Row {
-        let code = self.code.as_deref().unwrap_or_default();
+        let code = self.code.as_ref().map(|code| format!(": {code}")).unwrap_or_default();
         let result = match self.result {
             RunResult::Done => "done",
             RunResult::FailedCheck => "final check failed",
-            RunResult::Unchanged => &format!("no action: {code}"),
+            RunResult::Unchanged => &format!("no action{code}"),
             RunResult::Stopped => "stopped",
-            RunResult::Incomplete => &format!("incomplete: {code}"),
+            RunResult::Incomplete => &format!("incomplete{code}"),
             RunResult::Unknown => "killed or running",
         };
         let user = self.by.split(" (process ").next().unwrap_or_default();

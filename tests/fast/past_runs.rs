@@ -39,7 +39,8 @@ fn a_restart_says_what_it_brought() {
     let stale = Finding::error("E0422", "the plan is stale");
     let refused = format!(r#""end":[{}]"#, serde_json::to_string(&stale).unwrap());
     let (end, but) = (r#""end":[]"#, r#""remark":"But it is down.","fallsShort":true"#);
-    let lines = [begin.as_str(), &begin, &act, end, &begin, &refused, &begin, &act, end, but];
+    let lines =
+        [begin.as_str(), &begin, &act, end, &begin, &refused, &begin, &act, end, but, &begin, end];
     let lines = lines.map(|fact| format!(r#"{{"at":"2026-11-24T11:55:47Z",{fact}}}"#));
     let (id, folder) = (&plan.plan_id, desk.path().join("1d"));
     fs::create_dir(&folder).unwrap();
@@ -48,7 +49,9 @@ fn a_restart_says_what_it_brought() {
 
     let restart = "restart m3 (etcd 3.5.30 to 3.5.32, sets ETCD_MAX_WALS as in the file)";
     let list = show("").split_whitespace().collect::<Vec<_>>().join(" ");
-    for result in ["killed or running", "done", "no action: E0422", "final check failed"] {
+    for result in
+        ["killed or running", "done", "no action", "no action: E0422", "final check failed"]
+    {
         let line = format!("{id} ada on desk prod-eu {result} {restart}");
         assert!(list.contains(&line) && list.contains("torn.jsonl"), "{list}");
     }
