@@ -151,12 +151,6 @@ impl Host {
             ..Self::default()
         }
     }
-
-    /// Whether a running process is replaced. This includes a start that writes files: a process from an earlier
-    /// attempt would not have the new settings.
-    pub(in crate::machines) fn restarts(&self, job: &Job) -> bool {
-        matches!(job.op(), Op::Restart { .. }) || !self.files.is_empty()
-    }
 }
 
 /// Shows only the path, because the content may hold secrets.

@@ -29,7 +29,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("DATA_DIR", host.data_dir.clone().unwrap_or_default()),
         // Scripts append suffixes to this path, so it must not end in a slash.
         ("WAL_DIR", host.wal_dir.as_deref().unwrap_or_default().trim_end_matches('/').to_owned()),
-        ("HOW", if host.restarts(job) { "restart" } else { "start" }.to_owned()),
+        ("HOW", if job.op().restarts() { "restart" } else { "start" }.to_owned()),
         ("SETTINGS", settings.collect::<Vec<_>>().join("\n")),
         (
             "GUESSED",

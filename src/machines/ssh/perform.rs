@@ -130,7 +130,8 @@ impl SshDriver {
         let old_pid = probed.facts.process.as_ref().map(|process| process.pid);
         self.client.run(&Script::over_ssh(job, &host), &mut |line| say(line.into())).await?;
         if gets_settings {
-            self.verify_settings(job, old_pid.filter(|_| host.restarts(job))).await?;
+            let is_replaced = job.op().restarts() || !host.files.is_empty();
+            self.verify_settings(job, old_pid.filter(|_| is_replaced)).await?;
         }
         Ok(())
     }

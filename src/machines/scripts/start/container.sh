@@ -5,8 +5,7 @@ start_container() {
   if [ "$UNIT" != none ]; then
     [ "$IS_QUADLET" = no ] || enable_quadlet
     enable_unit
-    systemctl reset-failed "$UNIT" 2>/dev/null || true
-    systemctl "$HOW" --no-block "$UNIT"
+    request_start
   elif [ -n "$PROJECT_DIR" ]; then
     recreate
   else

@@ -1,9 +1,8 @@
 start_unit() {
   enable_unit
   give_data_to_unit
-  systemctl reset-failed "$UNIT" 2>/dev/null || true
   since=$(date +%s)
-  systemctl "$HOW" --no-block "$UNIT"
+  request_start
   # The systemd job ends when etcd is ready or has failed once. Without a quorum etcd is never ready, so an
   # open WAL also counts: it shows that etcd has passed its startup checks.
   for round in $(seq 300); do
@@ -25,6 +24,14 @@ start_unit() {
     return "$EXITED"
     ;;
   esac
+}
+
+# Returns once the old process has ended, which may take as long as the unit's TimeoutStopSec. Until then, its open
+# WAL and its settings would pass for those of the new one.
+request_start() {
+  systemctl reset-failed "$UNIT" 2>/dev/null || true
+  systemctl "$HOW" --no-block "$UNIT"
+  while property ActiveState | grep -qxE 'active|deactivating' && [ -n "$(property Job)" ]; do sleep 0.1; done
 }
 
 enable_unit() {

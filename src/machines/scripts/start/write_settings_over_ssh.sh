@@ -32,7 +32,6 @@ write_file() {
   sync "$hidden.new"
   mv -f "$hidden.new" "$file"
   sync "$folder"
-  # shellcheck disable=SC2034 # only the start of a pod asks
   last_written=$1
 }
 
