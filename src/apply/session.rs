@@ -62,6 +62,8 @@ pub struct SessionFlags {
     pub down: BTreeSet<Name>,
     /// `--no-verify`.
     pub skips_hashes: bool,
+    /// `--replace`.
+    pub replace: BTreeSet<Name>,
 }
 
 /// How a run has ended.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::json;
 use crate::cluster::action::Action;
-use crate::cluster::member::MemberId;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
@@ -60,6 +60,9 @@ pub struct Intent {
     /// With `--reboot`: how far each host has come.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) reboots: Reboots,
+    /// The names given to `--replace`. The steps do not show a name that had no member yet.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) replace: BTreeSet<Name>,
 }
 
 /// Whether there are steps, and these change neither a member nor the cluster version.

@@ -188,6 +188,7 @@ impl Document {
             with_new_settings: changing.filter_map(|step| step.member_id).collect(),
             scopes: Vec::new(),
             reboots: self.due_reboots(),
+            replace: BTreeSet::new(),
         }
     }
 }

@@ -315,7 +315,11 @@ impl Life {
             (if task.is_some() { PlanAge::Fresh } else { PlanAge::Saved }, Machines(scene.clone()));
         check_before_first_step(&plan, age, &*cluster, &mut hosts, output).await?;
         let down = prepare_recovery(&plan, &mut options, &*cluster, &hosts, output).await?;
-        let flags = SessionFlags { lock_timeout: Some(30 * SECOND), down, skips_hashes: false };
+        let mut flags =
+            SessionFlags { lock_timeout: Some(30 * SECOND), down, ..SessionFlags::default() };
+        if let Some(Task::Change(change)) = task {
+            flags.replace.clone_from(&change.members.replace);
+        }
         let interrupts = scene.with(|state| state.interrupts.subscribe());
         let mut desk = Desk {
             cluster,

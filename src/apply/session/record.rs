@@ -76,6 +76,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             hashed,
             scopes: self.scopes.clone(),
             reboots: self.reboots.record.clone(),
+            replace: self.flags.replace.clone(),
             ..self.plan.intent(self.progress.restarts.done())
         };
         let written = Record::Written(intent.clone().into());

@@ -220,7 +220,7 @@ impl Interrupted {
         replace: &BTreeSet<Name>,
     ) -> Option<Self> {
         let again = plan.intent(Restarted::default());
-        // `--replace` means the new member if there was no old one, or the new one has failed.
+        // `--replace` means the new member if that has failed, or if the interrupted apply was only asked to add it.
         let has_failed = |new: &&LiveMember| {
             // Only a replacement frees the space of a learner, and the alarm keeps the old apply from ever finishing.
             let is_full = new.role == Role::Learner
@@ -232,7 +232,8 @@ impl Interrupted {
         let replaces_all = replace.iter().all(|name| {
             let entry = plan.topology.member(name);
             entry.is_some_and(|entry| {
-                plan.base.members.iter().any(|old| fits(entry, old))
+                (intent.replace.contains(name)
+                    || plan.base.members.iter().any(|old| fits(entry, old)))
                     && !now.live.members.iter().filter(has_failed).any(|new| fits(entry, new))
             })
         });
