@@ -1,9 +1,9 @@
 //! A run claims only what the hosts show: that a member can start, has its settings, or stays down.
 
 use crate::bed::{self, write};
-use crate::cluster::{await_health, process, quota};
-use crate::layouts::{Layout, QUOTA};
-use crate::operator::{self, Run, TOPOLOGY, apply, assert_no_changes, plan};
+use crate::cluster::{await_health, process};
+use crate::layouts::Layout;
+use crate::operator::{self, apply, assert_no_changes, plan};
 
 const DROP_IN: &str = "/etc/systemd/system/etcd.service.d/wrapper.conf";
 const DESTROY: &str = "--destroy --allow-outage --confirm-destroy bed";
@@ -11,8 +11,6 @@ const DESTROY: &str = "--destroy --allow-outage --confirm-destroy bed";
 pub(crate) fn run(layout: &Layout) {
     operator::adopt();
     a_certificate_needs_its_key(layout);
-    a_slow_stop_is_waited_for();
-    two_scripts_start_a_member_once();
     a_slow_wrapper_must_pass_the_settings_on();
     a_destroyed_cluster_stays_down();
 }
@@ -25,42 +23,6 @@ fn a_certificate_needs_its_key(layout: &Layout) {
     apply("--restart h3", 3).mentions(&["E0512", "other.key", "not the key"]);
     assert_eq!(process(3), before);
     bed::run(3, "cp /root/settings /etc/default/etcd");
-}
-
-fn set_quota_of_h3(bytes: u64) {
-    operator::edit_member(3, |member| {
-        member["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = bytes.to_string().into();
-    });
-}
-
-/// Meanwhile the host shows the old process, with the old settings.
-fn a_slow_stop_is_waited_for() {
-    write(3, DROP_IN, "[Service]\nExecStop=/bin/sleep 60\n");
-    set_quota_of_h3(QUOTA + 1);
-    apply("--sync-settings", 0);
-    assert_eq!(quota(3), QUOTA + 1);
-    bed::run(3, &format!("rm {DROP_IN}; systemctl daemon-reload"));
-}
-
-/// The script of a killed run still waits for the host's lock when the next run sends its own.
-fn two_scripts_start_a_member_once() {
-    let starts = || bed::run(3, "journalctl -q -u etcd").matches("Starting etcd").count();
-    let await_locks = |count: usize| {
-        let locks = || bed::run(3, "pgrep -x flock || true").lines().count();
-        bed::wait_for("the host's lock", || (locks() == count).then_some(()));
-    };
-    bed::run(3, "systemctl stop etcd; systemd-run --unit holder flock /var/lib/etcd sleep 3600");
-    await_locks(1);
-    set_quota_of_h3(QUOTA + 2);
-    let (before, line) = (starts(), format!("apply -f {TOPOLOGY} --yes --lock none --restart h3"));
-    let mut first = Run::start(&line);
-    await_locks(2);
-    first.kill();
-    let second = Run::start(&line);
-    await_locks(3);
-    bed::run(3, "systemctl stop holder");
-    second.finish().expect(0);
-    assert_eq!((starts(), quota(3)), (before + 1, QUOTA + 2));
 }
 
 fn a_slow_wrapper_must_pass_the_settings_on() {

@@ -42,6 +42,7 @@ mod recovery;
 mod refusals;
 mod returning;
 mod settings;
+mod starts;
 mod stories;
 mod supervisors;
 mod tunnels;
@@ -166,6 +167,18 @@ const STORIES: &[Story] = &[
         by_name: &[DEBIAN, STATIC_PODS],
     },
     Story { name: "claims", run: claims::run, by_default: &[], by_name: &[DEBIAN] },
+    Story {
+        name: "two-starts",
+        run: starts::two_scripts_start_a_member_once,
+        by_default: &[],
+        by_name: &[DEBIAN],
+    },
+    Story {
+        name: "slow-stop",
+        run: starts::a_slow_stop_is_waited_for,
+        by_default: &[],
+        by_name: &[CONFIG_FILE],
+    },
     Story { name: "copy", run: copies::run, by_default: &[], by_name: &[DEBIAN] },
     Story { name: "pods", run: pods::run, by_default: &[], by_name: &[STATIC_PODS] },
     Story {

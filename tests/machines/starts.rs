@@ -1,0 +1,39 @@
+//! A start tells the new process from the old one, and leaves the new one running.
+
+use crate::bed::{self, wait_for, write};
+use crate::cluster::{quota, voters};
+use crate::layouts::{Layout, RAISED_QUOTA};
+use crate::operator::{self, Run, TOPOLOGY, apply};
+
+/// The script of a killed run still waits for the host's lock when the next run sends its own.
+pub(crate) fn two_scripts_start_a_member_once(_: &Layout) {
+    operator::adopt();
+    let await_locks = |count: usize| {
+        let locks = || bed::run(4, "pgrep -x flock || true").lines().count();
+        wait_for("the host's lock", || (locks() == count).then_some(()));
+    };
+    bed::run(4, "mkdir -p /var/lib/etcd; systemd-run --unit holder flock /var/lib/etcd sleep 3600");
+    await_locks(1);
+    operator::replace(3, 4);
+    let line = format!("apply -f {TOPOLOGY} --yes --lock none");
+    let mut first = Run::start(&line);
+    await_locks(2);
+    first.kill();
+    let second = Run::start(&line);
+    await_locks(3);
+    bed::run(4, "systemctl stop holder");
+    second.finish().expect(0);
+    assert_eq!(voters(4), [1, 2, 4]);
+    assert_eq!(bed::run(4, "journalctl -q -u etcd").matches("Starting etcd").count(), 1);
+}
+
+/// Meanwhile the host shows the old process, with the old settings.
+pub(crate) fn a_slow_stop_is_waited_for(_: &Layout) {
+    operator::adopt();
+    write(2, "/etc/systemd/system/etcd.service.d/slow.conf", "[Service]\nExecStop=/bin/sleep 60\n");
+    operator::edit_member(2, |member| {
+        member["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = RAISED_QUOTA.to_string().into();
+    });
+    apply("--sync-settings", 0);
+    assert_eq!(quota(2), RAISED_QUOTA);
+}
