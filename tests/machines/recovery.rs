@@ -37,7 +37,8 @@ fn story(layout: &Layout, pace: Pace) {
             "ls -d /var/lib/etcdplan-* {0}/restored {0}/backup-* 2>/dev/null || true",
             layout.data_dir
         );
-        wait_for("a tidy host", || run(host, &left).is_empty().then_some(()));
+        let what = format!("h{host} to delete {}", run(host, &left));
+        wait_for(&what, || run(host, &left).is_empty().then_some(()));
     }
 }
 
@@ -171,6 +172,8 @@ fn all_addresses_change(layout: &Layout, pace: Pace) {
         run(host, "pkill -KILL -x etcd");
     }
     etcdplan(&format!("recover -f {TOPOLOGY} -o moved.json"), 0);
+    // What a shell leaves behind that was killed a moment ago.
+    bed::write(1, "/var/lib/etcdplan-upload.KILLED/etcdplan", "");
     name_the_cluster(&pace.apply("moved.json", "", &HOSTS).all);
     assert_has(&["new"]);
     assert!(!layout.settings(1).text.contains(&old[0]));

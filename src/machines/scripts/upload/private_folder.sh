@@ -4,14 +4,14 @@ make_private_folder() {
   trap 'rm -rf "$PRIVATE_FOLDER"' EXIT
   trap exit HUP PIPE TERM
   for parent in /var/lib /root /opt /run /dev/shm; do
-    # A power cut leaves one behind.
-    find "$parent" -maxdepth 1 -type d -name 'etcdplan-upload.??????' -user root -mmin +1 \
+    # A power cut leaves one behind. Only a folder that is new and empty can be in use without being locked.
+    find "$parent" -maxdepth 1 -type d -name 'etcdplan-upload.??????' -user root \( -mmin +1 -o ! -empty \) \
       -exec flock -n {} rm -rf {} \; 2>/dev/null
     [ "$(df -P -k "$parent" | awk 'NR == 2 { print $4 }')" -gt "$NEEDED_KIB" ] || continue
     PRIVATE_FOLDER=$(mktemp -d "$parent/etcdplan-upload.XXXXXX") || continue
+    exec 7<"$PRIVATE_FOLDER"
+    flock 7
     if echo '#!/bin/sh' >"$PRIVATE_FOLDER/try" && chmod 700 "$PRIVATE_FOLDER/try" && "$PRIVATE_FOLDER/try"; then
-      exec 7<"$PRIVATE_FOLDER"
-      flock 7
       return
     fi
     rm -rf "$PRIVATE_FOLDER"
