@@ -26,12 +26,17 @@ start_unit() {
   esac
 }
 
-# Returns once the old process has ended, which may take as long as the unit's TimeoutStopSec. Until then, its open
-# WAL and its settings would pass for those of the new one.
+# Returns once the old process has ended. Until then, its open WAL and its settings would pass for those of the new one.
 request_start() {
+  ending=0
+  [ "$HOW" = start ] || ending=$(property MainPID)
   systemctl reset-failed "$UNIT" 2>/dev/null || true
   systemctl "$HOW" --no-block "$UNIT"
-  while property ActiveState | grep -qxE 'active|deactivating' && [ -n "$(property Job)" ]; do sleep 0.1; done
+  while { [ -e "/proc/$ending" ] || [ "$(property ActiveState)" = deactivating ]; } && [ -n "$(property Job)" ]; do
+    [ "$(date +%s)" -lt $((since + 600)) ] ||
+      fail "$UNIT has not stopped within 10 minutes, and its $HOW is still queued" "on that host: systemctl list-jobs"
+    sleep 0.1
+  done
 }
 
 enable_unit() {
