@@ -60,7 +60,7 @@ pub struct Intent {
     /// With `--reboot`: how far each host has come.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) reboots: Reboots,
-    /// The names given to `--replace`. The steps do not show a name that had no member yet.
+    /// The names given to `--replace`. The steps do not show a name that had no old member.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) replace: BTreeSet<Name>,
 }

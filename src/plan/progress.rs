@@ -6,11 +6,13 @@
 //! | Is the plan stale? | `stale/` |
 //! | At which step does a run continue? | `position.rs` |
 //! | Does the same command continue an interrupted apply? | `resume.rs` |
+//! | Does its `--replace` now mean the new member? | `repeated_replace.rs` |
 //! | Where is a member whose move was interrupted? | `interrupted_move.rs` |
 
 pub(crate) mod done;
 pub(crate) mod interrupted_move;
 mod position;
+mod repeated_replace;
 pub(super) mod resume;
 pub(crate) mod stale;
 

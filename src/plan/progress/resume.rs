@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
-use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::recording::Recording;
@@ -18,6 +18,7 @@ use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::progress::Progress;
 use crate::plan::progress::interrupted_move::is_between_hosts;
+use crate::plan::progress::repeated_replace::{has_failed, without_effect};
 use crate::plan::progress::stale::health::matches_file;
 use crate::plan::request::{Request, Task};
 use crate::plan::{Plan, Step};
@@ -37,6 +38,21 @@ pub(crate) fn interrupted_or_new(
     find_steps: impl Fn(&Recording, &Request) -> Draft,
 ) -> Resumption {
     let fresh = find_steps(now, request);
+    // If the plan is refused without those names, their replacement may be the remedy.
+    request
+        .without_replacing(&without_effect(&fresh.topology, now))
+        .map(|request| choose(find_steps(now, &request), now, &request, &find_steps))
+        .filter(|rest| !rest.draft.is_refused())
+        .unwrap_or_else(|| choose(fresh, now, request, &find_steps))
+}
+
+/// Chooses between the interrupted plan and `fresh`, which is planned for the cluster as it is now.
+fn choose(
+    fresh: Draft,
+    now: &Recording,
+    request: &Request,
+    find_steps: impl Fn(&Recording, &Request) -> Draft,
+) -> Resumption {
     // Upkeep skips finished members by itself, and a bootstrap or a recovery has no cluster in which to record an
     // intent.
     let Some(replace) = request.change().map(|change| &change.members.replace) else {
@@ -62,9 +78,8 @@ pub(crate) fn interrupted_or_new(
     };
     // A new plan shows the cluster as it is now, so it is preferred. But it would take `--replace` to mean the new
     // member, and would not know the old host of a member that is being moved.
-    if !is_between_hosts(&interrupted.plan, interrupted.done)
-        && (replace.is_empty() || interrupted.done == 0)
-    {
+    let is_moving = is_between_hosts(&interrupted.plan, interrupted.done);
+    if !is_moving && (replace.is_empty() || interrupted.done == 0) {
         if !fresh.is_refused() && work(&fresh.steps).eq(work(interrupted.rest())) {
             return Resumption { draft: fresh, notice: None };
         }
@@ -77,6 +92,12 @@ pub(crate) fn interrupted_or_new(
         // The alarm would keep the interrupted plan from ever being recorded as finished.
         if !fresh.is_refused() && fresh.disarms_corruption() {
             return instead(fresh);
+        }
+    } else if !is_moving {
+        let left = request.without_replacing(&interrupted.new_members());
+        let rest = left.map_or(fresh, |left| find_steps(now, &left));
+        if interrupted.has_unrecorded_start(&rest) {
+            return instead(rest);
         }
     }
     Resumption { notice: Some(interrupted.notice(&now.live)), draft: interrupted.plan }
@@ -220,21 +241,14 @@ impl Interrupted {
         replace: &BTreeSet<Name>,
     ) -> Option<Self> {
         let again = plan.intent(Restarted::default());
-        // `--replace` means the new member if that has failed, or if the interrupted apply was only asked to add it.
-        let has_failed = |new: &&LiveMember| {
-            // Only a replacement frees the space of a learner, and the alarm keeps the old apply from ever finishing.
-            let is_full = new.role == Role::Learner
-                && new.is_nearly_full()
-                && now.live.disturbances.contains_key(&Disturbance::NoSpace);
-            plan.base.member(new.id).is_none()
-                && (is_full || matches!(new.health, Health::Dead | Health::Corrupt))
-        };
+        // `--replace` means the new member if there was no old one, or the new one has failed.
+        let is_broken =
+            |new: &&LiveMember| plan.base.member(new.id).is_none() && has_failed(new, &now.live);
         let replaces_all = replace.iter().all(|name| {
             let entry = plan.topology.member(name);
             entry.is_some_and(|entry| {
-                (intent.replace.contains(name)
-                    || plan.base.members.iter().any(|old| fits(entry, old)))
-                    && !now.live.members.iter().filter(has_failed).any(|new| fits(entry, new))
+                plan.base.members.iter().any(|old| fits(entry, old))
+                    && !now.live.members.iter().filter(is_broken).any(|new| fits(entry, new))
             })
         });
         if !again.has_same_steps(intent)
@@ -259,6 +273,14 @@ impl Interrupted {
 
     fn rest(&self) -> &[Step] {
         self.plan.steps.get(self.done..).unwrap_or_default()
+    }
+
+    /// The members that have been added or started so far.
+    fn new_members(&self) -> BTreeSet<Name> {
+        let done = self.plan.steps.iter().take(self.done);
+        let joins =
+            done.filter(|step| matches!(step.op(), Op::AddLearner { .. } | Op::Start { .. }));
+        joins.map(|step| step.action.member.clone()).collect()
     }
 
     /// The request, and the restarts that are left. Once a member has its new peer URLs, nothing else shows that it must
