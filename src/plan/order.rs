@@ -50,9 +50,22 @@ pub(crate) fn find_safest(
         let Some(order) = search.finish(&base, &BTreeSet::new()) else {
             return safest.ok_or(search.obstacles);
         };
-        safest = Some(order);
+        // One voter can lose as many as two, so an order could meet the floor by removing a voter before another joins.
+        let copies = fewest_healthy_voters(&base, &order);
+        if safest.as_ref().is_none_or(|earlier| fewest_healthy_voters(&base, earlier) <= copies) {
+            safest = Some(order);
+        }
     }
     Ok(safest.unwrap_or_default())
+}
+
+fn fewest_healthy_voters(base: &ClusterModel, order: &Order) -> usize {
+    let steps = order.iter().flat_map(|(_, steps)| steps);
+    let counts = steps.scan(base.clone(), |cluster, step| {
+        *cluster = cluster.after(&step.action).ok()?;
+        Some(cluster.standing().healthy)
+    });
+    counts.fold(base.standing().healthy, usize::min)
 }
 
 /// The search gives up beyond this. Over hundreds of clusters, no successful search hit more than 20.

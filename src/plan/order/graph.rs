@@ -80,10 +80,14 @@ fn phase(change: &Change, plan: &Plan) -> Phase {
     // A new member with the same name has replaced it, and only its removal is left.
     let name = live.and_then(|live| live.name.as_ref());
     let is_replaced = name.is_some_and(|name| plan.topology.member(name).is_some());
+    let awaits_promotion = wanted
+        .zip(live)
+        .is_some_and(|(new, old)| new.role == Role::Voter && old.role == Role::Learner);
     match change.kind {
         kind if is_down && kind.removes() => Phase::DeadLeave,
         kind if leaves_first && kind.removes() => Phase::Shrink,
         _ if is_down => Phase::Finish,
+        kind if awaits_promotion && !kind.removes() => Phase::Finish,
         ChangeKind::Finish => Phase::Finish,
         ChangeKind::Replace | ChangeKind::Demote => Phase::Replace,
         ChangeKind::Remove if is_replaced => Phase::Replace,
