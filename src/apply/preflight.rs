@@ -139,7 +139,7 @@ async fn check_hosts(
     let mut left = now.as_ref().map_or_else(|| plan.clone(), |now| plan.rest(now));
     if let Some(now) = now.filter(|_| plan.reboots_hosts()) {
         let earlier = last_apply::reboots(cluster, &now).await.unwrap_or_default();
-        left = left.with_reboots_of(|member| !earlier.has_begun(member));
+        left = left.without_begun_reboots(&earlier);
     }
     hosts.check(&left).await
 }

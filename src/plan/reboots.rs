@@ -193,10 +193,21 @@ impl Document {
         Reboots(steps.filter_map(|step| Some((step.member_id?, Reboot::Due))).collect())
     }
 
-    /// The steps whose hosts are checked while planning. A host whose reboot has begun may be down.
+    /// The steps whose hosts are checked while planning.
     pub(crate) fn left_to_check(&self, seen: &Recording) -> Self {
-        let earlier = seen.evidence.reboots();
-        self.rest(&seen.live).with_reboots_of(|member| !earlier.has_begun(member))
+        self.rest(&seen.live).without_begun_reboots(&seen.evidence.reboots())
+    }
+
+    /// A host whose reboot was requested may go down at any moment. So it is not checked, and its peers need not reach
+    /// it until their own turn.
+    pub(crate) fn without_begun_reboots(&self, earlier: &Reboots) -> Self {
+        let mut part = self.with_reboots_of(|member| !earlier.has_begun(member));
+        for member in &mut part.plan.base.members {
+            if self.reboots_hosts() && earlier.is_requested(member.id) {
+                member.health = Health::Unknown;
+            }
+        }
+        part
     }
 
     /// The plan with only some of its reboots, for a check of those hosts.

@@ -3,6 +3,8 @@
 use super::fixture::Bed;
 use super::review;
 use crate::config::Key;
+use crate::evidence::hosts::Reach;
+use crate::evidence::reboots::{Reboot, Reboots};
 use crate::plan::document::RebootMethod;
 
 /// The codes of the findings about a reboot of the third host, which writes no settings.
@@ -71,4 +73,18 @@ fn all_that_runs_on_the_host_counts() {
         bed.host(2).machine = bed.host(3).machine.clone();
     };
     assert_eq!(of_unit(second_member), "E0561");
+}
+
+#[test]
+fn a_peer_may_be_down_only_while_its_reboot_lasts() {
+    let mut bed = Bed::restart();
+    bed.host(3).readiness.reach.insert("10.0.0.2:2380".into(), Reach::Refused);
+    let mut plan = bed.plan();
+    plan.requires.reboot = Some(RebootMethod::default());
+    let codes = |state| {
+        let left = plan.without_begun_reboots(&Reboots([(bed.live.members[1].id, state)].into()));
+        review(&left, &bed.hosts, None).findings.iter().map(|it| &*it.code).collect::<String>()
+    };
+    assert_eq!(codes(Reboot::Requested { boot: None, started_at: None }), "");
+    assert_eq!(codes(Reboot::Done), "E0512");
 }
