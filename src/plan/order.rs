@@ -50,7 +50,7 @@ pub(crate) fn find_safest(
         let Some(order) = search.finish(&base, &BTreeSet::new()) else {
             return safest.ok_or(search.obstacles);
         };
-        // One voter can lose as many as two, so an order could meet the floor by removing a voter before another joins.
+        // Going from two voters to one leaves can-lose at 0, so it passes every floor, although it leaves a single copy.
         let copies = fewest_healthy_voters(&base, &order);
         if safest.as_ref().is_none_or(|earlier| fewest_healthy_voters(&base, earlier) <= copies) {
             safest = Some(order);

@@ -38,7 +38,7 @@ pub(crate) fn interrupted_or_new(
     find_steps: impl Fn(&Recording, &Request) -> Draft,
 ) -> Resumption {
     let fresh = find_steps(now, request);
-    // If the plan is refused without those names, their replacement may be the remedy.
+    // A repeated `--replace` spares a new member, unless the plan is then refused: replacing it may be the remedy.
     request
         .without_replacing(&without_effect(&fresh.topology, now))
         .map(|request| choose(find_steps(now, &request), now, &request, &find_steps))

@@ -5,7 +5,7 @@ may_start
 # shellcheck disable=SC2034 # only the start of a pod or a container has to tell the old process from the new one
 before=$(processes)
 write_files
-# A process of an earlier attempt lacks what was just written. If that attempt has written it all, its process stays:
-# the run may have seen it healthy, and gone on to the next member.
+# A running etcd lacks the settings that were just written. If nothing was written, a start leaves it running: the run
+# may have seen it healthy, and gone on to the next member.
 [ -z "$last_written" ] || HOW=restart
 start_with "start_$SUPERVISOR"

@@ -28,11 +28,11 @@ start_unit() {
 
 # Returns once the old process has ended. Until then, its open WAL and its settings would pass for those of the new one.
 request_start() {
-  ending=0
-  [ "$HOW" = start ] || ending=$(property MainPID)
+  old_pid=0 # as systemd has it for no process
+  [ "$HOW" = start ] || old_pid=$(property MainPID)
   systemctl reset-failed "$UNIT" 2>/dev/null || true
   systemctl "$HOW" --no-block "$UNIT"
-  while { [ -e "/proc/$ending" ] || [ "$(property ActiveState)" = deactivating ]; } && [ -n "$(property Job)" ]; do
+  while { [ -e "/proc/$old_pid" ] || [ "$(property ActiveState)" = deactivating ]; } && [ -n "$(property Job)" ]; do
     [ "$(date +%s)" -lt $((since + 600)) ] ||
       fail "$UNIT has not stopped within 10 minutes, and its $HOW is still queued" "on that host: systemctl list-jobs"
     sleep 0.1
