@@ -14,7 +14,7 @@ use rustix::process::geteuid;
 use rustix::system::uname;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::login::is_auth_error;
 use super::timeouts;
@@ -182,9 +182,10 @@ pub(crate) fn check_lock_age(age: Duration, most: Duration) -> Result<(), Findin
 
 /// Renews the lease, and confirms that the key is still there and ours.
 async fn keep_alive(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Instant>) {
-    let mut pause = RENEWAL;
     loop {
-        sleep(pause).await;
+        // The lock's age counts from when a renewal was sent, so a slow answer must not delay the next one.
+        let due = *renew.borrow() + RENEWAL;
+        sleep_until(due).await;
         let sent = Instant::now();
         // Opening the keep-alive stream renews the lease.
         let renewed = cluster.ask_any(timeouts::KEY, async |mut client: Client| {
@@ -194,8 +195,9 @@ async fn keep_alive(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Inst
             && matches!(find_holder(&cluster).await, Ok(Some(found)) if found.lease == lease);
         if is_ours {
             renew.send_replace(sent);
+        } else {
+            sleep(RETRY).await;
         }
-        pause = if is_ours { RENEWAL } else { RETRY };
     }
 }
 

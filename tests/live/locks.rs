@@ -1,5 +1,6 @@
 //! The lock has one holder at a time, and expires if that holder dies.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +11,9 @@ use support::{Program, Servers};
 use tokio::time::{Instant, sleep};
 
 use crate::{PATIENCE, connect, settings, until};
+
+/// The greatest age of a lock at which a run still acts.
+const FRESH: Duration = Duration::from_secs(5);
 
 #[tokio::test]
 async fn one_run_at_a_time() {
@@ -48,11 +52,46 @@ async fn one_run_at_a_time() {
         // Once the key is deleted, renewing the lease no longer confirms the lock.
         servers.etcdctl(&["del", "etcdplan/lock"]);
         let deleted_at = Instant::now();
-        while lock.check(Duration::from_secs(5)).is_ok() {
+        while lock.check(FRESH).is_ok() {
             assert!(deleted_at.elapsed() < PATIENCE, "a lock without its key is still confirmed");
             sleep(Duration::from_millis(100)).await;
         }
         assert!(lock.renewed_at() < deleted_at);
+    }
+}
+
+#[tokio::test]
+async fn a_lock_is_renewed_again_after_a_stall() {
+    for program in Program::all() {
+        let servers = Servers::start(&program, 1, None, &[]);
+        let lock = Lock::take(&Arc::new(connect(&servers)), "alice", PATIENCE).await.unwrap();
+        servers.freeze(1);
+        while lock.check(FRESH).is_ok() {
+            sleep(Duration::from_millis(100)).await;
+        }
+        let thawed_at = Instant::now();
+        servers.thaw(1);
+        while lock.renewed_at() < thawed_at {
+            assert!(thawed_at.elapsed() < PATIENCE, "{}: no renewal", program.version);
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+}
+
+/// A renewal takes two round trips, which are 1.4 s here.
+#[tokio::test]
+#[ignore = "quiet: it measures the age of a lock"]
+async fn a_lock_stays_fresh_over_a_slow_link() {
+    let only_far = "--advertise-client-urls=http://ADDRESS:12379";
+    let servers = Servers::start(&Program::all().pop().unwrap(), 1, None, &[only_far]);
+    let endpoints = Urls::observed(&[servers.distant_client_url(1, Duration::from_millis(700))]);
+    let cluster = Cluster::new(Settings { endpoints, ..Settings::default() }).unwrap();
+    let lock = Lock::take(&Arc::new(cluster), "alice", PATIENCE).await.unwrap();
+    let mut renewals = BTreeSet::new();
+    while renewals.len() < 4 {
+        lock.check(FRESH).unwrap();
+        renewals.insert(lock.renewed_at());
+        sleep(Duration::from_millis(50)).await;
     }
 }
 

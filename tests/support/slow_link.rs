@@ -1,4 +1,4 @@
-//! Slow links between members, on a machine whose kernel cannot delay packets.
+//! Slow links between members or to a client, on a machine whose kernel cannot delay packets.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -36,19 +36,26 @@ impl Servers {
         let mut servers = Self::unstarted(parent, program, 3, None, &[flags, &["--peer-auto-tls"]].concat());
         (servers.peer_scheme, servers.peer_port) = ("https", 12380);
         for member in 1..=3 {
-            distant_relay(servers.address(member), round_trip);
+            distant_relay(servers.address(member), 2380, round_trip);
             servers.run(member, "new");
         }
         (1..=3).for_each(|member| servers.wait_until_ready(member));
         servers
     }
+
+    /// A client URL that reaches a member without TLS in a `round_trip`.
+    pub fn distant_client_url(&self, member: usize, round_trip: Duration) -> String {
+        distant_relay(self.address(member), 2379, round_trip);
+        format!("http://{}:12379", self.address(member))
+    }
 }
 
-fn distant_relay(address: String, round_trip: Duration) {
-    let listener = TcpListener::bind((&*address, 12380)).unwrap();
+/// Listens 10,000 above `port`.
+fn distant_relay(address: String, port: u16, round_trip: Duration) {
+    let listener = TcpListener::bind((&*address, 10_000 + port)).unwrap();
     thread::spawn(move || {
         for client in listener.incoming().flatten() {
-            let Ok(server) = TcpStream::connect((&*address, 2380)) else { continue };
+            let Ok(server) = TcpStream::connect((&*address, port)) else { continue };
             thread::spawn(move || {
                 // Over a real link, TCP takes this long to connect.
                 thread::sleep(round_trip);
