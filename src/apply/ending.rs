@@ -198,7 +198,7 @@ impl Outcome {
 pub async fn end_without_run(
     plan: &Document,
     task: Option<&Task>,
-    has_expectation: bool,
+    expected: Option<&str>,
     cluster: &Arc<impl Etcd>,
     say: &mut impl FnMut(Text),
 ) -> Option<Exit> {
@@ -211,8 +211,11 @@ pub async fn end_without_run(
     if !is_healthy(plan, &plan.base) {
         return Some(Exit::Refused);
     }
+    if expected.is_some_and(|id| id != plan.scope().id()) {
+        say("This run has not made the expected change: either an earlier run has made it, or the file no longer asks for it.".into());
+    }
     // A pipeline applies every merge, and must not make the nightly check forget what another apply has left undone.
-    if has_expectation && plan.leaves_earlier_work() {
+    if expected.is_some() && plan.leaves_earlier_work() {
         say("The earlier apply still counts as unfinished, because it has left work.".into());
         return Some(Exit::Done);
     }

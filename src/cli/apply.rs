@@ -56,7 +56,7 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         }
         let say = &mut |line| console.note(line);
         if let Some(exit) =
-            end_without_run(&plan, input.task(), args.expect.is_some(), &cluster, say).await
+            end_without_run(&plan, input.task(), args.expect.as_deref(), &cluster, say).await
         {
             if plan.applyable {
                 name_new_cluster(&plan, args, console);

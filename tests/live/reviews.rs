@@ -27,6 +27,7 @@ fn only_the_reviewed_change_is_applied() {
         let file = format!("-f sandbox/{name}.yaml");
         format!("apply {file} --yes --expect {}", change_id(&desk, &file))
     });
+    assert!(!desk.run(&before, 0).contains("has not made the expected"));
     // Each run plans only the rest, and the id holds for all of them.
     desk.run(&format!("{next} --until 1"), 0);
     desk.run(&format!("{next} --restart infra0"), 4);
@@ -36,7 +37,11 @@ fn only_the_reviewed_change_is_applied() {
     // This review has shown no changes, and its file would now remove a member.
     let refused = desk.run(&before, 4);
     assert!(refused.contains("[E0447]") && refused.contains("1 to destroy"), "{refused}");
-    assert!(desk.run(&next, 0).contains("No changes."));
+    let again = desk.run(&next, 0);
+    assert!(
+        again.contains("No changes.") && again.contains("has not made the expected"),
+        "{again}"
+    );
     let advised = refused.rsplit_once("--expect").unwrap().1.split('`').next().unwrap();
     desk.run(&format!("apply -f sandbox/topology.yaml --yes --until 1 --expect {advised}"), 0);
 }

@@ -304,7 +304,7 @@ impl Life {
         });
         let cluster = Arc::new(client_for(&plan, self.client(&plan.topology, scene))?);
         if let Some(exit) =
-            end_without_run(&plan, task, false, &cluster, &mut |line| output.say(line)).await
+            end_without_run(&plan, task, None, &cluster, &mut |line| output.say(line)).await
         {
             output.is_complete = true;
             return Ok(exit);
