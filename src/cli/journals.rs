@@ -27,16 +27,17 @@ pub(super) fn is_journal(path: &Path) -> bool {
 pub(super) fn find(id: &str) -> Result<PathBuf, Finding> {
     let mut found = all()?;
     found.retain(|path| plan_id(path).starts_with(id));
-    let message = match found.as_slice() {
+    let error = match found.as_slice() {
         [only] => return Ok(only.clone()),
-        [] => format!(
-            "`{id}` is neither a file nor the id of a plan that you have applied on this machine"
-        ),
-        _ => format!("the ids of several plans begin with `{id}`"),
+        [] => Finding::error(
+            "E0449",
+            format!("`{id}` is neither a file nor the id of a plan that you have applied on this machine"),
+        )
+        .detail("a run's journal stays with the user and the machine that ran it, in `~/.local/state/etcdplan`"),
+        _ => Finding::error("E0449", format!("the ids of several plans begin with `{id}`"))
+            .details(found.iter().map(|path| path.display())),
     };
-    Err(Finding::error("E0449", message)
-        .details(found.iter().map(|path| path.display()))
-        .help("list the runs with their ids: `etcdplan show`"))
+    Err(error.help("list the runs with their ids: `etcdplan show`"))
 }
 
 /// The runs in a journal. A plan that was continued has several.

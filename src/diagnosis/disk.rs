@@ -215,9 +215,12 @@ fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
             Size(bytes)
         ));
     }
-    let finding = with_help(finding, members.iter().map(|(member, _)| *member));
+    let mut finding = with_help(finding, members.iter().map(|(member, _)| *member));
     if verdict != Verdict::IsSlow {
         return Some(finding);
+    }
+    if let Some((leader, _)) = members.iter().find(|(member, _)| member.leader) {
+        finding = finding.detail(format!("{leader} is the leader, so its disk delays all writes"));
     }
     Some(finding.help("if the disk itself is too slow, give the member another host in the topology file: `etcdplan plan -f FILE`"))
 }

@@ -281,7 +281,10 @@ fn name_unknown_settings(examination: &mut Examination) {
     let names: Vec<_> = unknown.map(ToString::to_string).collect();
     if !names.is_empty() {
         let what = format!("some settings of {}", names.join(", "));
-        examination.skip(what, "only flags and `host.env` are visible");
+        examination.skip(
+            what,
+            "doctor sees flags and `host.env`, but not etcd's environment or configuration file",
+        );
     }
 }
 

@@ -106,7 +106,7 @@ impl File {
         }
         if let Some(alias) = &access.like {
             self.line(&format!(
-                "  sshLike: {:<22} # lends its ssh settings to hosts that have none",
+                "  sshLike: {:<22} # hosts that your ssh configuration lacks are reached like this one",
                 scalar(alias)
             ));
         }

@@ -96,7 +96,7 @@ impl PastRun {
 /// The line for an action in a journal. `None`: its kind and its member say enough.
 pub(crate) fn action_line(plan: &Document, action: &Action) -> Option<String> {
     if let Op::MoveLeader { to } = action.op() {
-        return Some(format!("{action} to {to}"));
+        return Some(format!("move leadership from {} to {to}", action.member));
     }
     let step = plan.steps.iter().find(|step| step.action == *action && step.op().restarts())?;
     Some(clause(plan, verb(plan, step)?, &[step]))

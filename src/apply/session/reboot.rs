@@ -137,9 +137,16 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             let (hosts, limit) = (self.backend.hosts(), self.step_timeout);
             if let Err(failed) = hosts.reboot(self.plan, &job, boot.as_ref(), limit, say).await {
                 // A host that shuts down may end the script that has asked it to.
-                let may_work = self.may_have_gone_down(&member).await;
-                let severity = if may_work { Severity::NotYet } else { failed.severity };
-                return Err(Finding { severity, ..failed });
+                if !self.may_have_gone_down(&member).await {
+                    return Err(failed);
+                }
+                let message =
+                    format!("{}, probably because of the reboot", failed.message.as_str());
+                return Err(Finding {
+                    severity: Severity::NotYet,
+                    message: message.into(),
+                    ..failed
+                });
             }
         }
         self.reboots.accepted.insert(member.id);

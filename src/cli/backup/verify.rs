@@ -222,7 +222,7 @@ impl Verified {
         let restored = |drill: Drill| {
             format!("in {}, and read with etcd {}", latency(drill.time), drill.etcd_version)
         };
-        let unread = "not read back, which is optional: there is no etcdutl on PATH";
+        let unread = "this optional check was skipped: there is no etcdutl on PATH";
         let rows = [
             ("taken", self.taken_at.clone()),
             ("packed", self.packed.clone()),

@@ -34,7 +34,7 @@ impl File {
         if let Some(fields) = flow(fields) {
             self.line(&format!("  ssh: {fields}"));
         }
-        if ssh.config_file.as_ref().is_some_and(|path| path.starts_with('/')) {
+        if ssh.config_file.is_some() {
             self.line("  # Other machines may lack that file. Without configFile, ssh reads ~/.ssh/config.");
         }
         let shared = shared_needs(hosts);

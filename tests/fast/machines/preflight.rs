@@ -217,6 +217,15 @@ fn a_jump_host_that_fails_is_named() {
     assert!(told.contains("its jump host `") && told.contains("127.0.0.1"), "{told}");
 }
 
+/// As when the topology file has moved to another folder.
+#[test]
+fn a_missing_ssh_configuration_is_named() {
+    let folder = crate::machines::Folder::new("{ kind: ssh, ssh: { configFile: absent } }");
+    let (_, findings) = crate::machines::block_on(folder.machines().disks(&folder.topology));
+    let told = findings[0].to_string();
+    assert!(told.contains("cannot read its configuration") && told.contains("absent"), "{told}");
+}
+
 /// The new member's host name does not resolve.
 #[test]
 fn a_host_that_cannot_be_reached_is_refused_with_evidence_and_help() {

@@ -13,7 +13,12 @@ struct Cause {
 }
 
 /// The first match wins.
-const OF_SSH: [Cause; 7] = [
+const OF_SSH: [Cause; 8] = [
+    Cause {
+        signs: &["Can't open user config file"],
+        problem: "ssh cannot read its configuration file",
+        help: "correct `--ssh-config`, or `driver.ssh.configFile`, which is relative to the topology file",
+    },
     Cause {
         signs: &["Offending "],
         problem: "its host key has changed",
@@ -27,7 +32,7 @@ const OF_SSH: [Cause; 7] = [
     Cause {
         signs: &["Could not resolve hostname"],
         problem: "unknown host name",
-        help: "check `host.address` in the file",
+        help: "check the name, which is `host.address` in a topology file; if it is an alias, pass the configuration that defines it: `--ssh-config`, or `driver.ssh.configFile`",
     },
     Cause {
         signs: &["Connection refused"],
