@@ -75,8 +75,9 @@ pub fn required(plan: &Plan) -> Result<Graph<'_>, Finding> {
 fn phase(change: &Change, plan: &Plan) -> Phase {
     let (wanted, live) = (plan.wanted(change), plan.live(change));
     let is_down = live.is_some_and(|live| !live.health.may_run());
-    let leaves_first =
-        wanted.zip(live).is_some_and(|(new, old)| new.needs_place_of(old, &plan.topology));
+    let loses_vote_first = wanted.zip(live).is_some_and(|(new, old)| {
+        old.role == Role::Voter && new.needs_place_of(old, &plan.topology)
+    });
     // A new member with the same name has replaced it, and only its removal is left.
     let name = live.and_then(|live| live.name.as_ref());
     let is_replaced = name.is_some_and(|name| plan.topology.member(name).is_some());
@@ -85,7 +86,7 @@ fn phase(change: &Change, plan: &Plan) -> Phase {
         .is_some_and(|(new, old)| new.role == Role::Voter && old.role == Role::Learner);
     match change.kind {
         kind if is_down && kind.removes() => Phase::DeadLeave,
-        kind if leaves_first && kind.removes() => Phase::Shrink,
+        kind if loses_vote_first && kind.removes() => Phase::Shrink,
         _ if is_down => Phase::Finish,
         kind if awaits_promotion && !kind.removes() => Phase::Finish,
         ChangeKind::Finish => Phase::Finish,
