@@ -187,7 +187,11 @@ fn work_left(plan: &Document, intent: &Intent, now: &Observation) -> Option<Find
         let is_compared =
             plan.settings_base().is_some() && intent.with_new_settings.contains(&old.id);
         if now.member(old.id).is_none() {
-            left.push(format!("{old} was removed, and may still run at `{}`", old.peer_urls));
+            let has_its_place =
+                |new: &LiveMember| new.name.is_some() && new.peer_urls == old.peer_urls;
+            if !now.members.iter().any(has_its_place) {
+                left.push(format!("{old} was removed, and may still run at `{}`", old.peer_urls));
+            }
         } else if intent.reboots.0.contains_key(&old.id) {
             if !intent.reboots.is_done(old.id)
                 && plan.reboot_of(old.id).is_none()
