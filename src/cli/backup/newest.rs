@@ -31,8 +31,11 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
         return Ok(vec![BackupFile::new(path)]);
     }
     let mut paths = entries(path).map_err(|error| unreadable(path, &error))?;
-    // A link such as `latest.db` would count as a cluster of its own.
-    paths.retain(|path| path.is_file() && !path.is_symlink());
+    // A link such as `latest.db` would count as a cluster of its own, besides that of its file.
+    let folder = path.canonicalize().map_err(|error| unreadable(path, &error))?;
+    let is_here =
+        |link: &Path| link.canonicalize().is_ok_and(|file| file.parent() == Some(&folder));
+    paths.retain(|path| path.is_file() && !(path.is_symlink() && is_here(path)));
     paths.sort();
     let mut files: Vec<_> = paths.iter().map(|path| BackupFile::new(path)).collect();
     files.sort_by_key(|file| file.taken_at);

@@ -1,5 +1,7 @@
 //! What the name of a backup tells, whichever program has written it: the cluster, and the time.
 
+use std::net::Ipv4Addr;
+
 use crate::base::amount::seconds;
 use crate::cli::backup::names::portable;
 
@@ -68,8 +70,7 @@ impl ParsedName {
         let dated = splits.find_map(|(start, rest)| Some((start, rest, end_of_day(rest)?)));
         let (start, rest) = dated.map_or((stem, ""), |(start, rest, _)| (start, rest));
         let start = words(start).filter(|word| !is_weekday(word));
-        let rest = words(rest).filter(|word| !is_weekday(word) && !is_stamp(word));
-        let name = start.chain(rest).collect::<Vec<_>>().join("-");
+        let name = start.chain(words_after_time(rest)).collect::<Vec<_>>().join("-");
         Self::new(&name, None, dated.map(|(_, _, time)| NamedTime::Latest(time)))
     }
 
@@ -111,9 +112,18 @@ fn is_weekday(word: &str) -> bool {
     days.iter().any(|day| *day == word || day.get(..3) == Some(&word))
 }
 
-/// Whether a word differs from one backup to the next: a part of the time, or a random id.
-fn is_stamp(word: &str) -> bool {
-    word.starts_with(|c: char| c.is_ascii_digit()) || (word.len() >= 6 && is_hex(word, word.len()))
+/// What is the same in each backup of a cluster, in a text that begins with a date. A doubtful number stays: two
+/// clusters that count as one would hide a dead job, while the opposite only fails the check.
+fn words_after_time(text: &str) -> impl Iterator<Item = &str> {
+    let is_address = |part: &&str| part.parse::<Ipv4Addr>().is_ok();
+    let is_time =
+        move |part: &&str| part.starts_with(|c: char| c.is_ascii_digit()) && !is_address(part);
+    let is_random = |word: &str| word.len() >= 6 && is_hex(word, word.len());
+    let parts = text.split(|c: char| !c.is_alphanumeric() && c != '.');
+    // Only an address keeps its dots.
+    let parts = parts
+        .flat_map(move |part| if is_address(&part) { vec![part] } else { words(part).collect() });
+    parts.filter(move |part| !is_weekday(part) && !is_random(part)).skip_while(is_time)
 }
 
 /// Reads `20261128T041500Z`.
