@@ -36,7 +36,10 @@ fn list(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
         return Err(Finding::error("E0001", message).into());
     }
     let mut runs = Vec::new();
-    for path in journals::all()? {
+    let mut paths = journals::all()?;
+    // A journal has whole seconds, in which two runs may begin.
+    paths.sort_by_key(|path| path.metadata().and_then(|file| file.modified()).ok());
+    for path in paths {
         // A run that did not get the lock leaves an empty journal.
         if path.metadata().is_ok_and(|file| file.len() == 0) {
             continue;
