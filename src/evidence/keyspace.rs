@@ -101,7 +101,9 @@ impl NamedUsage {
 
 /// The part of a key that may hold a password: from a `:` to the last `@`, or all that follows a secret's name.
 pub(crate) fn password_in(key: &[u8]) -> Option<Range<usize>> {
-    if !key.iter().any(|byte| matches!(byte, b'@' | b'%' | b'=' | b'"' | b' ')) {
+    // Most keys are ruled out without a copy. `PASSWORD:`, `PASSWD:` and `PWD:` end alike.
+    let has_mark = key.iter().any(|byte| b"@%=\"' +".contains(byte));
+    if !has_mark && !key.windows(2).any(|pair| pair.eq_ignore_ascii_case(b"D:")) {
         return None;
     }
     let (places, text) = decoded(key);
@@ -114,17 +116,19 @@ pub(crate) fn password_in(key: &[u8]) -> Option<Range<usize>> {
 }
 
 /// A key as ASCII in upper case, and the place of each character in the key. Service registries percent-encode URLs,
-/// wholly or in part.
+/// wholly or in part, and some of them twice.
 fn decoded(key: &[u8]) -> (Vec<usize>, String) {
     let (mut places, mut text, mut place) = (Vec::new(), String::new(), 0);
     while let Some(&byte) = key.get(place) {
-        let digits = key.get(place..place + 3).and_then(|three| three.strip_prefix(b"%"));
-        let encoded =
-            digits.and_then(|digits| u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok());
-        let character = char::from(encoded.unwrap_or(byte));
+        let encoded = ["%25", "%"].into_iter().find_map(|mark| {
+            let digits = key.get(place..)?.strip_prefix(mark.as_bytes())?.get(..2)?;
+            Some((u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()?, mark.len() + 2))
+        });
+        let (byte, length) = encoded.unwrap_or((if byte == b'+' { b' ' } else { byte }, 1));
+        let character = char::from(byte);
         text.push(if character.is_ascii() { character.to_ascii_uppercase() } else { '?' });
         places.push(place);
-        place += if encoded.is_some() { 3 } else { 1 };
+        place += length;
     }
     (places, text)
 }
@@ -134,19 +138,22 @@ fn login_in(text: &str) -> Option<Range<usize>> {
     Some(text.len() - rest.strip_prefix("//").unwrap_or(rest).len()..text.rfind('@')?)
 }
 
-/// As in `?api_key=…`, `"password":…` and `--password …`.
+/// As in `?api_key=…`, `"token":…`, `password:…` and `--password …`.
 fn secret_parameter_in(text: &str) -> Option<Range<usize>> {
     text.match_indices(['=', ':', ' ']).find_map(|(index, mark)| {
         let before = text.get(..index)?;
         let is_of_name = |c: char| c.is_ascii_alphanumeric() || "_-".contains(c);
-        let name = before.trim_end_matches([' ', '"']).rsplit(|c| !is_of_name(c)).next()?;
+        let unquoted = before.trim_end_matches([' ', '"', '\'', '\\', '[', ']']);
+        let name = unquoted.rsplit(|c| !is_of_name(c)).next()?;
+        let is_password = ["PASSWORD", "PASSWD", "PWD"].iter().any(|word| name.ends_with(word));
         let assigns = match mark {
-            ":" => before.ends_with('"'),
+            // `token:42` is an ordinary key.
+            ":" => is_password || before.ends_with(['"', '\'']),
             " " => name.starts_with("--"),
             _ => true,
         };
         // In a store of keys, `key=` is no secret.
-        let is_secret = name.ends_with("PWD") || (is_secret_name(name) && name != "KEY");
+        let is_secret = is_password || name == "AUTH" || (is_secret_name(name) && name != "KEY");
         (assigns && is_secret).then_some(index + 1..text.len())
     })
 }
@@ -186,6 +193,14 @@ mod tests {
             ("/h/redis:%2F%2Fu:p%40h", "/h/redis:%2F%2F***%40h"),
             ("/i/host=h password = p", "/i/host=h password =***"),
             ("/j/mysql --password p", "/j/mysql --password ***"),
+            ("/k/{'user': 'u', 'token': 'p'}", "/k/{'user': 'u', 'token':***"),
+            (r#"/l/"{\"token\":\"p\"}""#, r#"/l/"{\x5c"token\x5c":***"#),
+            ("/m/Password:p", "/m/Password:***"),
+            ("/n/pg%253A%252F%252Fu%253Ap%2540h", "/n/pg%253A%252F%252F***%2540h"),
+            ("/o/h?user[password]=p", "/o/h?user[password]=***"),
+            ("/p/--password+p", "/p/--password+***"),
+            ("/q/h?auth=p", "/q/h?auth=***"),
+            ("token:42:id:7", "token:42:id:7"),
             ("/registry/secrets/a=b", "/registry/secrets/a=b"),
             ("/users/ann@example.com/port:80", "/users/ann@example.com/port:80"),
         ] {
