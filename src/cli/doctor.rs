@@ -51,21 +51,16 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     let (cluster, _) = args.cluster.connection.reach(wanted.as_ref(), &args.ssh, console).await?;
     let topology = wanted.as_ref().map(|wanted| &wanted.topology);
     let named = topology.map(|topology| &topology.cluster);
-    let began = Instant::now();
-    let live = match look(&cluster).await {
-        Ok(live) => live,
-        Err(mut findings) => {
-            let hanging: Vec<_> = cluster.hanging_endpoints().await.iter().map(code).collect();
-            findings.extend(unserved_connections(&hanging));
-            return Err(findings);
-        }
-    };
-    named.map(|named| named.check_id(&live)).transpose()?;
-
-    // These checks come before the window, so that their requests are not measured.
-    let mut status = assess(&cluster, &live, began.elapsed(), named, false).await;
+    let before = observe(&cluster).await?;
+    named.map(|named| named.check_id(&before)).transpose()?;
     console.redraw(&format!("Watching the members for {} s", args.window));
-    let mut seen = cluster.examine(&live, topology, args.window).await;
+    let mut seen = cluster.examine(&before, topology, args.window).await;
+
+    // A member may have failed in the window.
+    let began = Instant::now();
+    let live = observe(&cluster).await?;
+    let mut status = assess(&cluster, &live, began.elapsed(), named, false).await;
+    status.add_problems_before_window(&before);
     // The member whose clock is furthest ahead is the first to reject a certificate.
     let ahead = seen.clocks().map(|(_, seconds)| seconds).max();
     if let Some((own, ahead)) = seconds(&live.observed_at).zip(ahead) {
@@ -89,6 +84,15 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     }
     name_unchecked(&status, &mut seen);
     Ok(Checkup::of_cluster(named.map(|named| named.name.as_str()), &status, seen))
+}
+
+async fn observe(cluster: &Cluster) -> Result<Observation, Vec<Finding>> {
+    let findings = match look(cluster).await {
+        Ok(live) => return Ok(live),
+        Err(findings) => findings,
+    };
+    let hanging: Vec<_> = cluster.hanging_endpoints().await.iter().map(code).collect();
+    Err(findings.into_iter().chain(unserved_connections(&hanging)).collect())
 }
 
 /// Reads a snapshot into a file without a name, and counts its keys. The error says why that was not possible.

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{cpu, figures, finding, listed};
+use super::{Affected, cpu, figures, finding, listed};
 use crate::base::amount::{Size, latency};
 use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
@@ -154,24 +154,47 @@ fn verdict(seen: &Examination, member: &ExaminedMember) -> Verdict {
 }
 
 pub(super) fn is_slow(seen: &Examination, member: &ExaminedMember) -> bool {
-    verdict(seen, member) == Verdict::IsSlow
+    verdict(seen, member) == Verdict::IsSlow || sync_hangs(seen, member)
+}
+
+/// A sync that never ends leaves no sample. It stops the member's raft loop, so the member serves no read, and does
+/// not even miss its leader, as one that is cut off would.
+fn sync_hangs(seen: &Examination, member: &ExaminedMember) -> bool {
+    let Some(speed) = &member.speed else { return false };
+    let serves = match &member.reads {
+        Some(reads) => reads.answered() > 0,
+        None => member.contact == Contact::Answers,
+    };
+    !serves
+        && speed.expects_entries
+        && speed.wal_fsync.in_window.count() == 0
+        && cpu::is_steady(seen, member)
+        && seen.speeds().any(|(_, other)| other.wal_fsync.in_window.count() >= RECURRING)
 }
 
 /// One finding for all members with the same verdict.
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     let verdicts = [Verdict::IsSlow, Verdict::WasSlow, Verdict::MissesLimit];
     let measured = verdicts.into_iter().filter_map(|verdict| with_verdict(seen, verdict));
-    blocked(seen).into_iter().chain(measured).collect()
+    hanging(seen).into_iter().chain(measured).collect()
 }
 
-fn blocked(seen: &Examination) -> Option<Finding> {
-    let members: Vec<_> =
-        seen.members.iter().filter(|member| member.contact == Contact::Blocked).collect();
-    members.first()?;
-    let message = format!("the disk of {} probably hangs", listed(&members));
-    let finding = Finding::error("W0710", message)
-        .detail("etcd answers simple requests, but its metrics wait for the database, as when a compaction or a defragmentation cannot finish");
-    Some(with_help(finding, members))
+fn hanging(seen: &Examination) -> Option<Finding> {
+    let all = seen.members.iter().map(|member| (member, member.contact));
+    let Affected { members, names, evidence } = Affected::find(all, |member, contact| {
+        let sign = match contact {
+            Contact::Blocked => {
+                "does not send its metrics, as when a compaction or a defragmentation cannot finish"
+            }
+            _ if sync_hangs(seen, member) => {
+                "has finished no WAL fsync in the window, while its peers have written"
+            }
+            _ => return None,
+        };
+        Some(format!("{member} answers simple requests, but {sign}"))
+    })?;
+    let finding = Finding::error("W0710", format!("the disk of {names} probably hangs"));
+    Some(with_help(finding.details(evidence), members))
 }
 
 fn with_help<'m>(

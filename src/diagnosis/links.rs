@@ -115,11 +115,7 @@ fn by_reads(
             && unapplied_entries.least() == 0
             && cpu::is_steady(seen, member)
             && !disk::is_slow(seen, member);
-        member
-            .reads
-            .as_ref()
-            .filter(|reads| is_calm && reads.linearizable.count() > 1)?
-            .least_wait()
+        member.reads.as_ref().filter(|reads| is_calm && reads.answered() > 1)?.least_wait()
     };
     let of_leader = wait(leader).filter(|_| leader.leader)?;
     let extra = wait(follower)?.saturating_sub(of_leader);

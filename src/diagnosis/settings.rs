@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{listed, retention};
 use crate::base::amount::{Size, age};
 use crate::base::finding::Finding;
-use crate::evidence::examination::{Examination, ExaminedMember};
+use crate::evidence::examination::Examination;
 
 pub(super) const DEFAULT_HEARTBEAT_MILLISECONDS: u64 = 100;
 
@@ -32,9 +32,12 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
         *name != "ETCD_AUTO_COMPACTION_RETENTION" || !retention::is_same_everywhere(seen)
     });
     let differences = names.map(|name| {
-        let finding = difference(seen, &format!("`{name}`"), |member| {
-            Some(member.settings.shared.get(name)?.as_str().to_owned())
+        let values = seen.members.iter().filter_map(|member| {
+            let value = member.settings.shared.get(name)?.as_str().to_owned();
+            let doubt = if member.settings.assumed.contains(name) { " (assumed)" } else { "" };
+            Some((value, format!("{member}{doubt}")))
         });
+        let finding = difference(&format!("`{name}`"), values);
         Some(finding?.detail(SOURCES))
     });
     [early_elections(seen), quotas(seen), clocks(seen), own_clock(seen)]
@@ -44,16 +47,11 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
         .collect()
 }
 
-fn difference(
-    seen: &Examination,
-    what: &str,
-    value: impl Fn(&ExaminedMember) -> Option<String>,
-) -> Option<Finding> {
+/// `values` has each value with the name of its member.
+fn difference(what: &str, values: impl Iterator<Item = (String, String)>) -> Option<Finding> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for member in &seen.members {
-        if let Some(value) = value(member) {
-            groups.entry(value).or_default().push(member);
-        }
+    for (value, member) in values {
+        groups.entry(value).or_default().push(member);
     }
     let groups: Vec<_> =
         groups.iter().map(|(value, members)| format!("{value} on {}", listed(members))).collect();
@@ -62,11 +60,11 @@ fn difference(
 }
 
 fn quotas(seen: &Examination) -> Option<Finding> {
-    let finding = difference(seen, "the quota", |member| {
-        Some(
-            member.database?.quota_bytes.map_or("none".to_owned(), |bytes| Size(bytes).to_string()),
-        )
-    })?;
+    let quotas = seen.databases().map(|(member, database)| {
+        let quota = database.quota_bytes.map_or("none".to_owned(), |bytes| Size(bytes).to_string());
+        (quota, member.to_string())
+    });
+    let finding = difference("the quota", quotas)?;
     Some(finding.detail("the smallest quota stops the writes of the whole cluster"))
 }
 

@@ -124,9 +124,17 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
             retention.as_str()
         )
     });
-    let unseen = idle.filter(|idle| *idle <= COMPACTION_PERIOD).map(|idle| {
-        format!("etcd has run for only {}, so a retention in its environment or configuration file may yet take effect", age(idle))
-    });
+    let unseen = match idle {
+        Some(idle) if idle > COMPACTION_PERIOD => None,
+        Some(idle) => Some(format!(
+            "etcd has run for only {}, so a retention in its environment or configuration file may yet take effect",
+            age(idle)
+        )),
+        None => Some(
+            "etcd may have a retention that is not visible from here, and has not taken effect yet"
+                .to_owned(),
+        ),
+    };
     let finding = Finding::error("W0720", "nothing compacts the history, so the database grows until it is full")
         .details([history.evidence, last])
         .details(unused.or(unseen))

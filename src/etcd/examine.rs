@@ -17,7 +17,7 @@ use super::login::is_auth_error;
 use super::network::Port;
 use super::{Cluster, error_message, timeouts};
 use crate::base::url::{Scheme, Url};
-use crate::cluster::member::Role;
+use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::Values;
 use crate::evidence::examination::{ApplyState, Contact, Examination, ExaminedMember, Leases};
@@ -177,8 +177,9 @@ impl Cluster {
         .await;
         let Readings { pages, span, missed } = readings.unwrap_or_default();
         let is_prompt = pings.as_ref().is_some_and(|pings| pings.count() > u64::from(PINGS / 2));
-        let contact =
-            if pages.is_empty() && missed > 0 && is_prompt { Contact::Blocked } else { contact };
+        // A healthy member's metrics are late only if the way from this machine is too slow for a large page.
+        let is_blocked = pages.is_empty() && missed > 0 && member.health != Health::Healthy;
+        let contact = if is_blocked && is_prompt { Contact::Blocked } else { contact };
         let (arguments, clock) = match http.filter(|_| !pages.is_empty()) {
             Some(http) => join(http.command_line(), http.clock()).await,
             None => (None, None),
@@ -212,7 +213,7 @@ impl Cluster {
     async fn time_reads(&self, member: &LiveMember, window: Window) -> Option<Reads> {
         let endpoint = member.endpoint.as_ref().filter(|_| member.role == Role::Voter)?;
         let (mut serializable, mut linearizable) = (Vec::new(), Vec::new());
-        let end = window.at(1, 1);
+        let (end, mut unanswered) = (window.at(1, 1), 0);
         for round in 0..READS {
             sleep_until(window.at(round, READS)).await;
             let began = Instant::now();
@@ -221,7 +222,9 @@ impl Cluster {
             }
             let between = Instant::now();
             let read = timeout_at(end, self.read(endpoint, true)).await;
-            if read.is_ok_and(|read| read.is_linearizable) || between.elapsed() > SLOW_FAILURE {
+            let is_answered = read.is_ok_and(|read| read.is_linearizable);
+            if is_answered || between.elapsed() > SLOW_FAILURE {
+                unanswered += u64::from(!is_answered);
                 serializable.push(between - began);
                 linearizable.push(between.elapsed());
             }
@@ -231,6 +234,7 @@ impl Cluster {
         (!linearizable.is_empty()).then(|| Reads {
             serializable: Histogram::from_times(serializable),
             linearizable: Histogram::from_times(linearizable),
+            unanswered,
         })
     }
 }

@@ -1,6 +1,6 @@
 //! All that `doctor` has measured. Its JSON holds this as it is, so a verdict can be checked without the cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -80,6 +80,9 @@ pub(crate) struct Tuning {
     /// The settings that all members should share, by their variables, as far as they are known.
     #[serde(default)]
     pub shared: BTreeMap<String, Text>,
+    /// Those of them that have no flag. Their defaults are assumed, although etcd's environment may set them.
+    #[serde(default)]
+    pub assumed: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

@@ -16,6 +16,9 @@ pub(crate) struct Speed {
     pub uptime_seconds: Option<u64>,
     /// Whether it was the leader at any reading.
     pub has_led: bool,
+    /// Whether it knew a leader at every reading, and was not busy with a snapshot of raft.
+    #[serde(default)]
+    pub expects_entries: bool,
     pub wal_fsync: Latency,
     pub backend_commit: Latency,
     /// etcd's own probes of each peer.
@@ -97,6 +100,9 @@ pub(crate) struct Reads {
     pub serializable: Histogram,
     /// For these it asks the leader, and the leader asks a quorum.
     pub linearizable: Histogram,
+    /// How many of those got no answer. Each counts with the time until it was given up.
+    #[serde(default)]
+    pub unanswered: u64,
 }
 
 impl Process {
@@ -128,6 +134,11 @@ impl Gauge {
 }
 
 impl Reads {
+    /// How many linearizable reads the member has served.
+    pub(crate) fn answered(&self) -> u64 {
+        self.linearizable.count().saturating_sub(self.unanswered)
+    }
+
     /// How long the usual linearizable read has waited inside the cluster.
     pub(crate) fn usual_wait(&self) -> Option<Duration> {
         Some(self.linearizable.median()?.saturating_sub(self.serializable.median()?))

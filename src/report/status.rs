@@ -95,6 +95,14 @@ impl Status {
         self.warnings.extend(self.certificates.warnings(&then));
     }
 
+    /// Adds what was wrong before the window of `doctor`, and no longer is. A member that keeps crashing is up at times.
+    pub(crate) fn add_problems_before_window(&mut self, before: &Observation) {
+        let mut earlier = problems(before);
+        earlier.retain(|then| self.findings.iter().all(|now| now.code != then.code));
+        let when = "this was seen before the window, and not after it";
+        self.findings.extend(earlier.into_iter().map(|problem| problem.detail(when)));
+    }
+
     /// Adds what was seen on the members' hosts.
     pub(crate) fn with_hosts(self, hosts: &Hosts) -> Self {
         Self { hosts: HostStatus::all(&self.live, hosts), ..self }

@@ -28,6 +28,8 @@ pub(super) fn speed(pages: &[Metrics], live: &Observation, now: Option<u64>) -> 
     Some(Speed {
         uptime_seconds: uptime(last, now),
         has_led: values("etcd_server_is_leader").contains(&1),
+        expects_entries: Gauge(values("etcd_server_has_leader")).least() == 1
+            && !pages.iter().any(Metrics::transfers_snapshot),
         wal_fsync: latency(WAL_FSYNC, None)?,
         backend_commit: latency(BACKEND_COMMIT, None)?,
         round_trips: round_trips.filter_map(|(peer, latency)| Some((peer, latency?))).collect(),

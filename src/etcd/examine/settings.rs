@@ -32,10 +32,10 @@ pub(super) fn tuning(
     let number = |name| setting(name)?.parse().ok();
     // Whoever passes even the member's URLs as flags is taken to pass all settings that way.
     let uses_flags = flags.contains_key(&Key::named("ETCD_ADVERTISE_CLIENT_URLS"));
-    let has_defaults = uses_flags
-        || (file_has_all_settings
-            && !arguments.is_empty()
-            && !flags.contains_key(&Key::CONFIG_FILE));
+    let sees_all =
+        file_has_all_settings && !arguments.is_empty() && !flags.contains_key(&Key::CONFIG_FILE);
+    let has_defaults = uses_flags || sees_all;
+    let absent = SHARED.into_iter().map(|(name, _)| name).filter(|name| setting(name).is_none());
     let shared = SHARED.into_iter().filter_map(|(name, default)| {
         Some((name.to_owned(), setting(name).or(has_defaults.then_some(default))?.into()))
     });
@@ -48,6 +48,7 @@ pub(super) fn tuning(
             .map(Into::into),
         auto_compaction_mode: setting("ETCD_AUTO_COMPACTION_MODE").map(Into::into),
         shared: shared.collect(),
+        assumed: if uses_flags && !sees_all { absent.map(Into::into).collect() } else { [].into() },
     }
 }
 
@@ -103,6 +104,11 @@ mod tests {
             are_all_known(&tuning(&arguments, &Values::new(), false))
         };
         assert!(are_known("etcd --advertise-client-urls http://m1:2379"));
+        let flags = ["etcd", "--advertise-client-urls=http://m1:2379", "--max-txn-ops=128"];
+        let assumed = tuning(&flags.map(Into::into), &Values::new(), false).assumed;
+        assert!(
+            assumed.contains("ETCD_HEARTBEAT_INTERVAL") && !assumed.contains("ETCD_MAX_TXN_OPS")
+        );
         assert!(!are_known("etcd") && !are_known("etcd --config-file etcd.yaml"));
     }
 

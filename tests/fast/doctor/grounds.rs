@@ -191,3 +191,28 @@ fn metrics_that_wait_for_the_database_point_to_the_disk() {
     let blocked = [("/members/2/speed", Value::Null), ("/members/2/contact", json!("blocked"))];
     assert_eq!(with("idle", &blocked), ["problem: the disk of m3 probably hangs"]);
 }
+
+#[test]
+fn reads_without_an_answer_measure_no_link() {
+    let verdicts = |expects_entries: bool| {
+        let reads = json!({
+            "serializable": times(&[(3, 1)]), "linearizable": times(&[(3, 1000)]), "unanswered": 3
+        });
+        let changes = [
+            ("/members/*/speed/walFsync/inWindow", times(&[(20, 1)])),
+            ("/members/2/speed/walFsync/inWindow", times(&[])),
+            ("/members/2/speed/expectsEntries", expects_entries.into()),
+            ("/members/2/reads", reads),
+        ];
+        with("idle", &changes)
+    };
+    assert_eq!(
+        verdicts(true),
+        [
+            "problem: the disk of m3 probably hangs",
+            "note: as a result, linearizable reads are slow on m3"
+        ]
+    );
+    // It is cut off, or receives a snapshot.
+    assert_eq!(verdicts(false), ["problem: linearizable reads are slow on m3"]);
+}

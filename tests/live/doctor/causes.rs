@@ -133,6 +133,37 @@ async fn a_slow_disk() {
     }
 }
 
+#[tokio::test]
+#[ignore = "quiet"]
+async fn a_disk_that_hangs() {
+    for program in Program::all() {
+        let servers = start(&program, &["--auto-compaction-retention=1h"]);
+        assert!(lead(&servers, 1));
+        let _writers = Writers::start(&endpoints(&servers)[..1]);
+        let _disk = SlowDisk::new(&servers, 3, Duration::from_secs(30));
+        sleep(Duration::from_secs(2));
+        let seen = doctor(&servers, "--no-keys");
+        assert!(messages(&seen["findings"]).contains(&"the disk of m3 probably hangs"), "{seen}");
+        assert!(!seen["findings"].to_string().contains("W0711"), "{seen}");
+    }
+}
+
+#[test]
+#[ignore = "quiet"]
+fn a_member_that_dies_in_the_window() {
+    let servers = start(&Program::all().pop().unwrap(), &COMPACTS);
+    assert!(lead(&servers, 1));
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            sleep(Duration::from_secs(3));
+            Command::new("kill").args(["-KILL", &servers.pid(3).to_string()]).status().unwrap();
+        });
+        let seen = doctor(&servers, "--no-keys --window 8s");
+        assert!(seen["members"][2]["speed"].is_object(), "m3 died before the window: {seen}");
+        assert_eq!(messages(&seen["findings"]), ["m3 is dead"]);
+    });
+}
+
 #[test]
 #[ignore = "quiet"]
 fn a_compaction_on_a_disk_that_hangs() {
