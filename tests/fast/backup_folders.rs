@@ -71,6 +71,7 @@ fn missing_old_and_damaged_backups_fail() {
     after("cp good kept/us-2020-01-01T000000Z.db", 1);
     after("mv kept/us-* .", 0);
     after("ln -s ../us-2020-01-01T000000Z.db kept", 1);
+    after("rm us-*", 1);
     after("rm kept/us-*; ln -s eu-2020-01-01T000000Z.db kept/first-2020-01-01.db", 0);
     assert!(after("cp good kept/eu-2999-01-01T000000Z.db", 1).contains("in the future"));
     after("mv kept/eu-2999* .", 0);
@@ -87,6 +88,11 @@ fn the_names_of_other_programs_tell_clusters_apart() {
         ["2020-12-01-prod.db", "2020-12-28-staging.db"],
         ["2020-12-01-prod-1.db", "2020-12-28-prod-2.db"],
         ["etcd-20201201T0300-10.0.1.5.db", "etcd-20201228T0300-10.0.2.5.db"],
+        ["etcd-20201201-1.db", "etcd-20201228-2.db"],
+        ["etcd-20201201-2379.db", "etcd-20201228-2479.db"],
+        ["etcd.20201201.10.0.1.5.snapshot.db", "etcd.20201228.10.0.2.5.snapshot.db"],
+        ["20201201-db0001.db", "20201228-db0002.db"],
+        ["20201201Tprod.db", "20201228Tstage.db"],
         ["etcd-2379-20201201.db", "etcd-2479-20201228.db"],
         ["10.0.11.12-2020-12-01.db", "10.0.11.11-2020-12-01.db"],
     ] {
@@ -95,6 +101,10 @@ fn the_names_of_other_programs_tell_clusters_apart() {
     for of_one in [
         ["2020.12.01.03.15-prod-1.db", "2020.12.02.04.16-prod-1.db"],
         ["2020-12-01_Tue_03-15-prod-031500.db", "2020-12-02_Wed_04-16-prod-041600.db"],
+        ["2020-12-01_prod_03-15-01.db", "2020-12-02_prod_03-15-02.db"],
+        ["x-2020-12-01T03:15:01.123Z.db", "x-2020-12-02T03:15:02.456Z.db"],
+        ["x-20201201031501.db", "x-20201202041602.db"],
+        ["x-2020120103.db", "x-2020120204.db"],
         ["etcd-Mon.db", "etcd-Sat.db"],
         ["x-26-12-2020.db", "x-28-12-2020.db"],
         ["cp1-1600000000.db", "cp1-1600086400.db"],

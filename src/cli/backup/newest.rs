@@ -31,11 +31,13 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
         return Ok(vec![BackupFile::new(path)]);
     }
     let mut paths = entries(path).map_err(|error| unreadable(path, &error))?;
-    // A link such as `latest.db` would count as a cluster of its own, besides that of its file.
+    // A link such as `latest.db` would count as a cluster of its own. A broken link stays, so that it fails.
     let folder = path.canonicalize().map_err(|error| unreadable(path, &error))?;
-    let is_here =
-        |link: &Path| link.canonicalize().is_ok_and(|file| file.parent() == Some(&folder));
-    paths.retain(|path| path.is_file() && !(path.is_symlink() && is_here(path)));
+    let is_listed = |file: PathBuf| file.parent() == Some(&folder) && parse_name(&file).is_some();
+    paths.retain(|path| match path.canonicalize() {
+        Ok(file) => file.is_file() && !(path.is_symlink() && is_listed(file)),
+        Err(_) => path.is_symlink(),
+    });
     paths.sort();
     let mut files: Vec<_> = paths.iter().map(|path| BackupFile::new(path)).collect();
     files.sort_by_key(|file| file.taken_at);
@@ -62,10 +64,15 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
     Ok(newest.into_values().collect())
 }
 
+fn parse_name(path: &Path) -> Option<ParsedName> {
+    ParsedName::parse(&path.file_name()?.to_string_lossy())
+}
+
 impl BackupFile {
     fn new(path: &Path) -> Self {
-        let name = ParsedName::parse(&path.file_name().unwrap_or_default().to_string_lossy());
-        let modified = path.metadata().ok().map(|file| file.mtime());
+        let name = parse_name(path);
+        let modified =
+            path.metadata().or_else(|_| path.symlink_metadata()).ok().map(|file| file.mtime());
         let taken_at = match name.as_ref().and_then(|name| name.time) {
             Some(NamedTime::Exact(time)) => Some(time),
             Some(NamedTime::Latest(time)) => modified.map(|modified| modified.min(time)),
@@ -91,6 +98,9 @@ impl BackupFile {
         }
         Err(Finding::error("E0498", format!("{file} is {} old", age(seconds)))
             .detail(format!("`--max-age` is {}", age(limit.0.as_secs())))
+            .details(self.cluster.iter().filter(|cluster| !cluster.name.is_empty()).map(
+                |cluster| format!("by its name, it belongs to the cluster {}", code(&cluster.name)),
+            ))
             .help("take a backup, and check the job that should have taken one")
             .help(
                 "if that cluster is gone, or has a new id, move its old backups to another folder",

@@ -1,7 +1,5 @@
 //! What the name of a backup tells, whichever program has written it: the cluster, and the time.
 
-use std::net::Ipv4Addr;
-
 use crate::base::amount::seconds;
 use crate::cli::backup::names::portable;
 
@@ -67,11 +65,11 @@ impl ParsedName {
             return Self::new(name, None, None);
         }
         let mut splits = stem.char_indices().map(|(index, _)| stem.split_at(index));
-        let dated = splits.find_map(|(start, rest)| Some((start, rest, end_of_day(rest)?)));
-        let (start, rest) = dated.map_or((stem, ""), |(start, rest, _)| (start, rest));
+        let dated = splits.find_map(|(start, rest)| Some((start, split_date(rest)?)));
+        let (start, rest) = dated.map_or((stem, ""), |(start, (_, rest))| (start, rest));
         let start = words(start).filter(|word| !is_weekday(word));
-        let name = start.chain(words_after_time(rest)).collect::<Vec<_>>().join("-");
-        Self::new(&name, None, dated.map(|(_, _, time)| NamedTime::Latest(time)))
+        let name = start.chain(lasting_words(rest)).collect::<Vec<_>>().join("-");
+        Self::new(&name, None, dated.map(|(_, (time, _))| NamedTime::Latest(time)))
     }
 
     fn new(name: &str, id: Option<&str>, time: Option<NamedTime>) -> Self {
@@ -79,8 +77,8 @@ impl ParsedName {
     }
 }
 
-/// If a text begins with a date, the time at which that day has ended in all time zones.
-fn end_of_day(text: &str) -> Option<i64> {
+/// If a text begins with a date, the time at which that day has ended in all time zones, and the rest of the text.
+fn split_date(text: &str) -> Option<(i64, &str)> {
     let shape = text.replace(|c: char| c.is_ascii_digit(), "0").replace(['_', '.'], "-");
     let digits = text.replace(['-', '_', '.'], "");
     let date = |year: usize, month: usize, day: usize| {
@@ -91,12 +89,17 @@ fn end_of_day(text: &str) -> Option<i64> {
     };
     if shape.starts_with("0000000000") && text.starts_with('1') {
         // Seconds since 1970.
-        text.get(..10)?.parse().ok()
-    } else if shape.starts_with("0000-00-00") || shape.starts_with("00000000") {
-        date(0, 4, 6)
-    } else if shape.starts_with("00-00-0000") && text.get(6..).and_then(end_of_day).is_none() {
+        text.get(..10)?
+            .parse()
+            .ok()
+            .zip(Some(text.trim_start_matches(|c: char| c.is_ascii_digit())))
+    } else if shape.starts_with("0000-00-00") {
+        date(0, 4, 6).zip(text.get(10..))
+    } else if shape.starts_with("00000000") {
+        date(0, 4, 6).zip(text.get(8..))
+    } else if shape.starts_with("00-00-0000") && text.get(6..).and_then(split_date).is_none() {
         // Either the day or the month comes first.
-        date(4, 2, 0).max(date(4, 0, 2))
+        date(4, 2, 0).max(date(4, 0, 2)).zip(text.get(10..))
     } else {
         None
     }
@@ -112,18 +115,46 @@ fn is_weekday(word: &str) -> bool {
     days.iter().any(|day| *day == word || day.get(..3) == Some(&word))
 }
 
-/// What is the same in each backup of a cluster, in a text that begins with a date. A doubtful number stays: two
-/// clusters that count as one would hide a dead job, while the opposite only fails the check.
-fn words_after_time(text: &str) -> impl Iterator<Item = &str> {
-    let is_address = |part: &&str| part.parse::<Ipv4Addr>().is_ok();
-    let is_time =
-        move |part: &&str| part.starts_with(|c: char| c.is_ascii_digit()) && !is_address(part);
-    let is_random = |word: &str| word.len() >= 6 && is_hex(word, word.len());
-    let parts = text.split(|c: char| !c.is_alphanumeric() && c != '.');
-    // Only an address keeps its dots.
-    let parts = parts
-        .flat_map(move |part| if is_address(&part) { vec![part] } else { words(part).collect() });
-    parts.filter(move |part| !is_weekday(part) && !is_random(part)).skip_while(is_time)
+/// What follows the date in a name, without times and random ids. A doubtful number stays: two clusters that count as
+/// one would hide a dead job, while the opposite only fails the check.
+fn lasting_words(after_date: &str) -> Vec<&str> {
+    let all = words(after_date.strip_prefix('T').unwrap_or(after_date));
+    let all = all.filter(|word| !is_weekday(word));
+    let all: Vec<_> = all
+        .map(|word| word.strip_suffix('Z').filter(|time| is_number(time)).unwrap_or(word))
+        .collect();
+    let (mut rest, mut lasting) = (all.as_slice(), Vec::new());
+    while let [word, ..] = rest {
+        let numbers: Vec<_> =
+            rest.iter().take_while(|word| is_number(word)).map(|it| it.len()).collect();
+        let follows_date = rest.len() == all.len();
+        let skipped = match numbers.as_slice() {
+            // A time with seconds and milliseconds, or with seconds.
+            [2, 2, 2, 3, ..] => 4,
+            [2, 2, 2, ..] => 3,
+            [6, 3, ..] => 2,
+            [digits, ..] if *digits >= 6 => 1,
+            // Elsewhere, these may be a port or the number of a host.
+            [2, 2, ..] if follows_date => 2,
+            [2] | [4, ..] if follows_date && is_time_of_day(word) => 1,
+            _ if word.len() >= 8 && is_hex(word, word.len()) => 1,
+            _ => {
+                lasting.push(*word);
+                1
+            }
+        };
+        rest = rest.get(skipped..).unwrap_or_default();
+    }
+    lasting
+}
+
+fn is_number(word: &str) -> bool {
+    !word.is_empty() && word.chars().all(|c| c.is_ascii_digit())
+}
+
+/// `03` or `0315`
+fn is_time_of_day(digits: &str) -> bool {
+    digits.split_at_checked(2).is_some_and(|(hour, minute)| hour < "24" && minute < "60")
 }
 
 /// Reads `20261128T041500Z`.
