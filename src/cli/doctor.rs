@@ -58,7 +58,10 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
 
     // A member may have failed in the window.
     let began = Instant::now();
-    let live = observe(&cluster).await?;
+    let live = observe(&cluster).await.map_err(|findings| {
+        let earlier = "the cluster still answered when the window began";
+        findings.into_iter().map(|finding| finding.detail(earlier)).collect::<Vec<_>>()
+    })?;
     let mut status = assess(&cluster, &live, began.elapsed(), named, false).await;
     status.add_problems_before_window(&before);
     // The member whose clock is furthest ahead is the first to reject a certificate.

@@ -17,7 +17,7 @@ use super::login::is_auth_error;
 use super::network::Port;
 use super::{Cluster, error_message, timeouts};
 use crate::base::url::{Scheme, Url};
-use crate::cluster::member::{Health, Role};
+use crate::cluster::member::Role;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::Values;
 use crate::evidence::examination::{ApplyState, Contact, Examination, ExaminedMember, Leases};
@@ -177,8 +177,8 @@ impl Cluster {
         .await;
         let Readings { pages, span, missed } = readings.unwrap_or_default();
         let is_prompt = pings.as_ref().is_some_and(|pings| pings.count() > u64::from(PINGS / 2));
-        // A healthy member's metrics are late only if the way from this machine is too slow for a large page.
-        let is_blocked = pages.is_empty() && missed > 0 && member.health != Health::Healthy;
+        // If the member has sent its status, its metrics are late because the link from this machine is slow.
+        let is_blocked = pages.is_empty() && missed > 0 && member.endpoint.is_none();
         let contact = if is_blocked && is_prompt { Contact::Blocked } else { contact };
         let (arguments, clock) = match http.filter(|_| !pages.is_empty()) {
             Some(http) => join(http.command_line(), http.clock()).await,

@@ -80,7 +80,7 @@ pub(crate) struct Tuning {
     /// The settings that all members should share, by their variables, as far as they are known.
     #[serde(default)]
     pub shared: BTreeMap<String, Text>,
-    /// Those of them that have no flag. Their defaults are assumed, although etcd's environment may set them.
+    /// Those of them that are neither a flag nor in `host.env`. Their defaults are assumed, although etcd's environment may set them.
     #[serde(default)]
     pub assumed: BTreeSet<String>,
 }

@@ -101,7 +101,7 @@ impl NamedUsage {
 
 /// The part of a key that may hold a password: from a `:` to the last `@`, or all that follows a secret's name.
 pub(crate) fn password_in(key: &[u8]) -> Option<Range<usize>> {
-    // Most keys are ruled out without a copy. `PASSWORD:`, `PASSWD:` and `PWD:` end alike.
+    // Most keys are ruled out without a copy. `PASSWORD:`, `PASSWD:` and `PWD:` all end in `D:`.
     let has_mark = key.iter().any(|byte| b"@%=\"' +".contains(byte));
     if !has_mark && !key.windows(2).any(|pair| pair.eq_ignore_ascii_case(b"D:")) {
         return None;

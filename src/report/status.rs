@@ -95,12 +95,18 @@ impl Status {
         self.warnings.extend(self.certificates.warnings(&then));
     }
 
-    /// Adds what was wrong before the window of `doctor`, and no longer is. A member that keeps crashing is up at times.
+    /// Adds what was wrong only before the window of `doctor`: a member that keeps crashing is up at times. The helps
+    /// of those findings no longer apply.
     pub(crate) fn add_problems_before_window(&mut self, before: &Observation) {
-        let mut earlier = problems(before);
-        earlier.retain(|then| self.findings.iter().all(|now| now.code != then.code));
-        let when = "this was seen before the window, and not after it";
-        self.findings.extend(earlier.into_iter().map(|problem| problem.detail(when)));
+        let mut past = problems(before);
+        past.retain(|then| self.findings.iter().all(|now| now.message != then.message));
+        if past.is_empty() {
+            return;
+        }
+        let finding = Finding::error("W0731", "the cluster's health has changed during the window")
+            .details(past.iter().map(|then| format!("before it: {}", then.message.as_str())))
+            .help("see in etcd's log whether a member keeps crashing, and run this command again");
+        self.findings.push(finding);
     }
 
     /// Adds what was seen on the members' hosts.

@@ -150,18 +150,22 @@ async fn a_disk_that_hangs() {
 
 #[test]
 #[ignore = "quiet"]
-fn a_member_that_dies_in_the_window() {
-    let servers = start(&Program::all().pop().unwrap(), &COMPACTS);
+fn a_member_that_dies_or_returns_in_the_window() {
+    let mut servers = start(&Program::all().pop().unwrap(), &COMPACTS);
     assert!(lead(&servers, 1));
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            sleep(Duration::from_secs(3));
-            Command::new("kill").args(["-KILL", &servers.pid(3).to_string()]).status().unwrap();
-        });
-        let seen = doctor(&servers, "--no-keys --window 8s");
-        assert!(seen["members"][2]["speed"].is_object(), "m3 died before the window: {seen}");
-        assert_eq!(messages(&seen["findings"]), ["m3 is dead"]);
-    });
+    let mut problems_if = |event: fn(&mut Servers, usize)| {
+        let mut doctor = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+        doctor.args(["doctor", "--format=json", "--no-keys", "--window=15s", "--endpoints"]);
+        let doctor = doctor.arg(servers.client_url(1)).stdout(Stdio::piped()).spawn().unwrap();
+        sleep(Duration::from_secs(10));
+        event(&mut servers, 3);
+        let seen: Value =
+            serde_json::from_slice(&doctor.wait_with_output().unwrap().stdout).unwrap();
+        messages(&seen["findings"]).join("; ")
+    };
+    assert_eq!(problems_if(Servers::kill), "m3 is dead");
+    assert_eq!(problems_if(Servers::restart), "the cluster's health has changed during the window");
+    assert_eq!(messages(&doctor(&servers, "--no-keys")["findings"]), [""; 0]);
 }
 
 #[test]
