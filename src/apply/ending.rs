@@ -194,7 +194,7 @@ impl Outcome {
 }
 
 /// Ends an apply that needs no run, and returns its exit code. `task` is what a plan from a file was asked for.
-/// `has_expectation` is true with `--expect`.
+/// `expected` is the id of `--expect`.
 pub async fn end_without_run(
     plan: &Document,
     task: Option<&Task>,
@@ -212,7 +212,7 @@ pub async fn end_without_run(
         return Some(Exit::Refused);
     }
     if expected.is_some_and(|id| id != plan.scope().id()) {
-        say("This run has not made the expected change: either an earlier run has made it, or the file no longer asks for it.".into());
+        say("This run has not made the expected change: an earlier run may have made it, or the file may no longer ask for it.".into());
     }
     // A pipeline applies every merge, and must not make the nightly check forget what another apply has left undone.
     if expected.is_some() && plan.leaves_earlier_work() {

@@ -141,7 +141,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                     return Err(failed);
                 }
                 let message =
-                    format!("{}, probably because of the reboot", failed.message.as_str());
+                    format!("{}; the host may already be rebooting", failed.message.as_str());
                 return Err(Finding {
                     severity: Severity::NotYet,
                     message: message.into(),
