@@ -15,6 +15,7 @@ use crate::cluster::op::{Channel, Op};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::v2;
 use crate::gather::look::look_past_silence;
+use crate::gather::remains::client_urls_to_ask;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::progress::stale::disks::check_disks;
@@ -42,8 +43,8 @@ pub enum PlanAge {
 /// client gets them from the plan. It also asks the members that the file omits: they may have come back.
 pub fn client_for<E: Etcd>(plan: &Document, cluster: E) -> Result<E, Finding> {
     if plan.is_recovery() || plan.purpose() == Purpose::Destroy {
-        let listed = plan.base.members.iter().flat_map(|member| &member.client_urls);
-        let cluster = cluster.for_lost_cluster(&plan.base, &listed.cloned().collect())?;
+        let listed = client_urls_to_ask(&plan.base, &plan.topology).into_iter().collect();
+        let cluster = cluster.for_lost_cluster(&plan.base, &listed)?;
         cluster.continue_silence(plan.silence());
         return Ok(cluster);
     }

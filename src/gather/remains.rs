@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 
 use crate::backend::{Etcd, Hosts};
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
@@ -19,7 +20,7 @@ use crate::evidence::v2::{Inspection, V2KeysReport};
 use crate::gather::look::{START, look_until_settled, while_counting_traffic};
 use crate::plan::make::make;
 use crate::plan::request::{Request, Task};
-use crate::topology::Topology;
+use crate::topology::{MemberSpec, Topology};
 
 /// Adds what the disks and the members show to the `remains` that the operator has named. `by_hand` has the disks that
 /// the operator has inspected. `on_failures` gets a warning for each host that cannot be inspected: its member then
@@ -69,8 +70,8 @@ async fn add_members(
     let lost = lost_cluster(topology, &remains.survey);
     let on_disks = remains.survey.disks().flat_map(|disk| disk.lists.iter().flatten());
     let listed = on_disks.flat_map(|member| &member.client_urls);
-    let listed = listed.chain(lost.members.iter().flat_map(|member| &member.client_urls));
-    let cluster = cluster.for_lost_cluster(&lost, &listed.cloned().collect())?;
+    let listed = listed.cloned().chain(client_urls_to_ask(&lost, topology));
+    let cluster = cluster.for_lost_cluster(&lost, &listed.collect())?;
     // If no disk has a member list, the plan explains how to inspect the disks.
     let is_unknown = lost.members.is_empty();
     let is_silence = |why: &Finding| {
@@ -92,6 +93,21 @@ async fn add_members(
         if remains.survey.backup.is_some() { revision(&cluster, &live).await } else { None };
     remains.survey.live = Some(live);
     Ok(revision)
+}
+
+/// Where the members of a lost cluster may still answer. The backups of some releases, such as 3.5.16, have no client
+/// URLs. Such a voter is asked on its host, at the client port of an entry that has the same peer port.
+pub(crate) fn client_urls_to_ask(lost: &Observation, topology: &Topology) -> Vec<Url> {
+    let guess = |peer: &Url| {
+        let has_port = |entry: &&MemberSpec| {
+            entry.peer_urls.iter().any(|own| own.on_host(peer.host()) == *peer)
+        };
+        let mut clients = topology.members.iter().find(has_port)?.client_urls.iter();
+        Some(clients.find(|url| !url.is_socket())?.on_host(peer.host()))
+    };
+    let unknown = lost.voters().filter(|voter| voter.client_urls.is_empty());
+    let guesses = unknown.filter_map(|voter| guess(voter.peer_urls.first()?));
+    lost.members.iter().flat_map(|member| &member.client_urls).cloned().chain(guesses).collect()
 }
 
 /// Whether so many hosts are off or have no process that it is pointless to wait for members that are starting.

@@ -118,45 +118,49 @@ fn a_member_whose_etcd_does_not_start_is_left_out() {
 
 #[test]
 fn members_that_only_a_backup_lists_are_asked() {
-    let servers = Servers::start(&Program::all()[0], 1, None, &[]);
-    let stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
-    stage.write("m2");
-    let saved = stage.run("backup -q -f test.yaml .", 0);
-    // Now nothing in the file leads to m1.
-    let file = stage.folder.path().join("test.yaml");
-    fs::write(&file, fs::read_to_string(&file).unwrap().replace("connect:", "#")).unwrap();
-    let recover = format!("recover -f test.yaml -o plan.json --backup {saved}");
-    for lost in ["", "--lost m1"] {
-        let told = stage.run(&format!("{recover} {lost}"), 3);
-        assert!(told.contains("`m1` serves") && told.contains("--foreign-backup"), "{told}");
-        assert!(!told.contains("unreachable"), "{told}");
+    for program in Program::all() {
+        let servers = Servers::start(&program, 1, None, &[]);
+        let stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
+        stage.write("m2");
+        let saved = stage.run("backup -q -f test.yaml .", 0);
+        // Now nothing in the file leads to m1.
+        let file = stage.folder.path().join("test.yaml");
+        fs::write(&file, fs::read_to_string(&file).unwrap().replace("connect:", "#")).unwrap();
+        let recover = format!("recover -f test.yaml -o plan.json --backup {saved}");
+        for lost in ["", "--lost m1"] {
+            let told = stage.run(&format!("{recover} {lost}"), 3);
+            assert!(told.contains("`m1` serves") && told.contains("--foreign-backup"), "{told}");
+            assert!(!told.contains("unreachable"), "{told}");
+        }
+        let told = stage.run(&format!("{recover} --foreign-backup --etcdutl /bin/false"), 3);
+        assert!(told.contains("E0477"), "{told}");
+        stage.run(&format!("{recover} --foreign-backup"), 0);
+        stage.run("apply plan.json --yes", 0);
+        stage.run("status -f test.yaml", 0);
     }
-    let told = stage.run(&format!("{recover} --foreign-backup --etcdutl /bin/false"), 3);
-    assert!(told.contains("E0477"), "{told}");
-    stage.run(&format!("{recover} --foreign-backup"), 0);
-    stage.run("apply plan.json --yes", 0);
-    stage.run("status -f test.yaml", 0);
 }
 
 /// Only the backup knows the old member, so nothing else would lead `apply` to it.
 #[test]
 fn a_lost_member_that_comes_back_stops_a_saved_restore() {
-    let servers = Servers::start(&Program::all()[0], 1, None, &[]);
-    let mut stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
-    stage.write("m2");
-    let saved = stage.run("backup -q -f test.yaml .", 0);
-    let file = stage.folder.path().join("test.yaml");
-    fs::write(&file, fs::read_to_string(&file).unwrap().replace("connect:", "#")).unwrap();
-    stage.servers.kill(1);
-    let recover = format!("recover -f test.yaml -o plan.json --backup {saved}");
-    let told = stage.run(&recover, 3);
-    assert!(told.contains("E0495") && told.contains("`--lost m1`"), "{told}");
-    stage.run(&format!("{recover} --lost m1"), 0);
-    stage.servers.restart_until_ready(1);
-    let told = stage.run("apply plan.json --yes --confirm-lost m1", 4);
-    assert!(told.contains("it has `m1`") && told.contains("Nothing was changed"), "{told}");
-    stage.servers.kill(1);
-    stage.run("apply plan.json --yes --confirm-lost m1", 0);
+    for program in Program::all() {
+        let servers = Servers::start(&program, 1, None, &[]);
+        let mut stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
+        stage.write("m2");
+        let saved = stage.run("backup -q -f test.yaml .", 0);
+        let file = stage.folder.path().join("test.yaml");
+        fs::write(&file, fs::read_to_string(&file).unwrap().replace("connect:", "#")).unwrap();
+        stage.servers.kill(1);
+        let recover = format!("recover -f test.yaml -o plan.json --backup {saved}");
+        let told = stage.run(&recover, 3);
+        assert!(told.contains("E0495") && told.contains("`--lost m1`"), "{told}");
+        stage.run(&format!("{recover} --lost m1"), 0);
+        stage.servers.restart_until_ready(1);
+        let told = stage.run("apply plan.json --yes --confirm-lost m1", 4);
+        assert!(told.contains("it has `m1`") && told.contains("Nothing was changed"), "{told}");
+        stage.servers.kill(1);
+        stage.run("apply plan.json --yes --confirm-lost m1", 0);
+    }
 }
 
 /// The data of a removed member lists the members of its cluster, whatever the backup says.
