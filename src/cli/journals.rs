@@ -33,7 +33,7 @@ pub(super) fn find(id: &str) -> Result<PathBuf, Finding> {
             "E0449",
             format!("`{id}` is neither a file nor the id of a plan that you have applied on this machine"),
         )
-        .detail("a run's journal stays with the user and the machine that ran it, in `~/.local/state/etcdplan`"),
+        .detail("a run's journal stays with the user and the machine that ran it"),
         _ => Finding::error("E0449", format!("the ids of several plans begin with `{id}`"))
             .details(found.iter().map(|path| path.display())),
     };
