@@ -1,5 +1,6 @@
 //! Every file that a release wrote still opens. The files are in `tests/released`, and never change.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -60,7 +61,7 @@ fn unfinished_applies_are_continued() {
         ("move", "move.yaml"),
     ];
     let of = |release| requests.map(|request| (release, request));
-    for (release, (name, request)) in [of("eb94a4a"), of("08b7438")].concat() {
+    for (release, (name, request)) in [of("eb94a4a"), of("08b7438"), of("6e237da")].concat() {
         let release = Path::new("tests/released").join(release);
         let file = |folder| release.join(format!("{folder}/unfinished-{name}.json"));
         let command =
@@ -91,6 +92,90 @@ fn what_08b7438_left_of_a_downgrade_and_of_its_hooks_is_finished() {
     let downgrade = plan("to-3.5", "unfinished-downgrade");
     assert_eq!(downgrade.matches("with etcd 3.5.30").count(), 2, "{downgrade}");
     assert!(plan("hooks", "out-of-service").contains("[W0424]"));
+}
+
+/// The first release with change ids, reboots, `extends` and the record of settings.
+const WITH_CHANGE_IDS: &str = "tests/released/6e237da";
+
+/// Its plans that change or remove a recorded value, other than a secret's.
+const CHANGE_A_RECORDED_VALUE: [&str; 2] = ["settings-changed", "settings-removed"];
+
+fn saved_plan(name: &str) -> Value {
+    json(format!("{WITH_CHANGE_IDS}/plans/{name}.json"))
+}
+
+/// The arguments with which each plan was made from a recording, by the plan's name.
+fn requests() -> BTreeMap<String, String> {
+    let text = fs::read_to_string(format!("{WITH_CHANGE_IDS}/requests.txt")).unwrap();
+    let lines = text.lines().map(|line| line.split_once(": ").unwrap());
+    lines.map(|(name, arguments)| (name.to_owned(), arguments.to_owned())).collect()
+}
+
+fn plan_today(arguments: &str) -> Value {
+    let line = format!("etcdplan plan --format json {arguments} 2>/dev/null");
+    let told = sessions::run(Path::new(WITH_CHANGE_IDS), &line);
+    serde_json::from_str(told.rsplit_once("exit code ").unwrap().0).expect(&told)
+}
+
+/// An open pull request holds the id of its review.
+#[test]
+fn change_ids_stay() {
+    for (name, arguments) in requests() {
+        if !CHANGE_A_RECORDED_VALUE.contains(&name.as_str()) {
+            assert_eq!(plan_today(&arguments)["changeID"], saved_plan(&name)["changeID"], "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_change_of_a_recorded_value_is_planned_as_it_was() {
+    for name in CHANGE_A_RECORDED_VALUE {
+        let (today, saved) = (plan_today(&requests()[name]), saved_plan(name));
+        assert_eq!(today["requires"], saved["requires"], "{name}");
+        assert_eq!(today["changeID"], saved["changeID"], "{name}");
+    }
+}
+
+/// Such a plan is intact only if its id can be computed again. This also covers the plans that need a live cluster.
+#[test]
+fn a_plan_that_has_lost_its_change_id_is_intact() {
+    let copy = tempfile::NamedTempFile::new().unwrap();
+    for file in samples("plans").iter().filter(|file| file.starts_with(WITH_CHANGE_IDS)) {
+        let mut plan = json(file);
+        let id = plan.as_object_mut().unwrap().remove("changeID");
+        assert_eq!(plan["applyable"], id.is_some(), "{file:?}");
+        fs::write(&copy, plan.to_string()).unwrap();
+        println!("{}", file.display());
+        output("show", copy.path(), &[0]);
+    }
+}
+
+#[test]
+fn shared_files_are_merged_as_they_were() {
+    let (today, saved) = (plan_today(&requests()["extends"]), saved_plan("extends"));
+    assert_eq!(today["topology"], saved["topology"]);
+    let inherited = serde_json::json!({ "ETCD_LOG_LEVEL": "warn", "ETCD_MAX_WALS": "7" });
+    assert_eq!(today["topology"]["members"][0]["host"]["env"], inherited);
+}
+
+#[test]
+fn unfinished_reboots_and_changes_of_settings_are_continued() {
+    let restarted = |plan: &Value| -> Vec<_> {
+        let steps = plan["steps"].as_array().unwrap().iter();
+        steps.filter(|step| step["kind"] == "restart").map(|step| step["member"].clone()).collect()
+    };
+    // Each run has finished one member. The restart during which a run was killed is repeated.
+    for (begun, recording, request) in [
+        ("unfinished-reboot", "unfinished-reboot", "reboot.yaml --reboot all"),
+        ("settings-changed", "unfinished-settings", "settings-changed.yaml"),
+        ("settings-changed", "killed-settings", "settings-changed.yaml"),
+    ] {
+        let rest =
+            plan_today(&format!("--live recordings/{recording}.json -f topologies/{request}"));
+        let begun = saved_plan(begun);
+        assert_eq!(restarted(&rest), restarted(&begun)[1..], "{recording}");
+        assert_eq!(rest["requires"]["reboot"].is_null(), begun["requires"]["reboot"].is_null());
+    }
 }
 
 #[test]

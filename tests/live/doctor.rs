@@ -129,12 +129,15 @@ fn fields(value: &Value, path: &str) -> BTreeSet<String> {
 #[tokio::test]
 #[ignore = "long"]
 async fn every_released_field_is_there() {
-    let released = serde_json::from_str(include_str!("../released/08b7438/doctor.json")).unwrap();
     let servers = Servers::start(&Program::all().pop().unwrap(), 3, None, &[]);
     fill(&mut connect(&servers.client_url(1)).await.unwrap()).await;
     // etcd records the round trips to its peers every 30 s.
     let today = fields(&doctor(&servers, "--window 35s"), "");
-    assert_eq!(&fields(&released, "") - &today, BTreeSet::new());
+    for release in ["08b7438", "6e237da"] {
+        let file = fs::read(format!("tests/released/{release}/doctor.json")).unwrap();
+        let released = serde_json::from_slice(&file).unwrap();
+        assert_eq!(&fields(&released, "") - &today, BTreeSet::new());
+    }
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Plans, keys and topology files of earlier releases, on a real cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;
@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use support::Program;
 
 use crate::commands::Desk;
@@ -38,6 +38,7 @@ fn frozen_plans_are_applied() {
         ("f22ab59", "replace"),
         ("eb94a4a", "failed-join"),
         ("08b7438", "backup"),
+        ("6e237da", "extends"),
     ] {
         let desk = sandbox("127.0.50.11");
         let folder = desk.folder.path();
@@ -112,6 +113,35 @@ fn frozen_keys_are_read() {
     fs::write(&file, fs::read_to_string(&file).unwrap() + "hooks: { afterStart: ['true'] }\n")
         .unwrap();
     assert!(plan().contains("[W0424]"));
+}
+
+#[test]
+#[ignore = "long"]
+fn frozen_records_of_settings_reboots_and_change_ids_are_read() {
+    let _address = SAMPLE_ADDRESS.lock().unwrap_or_else(PoisonError::into_inner);
+    let desk = sandbox("127.0.50.11");
+    let release = fs::canonicalize("tests/released/6e237da").unwrap();
+    let file = release.join("topologies/settings-changed.yaml");
+    fs::copy(file, desk.folder.path().join("next.yaml")).unwrap();
+    for (name, part) in [
+        ("settings", "/settings"),
+        ("killed-settings", "/settings"),
+        ("unfinished-settings", "/intent/scopes"),
+        ("unfinished-reboot", "/intent/reboots"),
+    ] {
+        let sample = |folder: &str| -> Value {
+            let file = release.join(format!("{folder}/{name}.json"));
+            serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
+        };
+        let key = "etcdplan/last-apply";
+        let mut record: Value =
+            serde_json::from_str(sample("keys")[key].as_str().unwrap()).unwrap();
+        // A record from beyond the end of this cluster's log would be void.
+        record["raftIndex"] = 1.into();
+        etcdctl(&desk, "127.0.50.11:2379", &["put", key, &record.to_string()]);
+        let seen: Value = serde_json::from_str(&desk.run("observe -f next.yaml -q", 0)).unwrap();
+        assert_eq!(seen.pointer(part), Some(sample("recordings").pointer(part).unwrap()), "{name}");
+    }
 }
 
 #[test]
@@ -238,6 +268,57 @@ fn what_a_release_since_format_3_began_is_finished() {
         let rest = finish(&format!("apply -f sandbox/next.yaml --yes{request}"));
         assert!(rest.contains("[W0421]") && !rest.contains("finished: 0 of"), "{rest}");
     }
+}
+
+#[test]
+#[ignore = "change-id"]
+fn what_a_release_began_continues_under_its_change_id() {
+    let desk = sandbox("127.0.49.11");
+    let path = |name: &str| desk.folder.path().join("sandbox").join(name);
+    let write_quota = |gibibytes: u64| {
+        let mut file: Value =
+            serde_yaml::from_slice(&fs::read(path("topology.yaml")).unwrap()).unwrap();
+        let program = json!([fs::canonicalize("tests/released/new-process").unwrap(), desk.etcd]);
+        file["driver"] =
+            json!({ "kind": "exec", "exec": { "restart": program, "reboot": program } });
+        file["policy"]["syncSettings"] = true.into();
+        file["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = (gibibytes << 30).to_string().into();
+        fs::write(path("next.yaml"), serde_yaml::to_string(&file).unwrap()).unwrap();
+    };
+    // The release plans, and performs the first step. Returns the command that continues.
+    let begin = |request: &str| {
+        let request = format!("-f sandbox/next.yaml{request}");
+        let plan = succeed(&mut released(&desk, &format!("plan {request} --format json")));
+        let plan: Value = serde_json::from_str(&plan).unwrap();
+        let apply =
+            format!("apply {request} --yes --expect {}", plan["changeID"].as_str().unwrap());
+        succeed(&mut released(&desk, &format!("{apply} --until 1")));
+        apply
+    };
+    let processes = || {
+        let files = (0..3).map(|n| path(&format!("members/infra{n}/127.0.49.1{}/etcd.pid", n + 1)));
+        files.map(|file| fs::read_to_string(file).unwrap()).collect::<BTreeSet<_>>()
+    };
+    // Returns how many members were restarted.
+    let finish = |apply: &str| {
+        let before = processes();
+        desk.run(&format!("{apply} --lock-timeout 2m"), 0);
+        assert!(!desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0).contains("[W042"));
+        processes().difference(&before).count()
+    };
+
+    // The first record, a change of a recorded value, and reboots.
+    for (quota, request) in [(2, ""), (4, ""), (4, " --reboot all")] {
+        write_quota(quota);
+        assert_eq!(finish(&begin(request)), 2, "{quota} GiB{request}");
+    }
+
+    // The release is killed during its second restart.
+    write_quota(8);
+    let apply = begin("");
+    fs::write(path("kill-apply"), "").unwrap();
+    assert_eq!(released(&desk, &apply).output().unwrap().status.code(), None);
+    assert!(finish(&apply) < 3);
 }
 
 /// Runs a command that must succeed, and returns its standard output.
