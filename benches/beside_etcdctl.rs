@@ -1,4 +1,5 @@
 //! Compares etcdplan with etcdctl: how long each task takes, and how long it blocks client writes.
+//! etcdctl is used in a plain and in a careful way. `docs/benchmarks.md` shows the commands of both.
 //!
 //! ```sh
 //! cargo bench                                  # all tasks
@@ -16,7 +17,6 @@
 )]
 
 #[path = "../tests/live/writers.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
 mod writers;
 
 use std::env;
@@ -26,7 +26,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use support::Program;
 use tempfile::TempDir;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, sleep_until};
 use writers::{Writers, connect};
 
 /// Member addresses end in 10, 11, and so on.
@@ -34,6 +34,9 @@ const NETWORK: &str = "127.24.0";
 
 /// After a snapshot, etcd keeps only the last 5000 entries of its log. A new member then gets a snapshot.
 const SNAPSHOT_COUNT: usize = 5000;
+
+/// etcd refuses new members until its voters have been connected for 5 s. That first wait is not measured.
+const SETTLING: Duration = Duration::from_secs(6);
 
 /// A common operation on a cluster.
 struct Task {
@@ -44,8 +47,14 @@ struct Task {
     wanted: &'static str,
     /// A setup script, which is not timed.
     before: &'static str,
+    rounds: usize,
+    /// Whether one cluster can serve all rounds.
+    only_reads: bool,
     etcdplan: &'static str,
-    etcdctl: &'static str,
+    /// The fewest commands of etcdctl that do the job.
+    plain: &'static str,
+    /// What a skilled operator's script does with etcdctl.
+    careful: &'static str,
 }
 
 const CHANGE: Task = Task {
@@ -53,28 +62,44 @@ const CHANGE: Task = Task {
     members: "3",
     wanted: "0 1 2",
     before: "",
+    // A join takes either 1 s or 8 s, so the median of a few rounds is a matter of luck.
+    rounds: 7,
+    only_reads: false,
     etcdplan: "$ETCDPLAN apply -f wanted.yaml --yes",
-    etcdctl: "",
+    plain: "",
+    careful: "",
 };
 
 const TASKS: [Task; 6] = [
     Task {
         name: "plan of 3 members",
+        only_reads: true,
         etcdplan: "$ETCDPLAN plan -f wanted.yaml",
-        etcdctl: "ctl 0 endpoint status --cluster -w json",
+        plain: "ctl 0 endpoint status --cluster -w json",
+        careful: "ctl 0 endpoint status --cluster -w json & status=$!
+            ctl 0 endpoint health --cluster & health=$!
+            ctl 0 member list; wait $status; wait $health",
         ..CHANGE
     },
-    Task { name: "grow from 1 member to 3", members: "1", etcdctl: "add 1; add 2", ..CHANGE },
+    Task {
+        name: "grow from 1 member to 3",
+        members: "1",
+        plain: "add 1; ready 1; add 2; ready 2",
+        careful: "join 1; join 2; ready 1 2",
+        ..CHANGE
+    },
     Task {
         name: "grow from 3 members to 5",
         wanted: "0 1 2 3 4",
-        etcdctl: "add 3; add 4",
+        plain: "add 3; ready 3; add 4; ready 4",
+        careful: "join 3; join 4; ready 3 4",
         ..CHANGE
     },
     Task {
         name: "replace the leader",
         wanted: "1 2 3",
-        etcdctl: "ctl 1 member remove $(id 0); via=1; add 3",
+        plain: "ctl 1 member remove $(id 0); via=1; add 3; ready 3",
+        careful: "join 3; ctl 0 move-leader $(id 1); ready 3; ctl 1 member remove $(id 0)",
         ..CHANGE
     },
     Task {
@@ -82,47 +107,71 @@ const TASKS: [Task; 6] = [
         etcdplan: "lose 1; lose 2
             $ETCDPLAN recover -f wanted.yaml --lost infra1 --lost infra2 -o plan.json
             $ETCDPLAN apply plan.json --yes --confirm-lost infra1 --confirm-lost infra2",
-        etcdctl: "lose 1; lose 2; ctl 0 snapshot save saved.db; lose 0
-            restore 0; restore 1; restore 2; start 0; start 1; start 2; ready 0",
+        plain: "lose 1; lose 2; ctl 0 snapshot save saved.db; lose 0
+            restore 0; restore 1; restore 2; start 0; start 1; start 2; ready 0 1 2",
+        careful: "lose 1; lose 2; ctl 0 snapshot save saved.db; stop 0
+            start 0 --force-new-cluster; ready 0; join 1; join 2; ready 1 2",
         ..CHANGE
     },
     Task {
         name: "back up 500 MiB",
         before: "head -c 1048576 /dev/urandom >value
             for n in $(seq 500); do ctl 0 put $n <value; done",
+        rounds: 3,
+        only_reads: true,
         etcdplan: "$ETCDPLAN backup -f wanted.yaml saved",
-        etcdctl: "ctl 0 snapshot save saved.db",
+        plain: "ctl 0 snapshot save saved.db",
+        careful: "ctl 1 snapshot save saved.db; $ETCD/etcdutl snapshot status saved.db",
         ..CHANGE
     },
 ];
 
-/// The manual procedures from etcd's documentation, with no pause between commands.
+/// The steps of the manual procedures. None of them waits longer than etcd makes it wait.
 const SHELL: &str = r#"
 set -eu
 via=0
 url() { echo "http://$NETWORK.1$1:$2"; }
 ctl() { # MEMBER COMMAND...: until it succeeds
-  endpoint=$(url "$1" 2379)
+  endpoint=$(url "$1" 2379) tries=0
   shift
-  until "$ETCD/etcdctl" --endpoints "$endpoint" "$@"; do :; done
+  until "$ETCD/etcdctl" --endpoints "$endpoint" "$@"; do
+    [ $((tries += 1)) -lt 500 ] || exit 1
+    # Without a pause, the retries would take a core from the members.
+    sleep 0.05
+  done
 }
-id() { ctl "$via" member list | grep " infra$1," | cut -d , -f 1; }
+id() { ctl "$via" member list | grep -F "$(url "$1" 2380)" | cut -d , -f 1; }
 place() { mkdir -p "members/infra$1/$NETWORK.1$1" && cd "members/infra$1/$NETWORK.1$1"; }
-start() {
+runs() { [ -e "/proc/$(cat "members/infra$1/$NETWORK.1$1/etcd.pid")/cwd" ]; }
+start() { # MEMBER FLAG...
   (
     place "$1"
     export ETCD_NAME="infra$1" ETCD_DATA_DIR=data ETCD_LISTEN_PEER_URLS=$(url "$1" 2380)
     export ETCD_LISTEN_CLIENT_URLS=$(url "$1" 2379) ETCD_ADVERTISE_CLIENT_URLS=$(url "$1" 2379)
-    "$ETCD/etcd" >>etcd.log 2>&1 &
+    shift
+    "$ETCD/etcd" "$@" >>etcd.log 2>&1 &
     echo $! >etcd.pid
   )
 }
-ready() { ctl "$1" endpoint health; }
-add() {
-  settings=$(ctl "$via" member add "infra$1" --peer-urls "$(url "$1" 2380)" | grep ^ETCD_ | tr -d '"')
-  export $settings
+# With a longer timeout, gRPC would pause for a second after a refused connection.
+ready() { for member; do ctl "$member" endpoint health --command-timeout 300ms; done; }
+add() { # MEMBER [--learner]
+  settings=$(ctl "$via" member add "infra$1" --peer-urls "$(url "$1" 2380)" ${2:-} | grep ^ETCD_)
+  export $(echo "$settings" | tr -d '"')
   start "$1"
-  ready "$1"
+  # etcd exits if the peer that it asks does not know it yet. A supervisor would start it again.
+  for _ in $(seq 1000); do
+    [ ! -e "members/infra$1/$NETWORK.1$1/data/member/wal" ] || return 0
+    runs "$1" || start "$1"
+    sleep 0.02
+  done
+  exit 1
+}
+# etcd accepts the promotion once the learner is in sync, which may be 7 s before it serves clients.
+join() { add "$1" --learner; ctl "$via" member promote $(id "$1"); }
+stop() {
+  kill -KILL $(cat "members/infra$1/$NETWORK.1$1/etcd.pid")
+  while runs "$1"; do sleep 0.01; done
 }
 lose() {
   kill -KILL $(cut -d ' ' -f 1 "members/infra$1/$NETWORK.1$1/etcd.pid")
@@ -154,14 +203,21 @@ for n in $(seq 0 $((MEMBERS - 1))); do
   # Only the leader accepts this call.
   "$ETCD/etcdctl" --endpoints "$(url "$n" 2379)" move-leader "$leader" || true
 done
-# etcd refuses new members until its voters have been connected for 5 s. That wait is not measured.
-sleep 6
 "#;
+
+/// One way to do a task, with the figures of its rounds.
+struct Way<'a> {
+    name: &'a str,
+    etcdplan: &'a str,
+    script: &'a str,
+    times: Vec<Duration>,
+    /// The longest time between two writes.
+    gaps: Vec<Duration>,
+}
 
 /// A cluster that is killed on drop.
 struct Cluster<'a> {
     task: &'a Task,
-    etcdplan: &'a str,
     etcd: &'a Program,
     folder: TempDir,
 }
@@ -169,55 +225,75 @@ struct Cluster<'a> {
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let word = env::args().skip(1).find(|it| !it.starts_with('-')).unwrap_or_default();
-    let rounds = env::var("ROUNDS").map_or(3, |text| text.parse().unwrap());
+    let rounds = env::var("ROUNDS").ok().map(|text| text.parse().unwrap());
     let programs = env::var("ETCDPLAN_BENCH").unwrap_or(env!("CARGO_BIN_EXE_etcdplan").to_owned());
     let programs: Vec<_> = programs.split(':').collect();
     let etcd = Program::all().pop().unwrap();
-    println!("etcd {}, median (least to most) of {rounds}: how long it takes,", etcd.version);
-    println!("and the longest time between two writes");
+    println!("etcd {}, median (least to most): how long it takes,", etcd.version);
+    println!("the longest time between two writes, and how long each round took");
     for task in TASKS.iter().filter(|task| task.name.contains(&word)) {
-        let ours = programs.iter().map(|program| (*program, *program, task.etcdplan));
-        let ways: Vec<_> = ours.chain([("etcdctl", programs[0], task.etcdctl)]).collect();
-        let mut figures = vec![(Vec::new(), Vec::new()); ways.len()];
-        for _ in 0..rounds {
-            for ((_, etcdplan, script), (times, gaps)) in ways.iter().zip(&mut figures) {
-                let (time, gap) = Cluster::start(task, etcdplan, &etcd).measure(script).await;
-                times.push(time);
-                gaps.push(gap);
+        let ours = programs.iter().map(|program| Way::new(program, program, task.etcdplan));
+        let mut ways: Vec<_> = ours.collect();
+        ways.push(Way::new("plain etcdctl", programs[0], task.plain));
+        ways.push(Way::new("careful etcdctl", programs[0], task.careful));
+        let mut reusable = None;
+        for _ in 0..rounds.unwrap_or(task.rounds) {
+            for way in &mut ways {
+                let cluster = match reusable.take() {
+                    Some(cluster) => cluster,
+                    None => Cluster::start(task, way.etcdplan, &etcd).await,
+                };
+                cluster.measure(way).await;
+                reusable = task.only_reads.then_some(cluster);
             }
         }
         println!("\n{}", task.name);
-        for ((name, ..), (times, gaps)) in ways.iter().zip(figures) {
-            println!("  {}  {}  {name}", spread(times), spread(gaps));
+        for Way { name, times, gaps, .. } in ways {
+            let each = format!("{times:.1?}");
+            println!("  {}  {}  {name}  {each}", spread(times), spread(gaps));
         }
     }
 }
 
+impl<'a> Way<'a> {
+    fn new(name: &'a str, etcdplan: &'a str, script: &'a str) -> Self {
+        Self { name, etcdplan, script, times: Vec::new(), gaps: Vec::new() }
+    }
+}
+
 impl<'a> Cluster<'a> {
-    fn start(task: &'a Task, etcdplan: &'a str, etcd: &'a Program) -> Self {
-        let cluster = Self { task, etcdplan, etcd, folder: TempDir::new().unwrap() };
-        cluster.run(".", &format!("{SET_UP}\n{}", task.before));
+    async fn start(task: &'a Task, etcdplan: &str, etcd: &'a Program) -> Self {
+        let cluster = Self { task, etcd, folder: TempDir::new().unwrap() };
+        cluster.run(etcdplan, ".", &format!("{SET_UP}\n{}", task.before));
+        let settled = Instant::now() + SETTLING;
+        compact_log(&client_url(0)).await;
+        if task.members != "1" {
+            sleep_until(settled).await;
+        }
         cluster
     }
 
-    /// Runs a script while clients write. Returns its duration and the longest gap between writes.
-    async fn measure(self, script: &str) -> (Duration, Duration) {
-        let urls: Vec<_> = (0..5).map(|n| format!("http://{NETWORK}.1{n}:2379")).collect();
-        compact_log(&urls[0]).await;
+    /// Runs a way's script while clients write, and adds the round to its figures.
+    async fn measure(&self, way: &mut Way<'_>) {
+        self.run(way.etcdplan, "sandbox", "rm -rf saved saved.db");
+        let urls: Vec<_> = (0..5).map(client_url).collect();
         let writers = Writers::start(&urls);
+        next_write(&writers).await;
         let began = Instant::now();
-        self.run("sandbox", script);
-        let time = began.elapsed();
+        self.run(way.etcdplan, "sandbox", way.script);
+        way.times.push(began.elapsed());
+        // A pause that outlasts the script counts too.
+        next_write(&writers).await;
         // infra2 is in every cluster at the end.
-        (time, writers.verify(&urls[2]).await.1)
+        way.gaps.push(writers.verify(&urls[2]).await.1);
     }
 
-    fn run(&self, folder: &str, script: &str) {
+    fn run(&self, etcdplan: &str, folder: &str, script: &str) {
         let mut shell = Command::new("sh");
         shell
             .args(["-c", &format!("{SHELL}\n{script}")])
             .current_dir(self.folder.path().join(folder));
-        shell.env("ETCDPLAN", self.etcdplan).env("ETCD", self.etcd.path(""));
+        shell.env("ETCDPLAN", etcdplan).env("ETCD", self.etcd.path(""));
         shell.env("NETWORK", NETWORK).env("ETCDCTL_API", "3");
         shell.env("MEMBERS", self.task.members).env("WANTED", self.task.wanted);
         shell.env("ETCD_SNAPSHOT_COUNT", SNAPSHOT_COUNT.to_string());
@@ -232,6 +308,19 @@ impl Drop for Cluster<'_> {
         let mut down = Command::new("sh");
         down.args(["-c", "cut -d ' ' -f 1 members/*/*/etcd.pid | xargs kill -KILL"]);
         let _ = down.current_dir(self.folder.path().join("sandbox")).output();
+    }
+}
+
+fn client_url(member: usize) -> String {
+    format!("http://{NETWORK}.1{member}:2379")
+}
+
+/// Waits until another write is acknowledged.
+async fn next_write(writers: &Writers) {
+    let began = Instant::now();
+    while writers.last_write() <= began {
+        assert!(began.elapsed() < Duration::from_secs(30), "the cluster accepts no writes");
+        sleep(Duration::from_millis(5)).await;
     }
 }
 
