@@ -31,8 +31,10 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add clippy rustfmt
           apt-get update
-      - name: Warn of the tests that need micromamba
-        run: |
-          command -v micromamba ||
-            echo "::warning::The image lacks micromamba, so this run skips tests/forge and the trials with Kubernetes."
+      # With micromamba, the tests install Kubernetes, podman, act and Gitea. They install all other tools themselves.
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          micromamba-version: 2.9.0-0
+          init-shell: none
+      # A skipped test fails this step.
       - run: tests/run --everything

@@ -54,6 +54,7 @@ mod servers;
 mod sessions;
 mod settings;
 mod shape;
+mod skips;
 mod topology;
 mod two_applies;
 mod urls;

@@ -185,11 +185,11 @@ fn metrics_are_read_where_the_file_says() {
         "--listen-client-http-urls=https://ADDRESS:2382",
         "--listen-metrics-urls=http://ADDRESS:2383",
     ];
-    let program = Program::all().pop().unwrap();
-    if program.version.starts_with("3.4") {
-        // Its earlier releases lack the first of these flags.
+    // The earlier releases of 3.4 lack the first of these flags.
+    let has_flag = |program: &Program| !program.version.starts_with("3.4.");
+    let Some(program) = Program::all_with("--listen-client-http-urls", has_flag).pop() else {
         return;
-    }
+    };
     let servers = Servers::start(&program, 1, Some(Tls::SERVER), &flags);
     let with_env = |env: &str| {
         let (peer, client) = (servers.peer_url(1), servers.client_url(1));

@@ -146,10 +146,8 @@ fn a_process_at_the_place_of_a_new_member_is_named() {
 #[tokio::test]
 async fn a_user_without_a_role_is_told_that_the_metrics_are_elsewhere() {
     // Other releases give every user the status.
-    let Some(program) = Program::all().into_iter().find(|program| program.version == "3.5.30")
-    else {
-        return println!("skipped: this needs etcd 3.5.30");
-    };
+    let hides_status = |program: &Program| program.version == "3.5.30";
+    let Some(program) = Program::all_with("etcd 3.5.30", hides_status).pop() else { return };
     let flags = ["--listen-client-http-urls", "http://127.0.9.201:2382"];
     let mut servers = Servers::start(&program, 1, None, &flags);
     servers.enable_users();

@@ -57,7 +57,7 @@ fn lost_quorum(program: &Program) -> Stage {
     let servers = Servers::start(program, 1, None, &[]);
     let stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
     stage.write("m2 m3 m4/learner");
-    if has_v2(program) {
+    if program.meets("the v2 API", has_v2) {
         edit(&stage, "env: {", r#"env: { ETCD_ENABLE_V2: "true", ETCD_SNAPSHOT_COUNT: "3","#);
     }
     stage.run("apply -f test.yaml --yes", 0);
@@ -143,7 +143,7 @@ fn a_learner_goes_on_in_place_after_failed_attempts() {
 #[ignore = "long"]
 fn the_loss_of_v2_keys_is_announced() {
     let warns = |stage: &Stage, line: &str| stage.run(line, 0).contains("W0489");
-    for program in Program::all().into_iter().filter(has_v2) {
+    for program in Program::all_with("the v2 API", has_v2) {
         let servers = Servers::start(&program, 1, None, &["--enable-v2", "--snapshot-count=20"]);
         let mut stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
         stage.write("m1");

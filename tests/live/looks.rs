@@ -138,7 +138,7 @@ async fn alarms_and_downgrades() {
         let servers = Servers::start(&program, 3, None, &["--quota-backend-bytes=2000000"]);
         let cluster = connect(&servers);
         until(&cluster, HEALTHY).await;
-        if program.version.as_str() >= "3.6" {
+        if program.meets("`etcdctl downgrade`", |program| program.version.as_str() >= "3.6") {
             let minor: u32 = program.version.split('.').nth(1).unwrap().parse().unwrap();
             servers.etcdctl(&["downgrade", "enable", &format!("3.{}.0", minor - 1)]);
             until(&cluster, &format!("{HEALTHY} disturbances=(downgrade)")).await;

@@ -95,11 +95,11 @@ fn hosts_that_nobody_sees_are_not_empty() {
 /// From 3.6 on, etcd does not start on a log with more learners than it is allowed to have.
 #[test]
 fn a_cluster_with_two_learners_is_recovered() {
-    let program = Program::all().pop().unwrap();
-    let help = std::process::Command::new(program.path("etcd")).arg("--help").output().unwrap();
-    if !String::from_utf8_lossy(&[help.stdout, help.stderr].concat()).contains("--max-learners") {
-        return println!("skipped: two learners need etcd 3.6");
-    }
+    let has_flag = |program: &Program| {
+        let help = std::process::Command::new(program.path("etcd")).arg("--help").output().unwrap();
+        String::from_utf8_lossy(&[help.stdout, help.stderr].concat()).contains("--max-learners")
+    };
+    let Some(program) = Program::all_with("--max-learners", has_flag).pop() else { return };
     let stage = empty(&program, "m2 m3 m4/learner");
     let write = |members: &str| {
         stage.write(members);

@@ -56,6 +56,7 @@ use std::path::Path;
 use std::process::Command;
 
 use libtest_mimic::{Arguments, Failed, Trial};
+use support::report_skipped;
 use tokio::time::Instant;
 
 use bed::Bed;
@@ -262,6 +263,9 @@ const STORIES: &[Story] = &[
 /// Names the trial in the process that runs on the hosts' network.
 const TRIAL: &str = "ETCDPLAN_TEST_TRIAL";
 
+/// What static pods and podman need.
+const MICROMAMBA: &str = "micromamba and x86-64";
+
 fn main() {
     let mut arguments = Arguments::from_args();
     // A bed mostly waits, so run more of them than there are cores.
@@ -278,12 +282,11 @@ fn main() {
             let is_wanted = is_chosen || story.by_default.contains(layout);
             let can_run = has_micromamba || !layout.needs_micromamba();
             let trial = Trial::test(name.clone(), move || run(&name, layout, shows_output));
+            if is_wanted && !can_run && !arguments.list && !arguments.is_filtered_out(&trial) {
+                report_skipped(&format!("the trial {}", trial.name()), MICROMAMBA);
+            }
             trials.push(trial.with_ignored_flag(!is_wanted || !can_run));
         }
-    }
-    if !has_micromamba {
-        println!("Static pods and podman are ignored: they need micromamba and x86-64.");
-        trials.push(Trial::test(stories::WITH_KUBELET, || Ok(())).with_ignored_flag(true));
     }
     libtest_mimic::run(&arguments, trials).exit();
 }
@@ -327,6 +330,8 @@ fn tasks(count: usize) {
         if *name != stories::WITH_KUBELET || has_micromamba() {
             println!("== {name}");
             story();
+        } else {
+            report_skipped(&format!("the story `{name}`"), MICROMAMBA);
         }
     }
 }

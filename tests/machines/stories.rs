@@ -47,8 +47,8 @@ pub(crate) const ALL: &[(&str, fn())] = &[
     (WITH_KUBELET, supervisors::a_static_pod_keeps_its_data),
 ];
 
-/// The last story, which is ignored where Kubernetes cannot be installed.
-pub(crate) const WITH_KUBELET: &str = "a static pod keeps its data (needs micromamba and x86-64)";
+/// The last story, which is skipped where Kubernetes cannot be installed.
+pub(crate) const WITH_KUBELET: &str = "a static pod keeps its data";
 
 fn a_cluster_is_adopted() {
     let endpoint = format!("https://{}:2379", address(1));

@@ -14,6 +14,7 @@ mod openssl;
 mod program;
 mod relay;
 mod servers;
+mod skips;
 mod slow_link;
 
 pub use certificates::Tls;
@@ -21,3 +22,4 @@ pub use openssl::{Order, Pki};
 pub use program::Program;
 pub use relay::{Fault, Relay, Request};
 pub use servers::{PASSWORD, Servers};
+pub use skips::report_skipped;
