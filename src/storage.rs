@@ -13,6 +13,7 @@ mod member_list;
 mod protobuf;
 mod salvage;
 mod scratch;
+mod shared_point;
 mod unpacked_backup;
 mod v2_keys;
 mod wal;
@@ -27,7 +28,7 @@ use rustix::io::Errno;
 
 use crate::base::finding::Finding;
 use crate::cluster::member::{ClusterId, MemberId};
-use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log};
+use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log, LogPosition};
 use crate::evidence::hosts::{DataDirectory, Owner};
 use crate::evidence::v2::{Inspection, V2Keys};
 
@@ -101,7 +102,7 @@ impl Directories {
 
     fn read(&self) -> Result<Option<Inspection>, Finding> {
         let path = self.snapshots.join("db");
-        let mut wal = Wal::read(&self.wal).map_err(unreadable(&self.wal))?;
+        let mut wal = self.read_log().map_err(unreadable(&self.wal))?;
         let database = BoltDatabase::open(&path).ok();
         // A member that has not joined yet has an empty database.
         let is_new = database.as_ref().map_or(!path.exists(), |database| database.index() == 0);
@@ -138,6 +139,12 @@ impl Directories {
         }
         // The WAL's commit index can lag. Every entry applied to the database is committed too.
         wal.log.committed = wal.log.committed.max(index).min(wal.log.last);
+        // Without a snapshot that the log continues, only the database has the earlier changes of members.
+        let point = flaw.filter(|_| begin < wal.continues).and_then(|_| self.shared_point(&wal));
+        let (begin, members) = point.map_or((begin, members), |point| {
+            let members = point.database.members().into_iter();
+            (point.applied.index, members.map(|member| (member.id, member)).collect())
+        });
         let disk = Disk { lists: lists(begin, members, &wal), log: wal.log, ..disk };
         let is_stale = |id: &MemberId| disk.lists.iter().flatten().all(|listed| listed.id != *id);
         let stale_members =
@@ -148,13 +155,13 @@ impl Directories {
     /// The index and content of the newest readable snapshot that the log refers to. Older entries may be
     /// gone from the log.
     fn snapshot(&self, wal: &Wal) -> Option<(u64, RaftSnapshot)> {
-        let is_committed = |index| index <= wal.log.committed;
-        let newest_first =
-            wal.snapshots.iter().rev().filter(|snapshot| is_committed(snapshot.index));
-        newest_first.filter(|snapshot| snapshot.index > 0).find_map(|snapshot| {
-            let name = format!("{:016x}-{:016x}.snap", snapshot.term, snapshot.index);
-            Some((snapshot.index, member_list::in_snapshot(&self.snapshots.join(name))?))
+        wal.committed_snapshots().find_map(|snapshot| {
+            Some((snapshot.index, member_list::in_snapshot(&self.snapshot_file(snapshot))?))
         })
+    }
+
+    fn snapshot_file(&self, LogPosition { term, index }: LogPosition) -> PathBuf {
+        self.snapshots.join(format!("{term:016x}-{index:016x}.snap"))
     }
 
     /// Why etcd would not start, or would silently lose entries: since 3.5 it drops everything after a
@@ -164,10 +171,15 @@ impl Directories {
         let has_snapshot =
             |term| wal.snapshots.iter().any(|snapshot| snapshot.index > 0 && snapshot.term <= term);
         let is_unsaved = !has_snapshot(u64::MAX);
-        // A snapshot received from the leader replaces the database when etcd starts.
-        let is_sent = || self.snapshots.join(format!("{begin:016x}.snap.db")).exists();
         let fits = |database: &BoltDatabase| {
-            first <= begin + 1 && (database.index() >= begin || is_sent())
+            // etcd 3.7 starts from the log's newest snapshot, even if its file is gone (`recoverSnapshot`). It also
+            // runs on the databases of 3.6, which are the first to have a storage version.
+            let is_recent = database.get(b"meta", b"storageVersion").is_some();
+            let newest = wal.committed_snapshots().next().filter(|_| is_recent);
+            let needed = newest.map_or(begin, |snapshot| snapshot.index);
+            // A snapshot received from the leader replaces the database when etcd starts.
+            let is_sent = || self.snapshots.join(format!("{needed:016x}.snap.db")).exists();
+            wal.opens_at(begin) && (database.index() >= needed || is_sent())
         };
         match database {
             Some(database) if database.index() > wal.log.last => Some(Flaw::LostLog),
@@ -181,8 +193,12 @@ impl Directories {
                 let has_database = self.snapshots.join("db").exists();
                 (has_database || !is_unsaved || wal.is_damaged).then_some(Flaw::LostDatabase)
             }
-            Some(_) => Some(Flaw::LostLog),
-            None => Some(Flaw::LostData),
+            _ if self.shared_point(wal).is_some() => {
+                Some(if wal.is_damaged { Flaw::BrokenLog } else { Flaw::LostDatabase })
+            }
+            // A start without a database leaves an empty one behind, which must not be restored.
+            Some(database) if database.index() > 0 => Some(Flaw::LostLog),
+            _ => Some(Flaw::LostData),
         }
     }
 
@@ -212,7 +228,8 @@ fn v2_keys(begin: u64, mut names: v2_keys::TopLevel, wal: &Wal, flaw: Option<Fla
     wal.v2_writes.range(begin + 1..).for_each(|(_, write)| write.apply(&mut names));
     match flaw {
         _ if !names.is_empty() => V2Keys::Present,
-        None | Some(Flaw::LostDatabase) => V2Keys::Absent,
+        None => V2Keys::Absent,
+        Some(Flaw::LostDatabase) if begin >= wal.continues => V2Keys::Absent,
         Some(_) => V2Keys::Unknown,
     }
 }

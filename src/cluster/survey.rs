@@ -82,9 +82,10 @@ pub enum DiskState {
 pub enum Flaw {
     /// The log is damaged. The entries before the damage can be restored.
     BrokenLog,
-    /// The log is missing, or does not belong to the database, which can be restored alone.
+    /// The log is missing, or does not continue the database, which can be restored alone.
     LostLog,
-    /// The database is missing or damaged. The log has every entry, and can be restored alone.
+    /// The database or its raft snapshot is missing, damaged or too old. The log has every entry that is needed
+    /// to make up for that.
     LostDatabase,
     /// Nothing can be restored. What is left of the log still proves what was committed.
     LostData,

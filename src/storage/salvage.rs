@@ -17,6 +17,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::bbolt::BoltDatabase;
+use super::shared_point::SharedPoint;
 use super::wal::Wal;
 use super::{Directories, entries};
 use crate::base::finding::Finding;
@@ -98,16 +99,20 @@ impl Replay<'_> {
         }
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
         let work = TempDir::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritten)?;
-        let copy = directories.copy(work.path(), disk.flaw).map_err(unwritten)?;
+        let copy = Directories::create(work.path()).map_err(unwritten)?;
+        let prepared = directories.copy_to(&copy, disk.flaw).map_err(unwritten)?;
         // Start to sync the copy now, so that the disk works while the log is prepared and etcd starts.
         let database = copy.snapshots.join("db");
         let early = File::open(&database).map(|opened| spawn_blocking(move || opened.sync_all()));
-        // Skip the replay for a removed member: it could not elect itself leader.
+        // A removed member has no entry here, and could not elect itself leader with its own log.
         let own = disk.lists.iter().flatten().rfind(|member| member.id == disk.member);
-        if let Some(own) = own.filter(|_| disk.flaw != Some(Flaw::LostLog)) {
+        let replay = Replay { data_dir: work.path(), wal_dir: None, ..self };
+        if let Some(point) = prepared {
+            replay.apply_log(own.unwrap_or(&point.owner)).await?;
+        } else if let Some(own) = own.filter(|_| disk.flaw != Some(Flaw::LostLog)) {
             let learner = (own.role == Role::Learner).then_some(own.id);
             Wal::commit_all(&directories.wal, &copy.wal, learner).map_err(unwritten)?;
-            Replay { data_dir: work.path(), wal_dir: None, ..self }.apply_log(own).await?;
+            replay.apply_log(own).await?;
         }
         // Check the early sync too, because the kernel may report a failed write only once.
         if let Ok(early) = early {
@@ -213,18 +218,31 @@ impl Directories {
         (lacks_nothing && database.keys(b"alarm").is_empty()).then_some(path)
     }
 
-    /// Copies the database and the snapshot files into a new data directory with etcd's layout.
-    fn copy(&self, data_dir: &Path, flaw: Option<Flaw>) -> io::Result<Self> {
+    /// Creates an empty data directory with etcd's layout.
+    fn create(data_dir: &Path) -> io::Result<Self> {
         let member = data_dir.join("member");
         let copy =
             Self { snapshots: member.join("snap"), wal: member.join("wal"), is_aside: false };
         fs::create_dir_all(&copy.snapshots)?;
         fs::create_dir_all(&copy.wal)?;
+        Ok(copy)
+    }
+
+    /// Copies the database and the snapshot files. If the replay begins at a shared point, also writes the log from
+    /// there on, and returns that point.
+    fn copy_to(&self, copy: &Self, flaw: Option<Flaw>) -> io::Result<Option<SharedPoint>> {
+        if matches!(flaw, Some(Flaw::LostDatabase | Flaw::BrokenLog)) {
+            let wal = self.read_log()?;
+            if let Some(point) = self.shared_point(&wal) {
+                point.copy_to(copy, &wal)?;
+                return Ok(Some(point));
+            }
+        }
         // A damaged database is not copied: etcd rebuilds it from the log.
         let files = entries(&self.snapshots)?;
         for path in files.iter().filter(|_| flaw != Some(Flaw::LostDatabase)) {
             fs::copy(path, copy.snapshots.join(path.file_name().unwrap_or_default()))?;
         }
-        Ok(copy)
+        Ok(None)
     }
 }

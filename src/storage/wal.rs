@@ -1,7 +1,7 @@
 //! etcd's write-ahead log (`server/storage/wal` of etcd).
 //!
 //! The log is a series of segments, each a series of records. Checksums are chained from record to record
-//! across all segments, so nothing after a damaged record can be trusted.
+//! across all segments, so reading ends at a damaged record. It can begin again only with a later segment.
 
 mod commit;
 
@@ -23,12 +23,15 @@ pub(super) struct Wal {
     /// The member and cluster that the log belongs to.
     pub(super) owner: Option<(MemberId, ClusterId)>,
     pub(super) log: Log,
+    /// The log has every entry after this index.
+    pub(super) continues: u64,
     /// The snapshots that it relies on, the newest last.
     pub(super) snapshots: Vec<LogPosition>,
     /// How its entries change the member list, by their index.
     pub(super) changes: BTreeMap<u64, ConfChange>,
     pub(super) v2_writes: BTreeMap<u64, V2Write>,
     pub(super) is_damaged: bool,
+    segments: Vec<PathBuf>,
     /// The term of the vote, which may be later than the term of the last entry.
     term: u64,
     vote: u64,
@@ -53,7 +56,7 @@ const SNAPSHOT: u64 = 5;
 impl Wal {
     /// Reads all segments of a log. Returns an empty log if there are none.
     pub(super) fn read(dir: &Path) -> io::Result<Self> {
-        Self::read_records(dir, &mut |_, _| Ok(()))
+        Self::read_records(&segments(dir)?, &mut |_, _| Ok(()))
     }
 
     /// Reads the records that fit into the first bytes of a log.
@@ -64,10 +67,30 @@ impl Wal {
         wal
     }
 
+    /// The log from the segment that has the entry after `applied`, if damage has ended the reading before it.
+    pub(super) fn after_damage(&self, applied: u64) -> io::Result<Option<Self>> {
+        let unread = self.log.last + 1..=applied.saturating_add(1);
+        let next = self.segments.iter().rposition(|path| unread.contains(&first_index(path)));
+        let rest = next.filter(|_| self.is_damaged).and_then(|next| self.segments.get(next..));
+        let rest = rest.map(|rest| Self::read_records(rest, &mut |_, _| Ok(()))).transpose()?;
+        Ok(rest.map(|rest| Self { is_damaged: true, ..rest }))
+    }
+
+    /// The snapshots that etcd may start from, the newest first.
+    pub(super) fn committed_snapshots(&self) -> impl Iterator<Item = LogPosition> {
+        let newest_first = self.snapshots.iter().rev().copied();
+        newest_first.filter(|snapshot| (1..=self.log.committed).contains(&snapshot.index))
+    }
+
+    /// Whether etcd can read the log from a snapshot on. It needs the segment of that entry (`selectWALFiles`).
+    pub(super) fn opens_at(&self, index: u64) -> bool {
+        self.continues <= index && self.segments.iter().any(|path| first_index(path) <= index)
+    }
+
     /// Like `read`, but also passes each record on.
-    fn read_records(dir: &Path, pass_on: &mut PassOn<'_>) -> io::Result<Self> {
-        let mut wal = Self::default();
-        for segment in segments(dir)? {
+    fn read_records(segments: &[PathBuf], pass_on: &mut PassOn<'_>) -> io::Result<Self> {
+        let mut wal = Self { segments: segments.to_vec(), ..Self::default() };
+        for segment in segments {
             let file = File::open(segment)?;
             let size = file.metadata()?.len().try_into().map_err(io::Error::other)?;
             wal.is_damaged =
@@ -141,6 +164,7 @@ impl Wal {
                 // This snapshot came from the leader, and the log restarts after it.
                 if index > self.log.committed {
                     self.changes.clear();
+                    self.continues = index;
                     let (terms, beginning) = ([(index, term)].into(), None);
                     self.log = Log { terms, last: index, committed: index, beginning };
                 }
@@ -153,6 +177,10 @@ impl Wal {
     /// Appends an entry. It replaces all entries from its index on, which were never committed.
     fn append(&mut self, entry: &[u8]) {
         let (term, index) = (number(entry, 2), number(entry, 3));
+        if index <= self.continues || index - 1 > self.log.last {
+            self.continues = index.saturating_sub(1);
+            self.log.terms.clear();
+        }
         self.log.terms.split_off(&index);
         self.changes.split_off(&index);
         if self.log.at(index).is_none_or(|before| before.term != term) {
@@ -186,6 +214,12 @@ fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
     segments.retain(|path| path.extension().is_some_and(|ending| ending == "wal"));
     segments.sort();
     Ok(segments)
+}
+
+/// The index at which a segment begins, from its name: `SEQUENCE-INDEX.wal`.
+fn first_index(segment: &Path) -> u64 {
+    let name = segment.file_stem().and_then(|name| name.to_str()?.split_once('-'));
+    name.and_then(|(_, index)| u64::from_str_radix(index, 16).ok()).unwrap_or_default()
 }
 
 /// The length of a record and of its padding. The padding length is in the top byte, if the highest bit is

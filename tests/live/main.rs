@@ -21,6 +21,7 @@ mod certificates;
 mod changes;
 mod commands;
 mod copies;
+mod damaged_data;
 mod divergence;
 mod doctor;
 mod drills;

@@ -2,7 +2,7 @@
 
 use crate::base::finding::Finding;
 use crate::cluster::quorum::Standing;
-use crate::cluster::survey::{Backup, DiskState};
+use crate::cluster::survey::{Backup, DiskState, Flaw};
 use crate::evidence::v2::{self, V2KeysReport};
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 
@@ -25,18 +25,32 @@ pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     let (read, unread): (Vec<_>, Vec<_>) =
         roster.members.iter().filter(|entry| entry.votes()).partition(is_read);
     let standing = Standing { voters: read.len() + unread.len(), healthy: read.len() };
-    let damaged = unread.iter().filter_map(|entry| {
-        Some(format!(
-            "the remaining log of `{}` ends at index {}",
-            entry.name,
-            entry.data()?.log.last
-        ))
-    });
+    let damaged = roster.members.iter().filter_map(where_damaged_data_ends);
     let mut names: Vec<&str> = unread.iter().map(|entry| &*entry.name).collect();
     names.sort_unstable();
     let message = format!("recent writes that had reached only {} may be lost", names.join(", "));
-    let finding = Finding::warning("W0481", message).details(damaged);
+    let mut finding = Finding::warning("W0481", message).details(damaged);
+    if roster.survey.disks().all(|disk| matches!(disk.flaw, Some(Flaw::LostLog | Flaw::LostData))) {
+        finding = finding.detail("a backup may have later writes than any of these disks");
+    }
     if standing.has_quorum() { Vec::new() } else { vec![finding] }
+}
+
+fn where_damaged_data_ends(entry: &RosterEntry<'_>) -> Option<String> {
+    let (name, disk) = (&entry.name, entry.data()?);
+    let last = disk.log.last;
+    Some(match disk.flaw? {
+        Flaw::BrokenLog => format!("the remaining log of `{name}` ends at index {last}"),
+        Flaw::LostDatabase => {
+            format!("the log of `{name}` can be replayed to its end, at index {last}")
+        }
+        Flaw::LostLog => format!(
+            "the data of `{name}` ends with its database, at index {last}: no log continues from there"
+        ),
+        Flaw::LostData => format!(
+            "the log of `{name}` ends at index {last}, but cannot be replayed without a database"
+        ),
+    })
 }
 
 fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {

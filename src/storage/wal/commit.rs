@@ -4,8 +4,9 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
 
-use super::{BUFFER, CHECKSUM, ENTRY, SNAPSHOT, STATE, Wal, segments};
+use super::{BUFFER, CHECKSUM, ENTRY, METADATA, SNAPSHOT, STATE, Wal, segments};
 use crate::cluster::member::MemberId;
+use crate::cluster::survey::LogPosition;
 use crate::storage::bbolt::BoltDatabase;
 use crate::storage::member_list::ConfChange;
 use crate::storage::protobuf::{encode, number, part, parts};
@@ -26,10 +27,8 @@ impl Wal {
         let has_database = database.exists();
         let applied =
             BoltDatabase::open(&database).map(|opened| opened.index()).unwrap_or_default();
-        let copy = File::create(new.join("0000000000000000-0000000000000000.wal"))?;
-        let (mut copy, mut checksum) = (BufWriter::with_capacity(BUFFER, copy), 0);
-        copy.write_all(&record(&mut checksum, CHECKSUM, &[]))?;
-        let wal = Self::read_records(dir, &mut |kind, data| {
+        let (mut copy, mut checksum) = (new_log(new)?, 0);
+        let wal = Self::read_records(&segments(dir)?, &mut |kind, data| {
             let is_left_out = kind == SNAPSHOT && number(data, 1) > 0 && !has_database;
             if kind == CHECKSUM || is_left_out {
                 return Ok(());
@@ -38,6 +37,37 @@ impl Wal {
             copy.write_all(&record(&mut checksum, kind, short.as_deref().unwrap_or(data)))
         })?;
         copy.write_all(&wal.commit_records(checksum, learner.map(ConfChange::promotion)))?;
+        copy.flush()
+    }
+
+    /// Like `commit_all`, but the new log begins with a snapshot at `point`.
+    ///
+    /// Changes of members become empty entries. A restore replaces the member list anyway, and etcd may panic on a
+    /// change that does not fit the list in the database.
+    pub(in crate::storage) fn commit_after(
+        &self,
+        point: LogPosition,
+        configuration: &[u8],
+        new: &Path,
+        learner: Option<MemberId>,
+    ) -> io::Result<()> {
+        let (mut copy, mut checksum) = (new_log(new)?, 0);
+        let mut write = |kind, data: &[u8]| copy.write_all(&record(&mut checksum, kind, data));
+        let LogPosition { term, index: applied } = point;
+        write(SNAPSHOT, &encode(&[applied, term], configuration))?;
+        let mut last = applied;
+        Self::read_records(&self.segments, &mut |kind, data| match kind {
+            METADATA => write(kind, data),
+            ENTRY if (applied + 1..=last + 1).contains(&number(data, 3)) => {
+                last = number(data, 3);
+                match ConfChange::read(number(data, 1), part(data, 4)) {
+                    Some(_) => write(kind, &encode(&[0, number(data, 2), last], &[])),
+                    None => write(kind, data),
+                }
+            }
+            _ => Ok(()),
+        })?;
+        copy.write_all(&self.commit_records(checksum, learner.map(ConfChange::promotion)))?;
         copy.flush()
     }
 
@@ -71,6 +101,13 @@ impl Wal {
         records.extend(record(&mut checksum, STATE, &encode(&[term, self.vote, last], &[])));
         records
     }
+}
+
+/// Creates the first segment of a log, whose checksum begins at zero.
+fn new_log(dir: &Path) -> io::Result<BufWriter<File>> {
+    let mut file = File::create(dir.join("0000000000000000-0000000000000000.wal"))?;
+    file.write_all(&record(&mut 0, CHECKSUM, &[]))?;
+    Ok(BufWriter::with_capacity(BUFFER, file))
 }
 
 /// A short replacement for an entry that writes v3 keys, if the database already has that write.
