@@ -16,6 +16,7 @@ mod installs;
 mod joining;
 mod known_bugs;
 mod leader;
+mod next_leader;
 mod quorum;
 mod trust;
 mod v2_keys;

@@ -200,7 +200,7 @@ impl<'p> Run<'p> {
             && self.turn.sent.as_ref() == Some(&wanted)
             && self.turn.answer == Some(Ok(()));
         let first =
-            if has_restarted { None } else { evidence.move_leader_first(cluster, &wanted, later) };
+            if has_restarted { None } else { evidence.leader_move_before(cluster, &wanted, later) };
         let action = first.as_ref().unwrap_or(&wanted);
         self.check_answer(action, cluster, evidence)?;
         // The step is judged as if leadership had already moved. This avoids a transfer for a step that is then

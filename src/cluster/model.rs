@@ -208,28 +208,6 @@ impl ClusterModel {
         *self = Self { id, members, ..Self::default() };
     }
 
-    /// The `moveLeader` that must come before an action that takes the leader down.
-    ///
-    /// It cuts the pause in writes from 1 to 2 s to about 10 ms. The preferred target is a voter that no
-    /// `later` action takes down, so that leadership moves only once, and then one that is `settled`: its
-    /// peers are more likely to be connected to it than to one that the plan has just started.
-    pub fn move_leader_first<'a>(
-        &self,
-        action: &Action,
-        later: impl IntoIterator<Item = &'a Action>,
-    ) -> Option<Action> {
-        let member = &action.member;
-        if !self.leads(member) || !self.standing().has_quorum() || !action.op().takes_down() {
-            return None;
-        }
-        let later = later.into_iter().filter(|later| later.op().takes_down());
-        let going: BTreeSet<_> = later.map(|later| &later.member).collect();
-        let is_settled = |name| self.members.get(name).is_some_and(|voter| voter.settled);
-        let others = self.healthy_voters().filter(|voter| *voter != member);
-        let to = others.min_by_key(|voter| (going.contains(voter), !is_settled(*voter)))?;
-        Some(Op::MoveLeader { to }.on(member))
-    }
-
     /// Models an election: if a quorum of voters is running, leaderless members become healthy.
     pub fn elect(&mut self) {
         let votes = |health: Health| {

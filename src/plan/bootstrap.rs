@@ -9,7 +9,8 @@ use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::{Draft, Proposal};
-use crate::plan::joins::{joins, one_by_one};
+use crate::plan::joins::joins;
+use crate::plan::order::dependencies::one_by_one;
 use crate::plan::purpose::Purpose;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 

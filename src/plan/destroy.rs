@@ -11,7 +11,7 @@ use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
 use crate::plan::draft::{Draft, Proposal};
-use crate::plan::joins::one_by_one;
+use crate::plan::order::dependencies::one_by_one;
 use crate::plan::purpose::Purpose;
 use crate::plan::target::is_this_cluster;
 use crate::safety::Limits;

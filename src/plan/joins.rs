@@ -10,7 +10,7 @@ use crate::plan::change::Restarts;
 use crate::plan::draft::Draft;
 use crate::plan::purpose::Purpose;
 use crate::plan::request::{ChangeRequest, Request};
-use crate::plan::{Dependency, Step, change};
+use crate::plan::{Step, change};
 use crate::topology::{MemberSpec, Topology};
 
 /// The steps of an ordinary change that grows a cluster whose only member is `first` until it matches the file.
@@ -43,15 +43,4 @@ pub(super) fn joins(
     let dependencies = steps.iter_mut().flat_map(|step| &mut step.depends_on);
     dependencies.for_each(|dependency| dependency.step += behind);
     Ok(steps)
-}
-
-/// Makes each step depend on the previous one, unless it already has a dependency.
-pub(super) fn one_by_one(steps: impl IntoIterator<Item = Step>) -> Vec<Step> {
-    let chained = steps.into_iter().enumerate().map(|(before, mut step)| {
-        if before > 0 && step.depends_on.is_empty() {
-            step.depends_on.push(Dependency { step: before, reason: "one step at a time".into() });
-        }
-        step
-    });
-    chained.collect()
 }

@@ -7,6 +7,7 @@
 //!
 //! So the order departs from the preferred one only for the sake of safety.
 
+pub(super) mod dependencies;
 pub(crate) mod graph;
 pub(crate) mod recipe;
 
@@ -188,7 +189,7 @@ impl Search<'_> {
         let (mut steps, mut cluster) = (Vec::new(), cluster.clone());
         for step in &self.graph[node].steps {
             let later = later.iter().map(|later| &later.action);
-            let first = self.evidence.move_leader_first(&cluster, &step.action, later);
+            let first = self.evidence.leader_move_before(&cluster, &step.action, later);
             let reason = if cluster.leads(&step.action.member) {
                 "the leader is about to go down"
             } else {

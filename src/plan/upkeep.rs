@@ -107,7 +107,7 @@ impl Planner<'_> {
         }
         for (done, action) in defragmentations.iter().enumerate() {
             if let Some(first) =
-                self.links.move_leader_first(&cluster, action, defragmentations.iter().skip(done))
+                self.links.leader_move_before(&cluster, action, defragmentations.iter().skip(done))
             {
                 cluster = cluster.after(&first)?;
                 steps.push(Step::new(first, "a leader that defragments blocks all writes"));

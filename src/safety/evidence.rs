@@ -37,21 +37,6 @@ pub(crate) struct NamedEvidence {
 }
 
 impl NamedEvidence {
-    /// [`Trust::move_leader_first`], which prefers a next leader that cuts no member off.
-    pub(crate) fn move_leader_first<'a>(
-        &self,
-        cluster: &ClusterModel,
-        action: &Action,
-        later: impl IntoIterator<Item = &'a Action> + Clone,
-    ) -> Option<Action> {
-        let usual = self.trust.move_leader_first(cluster, action, later.clone())?;
-        let may_lead =
-            |name: &Name| cluster.leads(name) || self.cut_off_by(name, cluster).next().is_none();
-        let mut candidates = cluster.clone();
-        candidates.members.retain(|name, _| may_lead(name));
-        Some(self.trust.move_leader_first(&candidates, action, later).unwrap_or(usual))
-    }
-
     /// The members that would lose their leader if this member led.
     pub(super) fn cut_off_by<'a>(
         &'a self,

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{AlarmKind, Op};
-use crate::plan::{Dependency, Plan, Step};
+use crate::plan::order::dependencies::{Neighbours, splice};
+use crate::plan::{Plan, Step};
 
 /// Adds the `disarm` step after the last corrupt member has left. Adds nothing if a corrupt member stays. `former`
 /// are the removed members that the alarm names.
@@ -15,20 +16,12 @@ pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan, former: &BTreeSet<Membe
     let member = before.map(|step| step.action.member.clone());
     let Some(member) = member.or_else(|| plan.base_model().leader) else { return };
     let action = Op::Disarm { alarm: AlarmKind::Corrupt }.on(&member);
-    let mut step = Step::new(action, "the alarm of a member that has left still blocks all writes");
-    let reason = "the corrupt member leaves first".into();
-    step.depends_on.extend((at > 0).then_some(Dependency { step: at, reason }));
-    let dependencies = steps.iter_mut().flat_map(|later| &mut later.depends_on);
-    for dependency in dependencies.filter(|dependency| dependency.step >= at) {
-        dependency.step += 1;
-    }
-    if let Some(first) = steps.first_mut().filter(|_| at == 0) {
-        first.depends_on.push(Dependency {
-            step: 1,
-            reason: "the alarm must be disarmed first, to allow writes".into(),
-        });
-    }
-    steps.insert(at, step);
+    let step = Step::new(action, "the alarm of a member that has left still blocks all writes");
+    let why = Neighbours {
+        after_previous: "the corrupt member leaves first",
+        before_next: "the alarm must be disarmed first, to allow writes",
+    };
+    splice(steps, at, step, why);
 }
 
 /// How many steps must be done before the alarm can be disarmed.

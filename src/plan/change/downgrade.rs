@@ -10,9 +10,10 @@ use crate::base::version::Version;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::installs::Installs;
+use crate::plan::order::dependencies::{Neighbours, splice};
 use crate::plan::order::graph::Graph;
 use crate::plan::order::recipe::Sequence;
-use crate::plan::{Dependency, Plan, Step};
+use crate::plan::{Plan, Step};
 use crate::safety::can_downgrade;
 
 /// The step that must precede all restarts, if there is one. `may_enable` is `--downgrade`.
@@ -73,7 +74,7 @@ pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>, untried:
         Op::CancelDowngrade => "the file has the newer version",
         _ => "the older etcd cannot start on data in the newer format",
     };
-    let mut step = Step::new(first.on(&member), reason);
+    let step = Step::new(first.on(&member), reason);
     let reinstalls = |step: &Step| {
         // The steps do not have their members' ids yet.
         let change = plan.changes.iter().find(|change| change.member == step.action.member);
@@ -92,15 +93,7 @@ pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>, untried:
             "the backup comes first",
         ),
     };
-    step.depends_on.extend((at > 0).then(|| Dependency { step: at, reason: why.into() }));
-    let dependencies = steps.iter_mut().flat_map(|later| &mut later.depends_on);
-    dependencies
-        .filter(|dependency| dependency.step > at)
-        .for_each(|dependency| dependency.step += 1);
-    if let Some(next) = steps.get_mut(at) {
-        next.depends_on.push(Dependency { step: at + 1, reason: reason.into() });
-    }
-    steps.insert(at, step);
+    splice(steps, at, step, Neighbours { after_previous: why, before_next: reason });
 }
 
 impl Plan {

@@ -1,0 +1,80 @@
+//! Whether leadership moves before a step, and to which voter.
+//!
+//! The next leader is a healthy voter. In this order, it should reach every member, have trusted data, stay up for the
+//! rest of the plan, and not have been started just now.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::action::Action;
+use crate::cluster::member::Name;
+use crate::cluster::model::ClusterModel;
+use crate::cluster::op::Op;
+use crate::safety::NamedEvidence;
+
+impl NamedEvidence {
+    /// The `moveLeader` that must come before an action, if one must.
+    pub(crate) fn leader_move_before<'a>(
+        &self,
+        cluster: &ClusterModel,
+        action: &Action,
+        later: impl IntoIterator<Item = &'a Action>,
+    ) -> Option<Action> {
+        let leader = cluster.leader.as_ref()?;
+        let later = later.into_iter().filter(|later| later.op().takes_down());
+        let going_down = later.map(|later| &later.member).collect();
+        let among_all = self.next_leader(cluster, action, &going_down)?;
+
+        let mut connected = cluster.clone();
+        connected
+            .members
+            .retain(|name, _| name == leader || self.cut_off_by(name, cluster).next().is_none());
+        let to = self.next_leader(&connected, action, &going_down).unwrap_or(among_all);
+        Some(Op::MoveLeader { to }.on(leader))
+    }
+
+    /// A follower that falls behind gets the leader's database. So a member whose data differs must not lead while any
+    /// member is down.
+    fn next_leader<'c>(
+        &self,
+        cluster: &'c ClusterModel,
+        action: &Action,
+        going_down: &BTreeSet<&Name>,
+    ) -> Option<&'c Name> {
+        if !action.op().takes_down() {
+            return None;
+        }
+        let successor = successor_of(&action.member, cluster, going_down);
+        if !self.trust.differing.contains(successor.or(cluster.leader.as_ref())?) {
+            return successor;
+        }
+        let mut others = cluster.healthy_voters().filter(|name| **name != action.member);
+        others.find(|name| self.trust.trusted.contains(*name)).or(successor)
+    }
+}
+
+/// If a member leads, chooses the voter that takes over. One that stays up spares a second move. The peers of a `settled`
+/// one are more likely to be connected to it.
+fn successor_of<'c>(
+    member: &Name,
+    cluster: &'c ClusterModel,
+    going_down: &BTreeSet<&Name>,
+) -> Option<&'c Name> {
+    if !cluster.leads(member) || !cluster.standing().has_quorum() {
+        return None;
+    }
+    let is_settled = |name| cluster.members.get(name).is_some_and(|voter| voter.settled);
+    let others = cluster.healthy_voters().filter(|voter| *voter != member);
+    others.min_by_key(|voter| (going_down.contains(voter), !is_settled(*voter)))
+}
+
+impl ClusterModel {
+    /// The `moveLeader` that must come before an action that takes the leader down. It cuts the pause in writes from
+    /// 1 to 2 s to about 10 ms. The preferred target is a voter that no `later` action takes down.
+    pub fn move_leader_first<'a>(
+        &self,
+        action: &Action,
+        later: impl IntoIterator<Item = &'a Action>,
+    ) -> Option<Action> {
+        NamedEvidence::default().leader_move_before(self, action, later)
+    }
+}
