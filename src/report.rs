@@ -56,7 +56,7 @@ pub(crate) use plan::{headline, of_plan, outage, outlook};
 pub(crate) use repeats::without_repeats;
 pub use status::status;
 pub(crate) use status::{FileStatus, HostStatus, Status};
-pub(crate) use steps::step_title;
+
 pub use steps::title;
 pub use text::text;
 pub(crate) use view::{Format1View, GraphStep, PlanView, Planned, of_file};

@@ -347,6 +347,7 @@ const fn is_resent(op: Op<'_>) -> bool {
         Op::Start { .. }
         | Op::Stop { .. }
         | Op::Restart { .. }
+        | Op::Reboot { .. }
         | Op::MoveData { .. }
         | Op::Wipe { .. }
         | Op::PutAside { .. }

@@ -205,7 +205,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
             .unless_aborted(action, Box::pin(self.perform(action)), interrupts, &*clock)
             .await?;
         // A reboot has only been requested so far.
-        if self.plan.reboots_hosts() && action.op().restarts() {
+        if let Op::Reboot { .. } = action.op() {
             return Ok(());
         }
         if let Some(entry) =
@@ -281,7 +281,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             | Op::MoveLeader { .. }
             | Op::UpdatePeerUrls { .. }
             | Op::Remove => self.change_members(action).await,
-            Op::Restart { .. } if self.plan.reboots_hosts() => Box::pin(self.reboot(action)).await,
+            Op::Reboot { .. } => Box::pin(self.reboot(action)).await,
             Op::Start { .. }
             | Op::Stop { .. }
             | Op::Restart { .. }

@@ -29,7 +29,7 @@ use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::machines::{CopyProgress, Script};
 use crate::plan::document::Document;
-use crate::report::{bare, counted, step_title};
+use crate::report::{bare, counted, title};
 
 /// How often the log repeats what a step is waiting for.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
@@ -64,8 +64,6 @@ pub(super) struct ProgressView {
     promotions: Vec<usize>,
     /// The cluster's standing at the last observation. `None`: that observation failed.
     standing: Option<Standing>,
-    /// Whether each restart is a reboot.
-    reboots_hosts: bool,
     /// `--pause`
     pub(super) pauses: bool,
     /// The last action that the operator has allowed. Its retries need no question.
@@ -80,7 +78,7 @@ pub(super) struct ProgressView {
 
 impl ProgressView {
     pub(super) fn new(plan: &Document, interrupts: watch::Receiver<u32>, console: Console) -> Self {
-        let steps = plan.steps.iter().map(|step| bare(&step_title(plan, step))).collect();
+        let steps = plan.steps.iter().map(|step| bare(&title(plan, step))).collect();
         let moves = plan.steps.iter().filter(|step| moves_leader(&step.action));
         let promotions = plan.steps.iter().filter(|step| step.op() == Op::Promote);
         Self {
@@ -92,7 +90,6 @@ impl ProgressView {
             leader_moves: moves.map(|step| step.id).collect(),
             promotions: promotions.map(|step| step.id).collect(),
             standing: None,
-            reboots_hosts: plan.reboots_hosts(),
             pauses: false,
             allowed: None,
             began: None,
@@ -110,7 +107,9 @@ fn moves_leader(action: &Action) -> bool {
 fn expected_effect(action: &Action) -> Option<String> {
     let member = &action.member;
     match action.op() {
-        Op::Start { .. } | Op::Restart { .. } => Some(format!("{member} to start")),
+        Op::Start { .. } | Op::Restart { .. } | Op::Reboot { .. } => {
+            Some(format!("{member} to start"))
+        }
         Op::Stop { .. } => Some(format!("{member} to stop")),
         Op::Remove => Some(format!("the other members to drop {member}")),
         Op::Promote => Some(format!("{member} to vote")),
@@ -183,7 +182,7 @@ impl Operator for ProgressView {
             return Ok(false);
         }
         self.catch_up(moves_leader(before));
-        let next = if self.reboots_hosts && before.op().restarts() {
+        let next = if matches!(before.op(), Op::Reboot { .. }) {
             format!("reboot {}", before.member)
         } else {
             before.to_string()

@@ -118,7 +118,7 @@ impl ClusterModel {
                 self.elect();
             }
             Op::Stop { .. } => self.stop(name),
-            Op::Restart { version, .. } => {
+            Op::Restart { version, .. } | Op::Reboot { version, .. } => {
                 let member = self.listed(name)?;
                 member.version = version.or(member.version);
                 (member.health, member.settled) = (Health::Healthy, false);

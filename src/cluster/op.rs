@@ -17,6 +17,7 @@ use crate::base::version::Version;
 use crate::cluster::action::{Action, DataLocation, Origin};
 use crate::cluster::member::{ClusterId, MemberId, Name};
 
+use stored::EncodedLocation;
 pub(crate) use stored::force_new_cluster_token;
 
 /// What a step does to its member. A step for the whole cluster, such as a compaction, names the leader.
@@ -39,9 +40,10 @@ pub(crate) enum Op<'a> {
     Start { at: &'a DataLocation },
     /// Stops etcd, and disables it at boot.
     Stop { at: &'a DataLocation },
-    /// Restarts etcd with the settings of the file. Without a `version`, the installed etcd starts. In a plan with
-    /// `requires.reboot`, a reboot of the host does that instead: see `plan/reboots.rs`.
+    /// Restarts etcd with the settings of the file. Without a `version`, the installed etcd starts.
     Restart { at: &'a DataLocation, version: Option<Version> },
+    /// Reboots the member's host, and writes no settings. etcd must come back with this `version`.
+    Reboot { at: EncodedLocation<'a>, version: Option<Version> },
     /// Copies the data of a stopped member to another host.
     MoveData { from: &'a DataLocation, to: &'a DataLocation },
     /// Deletes the data of a removed member.
@@ -124,6 +126,7 @@ impl Op<'_> {
             Self::Start { .. }
             | Self::Stop { .. }
             | Self::Restart { .. }
+            | Self::Reboot { .. }
             | Self::MoveData { .. }
             | Self::Wipe { .. }
             | Self::PutAside { .. }
@@ -154,7 +157,7 @@ impl Op<'_> {
 
     /// The etcd version that the step starts, if it starts one. `wanted` is the version in the topology file.
     pub(crate) fn started_version(self, wanted: Option<Version>) -> Option<Version> {
-        if let Self::Restart { version, .. } = self {
+        if let Self::Restart { version, .. } | Self::Reboot { version, .. } = self {
             version
         } else {
             wanted.filter(|_| self.starts())

@@ -94,6 +94,9 @@ fn steps_of_members(
     let order = order::find_safest(&graph, draft, &evidence)?;
     let mut steps = graph::explain(graph, order, draft);
 
+    if asked.reboots {
+        steps.iter_mut().for_each(|step| step.action.turn_into_reboot());
+    }
     divergence::back_up_trusted(&mut steps, &evidence.trust);
     Ok(steps)
 }

@@ -44,7 +44,7 @@ impl Document {
         let mut effects = Vec::new();
         for step in self.steps.iter().filter(|step| step.op().starts()) {
             let member = &step.action.member;
-            if self.is_reboot(step) {
+            if let Op::Reboot { .. } = step.op() {
                 effects.push(format!(
                     "reboot the host of {member} with {}",
                     json!(self.reboot_program())
@@ -106,6 +106,7 @@ fn effect(step: &Step) -> Option<String> {
         Op::Remove => format!("remove {id}"),
         // A restart that is interrupted may leave only a start to do, and a start may have to be repeated.
         Op::Start { at } | Op::Restart { at, .. } => format!("start {name} at {}", json!(at)),
+        Op::Reboot { at, .. } => format!("start {name} at {}", json!(at.decode())),
         Op::Stop { at } => format!("stop {id} at {}", json!(at)),
         Op::MoveData { from, to } => format!("move {id} from {} to {}", json!(from), json!(to)),
         Op::Wipe { at } => format!("delete the data of {id} at {}", json!(at)),

@@ -108,7 +108,10 @@ pub(crate) struct RebootMethod {
 
 impl Document {
     /// A plan from the parts that are saved.
-    pub(super) fn new(plan: Plan, requires: Requirements, hosts: Option<HostSection>) -> Self {
+    pub(super) fn new(mut plan: Plan, requires: Requirements, hosts: Option<HostSection>) -> Self {
+        if requires.reboot.is_some() {
+            plan.steps.iter_mut().for_each(|step| step.action.turn_into_reboot());
+        }
         Self {
             purpose: requires.purpose(&plan),
             plan,
@@ -181,7 +184,7 @@ impl Document {
             base: self.base.clone(),
             divergence: self.requires.divergence.clone(),
             topology_digest: json::digest(&self.topology),
-            steps: self.steps.iter().map(|step| step.action.clone()).collect(),
+            steps: self.steps.iter().map(|step| step.action.as_saved()).collect(),
             restarted,
             hashed: BTreeSet::new(),
             settings: self.settings_base().map(|base| base.given.clone()).unwrap_or_default(),

@@ -73,7 +73,7 @@ impl Document {
         let has_hook = move |(step, before): &(&Step, &ClusterModel)| match hook {
             Hook::Install => self.version_to_install(step).is_some(),
             Hook::BeforeStop => takes_out_of_service(step, before),
-            Hook::BeforeReboot => self.is_reboot(step),
+            Hook::BeforeReboot => matches!(step.op(), Op::Reboot { .. }),
             Hook::AfterStart => self.puts_into_service(step),
         };
         self.steps.iter().zip(&self.stages).filter(has_hook).map(|(step, _)| step)

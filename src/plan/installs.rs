@@ -58,7 +58,9 @@ pub(super) fn require(draft: &mut Draft, untried: &Installs) {
 impl Document {
     /// The version that the hook provides before this step, if it runs there.
     pub(crate) fn version_to_install(&self, step: &Step) -> Option<Version> {
-        self.hooks().program(Hook::Install).filter(|_| !self.reboots_hosts())?;
+        if self.hooks().program(Hook::Install).is_none() || !step.op().applies_settings() {
+            return None;
+        }
         let wanted = step.op().started_version(self.topology.cluster.version)?;
         let existing = step.member_id.and_then(|id| self.base.member(id));
         let may_change = existing.is_some_and(|member| {

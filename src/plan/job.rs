@@ -78,7 +78,7 @@ impl Job {
             plan: Some(plan.plan_id.clone()),
             step: Some(step.id),
             member: member.clone(),
-            task: task.clone(),
+            task,
             live: listed.cloned(),
             entry: plan
                 .entry_for(step)
@@ -106,7 +106,7 @@ impl Job {
             return Self::for_step(plan, &Step { action: action.clone(), ..join.clone() }, live);
         }
         let (step, task) = (plan.steps.iter().find(is_move)?, action.host_task()?);
-        let job = Self { task: task.clone(), ..Self::for_step(plan, step, live)? };
+        let job = Self { task, ..Self::for_step(plan, step, live)? };
         let before = plan.base.member(step.member_id?)?;
         let entry = job.entry.as_ref();
         let entry = entry.map(|entry| entry.before_move(before, job.place(), &plan.topology));

@@ -1,13 +1,14 @@
 //! `--reboot`: a rolling restart in which each member is restarted by a reboot of its host.
 //!
-//! To the cluster, a reboot is a slow restart. So its step is a `restart`, to which the order and all rules apply, and
-//! `requires.reboot` says how that step is done. Such a plan changes nothing else, and writes no settings.
+//! To the cluster, a reboot is a slow restart. So the order and the rules of restarts apply to it. A plan with
+//! reboots changes nothing else, and writes no settings.
 
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code, permit};
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
+use crate::cluster::op::Op;
 use crate::evidence::installs::Installs;
 use crate::evidence::reboots::{Reboot, Reboots};
 use crate::evidence::recording::Recording;
@@ -165,18 +166,16 @@ fn continuation(plan: &Document, earlier: &Reboots) -> Option<Finding> {
 }
 
 impl Document {
-    /// Whether the plan's restarts are reboots.
+    /// Whether the plan was made for `--reboot`.
     pub const fn reboots_hosts(&self) -> bool {
         self.requires.reboot.is_some()
     }
 
-    pub(crate) fn is_reboot(&self, step: &Step) -> bool {
-        self.reboots_hosts() && step.op().restarts()
-    }
-
     /// The step that reboots a member's host.
     pub(crate) fn reboot_of(&self, member: MemberId) -> Option<&Step> {
-        self.steps.iter().find(|step| self.is_reboot(step) && step.member_id == Some(member))
+        self.steps
+            .iter()
+            .find(|step| matches!(step.op(), Op::Reboot { .. }) && step.member_id == Some(member))
     }
 
     pub(crate) fn reboot_program(&self) -> Option<&[String]> {
@@ -189,7 +188,7 @@ impl Document {
 
     /// The record of a run that has not begun.
     pub(crate) fn due_reboots(&self) -> Reboots {
-        let steps = self.steps.iter().filter(|step| self.is_reboot(step));
+        let steps = self.steps.iter().filter(|step| matches!(step.op(), Op::Reboot { .. }));
         Reboots(steps.filter_map(|step| Some((step.member_id?, Reboot::Due))).collect())
     }
 
@@ -213,9 +212,9 @@ impl Document {
     /// The plan with only some of its reboots, for a check of those hosts.
     pub(crate) fn with_reboots_of(&self, is_kept: impl Fn(MemberId) -> bool) -> Self {
         let mut part = self.clone();
-        part.plan
-            .steps
-            .retain(|step| !self.is_reboot(step) || step.member_id.is_some_and(&is_kept));
+        part.plan.steps.retain(|step| {
+            !matches!(step.op(), Op::Reboot { .. }) || step.member_id.is_some_and(&is_kept)
+        });
         part
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::cluster::action::HostTask;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::plan::document::Document;
@@ -20,7 +21,7 @@ pub(crate) struct Turnover<'p> {
 impl Document {
     /// Saved plans are compared with these fields, so their meaning must never change.
     pub(super) fn derive_fields(&mut self) {
-        let reboots_by_hand = self.reboots_hosts().then(|| self.reboots_by_hand());
+        let reboots_by_hand = self.reboots_by_hand();
         let plan = &mut self.plan;
         plan.created_at.clone_from(&plan.base.observed_at);
         let id = plan.base.cluster_id.known();
@@ -38,10 +39,12 @@ impl Document {
                 ids = [(step.action.member.clone(), new_member)].into();
             }
             step.member_id = ids.get(&step.action.member).copied();
-            let is_by_hand =
-                |task| reboots_by_hand.unwrap_or_else(|| plan.topology.driver.is_by_hand(task));
+            let is_by_hand = |task: &HostTask| match step.op() {
+                Op::Reboot { .. } => reboots_by_hand,
+                _ => plan.topology.driver.is_by_hand(task),
+            };
             step.by = match step.action.host_task() {
-                Some(task) if is_by_hand(task) => Performer::Hand,
+                Some(task) if is_by_hand(&task) => Performer::Hand,
                 Some(_) => Performer::Driver,
                 None => Performer::Api,
             };

@@ -93,7 +93,7 @@ fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
     let driver = &plan.topology.driver;
     let is_unchecked = |step: &Step| {
         matches!(step.op(), Op::Stop { .. } | Op::Wipe { .. } | Op::PutAside { .. })
-            && step.action.host_task().is_some_and(|task| driver.program(task).is_some())
+            && step.action.host_task().is_some_and(|task| driver.program(&task).is_some())
     };
     let finding = Finding::warning(
         "W0346",

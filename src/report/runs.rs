@@ -98,8 +98,9 @@ pub(crate) fn action_line(plan: &Document, action: &Action) -> Option<String> {
     if let Op::MoveLeader { to } = action.op() {
         return Some(format!("move leadership from {} to {to}", action.member));
     }
-    let step = plan.steps.iter().find(|step| step.action == *action && step.op().restarts())?;
-    Some(clause(plan, verb(plan, step)?, &[step]))
+    let step =
+        plan.steps.iter().find(|step| step.action.as_saved() == *action && step.op().restarts())?;
+    Some(clause(plan, verb(step)?, &[step]))
 }
 
 /// `add m4; remove m1`
@@ -113,7 +114,7 @@ fn change(plan: &Document) -> String {
     }
     let mut groups: Vec<(&str, Vec<&Step>)> = Vec::new();
     for step in &plan.steps {
-        let Some(verb) = verb(plan, step) else { continue };
+        let Some(verb) = verb(step) else { continue };
         match groups.iter_mut().find(|(known, _)| *known == verb) {
             Some((_, steps)) => steps.push(step),
             None => groups.push((verb, vec![step])),
@@ -127,14 +128,14 @@ fn change(plan: &Document) -> String {
 }
 
 /// `None`: the step only serves another one.
-fn verb(plan: &Document, step: &Step) -> Option<&'static str> {
+fn verb(step: &Step) -> Option<&'static str> {
     let is_there = step.member_id.is_some();
     Some(match step.op() {
         Op::AddLearner { .. } => "add",
         Op::Remove => "remove",
         Op::Promote if is_there => "promote",
         Op::Start { .. } if is_there => "start",
-        Op::Restart { .. } if plan.is_reboot(step) => "reboot the host of",
+        Op::Reboot { .. } => "reboot the host of",
         Op::Restart { .. } => "restart",
         Op::MoveData { .. } => "move",
         Op::UpdatePeerUrls { .. } => "set the peer URLs of",

@@ -66,7 +66,7 @@ pub(super) fn tip(plan: &Document) -> Option<Text> {
 /// no value, because nothing can tell for sure which values are secret.
 pub(super) fn possible_change(plan: &Document, step: &Step) -> Option<String> {
     let topology = &plan.topology;
-    if !step.op().starts() || plan.is_reboot(step) {
+    if !step.op().applies_settings() {
         return None;
     }
     let entry = plan.entry_for(step)?;

@@ -23,7 +23,7 @@ pub(super) fn steps(plan: &Document) -> Option<Section> {
         Purpose::Bootstrap => Vec::new(),
     };
     rows.extend(plan.steps.iter().map(|step| {
-        let cells = [step.id.into(), step_title(plan, step)];
+        let cells = [step.id.into(), title(plan, step)];
         Row { reasons: reasons(plan, step), ..Row::new(sign(step), cells).at(step.lowest) }
     }));
     if last.after != last.lowest {
@@ -31,14 +31,6 @@ pub(super) fn steps(plan: &Document) -> Option<Section> {
     }
     let columns = vec![Column::Number(""), Column::Text("step")];
     Some(Section { title: "Steps", depth: Depth::Normal, columns, rows })
-}
-
-/// [`title`], for a plan whose restarts may be reboots.
-pub(crate) fn step_title(plan: &Document, step: &Step) -> Text {
-    if !plan.is_reboot(step) {
-        return title(plan, step);
-    }
-    format!("reboot the host of {}{}", code(&step.action.member), by_hand(step)).into()
 }
 
 /// The name of a step: `start infra3 (by hand)`.
@@ -64,6 +56,7 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
             format!("restart {member} with etcd {version}")
         }
         Op::Restart { .. } => format!("restart {member}"),
+        Op::Reboot { .. } => format!("reboot the host of {member}"),
         Op::MoveData { to, .. } if copied_ahead.is_some() => {
             format!("copy the changes of {member} to {}, and verify", code(&to.host))
         }

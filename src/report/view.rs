@@ -8,7 +8,7 @@ use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
 use crate::report::plan::routine_notes;
 use crate::report::{
-    Report, Section, alternatives, members, of_plan, recorded_settings, settings, step_title, title,
+    Report, Section, alternatives, members, of_plan, recorded_settings, settings, title,
 };
 
 /// A plan of any format.
@@ -128,7 +128,7 @@ fn whole_report(plan: &Document) -> Report {
 
 fn whole_graph(plan: &Document) -> Vec<GraphStep> {
     let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| {
-        let title = settings::titled(plan, step, &step_title(plan, step));
+        let title = settings::titled(plan, step, &title(plan, step));
         let title = title.as_str().to_owned() + &alternatives::suffix(plan, step);
         GraphStep { title: title.into(), ..shown }
     });

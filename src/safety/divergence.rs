@@ -23,7 +23,9 @@ pub(super) fn differing_data_does_not_spread(case: &Case<'_>) -> Option<Finding>
                 trust.differing.contains(&action.member) || health == Some(Health::Corrupt);
             !health.is_some_and(Health::may_run) || (differs && is_led_well)
         }
-        Op::Start { .. } | Op::Restart { .. } => health != Some(Health::Unstarted),
+        Op::Start { .. } | Op::Restart { .. } | Op::Reboot { .. } => {
+            health != Some(Health::Unstarted)
+        }
         Op::MoveLeader { .. }
         | Op::UpdatePeerUrls { .. }
         | Op::Stop { .. }

@@ -6,7 +6,7 @@ use crate::safety::{Case, when};
 
 /// A package restarts etcd, so the hook may be what has taken a member down.
 pub(super) fn none_has_failed(case: &Case<'_>) -> Option<Finding> {
-    let Op::Restart { version, .. } = case.op else { return None };
+    let (Op::Restart { version, .. } | Op::Reboot { version, .. }) = case.op else { return None };
     let is_untried = |name| case.evidence.untried_installs.contains(name);
     let target = case.target().filter(|target| target.health.may_run())?;
     when(version != target.version || is_untried(case.member))?;

@@ -40,7 +40,7 @@ impl Trigger {
             Self::Nothing => false,
             Self::Step(is_met_by) => is_met_by(case),
             Self::UpgradeTo(minor) => {
-                matches!(case.op, Op::Restart { version: Some(to), .. } if to >= v(*minor, 0))
+                case.op.started_version(None).is_some_and(|to| to >= v(*minor, 0))
             }
         }
     }

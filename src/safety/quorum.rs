@@ -25,11 +25,14 @@ pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
         | Op::Disarm { .. }
         | Op::EnableDowngrade { .. }
         | Op::CancelDowngrade => true,
-        Op::Stop { .. } | Op::Restart { .. } => {
+        Op::Stop { .. } | Op::Restart { .. } | Op::Reboot { .. } => {
             case.target().is_some_and(is_running_voter) && !case.limits.allow_outage
         }
-        Op::Start { .. }
-        | Op::MoveData { .. }
+        // A new learner gets its data from the leader, and cannot help to elect one.
+        Op::Start { .. } => case.target().is_some_and(|member| {
+            member.role == Role::Learner && member.health == Health::Unstarted
+        }),
+        Op::MoveData { .. }
         | Op::Wipe { .. }
         | Op::PutAside { .. }
         | Op::Restore { .. }

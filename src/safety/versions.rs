@@ -24,7 +24,8 @@ pub(super) fn versions_fit_together(case: &Case<'_>) -> Option<Finding> {
 /// The cluster version rises once the last member is upgraded. From then on, the old etcd exits with `invalid
 /// downgrade`. Before that, no member may skip ahead. This also covers members whose version is unknown.
 pub(super) fn restart_fits_the_cluster(case: &Case<'_>) -> Option<Finding> {
-    let Op::Restart { version: Some(to), .. } = case.op else {
+    let (Op::Restart { version: Some(to), .. } | Op::Reboot { version: Some(to), .. }) = case.op
+    else {
         return None;
     };
     // A new cluster reports 3.0 for a few seconds.
@@ -84,6 +85,9 @@ pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Optio
         let finding = Finding::refusal("E0209", message);
         let finding = if can_downgrade(live, wanted) {
             finding.help("to downgrade, which converts the members' data first: add `--downgrade`")
+        } else if wanted >= Version::new(3, 5, 0) {
+            let (major, next) = (live.major, live.minor.saturating_sub(1));
+            finding.help(format!("go to {major}.{next} first: one minor version at a time"))
         } else {
             finding.detail("`--downgrade` goes back one minor version at a time, and not below 3.5")
         };

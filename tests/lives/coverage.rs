@@ -13,7 +13,6 @@ use crate::story::{Accident, Blow, FaultKind};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Thing {
     Step(StepKind),
-    Reboot,
     /// An action of a plan with this purpose.
     Plan(Purpose),
     FaultBetweenCommands(FaultKind),
@@ -30,10 +29,6 @@ impl Coverage {
     pub fn count_step(&mut self, kind: StepKind, purpose: Purpose) {
         self.count(Thing::Step(kind), 1);
         self.count(Thing::Plan(purpose), 1);
-    }
-
-    pub fn count_reboot(&mut self) {
-        self.count(Thing::Reboot, 1);
     }
 
     pub fn count_fault(&mut self, kind: FaultKind) {
@@ -85,7 +80,6 @@ impl Coverage {
 
 fn singles() -> impl Iterator<Item = Thing> {
     (StepKind::iter().map(Thing::Step))
-        .chain([Thing::Reboot])
         .chain(Purpose::iter().map(Thing::Plan))
         .chain(FaultKind::iter().map(Thing::FaultBetweenCommands))
         .chain(FaultKind::iter().map(Thing::FaultInACommand))

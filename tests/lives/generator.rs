@@ -52,7 +52,9 @@ pub const fn errand_for_step(kind: StepKind) -> Errand {
         StepKind::Wipe => Errand::ReplaceInPlace,
         StepKind::MoveData => Errand::Move,
         StepKind::UpdatePeerUrls => Errand::Readdress,
-        StepKind::Restart | StepKind::MoveLeader | StepKind::Backup => Errand::Restart,
+        StepKind::Restart | StepKind::Reboot | StepKind::MoveLeader | StepKind::Backup => {
+            Errand::Restart
+        }
         StepKind::EnableDowngrade => Errand::Downgrade,
         StepKind::CancelDowngrade => Errand::CallOff,
         StepKind::Defragment => Errand::Defragment,

@@ -146,7 +146,7 @@ impl FailedJoin {
                 if self
                     .stop
                     .host_task()
-                    .is_some_and(|task| plan.topology.driver.is_by_hand(task)) =>
+                    .is_some_and(|task| plan.topology.driver.is_by_hand(&task)) =>
             {
                 "to stop its process, run the script above".to_owned()
             }

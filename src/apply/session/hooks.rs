@@ -15,6 +15,7 @@ use crate::base::text::Text;
 use crate::cluster::action::Action;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::hooks::{HookCall, takes_out_of_service};
 use crate::plan::job::Job;
@@ -40,7 +41,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if self.install_before(step, &member).await? {
             return Ok(true);
         }
-        if plan.is_reboot(step) {
+        if matches!(step.op(), Op::Reboot { .. }) {
             self.check_may_reboot(&member).await?;
         }
         let leaves = takes_out_of_service(step, &self.progress.cluster());
@@ -48,7 +49,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             (leaves || plan.puts_into_service(step)) && self.record_out_of_service(&member).await;
         Ok((leaves && self.call_hook(Hook::BeforeStop, Some(step), &member).await?)
             || is_recorded
-            || (plan.is_reboot(step) && Box::pin(self.prepare_reboot(step, &member)).await?))
+            || (matches!(step.op(), Op::Reboot { .. })
+                && Box::pin(self.prepare_reboot(step, &member)).await?))
     }
 
     /// Runs `afterStart` for the members that serve again, and returns whether there were any. `next` is the action that

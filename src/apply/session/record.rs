@@ -8,6 +8,7 @@ use crate::backend::keys::{installs, out_of_service};
 use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Finding, code};
 use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::plan::purpose::Purpose;
 use crate::topology::Hook;
@@ -97,9 +98,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Err(_) if self.record == Record::Unwritable => {}
             Err(finding) => {
                 self.record = Record::Unwritable;
-                if !self.plan.reboots_hosts()
-                    && self.plan.steps.iter().any(|step| step.op().restarts())
-                {
+                if self.plan.steps.iter().any(|step| matches!(step.op(), Op::Restart { .. })) {
                     self.say_unrecorded(
                         "this apply, so a second run would repeat its restarts",
                         &finding,

@@ -61,6 +61,6 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let id = self.progress.member(action)?.id;
         let is_recorded =
             self.plan.settings_base().is_some() || self.settings.current.0.contains_key(&id);
-        (is_recorded && action.op().starts() && !self.plan.reboots_hosts()).then_some(id)
+        (is_recorded && action.op().applies_settings()).then_some(id)
     }
 }

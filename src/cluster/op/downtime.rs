@@ -29,7 +29,12 @@ impl Op<'_> {
         matches!(self.on_process(), OnProcess::Starts | OnProcess::Restarts)
     }
 
-    /// Whether the step replaces a running process by one with the settings of the file.
+    /// Whether the step starts a process with the settings of the file. A host boots with what is on its disk.
+    pub(crate) const fn applies_settings(self) -> bool {
+        matches!(self, Self::Start { .. } | Self::Restart { .. })
+    }
+
+    /// Whether the step replaces a running process by a new one.
     pub(crate) const fn restarts(self) -> bool {
         matches!(self.on_process(), OnProcess::Restarts)
     }
@@ -39,7 +44,7 @@ impl Op<'_> {
         match self {
             Self::Start { .. } => OnProcess::Starts,
             Self::Stop { .. } => OnProcess::Stops,
-            Self::Restart { .. } => OnProcess::Restarts,
+            Self::Restart { .. } | Self::Reboot { .. } => OnProcess::Restarts,
             Self::Defragment { .. } => OnProcess::Blocks,
             Self::AddLearner { .. }
             | Self::Promote

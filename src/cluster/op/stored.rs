@@ -7,6 +7,7 @@
 //! |---|---|---|
 //! | `ForceNewCluster` | a `Restore` whose token is `in-place-without-ID` | the same |
 //! | `Compact`, and all kinds after it | a `Backup` whose `dir` is a NUL, the kind and its value | a `kind` of its own |
+//! | `Reboot` | likewise | a `restart`, in a plan with `requires.reboot` |
 //!
 //! Every action converts to an `Op` and back without loss. A folder whose name looks like a later kind is escaped,
 //! so it stays a folder.
@@ -32,7 +33,19 @@ const DEFRAGMENT: &str = "\0!defragment";
 const DISARM: &str = "\0.disarm";
 const ENABLE_DOWNGRADE: &str = "\0.enableDowngrade";
 const CANCEL_DOWNGRADE: &str = "\0.cancelDowngrade";
+const REBOOT: &str = "\0!reboot";
 const ESCAPE: &str = "\0.backup ";
+
+/// The location of a reboot, as JSON. An [`Op`] borrows from its action, which has only a text for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct EncodedLocation<'a>(&'a str);
+
+impl EncodedLocation<'_> {
+    pub(crate) fn decode(self) -> DataLocation {
+        // `carried` has checked the text.
+        serde_json::from_str(self.0).unwrap_or_default()
+    }
+}
 
 impl Action {
     pub(crate) fn op(&self) -> Op<'_> {
@@ -45,8 +58,26 @@ impl Action {
     }
 
     /// The step as a job holds it, if it works on a host.
-    pub(crate) const fn host_task(&self) -> Option<&HostTask> {
-        if let Kind::Host(task) = &self.kind { Some(task) } else { None }
+    pub(crate) fn host_task(&self) -> Option<HostTask> {
+        if let Kind::Host(task) = self.as_saved().kind { Some(task) } else { None }
+    }
+
+    /// The action as it reads in JSON, where a reboot is a restart.
+    pub(crate) fn as_saved(&self) -> Self {
+        match self.op() {
+            Op::Reboot { at, version } => {
+                Op::Restart { at: &at.decode(), version }.on(&self.member)
+            }
+            _ => self.clone(),
+        }
+    }
+
+    /// Turns a restart into a reboot, and leaves any other action as it is.
+    pub(crate) fn turn_into_reboot(&mut self) {
+        if let Op::Restart { at, version } = self.op() {
+            let at = serde_json::json!(at).to_string();
+            *self = Op::Reboot { at: EncodedLocation(&at), version }.on(&self.member);
+        }
     }
 
     /// The action as a phrase for messages: `removing m2`.
@@ -83,7 +114,11 @@ impl Kind {
 
     /// Whether it starts a process.
     pub const fn starts(&self) -> bool {
-        matches!(self, Self::Host(HostTask::Start { .. } | HostTask::Restart { .. }))
+        match self {
+            Self::Member(_) => false,
+            Self::Host(task) => matches!(task, HostTask::Start { .. } | HostTask::Restart { .. }),
+            Self::Upkeep(Upkeep::Backup { dir }) => matches!(dir.as_bytes(), [0, b'!', b'r', ..]),
+        }
     }
 
     /// Whether the action copies data to another machine.
@@ -217,6 +252,9 @@ impl Op<'_> {
                     raise_revisions: 0,
                 })
             }
+            Self::Reboot { at, version } => {
+                Kind::Upkeep(Maintenance::Reboot { at: at.0, version }.into())
+            }
             Self::Backup { dir } => Kind::Upkeep(Maintenance::Backup { dir }.into()),
             Self::Compact { revision } => {
                 Kind::Upkeep(Maintenance::<&str>::Compact { revision }.into())
@@ -277,6 +315,9 @@ enum Maintenance<Text> {
     },
     /// Calls off a downgrade.
     CancelDowngrade,
+    #[serde(skip)]
+    #[strum(serialize = "restart")]
+    Reboot { at: Text, version: Option<Version> },
 }
 
 impl<'a> Maintenance<&'a str> {
@@ -290,7 +331,7 @@ impl<'a> Maintenance<&'a str> {
 }
 
 /// The step that a text encodes, after any number of escapes. Only the exact spelling that is written below matches.
-fn carried(dir: &str) -> Option<Maintenance<&'static str>> {
+fn carried(dir: &str) -> Option<Maintenance<&str>> {
     let text = dir.trim_start_matches(ESCAPE);
     let work = match text.split_once(' ')? {
         (COMPACT, revision) => Maintenance::Compact { revision: revision.parse().ok()? },
@@ -300,6 +341,11 @@ fn carried(dir: &str) -> Option<Maintenance<&'static str>> {
         (DISARM, alarm) => Maintenance::Disarm { alarm: alarm.parse().ok()? },
         (ENABLE_DOWNGRADE, to) => Maintenance::EnableDowngrade { to: to.parse().ok()? },
         (CANCEL_DOWNGRADE, _) => Maintenance::CancelDowngrade,
+        (REBOOT, rest) => {
+            let (version, at) = rest.split_once(' ')?;
+            serde_json::from_str::<DataLocation>(at).ok()?;
+            Maintenance::Reboot { at, version: version.parse().ok() }
+        }
         _ => return None,
     };
     let Upkeep::Backup { dir: written } = work.into();
@@ -321,6 +367,10 @@ impl<Text: AsRef<str>> From<Maintenance<Text>> for Upkeep {
             Maintenance::Disarm { alarm } => format!("{DISARM} {alarm}"),
             Maintenance::EnableDowngrade { to } => format!("{ENABLE_DOWNGRADE} {to}"),
             Maintenance::CancelDowngrade => format!("{CANCEL_DOWNGRADE} "),
+            Maintenance::Reboot { at, version } => {
+                let version = version.map(String::from).unwrap_or_default();
+                format!("{REBOOT} {version} {}", at.as_ref())
+            }
         };
         Self::Backup { dir }
     }
@@ -335,6 +385,9 @@ impl<'a> From<Maintenance<&'a str>> for Op<'a> {
             Maintenance::Disarm { alarm } => Self::Disarm { alarm },
             Maintenance::EnableDowngrade { to } => Self::EnableDowngrade { to },
             Maintenance::CancelDowngrade => Self::CancelDowngrade,
+            Maintenance::Reboot { at, version } => {
+                Self::Reboot { at: EncodedLocation(at), version }
+            }
         }
     }
 }
@@ -353,7 +406,13 @@ impl From<Upkeep> for &'static str {
 
 impl Serialize for Upkeep {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        Maintenance::read(self).serialize(serializer)
+        match Maintenance::read(self) {
+            Maintenance::Reboot { at, version } => {
+                HostTask::Restart { at: EncodedLocation(at).decode(), version }
+                    .serialize(serializer)
+            }
+            work => work.serialize(serializer),
+        }
     }
 }
 
@@ -380,6 +439,25 @@ mod tests {
     use super::*;
     use crate::base::url::Urls;
     use crate::cluster::member::ClusterId;
+
+    #[test]
+    fn a_reboot_is_saved_as_a_restart() {
+        let at =
+            &DataLocation { host: "a \"b".into(), data_dir: Some("/c d".into()), wal_dir: None };
+        for version in [None, Some(Version::new(3, 6, 1))] {
+            let restart = Op::Restart { at, version }.on(&"m1".into());
+            let mut reboot = restart.clone();
+            reboot.turn_into_reboot();
+            assert!(matches!(reboot.op(), Op::Reboot { .. }));
+            assert!(reboot.kind.starts() && reboot.kind.interrupts());
+            assert_eq!(reboot.op().on(&reboot.member), reboot);
+            assert_eq!(reboot.as_saved(), restart);
+            assert_eq!(
+                serde_json::to_string(&reboot).unwrap(),
+                serde_json::to_string(&restart).unwrap()
+            );
+        }
+    }
 
     #[test]
     fn every_kind_is_stored_without_loss() {

@@ -241,8 +241,9 @@ impl Recipe {
             Op::Restore { .. } => {
                 ("restore the data of", file!("recover/restore"), SupervisorUse::OnlyData)
             }
-            // No job holds a step of etcd's API.
-            Op::AddLearner { .. }
+            // No job holds a step of etcd's API, and a reboot has scripts of its own.
+            Op::Reboot { .. }
+            | Op::AddLearner { .. }
             | Op::Promote
             | Op::MoveLeader { .. }
             | Op::UpdatePeerUrls { .. }

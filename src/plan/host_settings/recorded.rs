@@ -104,7 +104,7 @@ impl Document {
     /// The recorded settings that a step changes.
     pub(crate) fn changed_settings(&self, step: &Step) -> Vec<ChangedSetting> {
         match (self.settings_base(), self.topology.member(&step.action.member)) {
-            (Some(base), Some(entry)) if step.op().starts() && !self.reboots_hosts() => {
+            (Some(base), Some(entry)) if step.op().applies_settings() => {
                 base.given.changes(step.member_id, entry)
             }
             _ => Vec::new(),

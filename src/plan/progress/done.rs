@@ -63,7 +63,7 @@ impl Progress<'_> {
                 member.is_some_and(|live| live.endpoint.is_some())
             }
             Op::Stop { .. } => member.is_some(),
-            Op::Restart { .. } => is_dated,
+            Op::Restart { .. } | Op::Reboot { .. } => is_dated,
             Op::MoveData { .. }
             | Op::Wipe { .. }
             | Op::PutAside { .. }
@@ -115,7 +115,9 @@ impl Progress<'_> {
         let was_started = self.has_done(&self.plan.name(live), Op::starts);
         let is_new = !is_same && !self.restarts.may_be_pending(live, self.plan, &self.done);
         // A reboot counts as done only once it was seen, and the host may have booted before this plan was made.
-        if was_started && (is_new || self.plan.reboots_hosts()) {
+        let was_rebooted =
+            self.has_done(&self.plan.name(live), |op| matches!(op, Op::Reboot { .. }));
+        if (was_started && is_new) || was_rebooted {
             Process::StartedByThisPlan
         } else if observed.settled {
             Process::AsBefore
@@ -141,6 +143,7 @@ impl Progress<'_> {
             }
             Op::Start { .. }
             | Op::Restart { .. }
+            | Op::Reboot { .. }
             | Op::Wipe { .. }
             | Op::AddLearner { .. }
             | Op::Promote

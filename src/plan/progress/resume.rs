@@ -175,7 +175,7 @@ fn work_left(plan: &Document, intent: &Intent, now: &Observation) -> Option<Find
             old.name.as_ref() == Some(&step.member) || old.id.to_string() == *step.member
         };
         let Some(old) = intent.base.members.iter().find(is_its) else { continue };
-        let is_planned = !plan.reboots_hosts()
+        let is_planned = plan.reboot_of(old.id).is_none()
             && plan
                 .steps
                 .iter()

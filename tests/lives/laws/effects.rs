@@ -35,10 +35,14 @@ impl Judge {
             }
             Effect::Hook(call) => self.before_hook(call, plan, world),
             Effect::Reboot(job) => {
-                let action =
-                    Action { member: job.member.clone(), kind: Kind::Host(job.task.clone()) };
-                self.before_action(&action, plan, world, site);
-                self.before_reboot(job, plan, world);
+                let step = &plan.steps[job.step.unwrap() - 1];
+                self.require(
+                    StepKind::of(&step.action) == StepKind::Reboot,
+                    Law::ThePlanIsTheWholeTruth,
+                    "a reboot is not in the plan",
+                );
+                self.before_action(&step.action, plan, world, site);
+                self.before_reboot(job, world);
             }
             Effect::Key => self.before_write(world),
         }
@@ -54,8 +58,14 @@ impl Judge {
         if kind == StepKind::CancelDowngrade {
             self.before_cancel(plan, world);
         }
-        if ![StepKind::Stop, StepKind::Restart, StepKind::Defragment, StepKind::Remove]
-            .contains(&kind)
+        if ![
+            StepKind::Stop,
+            StepKind::Restart,
+            StepKind::Reboot,
+            StepKind::Defragment,
+            StepKind::Remove,
+        ]
+        .contains(&kind)
         {
             return;
         }
@@ -297,8 +307,7 @@ impl Judge {
                     Law::ThePlanIsTheWholeTruth,
                     "`beforeReboot` is not in the plan",
                 );
-                if let Some(step) =
-                    own.rfind(|step| StepKind::of(&step.action) == StepKind::Restart)
+                if let Some(step) = own.rfind(|step| StepKind::of(&step.action) == StepKind::Reboot)
                 {
                     self.check_takes_down(step, "`beforeReboot`", plan, world);
                 }

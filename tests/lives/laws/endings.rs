@@ -113,10 +113,8 @@ impl Judge {
             let home =
                 listed(&entry.peer_urls).and_then(|member| world.home(replica.cluster, member.id));
             let process = home.and_then(|(_, host)| host.process.as_ref());
-            let starts = |step: &Step| {
-                step.action.member == entry.name
-                    && [StepKind::Start, StepKind::Restart].contains(&StepKind::of(&step.action))
-            };
+            let starts =
+                |step: &Step| step.action.member == entry.name && step.action.kind.starts();
             let was_started = plan.steps.iter().any(starts);
             done(
                 process.is_some() || !was_started || !output.is_from_file,
@@ -130,11 +128,10 @@ impl Judge {
             let has_version =
                 plan.topology.cluster.version.is_some_and(|version| version.minor == process.minor);
             done(has_version, "a member runs another version");
-            let is_restarted = !plan.reboots_hosts()
-                && plan
-                    .steps
-                    .iter()
-                    .any(|step| starts(step) && StepKind::of(&step.action) == StepKind::Restart);
+            let is_restarted = plan
+                .steps
+                .iter()
+                .any(|step| starts(step) && StepKind::of(&step.action) == StepKind::Restart);
             let has_quota =
                 entry.host.env["ETCD_QUOTA_BACKEND_BYTES"] == process.settings.quota.to_string();
             done(has_quota || !is_restarted, "a member that was restarted has its old settings");

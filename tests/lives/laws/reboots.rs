@@ -7,13 +7,7 @@ use crate::laws::{Judge, Law};
 use crate::world::{World, host_number};
 
 impl Judge {
-    pub(super) fn before_reboot(&mut self, job: &Job, plan: &Document, world: &World) {
-        self.coverage.count_reboot();
-        self.require(
-            plan.reboots_hosts(),
-            Law::ThePlanIsTheWholeTruth,
-            "a reboot is not in the plan",
-        );
+    pub(super) fn before_reboot(&mut self, job: &Job, world: &World) {
         let Some(replica) = world.leading().filter(|_| !self.command.is_outdated) else { return };
         let (id, host) =
             (job.live.as_ref().unwrap().id, &world.hosts[&host_number(&job.place().host)]);

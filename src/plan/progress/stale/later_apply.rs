@@ -34,7 +34,7 @@ impl Progress<'_> {
             }
             let leaves_no_trace = matches!(
                 step.op(),
-                Op::Restart { .. } | Op::Compact { .. } | Op::Defragment { .. }
+                Op::Restart { .. } | Op::Reboot { .. } | Op::Compact { .. } | Op::Defragment { .. }
             );
             if leaves_no_trace { was_applied } else { !self.shows(&step.action) }
         };
