@@ -106,6 +106,7 @@
 //! | | Which members restart for their settings? | `plan/host_settings/sync.rs`, `plan/host_settings/recorded.rs` |
 //! | safety | How many voters may fail during a step? | `safety/quorum.rs` |
 //! | | What does a defragmentation do to the quorum? | `safety/defragmentation.rs` |
+//! | | Does the database fit each quota, and is unseen data kept? | `plan/quotas.rs`, `plan/wipes.rs` |
 //! | | Which certificates block a restart? | `safety/certificates.rs` |
 //! | | Which bugs of etcd are known, and which flags are gone? | `safety/known_bugs.rs`, `config/removed_flags.rs` |
 //! | progress | Is a step done? | `plan/progress/done.rs` |
@@ -113,6 +114,7 @@
 //! | | How does the same command continue an apply? | `plan/progress/resume.rs` |
 //! | | How is an interrupted move recognized? | `plan/progress/interrupted_move.rs` |
 //! | running | What does a run do next, and how long does it wait? | `apply/run.rs`, `apply/run/waiting.rs` |
+//! | | What does it do around a step, and in which order? | `apply/session/chores.rs` |
 //! | | When does a run take the lock? | `apply/session/lock.rs` |
 //! | | Which hook runs when, also after a failure? | `plan/hooks.rs`, `apply/session/hooks.rs` |
 //! | | How is a host rebooted, and only once? | `plan/reboots.rs`, `apply/session/reboot.rs` |
@@ -120,6 +122,7 @@
 //! | | How long may etcd take, and other work? | `etcd/timeouts.rs`, `etcd/silence.rs`, `apply/session/deadline.rs` |
 //! | recovery | What keeps a recovery from being planned? | `plan/recovery/blockers.rs` |
 //! | | Which survivor does it pick? | `plan/recovery/survivor.rs` |
+//! | | What does `--restart` do without a quorum? | `plan/recovery/stopped_members.rs` |
 //! | hosts | What is checked before the first step? | `plan/preflight/checks/` |
 //! | | How does a new host inherit settings? | `plan/host_settings/inheritance.rs` |
 //! | | What does a member listen on? | `plan/host_settings/listeners.rs`, `plan/host_names.rs` |

@@ -1,7 +1,8 @@
 //! One run of a plan, with all that surrounds its actions: the lock, the intent, the evidence, the preparations and the
-//! hooks. `run/` says which action comes next.
+//! hooks. `run/` says which action comes next, and `chores.rs` what is due before it.
 
 pub(crate) mod aftermath;
+mod chores;
 pub(super) mod deadline;
 mod evidence;
 mod foreign_cluster;
@@ -20,8 +21,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
-
 use crate::apply::environment::{Environment, Readiness, run_plan};
 use crate::apply::operator::Operator;
 use crate::apply::run::Observed;
@@ -35,7 +34,6 @@ use crate::cluster::member::Name;
 use crate::cluster::model::{self, ClusterModel};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{Channel, Op};
-use crate::evidence::scope::Scope;
 use crate::plan::assumed_health;
 use crate::plan::document::Document;
 use crate::plan::job::Job;
@@ -44,14 +42,10 @@ use crate::plan::progress::Progress;
 use crate::plan::purpose::Purpose;
 
 use aftermath::Aftermath;
-use deadline::Deadline;
-use evidence::GatheredEvidence;
-use hooks::HookState;
-use install::InstallState;
+use chores::{Chore, ChoreState};
+use deadline::{Deadline, RunLimits};
 use lock::RunLock;
-use reboot::RebootState;
-use record::Record;
-use settings::SettingsState;
+use record::{Record, RecordState};
 
 /// What the command knows besides the plan.
 #[derive(Clone, Debug, Default)]
@@ -91,7 +85,11 @@ pub async fn run_session<B: Backend>(
     let mut session = Session {
         plan,
         flags,
-        interrupts: backend.interrupts().clone(),
+        limits: RunLimits {
+            step_timeout: options.step_timeout,
+            deadline: Deadline::after(options.timeout, &*etcd),
+            interrupts: backend.interrupts().clone(),
+        },
         lock: match flags.lock_timeout {
             Some(_) => RunLock::Wanted { since: etcd.now() },
             None => RunLock::Unwanted,
@@ -99,26 +97,14 @@ pub async fn run_session<B: Backend>(
         etcd,
         backend,
         operator,
-        has_acted: false,
-        steps_done: 0,
-        step_timeout: options.step_timeout,
-        deadline: Deadline::default(),
-        record: Record::Unread,
-        scopes: vec![plan.scope()],
-        settings: SettingsState::default(),
         progress: Progress { finished_at, ..Progress::new(plan, seen) },
-        evidence: GatheredEvidence::default(),
-        prepared: Prepared::new(flags.skips_hashes),
-        hooks: HookState::default(),
-        installs: InstallState::default(),
-        reboots: RebootState::default(),
-        last_defragmented: None,
-        members_at_start: None,
-        last_start: None,
+        chores: ChoreState { prepared: Prepared::new(flags.skips_hashes), ..ChoreState::default() },
+        record: RecordState::default(),
+        history: History::default(),
     };
     let result = Box::pin(session.run(options)).await;
     let aftermath = Box::pin(session.aftermath(result.is_err())).await;
-    RunEnd { result, has_acted: session.has_acted, aftermath }
+    RunEnd { result, has_acted: session.history.has_acted, aftermath }
 }
 
 /// The environment of a run on a backend.
@@ -127,24 +113,21 @@ struct Session<'a, B: Backend, O> {
     flags: &'a SessionFlags,
     backend: &'a mut B,
     etcd: Arc<B::Etcd>,
-    interrupts: watch::Receiver<u32>,
     operator: &'a mut O,
+    limits: RunLimits,
+    lock: RunLock<B::Etcd>,
+    progress: Progress<'a>,
+    chores: ChoreState,
+    record: RecordState,
+    history: History,
+}
+
+/// What has happened in this run.
+#[derive(Default)]
+struct History {
     /// Whether an action or a hook has begun.
     has_acted: bool,
     steps_done: usize,
-    step_timeout: Duration,
-    deadline: Deadline,
-    lock: RunLock<B::Etcd>,
-    record: Record,
-    /// The plan's change, and the interrupted changes of which it is the rest.
-    scopes: Vec<Scope>,
-    settings: SettingsState,
-    progress: Progress<'a>,
-    evidence: GatheredEvidence,
-    prepared: Prepared,
-    hooks: HookState,
-    installs: InstallState,
-    reboots: RebootState,
     /// The member that was last asked to defragment, as it was then.
     last_defragmented: Option<LiveMember>,
     /// The members in the first observation of this run.
@@ -162,7 +145,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
             self.refresh_evidence().await;
         }
         let (seen, failed_start) = (self.recording(), self.detect_foreign_cluster().await);
-        let is_continued = self.record == Record::Inherited;
+        let is_continued = self.record.status == Record::Inherited;
         let unfinished_upkeep =
             self.progress.unfinished_upkeep(&seen.evidence.databases, is_continued);
         let has_quorum = cluster.as_ref().is_ok_and(|seen| seen.standing().has_quorum());
@@ -171,23 +154,21 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
             since = since.min(self.now().saturating_sub(age));
         }
         let evidence = seen.live.members.iter().filter_map(model::evidence).collect();
-        let look = Look { since, cluster, evidence, interrupts: *self.interrupts.borrow() };
+        let look = Look { since, cluster, evidence, interrupts: *self.limits.interrupts.borrow() };
         Observed { look, seen, unfinished_upkeep, failed_start }
     }
 
     async fn get_ready(&mut self, action: &Action) -> Result<Readiness, Finding> {
-        Box::pin(self.forget_proven_installs()).await;
-        // The hooks come last, so that a member is out of service for as short a time as possible.
-        let has_taken_time = Box::pin(self.return_to_service(Some(action))).await?
-            || self.operator.pause(action).await?
-            || Box::pin(self.gather_for_start(action)).await
-            || Box::pin(self.prepare(action)).await?
-            || Box::pin(self.run_hook_before(action)).await?;
-        Ok(if has_taken_time { Readiness::ObserveAgain } else { Readiness::Ready })
+        while let Some(chore) = chores::next(&self.progress, &self.chores, Some(action)) {
+            if Box::pin(self.do_chore(chore)).await? == Readiness::ObserveAgain {
+                return Ok(Readiness::ObserveAgain);
+            }
+        }
+        Ok(Readiness::Ready)
     }
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
-        self.evidence.forget_start();
+        self.chores.evidence.forget_start();
         self.begin_start(action);
         self.record_intent().await?;
         // Taking the lock has proved that no other apply is running. The lock cannot be kept while its cluster is
@@ -199,11 +180,8 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         if action.op().channel() == Channel::Membership {
             return self.perform(action).await;
         }
-        let (deadline, interrupts, clock) =
-            (self.deadline, self.interrupts.clone(), Arc::clone(&self.etcd));
-        deadline
-            .unless_aborted(action, Box::pin(self.perform(action)), interrupts, &*clock)
-            .await?;
+        let (limits, clock) = (self.limits.clone(), Arc::clone(&self.etcd));
+        limits.unless_aborted(action, Box::pin(self.perform(action)), &*clock).await?;
         // A reboot has only been requested so far.
         if let Op::Reboot { .. } = action.op() {
             return Ok(());
@@ -223,14 +201,14 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
 
     fn note(&mut self, event: Event<'_>) -> Result<(), Finding> {
         self.operator.show(event);
-        self.has_acted |= matches!(event, Event::Act(_));
+        self.history.has_acted |= matches!(event, Event::Act(_));
         let fact = match event {
             Event::Act(action) => Fact::Act(action.clone()),
             Event::Answer(answer) => Fact::Answer(answer.clone().err()),
             Event::End(findings) => Fact::End(findings.to_vec()),
             Event::Script(script) => Fact::Script(script.without_secrets().to_owned()),
             Event::Look(done, _) => {
-                self.steps_done = done;
+                self.history.steps_done = done;
                 return Ok(());
             }
             Event::Output(_) | Event::Wait(_) => return Ok(()),
@@ -242,7 +220,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         tokio::select! {
             biased;
             () = self.etcd.sleep(span) => {}
-            Ok(()) = self.interrupts.changed() => {}
+            Ok(()) = self.limits.interrupts.changed() => {}
         }
     }
 
@@ -255,7 +233,6 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     async fn run(&mut self, options: RunOptions) -> Result<(), Vec<Finding>> {
         self.backend.write_journal(JournalLine::Begin(&self.etcd.holder(), self.plan))?;
         self.read_outage().await?;
-        self.deadline = Deadline::after(options.timeout, &*self.etcd);
         let mut end = run_plan(self.plan, options, self).await;
         let mut failure = end.as_mut().err().and_then(|findings| findings.first_mut());
         if let Some(failure) = &mut failure {
@@ -272,6 +249,38 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.end_outage().await;
         self.lock.release(self.etcd.now()).await;
         end
+    }
+
+    /// Does a chore, and returns whether the last observation still counts.
+    async fn do_chore(&mut self, chore: Chore<'_>) -> Result<Readiness, Finding> {
+        match chore {
+            Chore::ForgetInstall { host } => self.forget_install(&host).await,
+            Chore::ForgetRemoved(member) => self.record_in_service(member).await,
+            Chore::ReturnToService(member) => self.return_to_service(&member).await?,
+            Chore::Pause(action) => return self.pause(action).await,
+            Chore::GatherEvidence(questions) => self.gather_for_start(questions).await,
+            Chore::Prepare(preparation) => self.prepare(&preparation).await?,
+            Chore::Install(step, member, version) => self.install(step, &member, version).await?,
+            Chore::Refuse(refusal) => return Err(refusal),
+            Chore::RecordReboots => self.record_reboots().await?,
+            Chore::RecordOutOfService(member) => self.record_out_of_service(&member).await,
+            Chore::RunHook(hook, step, member) => self.call_hook(hook, Some(step), &member).await?,
+            Chore::CheckHost(step, member) => self.check_before_reboot(step, &member).await?,
+        }
+        Ok(Readiness::ObserveAgain)
+    }
+
+    async fn do_last_chores(&mut self) -> Result<(), Finding> {
+        while let Some(chore) = chores::next(&self.progress, &self.chores, None) {
+            Box::pin(self.do_chore(chore)).await?;
+        }
+        Ok(())
+    }
+
+    async fn pause(&mut self, action: Action) -> Result<Readiness, Finding> {
+        let has_waited = self.operator.pause(&action).await?;
+        self.chores.allowed = Some(action);
+        Ok(if has_waited { Readiness::ObserveAgain } else { Readiness::Ready })
     }
 
     async fn perform(&mut self, action: &Action) -> Result<(), Finding> {
@@ -348,11 +357,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return Err(no_lock.into());
         }
         let look = self.etcd.look().await;
-        if let (Ok(seen), Record::Unread) = (&look, &self.record) {
+        if let (Ok(seen), Record::Unread) = (&look, &self.record.status) {
             self.read_intent(seen).await?;
         }
         if let Ok(seen) = &look {
-            self.members_at_start.get_or_insert_with(|| seen.members.clone());
+            self.history.members_at_start.get_or_insert_with(|| seen.members.clone());
         }
         self.progress.observe(look)
     }

@@ -66,8 +66,6 @@ pub(super) struct ProgressView {
     standing: Option<Standing>,
     /// `--pause`
     pub(super) pauses: bool,
-    /// The last action that the operator has allowed. Its retries need no question.
-    allowed: Option<Action>,
     /// When the current step began.
     began: Option<Instant>,
     /// What the last action should bring about, as in `infra3 to start`, and since when the run waits for that.
@@ -91,7 +89,6 @@ impl ProgressView {
             promotions: promotions.map(|step| step.id).collect(),
             standing: None,
             pauses: false,
-            allowed: None,
             began: None,
             logged: None,
             expected: None,
@@ -178,7 +175,7 @@ impl Operator for ProgressView {
     }
 
     async fn pause(&mut self, before: &Action) -> Result<bool, Finding> {
-        if !self.pauses || self.allowed.as_ref() == Some(before) {
+        if !self.pauses {
             return Ok(false);
         }
         self.catch_up(moves_leader(before));
@@ -192,7 +189,6 @@ impl Operator for ProgressView {
         if self.ask(question).await.is_none_or(|answer| !answer.is_empty()) {
             return Err(Finding::error("E0430", "interrupted"));
         }
-        self.allowed = Some(before.clone());
         Ok(true)
     }
 }

@@ -29,7 +29,7 @@ pub(crate) enum Preparation {
     ShortenLog { voters: Vec<LiveMember> },
     /// Compares hashes before the first new member copies the leader's data, and before the data of a healthy member
     /// is first discarded.
-    VerifyHashes,
+    VerifyHashes(VerifiedFor),
 }
 
 /// The preparations that a run has done.
@@ -47,7 +47,7 @@ pub(crate) struct Prepared {
 
 /// What the last comparison of hashes is good for. Each variant includes those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum VerifiedFor {
+pub(crate) enum VerifiedFor {
     #[default]
     Nothing,
     Joins,
@@ -98,9 +98,21 @@ impl Prepared {
         was_alive && !self.skips_hashes && !self.hashed.contains(&member)
     }
 
-    /// The next preparation that is due before an action. It then counts as done: if it fails, the run ends.
-    pub(crate) fn take_next(
-        &mut self,
+    /// A preparation counts as done once it has begun: if it fails, the run ends.
+    pub(crate) fn mark_done(&mut self, preparation: &Preparation) {
+        match preparation {
+            Preparation::CopyAhead { member, .. } => _ = self.copied.insert(member.clone()),
+            Preparation::ForceSnapshots { members, .. } => {
+                self.snapshotted.extend(members.iter().map(|member| member.id));
+            }
+            Preparation::ShortenLog { .. } => self.has_shortened_log = true,
+            Preparation::VerifyHashes(purpose) => self.verified = *purpose,
+        }
+    }
+
+    /// The next preparation that is due before an action.
+    pub(crate) fn next(
+        &self,
         plan: &Plan,
         action: &Action,
         live: &Observation,
@@ -112,19 +124,14 @@ impl Prepared {
             .or_else(|| self.verify_hashes(plan, action, live))
     }
 
-    fn copy_ahead(
-        &mut self,
-        plan: &Plan,
-        action: &Action,
-        live: &Observation,
-    ) -> Option<Preparation> {
+    fn copy_ahead(&self, plan: &Plan, action: &Action, live: &Observation) -> Option<Preparation> {
         let host = plan.copy_ahead_to(action, live)?.to_owned();
         let member = action.member.clone();
-        self.copied.insert(member.clone()).then_some(Preparation::CopyAhead { member, host })
+        (!self.copied.contains(&member)).then_some(Preparation::CopyAhead { member, host })
     }
 
     fn force_snapshots(
-        &mut self,
+        &self,
         plan: &Plan,
         action: &Action,
         live: &Observation,
@@ -145,41 +152,31 @@ impl Prepared {
         if !(Features { v2_keys, ..features }).need_raft_snapshots(oldest, version) {
             return None;
         }
-        self.snapshotted.extend(members.iter().map(|member| member.id));
         Some(Preparation::ForceSnapshots { members, version })
     }
 
-    fn shorten_log(
-        &mut self,
-        plan: &Plan,
-        action: &Action,
-        live: &Observation,
-    ) -> Option<Preparation> {
+    fn shorten_log(&self, plan: &Plan, action: &Action, live: &Observation) -> Option<Preparation> {
+        let leader = plan.base.leader.and_then(|id| plan.base.member(id));
+        let leader_has_room = leader.is_some_and(|leader| !leader.is_nearly_full());
         // The log of a recovered cluster begins with a snapshot. A full leader's database would be no smaller.
         let is_due = matches!(action.op(), Op::AddLearner { .. })
             && !self.has_shortened_log
             && plan.goal().id == plan.base.cluster_id
             && plan.base.disturbances.contains_key(&Disturbance::NoSpace)
             && plan.base.raft_index.is_some_and(|index| index < SHORTENED_AT)
-            && !plan
-                .base
-                .leader
-                .and_then(|id| plan.base.member(id))
-                .is_none_or(LiveMember::is_nearly_full);
-        self.has_shortened_log |= is_due;
+            && leader_has_room;
         let voters = live.voters().filter(|voter| voter.health == Health::Healthy);
         is_due.then(|| Preparation::ShortenLog { voters: voters.cloned().collect() })
     }
 
     fn verify_hashes(
-        &mut self,
+        &self,
         plan: &Plan,
         action: &Action,
         live: &Observation,
     ) -> Option<Preparation> {
-        let needed = plan.needs_hashes(action, live).filter(|_| !self.skips_hashes);
-        self.verified = needed.filter(|needed| *needed > self.verified)?;
-        Some(Preparation::VerifyHashes)
+        let needed = plan.needs_hashes(action, live)?;
+        (!self.skips_hashes && needed > self.verified).then_some(Preparation::VerifyHashes(needed))
     }
 }
 
@@ -190,7 +187,8 @@ impl Plan {
         let features = Features::default();
         let (mut prepared, mut all) = (Prepared::default(), Vec::new());
         for step in &self.steps {
-            while let Some(next) = prepared.take_next(self, &step.action, &self.base, features) {
+            while let Some(next) = prepared.next(self, &step.action, &self.base, features) {
+                prepared.mark_done(&next);
                 all.push((step, next));
             }
         }

@@ -215,10 +215,10 @@ fn preparations(plan: &Plan, depth: Depth) -> Vec<String> {
     let mut all = plan.preparations();
     all.retain(|(_, preparation)| match preparation {
         // This one only reads.
-        Preparation::VerifyHashes => depth == Depth::Verbose,
+        Preparation::VerifyHashes(_) => depth == Depth::Verbose,
         _ => depth == Depth::Normal,
     });
-    all.chunk_by(|(_, one), (_, next)| one == next).filter_map(line).collect()
+    all.chunk_by(|(_, one), (_, next)| work(one) == work(next)).filter_map(line).collect()
 }
 
 fn work(preparation: &Preparation) -> String {
@@ -234,7 +234,7 @@ fn work(preparation: &Preparation) -> String {
             "makes the voters write a raft snapshot, so that the history does not fill a new member"
                 .to_owned()
         }
-        Preparation::VerifyHashes => "compares the hashes of the members' data".to_owned(),
+        Preparation::VerifyHashes(_) => "compares the hashes of the members' data".to_owned(),
     }
 }
 

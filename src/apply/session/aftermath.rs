@@ -21,16 +21,16 @@ pub struct Aftermath {
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// A run may stop long after its last observation, for example in a hook or a job that has taken a member down.
     pub(super) async fn aftermath(&mut self, has_stopped_early: bool) -> Aftermath {
-        if !self.has_acted {
+        if !self.history.has_acted {
             return Aftermath::default();
         }
         if !has_stopped_early {
             return Aftermath { standing: None, warning: self.who_went_down() };
         }
-        self.interrupts.mark_unchanged();
+        self.limits.interrupts.mark_unchanged();
         let look = tokio::select! {
             biased;
-            Ok(()) = self.interrupts.changed() => return Aftermath::default(),
+            Ok(()) = self.limits.interrupts.changed() => return Aftermath::default(),
             look = self.etcd.look() => look,
         };
         let has_answered = look.is_ok();
@@ -61,7 +61,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             (!is_same_process(then, now))
                 .then(|| format!("{now} has crashed or was restarted, and runs in a new process"))
         };
-        let members = self.members_at_start.iter().flatten().filter(is_left_running);
+        let members = self.history.members_at_start.iter().flatten().filter(is_left_running);
         let lines: Vec<_> = members.filter_map(went_down).collect();
         let finding = Finding::warning("W0428", "a member went down that no step has stopped");
         (!lines.is_empty()).then(|| finding.details(lines).detail("etcd's log shows the cause"))

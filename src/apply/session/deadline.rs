@@ -31,23 +31,39 @@ impl Deadline {
             None => pending().await,
         }
     }
+}
+
+/// What ends a run, or one of its waits, early.
+#[derive(Clone)]
+pub(super) struct RunLimits {
+    pub step_timeout: Duration,
+    pub deadline: Deadline,
+    /// How often Ctrl-C was pressed.
+    pub interrupts: watch::Receiver<u32>,
+}
+
+impl RunLimits {
+    /// After a second Ctrl-C, the run does nothing more, not even to clean up.
+    pub(super) fn is_aborted(&self) -> bool {
+        *self.interrupts.borrow() > 1
+    }
 
     /// Waits for an action. If the wait is aborted, programs on this machine are terminated, and a backup leaves no
     /// partial file. etcd, and a script on another host, may finish their work.
     pub(super) async fn unless_aborted(
-        self,
+        mut self,
         action: impl Display,
         work: impl Future<Output = Result<(), Finding>>,
-        mut interrupts: watch::Receiver<u32>,
         clock: &impl Clock,
     ) -> Result<(), Finding> {
         // After `--timeout`, a run begins only the actions that undo a failed step.
-        let has_passed = self.time_left(clock) == Some(Duration::ZERO);
-        let deadline = if has_passed { Self::after(Some(TO_UNDO), clock) } else { self };
+        let has_passed = self.deadline.time_left(clock) == Some(Duration::ZERO);
+        let deadline =
+            if has_passed { Deadline::after(Some(TO_UNDO), clock) } else { self.deadline };
         let how = tokio::select! {
             biased;
             () = deadline.passed(clock) => "has reached `--timeout`",
-            Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 1) => "was interrupted",
+            Ok(_) = self.interrupts.wait_for(|interrupts| *interrupts > 1) => "was interrupted",
             answer = work => return answer,
         };
         Err(Finding::not_yet("E0427", format!("the wait for `{action}` {how}"))

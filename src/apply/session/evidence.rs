@@ -9,6 +9,7 @@ use crate::apply::operator::Operator;
 use crate::apply::session::Session;
 use crate::apply::{Event, MAX_AGE};
 use crate::backend::{Backend, Clock as _, Etcd as _};
+use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Role};
 use crate::cluster::observation::Observation;
@@ -16,6 +17,7 @@ use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::Comparison;
 use crate::evidence::features::Features;
 use crate::evidence::recording::{Evidence, Recording};
+use crate::plan::progress::Progress;
 
 /// How long a comparison of the data stays valid while the same processes run in the same roles.
 const COMPARISON_LASTS: Duration = Duration::from_secs(30);
@@ -33,6 +35,14 @@ struct StartEvidence {
     action: Action,
     certificates: Certificates,
     features: Features,
+}
+
+/// Which parts of that evidence an action needs.
+#[derive(Debug)]
+pub(super) struct StartQuestions {
+    action: Action,
+    needs_certificates: bool,
+    upgrade: Option<Version>,
 }
 
 /// Evidence is valid for a limited time, and only until a member joins, leaves, restarts or is promoted.
@@ -58,6 +68,27 @@ impl GatheredEvidence {
         self.for_start.as_ref().map(|start| start.value.features).unwrap_or_default()
     }
 
+    /// What has yet to be gathered for an action. Certificates may have expired, and clients may have written v2 keys,
+    /// since the plan was made.
+    pub(super) fn open_questions(
+        &self,
+        progress: &Progress<'_>,
+        action: &Action,
+    ) -> Option<StartQuestions> {
+        if self.for_start.as_ref().is_some_and(|start| start.value.action == *action) {
+            return None;
+        }
+        let needs_certificates = action.op().restarts() && progress.seen.has_tls_peers();
+        let mut versions = progress.seen.members.iter().filter_map(|member| member.version);
+        let started = action.op().started_version(progress.plan.topology.cluster.version);
+        let upgrade = started.filter(|to| versions.any(|from| from.is_minor_before(*to)));
+        (needs_certificates || upgrade.is_some()).then(|| StartQuestions {
+            action: action.clone(),
+            needs_certificates,
+            upgrade,
+        })
+    }
+
     /// An action may change certificates and versions without a new start time that would show it.
     pub(super) fn forget_start(&mut self) {
         self.for_start = None;
@@ -80,21 +111,21 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.compare_data().await;
         }
         let (seen, now) = (&self.progress.seen, self.etcd.now());
-        self.evidence.for_start.take_if(|start| !start.is_current(MAX_AGE, seen, now));
+        self.chores.evidence.for_start.take_if(|start| !start.is_current(MAX_AGE, seen, now));
     }
 
     /// The last observation with its evidence.
     pub(super) fn recording(&self) -> Recording {
-        let for_start = self.evidence.for_start.as_ref();
+        let for_start = self.chores.evidence.for_start.as_ref();
         let evidence = Evidence {
-            data: self.evidence.comparison(),
+            data: self.chores.evidence.comparison(),
             databases: self.etcd.databases(),
             broken_links: self.etcd.broken_links(),
             certificates: for_start
                 .map(|start| start.value.certificates.clone())
                 .unwrap_or_default(),
-            features: self.evidence.features(),
-            installs: self.installs.records.unproven(&self.progress.seen),
+            features: self.chores.evidence.features(),
+            installs: self.chores.installs.records.unproven(&self.progress.seen),
             ..Evidence::default()
         };
         Recording { live: self.progress.seen.clone(), evidence }
@@ -103,11 +134,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Keeps the comparison of the members' data current, and says once what it could not check.
     async fn compare_data(&mut self) {
         let (cluster, seen) = (&self.etcd, &self.progress.seen);
-        let data = self.evidence.data.as_ref();
+        let data = self.chores.evidence.data.as_ref();
         if data.is_some_and(|data| data.is_current(COMPARISON_LASTS, seen, cluster.now())) {
             return;
         }
-        let before = self.evidence.comparison();
+        let before = self.chores.evidence.comparison();
         // A difference that only the hashes revealed would be missed by a comparison of revisions.
         let now = if before.groups.is_empty() {
             cluster.compare(seen).await
@@ -116,43 +147,26 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         };
         // A member that misses one comparison has not been cured by that.
         if now.groups.is_empty() && self.plan.unplanned_divergence(&before).is_some() {
-            return self.evidence.set_comparison(before, seen, cluster.now());
+            return self.chores.evidence.set_comparison(before, seen, cluster.now());
         }
         for why in now.unchecked.iter().filter(|why| !before.unchecked.contains(why)) {
             let line = format!("the members' data was not compared in full: {}", why.as_str());
             self.operator.show(Event::Output(&line.into()));
         }
-        self.evidence.set_comparison(now, seen, cluster.now());
+        self.chores.evidence.set_comparison(now, seen, cluster.now());
     }
 
-    /// Gathers what the rule book needs for an action that starts a member, and returns whether there was any.
-    /// Certificates may have expired, and clients may have written v2 keys, since the plan was made.
-    pub(super) async fn gather_for_start(&mut self, action: &Action) -> bool {
-        let (topology, cluster, seen) = (&self.plan.topology, &self.etcd, &self.progress.seen);
-        let needs_certificates = action.op().restarts() && seen.has_tls_peers();
-        let mut versions = seen.members.iter().filter_map(|member| member.version);
-        let upgrade = action
-            .op()
-            .started_version(topology.cluster.version)
-            .filter(|to| versions.any(|from| from.is_minor_before(*to)));
-        let is_gathered =
-            self.evidence.for_start.as_ref().is_some_and(|start| start.value.action == *action);
-        if is_gathered || (!needs_certificates && upgrade.is_none()) {
-            return false;
-        }
+    pub(super) async fn gather_for_start(&mut self, questions: StartQuestions) {
+        let (cluster, seen) = (&self.etcd, &self.progress.seen);
         let (mut certificates, mut features) = Default::default();
-        if needs_certificates {
-            certificates = cluster.fresh_certificates(seen, topology).await;
+        if questions.needs_certificates {
+            certificates = cluster.fresh_certificates(seen, &self.plan.topology).await;
         }
-        if let Some(version) = upgrade {
+        if let Some(version) = questions.upgrade {
             features = cluster.features(seen, version).await;
         }
-        self.evidence.for_start = Some(Dated::new(
-            StartEvidence { action: action.clone(), certificates, features },
-            seen,
-            cluster.now(),
-        ));
-        true
+        let answers = StartEvidence { action: questions.action, certificates, features };
+        self.chores.evidence.for_start = Some(Dated::new(answers, seen, cluster.now()));
     }
 }
 

@@ -25,7 +25,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Finding::error("E0426", format!("{action} is not a host task of this plan"))
         })?;
         if let (Op::Wipe { at }, Some(live)) = (action.op(), &job.live)
-            && self.prepared.keeps_data_of(self.plan, live.id)
+            && self.chores.prepared.keeps_data_of(self.plan, live.id)
         {
             let why = "gave no hash, so its data is renamed; `--no-verify` would wipe it";
             self.tell(&format!("{live} {why}").into())?;
@@ -43,7 +43,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             if !job.starts() {
                 return Ok(());
             }
-            self.last_start = Some(job.clone());
+            self.history.last_start = Some(job.clone());
             return self.await_settings(&job).await;
         };
         self.note(Event::Script(&script))?;
@@ -75,8 +75,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 checked => return checked,
             };
             // After *not yet*, the run would restart the member again.
-            if self.now().saturating_sub(began) >= self.step_timeout {
-                let waited = format!("waited for {}", TimeSpan(self.step_timeout));
+            if self.now().saturating_sub(began) >= self.limits.step_timeout {
+                let waited = format!("waited for {}", TimeSpan(self.limits.step_timeout));
                 return Err(Finding { severity: Severity::Error, ..missing }.detail(waited));
             }
             self.operator.show(Event::Wait(&[missing]));
@@ -86,7 +86,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     /// Adds etcd's own words to the failure of a run, if the member that was started last does not serve.
     pub(super) async fn add_logged_reasons(&mut self, failure: &mut Finding) {
-        let Some(start) = &self.last_start else { return };
+        let Some(start) = &self.history.last_start else { return };
         let mut members = self.progress.seen.members.iter();
         let was_healthy = members
             .any(|live| live.health == Health::Healthy && self.plan.name(live) == start.member);

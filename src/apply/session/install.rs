@@ -15,9 +15,8 @@ use crate::backend::keys::installs;
 use crate::backend::{Backend, Hosts as _};
 use crate::base::finding::Finding;
 use crate::base::version::Version;
-use crate::cluster::member::{Health, Name};
+use crate::cluster::member::Name;
 use crate::cluster::observation::{Disturbance, LiveMember};
-use crate::cluster::op::Op;
 use crate::evidence::installs::{Install, Installs};
 use crate::plan::Step;
 use crate::plan::hooks::HookCall;
@@ -30,36 +29,34 @@ pub(super) struct InstallState {
     /// The records in the cluster, and the calls of this run that could not be recorded.
     pub records: Installs,
     /// The members that this run has called the hook for.
-    called: BTreeSet<Name>,
+    pub called: BTreeSet<Name>,
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
-    /// Runs the hook if it is due before this step, and returns whether it was.
-    pub(super) async fn install_before(
+    /// Runs the hook before a step, and checks what it has installed.
+    pub(super) async fn install(
         &mut self,
         step: &Step,
         member: &LiveMember,
-    ) -> Result<bool, Finding> {
-        let Some(version) = self.plan.version_to_install(step) else { return Ok(false) };
-        let Some(job) = Job::for_step(self.plan, step, &self.progress.seen) else {
-            return Ok(false);
-        };
-        if !self.installs.called.insert(job.member.clone()) {
-            return Ok(false);
-        }
+        version: Version,
+    ) -> Result<(), Finding> {
+        self.chores.installs.called.insert(step.action.member.clone());
+        let Some(job) = Job::for_step(self.plan, step, &self.progress.seen) else { return Ok(()) };
         self.check_is_converted(version, member)?;
         self.record_install(version, member, &job).await?;
         let installed = match self.call_install(version, step, member, &job).await {
             Ok(()) => self.backend.hosts().check_installed(&job).await,
             failed => failed,
         };
-        let Err(failure) = installed else { return Ok(true) };
-        match self.plan.version_to_put_back(step).filter(|_| *self.interrupts.borrow() < 2) {
-            Some(newer) => Err(self.put_back(newer, step, member, &job, failure).await),
-            None => Err(failure.details(member.version.map(|runs| {
-                format!("{member} was not stopped by etcdplan; if it is down and cannot start, install etcd {runs} there again")
-            }))),
+        let Err(failure) = installed else { return Ok(()) };
+        if let Some(newer) = self.plan.version_to_put_back(step)
+            && !self.limits.is_aborted()
+        {
+            return Err(self.put_back(newer, step, member, &job, failure).await);
         }
+        Err(failure.details(member.version.map(|runs| {
+            format!("{member} was not stopped by etcdplan; if it is down and cannot start, install etcd {runs} there again")
+        })))
     }
 
     /// After a downgrade has failed: puts the newer etcd back for a member that has not come up with the older one. Only
@@ -69,8 +66,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let is_untried = |step: &&Step| {
             let install = step
                 .member_id
-                .and_then(|id| self.installs.records.unproven(&seen).of(seen.member(id)?));
-            self.installs.called.contains(&step.action.member)
+                .and_then(|id| self.chores.installs.records.unproven(&seen).of(seen.member(id)?));
+            self.chores.installs.called.contains(&step.action.member)
                 && install
                     .is_some_and(|install| Some(install.version) == plan.version_to_install(step))
         };
@@ -87,38 +84,20 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    /// Deletes the records of the hosts whose member has started since. A start by this run counts whatever version it
-    /// shows, because no hook is running while this run holds the lock.
-    pub(super) async fn forget_proven_installs(&mut self) {
-        for (host, install) in self.installs.records.0.clone() {
-            if install.is_proven(&self.progress.seen) || self.has_started_on(&host) {
-                self.installs.records.0.remove(&host);
-                installs::delete(&*self.etcd, &host).await;
-            }
-        }
+    pub(super) async fn forget_install(&mut self, host: &str) {
+        self.chores.installs.records.0.remove(host);
+        installs::delete(&*self.etcd, host).await;
     }
 
     /// However a run ends, it names each member that may be unable to start again, unless its plan has done so.
     pub(super) fn name_untried_installs(&mut self) {
         let seen = &self.progress.seen;
-        let warnings = self.installs.records.unproven(seen).warnings(&seen.members);
+        let warnings = self.chores.installs.records.unproven(seen).warnings(&seen.members);
         for warning in warnings.into_iter().filter(|warning| !self.plan.findings.contains(warning))
         {
             let line = format!("{}: `etcdplan explain {}`", warning.message.as_str(), warning.code);
             self.operator.show(Event::Output(&line.into()));
         }
-    }
-
-    fn has_started_on(&self, host: &str) -> bool {
-        let mut actions = self.progress.done.iter();
-        actions.any(|action| {
-            matches!(action.op(), Op::Start { at } | Op::Restart { at, .. } if at.host == host)
-                && self
-                    .progress
-                    .member(action)
-                    .is_some_and(|member| member.health == Health::Healthy)
-                && self.progress.cluster().satisfies(action)
-        })
     }
 
     /// The cluster version drops once the members that answer have converted their data. That says nothing about a member
@@ -132,7 +111,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 .iter()
                 .filter_map(|other| other.version)
                 .any(|runs| version.is_minor_before(runs));
-        if !is_downgrade || member.version.is_some() || self.installs.records.of(member).is_some() {
+        if !is_downgrade
+            || member.version.is_some()
+            || self.chores.installs.records.of(member).is_some()
+        {
             return Ok(());
         }
         Err(Finding::refusal("E0215", format!("{member} is down, and may not have converted its data for etcd {version}"))
@@ -148,7 +130,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         job: &Job,
     ) -> Result<(), Finding> {
         let (host, install) = (&job.place().host, Install::new(version, member));
-        let is_marked = self.installs.records.unproven(&self.progress.seen).of(member).is_some();
+        let is_marked =
+            self.chores.installs.records.unproven(&self.progress.seen).of(member).is_some();
         if let Err(why) = installs::write(&*self.etcd, host, install).await
             && member.health.may_run()
             && !is_marked
@@ -162,7 +145,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 .help("if the cluster is out of space: `etcdplan apply -f FILE --free-space`")
                 .help("run the same command again"));
         }
-        self.installs.records.0.insert(host.clone(), install);
+        self.chores.installs.records.0.insert(host.clone(), install);
         Ok(())
     }
 

@@ -77,7 +77,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let Ok(seen) = self.etcd.look().await else { return false };
         !seen.standing().has_quorum()
             && self.read_intent(&seen).await.is_ok()
-            && self.record == Record::Inherited
+            && self.record.status == Record::Inherited
     }
 
     /// Takes the lock as soon as there is a quorum, or checks that this run still holds it.
@@ -104,7 +104,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         while has_leader
             && self.lock.may_be_lost()
             && self.etcd.now() < end
-            && *self.interrupts.borrow() < 2
+            && !self.limits.is_aborted()
         {
             self.etcd.sleep(MAX_AGE / 20).await;
         }

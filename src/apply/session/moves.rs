@@ -47,8 +47,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Deletes that record once this run has worked on the move, and the cluster has a leader.
     pub(super) async fn end_outage(&mut self) {
         let is_moved = |action: &Action| self.plan.streamed_move(&action.member).is_some();
-        let has_acted =
-            matches!(self.record, Record::Written(_)) || self.progress.done.iter().any(is_moved);
+        let has_acted = matches!(self.record.status, Record::Written(_))
+            || self.progress.done.iter().any(is_moved);
         let is_over = has_acted && self.progress.seen.leader.is_some();
         if is_over && moves_only_voter(self.plan) {
             // A leftover record is harmless: it is used only while no member answers, and only for these steps.

@@ -8,7 +8,6 @@ use crate::apply::run::out_of_time;
 use crate::apply::session::Session;
 use crate::backend::{Backend, Clock as _, Etcd as _, Hosts as _, JournalLine};
 use crate::base::finding::{Finding, code};
-use crate::cluster::action::Action;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
 use crate::machines::CopyProgress;
@@ -16,19 +15,11 @@ use crate::plan::job::Job;
 use crate::plan::preparation::Preparation;
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
-    /// Performs the next preparation that is due before an action, and returns whether there was one.
-    pub(super) async fn prepare(&mut self, action: &Action) -> Result<bool, Finding> {
-        let (seen, features) = (&self.progress.seen, self.evidence.features());
-        let Some(preparation) = self.prepared.take_next(self.plan, action, seen, features) else {
-            return Ok(false);
-        };
-        self.do_preparation(&preparation).await.map(|()| true)
-    }
-
     /// A preparation changes no member, so the first Ctrl-C ends it, and the run with it.
-    async fn do_preparation(&mut self, preparation: &Preparation) -> Result<(), Finding> {
+    pub(super) async fn prepare(&mut self, preparation: &Preparation) -> Result<(), Finding> {
+        self.chores.prepared.mark_done(preparation);
         let (mut interrupts, deadline, clock) =
-            (self.interrupts.clone(), self.deadline, Arc::clone(&self.etcd));
+            (self.limits.interrupts.clone(), self.limits.deadline, Arc::clone(&self.etcd));
         let work = async {
             match preparation {
                 Preparation::CopyAhead { member, .. } => Box::pin(self.copy_ahead(member)).await,
@@ -36,7 +27,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 | Preparation::ShortenLog { voters: members } => {
                     self.force_snapshots(members).await
                 }
-                Preparation::VerifyHashes => self.verify_hashes().await,
+                Preparation::VerifyHashes(_) => self.verify_hashes().await,
             }
         };
         tokio::select! {
@@ -83,8 +74,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let seen = &self.progress.seen;
         let verified = self.etcd.verify(seen).await;
         self.operator.show(Event::Output(&verified.verdict(seen).into()));
-        self.prepared.record_hashes(self.plan, &verified, seen)?;
-        self.evidence.set_comparison(verified.comparison, seen, self.etcd.now());
+        self.chores.prepared.record_hashes(self.plan, &verified, seen)?;
+        self.chores.evidence.set_comparison(verified.comparison, seen, self.etcd.now());
         Ok(())
     }
 }

@@ -14,7 +14,6 @@ use crate::apply::Event;
 use crate::apply::environment::Environment as _;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
-use crate::apply::session::record::Record;
 use crate::backend::{Backend, Hosts as _};
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
@@ -28,7 +27,6 @@ use crate::plan::Step;
 use crate::plan::job::Job;
 use crate::plan::preflight::reboots::would_change_version;
 use crate::plan::reboots::{no_start_time, with_repairs};
-use crate::topology::Hook;
 
 /// The pause after a failed login to a host that is booting. A firewall may ban an address that tries too often.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(2);
@@ -38,20 +36,30 @@ const LOGIN_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) struct RebootState {
     /// What the intent is to say.
     pub record: Reboots,
+    /// What this run has last written into the intent.
+    pub stored: Reboots,
     /// The members whose hosts have passed the last check, each with the boot that was checked.
-    checked: BTreeMap<MemberId, Option<BootId>>,
+    pub checked: BTreeMap<MemberId, Option<BootId>>,
     /// The members whose hosts have accepted a request of this run.
     accepted: BTreeSet<MemberId>,
+}
+
+impl RebootState {
+    pub(super) fn is_stored(&self) -> bool {
+        self.stored == self.record
+    }
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Takes over the reboots that an unfinished apply has begun, whatever its file and its flags were.
     pub(super) fn inherit_reboots(&mut self, earlier: Reboots) {
-        self.reboots.record = self.plan.due_reboots();
+        self.chores.reboots.record = self.plan.due_reboots();
         for (member, reboot) in earlier.0 {
             match reboot {
                 Reboot::Due => {}
-                Reboot::Requested { .. } => drop(self.reboots.record.0.insert(member, reboot)),
+                Reboot::Requested { .. } => {
+                    drop(self.chores.reboots.record.0.insert(member, reboot))
+                }
                 Reboot::Done => self.note_boot(member),
             }
         }
@@ -76,43 +84,22 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(cluster)
     }
 
-    /// Refuses, before any hook runs, a reboot that could happen twice or together with another.
-    pub(super) async fn check_may_reboot(&mut self, member: &LiveMember) -> Result<(), Finding> {
-        let is_pending = |other: &LiveMember| {
-            other.id != member.id && self.reboots.record.is_requested(other.id)
-        };
-        if let Some(other) = self.recorded_members().into_iter().find(is_pending) {
-            let message = format!("the reboot for {other} was requested, and may still happen");
-            return Err(Finding::refusal(code::NOT_BACK, message)
-                .help(format!("plan again, and name {other} in `--reboot` too")));
-        }
-        self.record_reboots().await
-    }
-
-    /// Runs the hook, or checks the host after it. Returns whether one of these was due.
-    pub(super) async fn prepare_reboot(
+    /// Checks a host after its hooks have run, and notes its boot.
+    pub(super) async fn check_before_reboot(
         &mut self,
         step: &Step,
         member: &LiveMember,
-    ) -> Result<bool, Finding> {
-        let record = &self.reboots.record;
-        if record.is_done(member.id) || self.reboots.checked.contains_key(&member.id) {
-            return Ok(false);
-        }
-        // An earlier request may yet take the host down, which must not happen in the middle of an update.
-        let is_requested = record.is_requested(member.id);
-        if !is_requested && self.call_hook(Hook::BeforeReboot, Some(step), member).await? {
-            return Ok(true);
-        }
+    ) -> Result<(), Finding> {
+        let is_requested = self.chores.reboots.record.is_requested(member.id);
         match self.check_host(step, member).await {
-            Ok(boot) => drop(self.reboots.checked.insert(member.id, boot)),
+            Ok(boot) => drop(self.chores.reboots.checked.insert(member.id, boot)),
             Err(_) if is_requested && self.may_have_gone_down(member).await => {}
             Err(obstacle) => {
                 let detail = format!("the host of {member} was not rebooted");
                 return Err(Finding { severity: Severity::Error, ..obstacle }.detail(detail));
             }
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Records a reboot, and requests it. Later observations show whether it happens.
@@ -121,11 +108,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let Some((job, member)) = job.zip(self.progress.member(action).cloned()) else {
             return Err(Finding::error("E0426", format!("{action} is not a step of this plan")));
         };
-        if !self.reboots.record.has_begun(member.id) {
+        if !self.chores.reboots.record.has_begun(member.id) {
             self.record_request(&member).await?;
         }
         // Otherwise the host has booted, and the step waits for something else, such as the planned version.
-        let Some(Reboot::Requested { boot, .. }) = self.reboots.record.0.get(&member.id).cloned()
+        let Some(Reboot::Requested { boot, .. }) =
+            self.chores.reboots.record.0.get(&member.id).cloned()
         else {
             return Ok(());
         };
@@ -134,7 +122,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         } else {
             self.tell(&format!("rebooting `{}`", job.place().host).into())?;
             let say = &mut |line: Text| self.operator.show(Event::Output(&line));
-            let (hosts, limit) = (self.backend.hosts(), self.step_timeout);
+            let (hosts, limit) = (self.backend.hosts(), self.limits.step_timeout);
             if let Err(failed) = hosts.reboot(self.plan, &job, boot.as_ref(), limit, say).await {
                 // A host that shuts down may end the script that has asked it to.
                 if !self.may_have_gone_down(&member).await {
@@ -149,7 +137,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 });
             }
         }
-        self.reboots.accepted.insert(member.id);
+        self.chores.reboots.accepted.insert(member.id);
         Ok(())
     }
 
@@ -164,7 +152,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             let state = match self.backend.hosts().boot_id(&job).await {
                 Ok(now) if now.as_ref() == Some(old) => "has not begun to shut down",
                 Ok(_) => {
-                    self.last_start = Some(job.clone());
+                    self.history.last_start = Some(job.clone());
                     "has booted again"
                 }
                 Err(_) => "is down, or takes no login",
@@ -176,13 +164,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Whether a requested reboot has happened. *Not yet*: it is under way, or may be.
     async fn has_just_booted(&mut self, member: &LiveMember) -> Result<bool, Finding> {
         let Some(Reboot::Requested { boot, started_at }) =
-            self.reboots.record.0.get(&member.id).cloned()
+            self.chores.reboots.record.0.get(&member.id).cloned()
         else {
             return Ok(false);
         };
         let not_back = awaited(format!("{member} has not come back from its reboot"), member);
         let not_down = awaited(format!("the host of {member} has not gone down yet"), member);
-        let is_accepted = self.reboots.accepted.contains(&member.id);
+        let is_accepted = self.chores.reboots.accepted.contains(&member.id);
         let is_dated = started_at.is_some() && member.started_at.is_some();
         let is_old = is_dated && is_same_start(started_at, member.started_at);
         // A login to a host that is down takes long to fail, so etcd is asked first.
@@ -206,7 +194,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     fn note_boot(&mut self, member: MemberId) {
-        self.reboots.record.0.insert(member, Reboot::Done);
+        self.chores.reboots.record.0.insert(member, Reboot::Done);
         self.progress.done.extend(self.plan.reboot_of(member).map(|step| step.action.clone()));
     }
 
@@ -226,23 +214,22 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     async fn record_request(&mut self, member: &LiveMember) -> Result<(), Finding> {
-        let boot = self.reboots.checked.get(&member.id).cloned().flatten();
+        let boot = self.chores.reboots.checked.get(&member.id).cloned().flatten();
         if boot.is_none() && member.started_at.is_none() {
             return Err(no_start_time(member));
         }
         let request = Reboot::Requested { boot, started_at: member.started_at };
-        self.reboots.record.0.insert(member.id, request);
+        self.chores.reboots.record.0.insert(member.id, request);
         let recorded = self.record_reboots().await;
         if recorded.is_err() {
-            self.reboots.record.0.insert(member.id, Reboot::Due);
+            self.chores.reboots.record.0.insert(member.id, Reboot::Due);
         }
         recorded
     }
 
-    async fn record_reboots(&mut self) -> Result<(), Finding> {
+    pub(super) async fn record_reboots(&mut self) -> Result<(), Finding> {
         self.record_intent().await?;
-        if matches!(&self.record, Record::Written(intent) if intent.reboots == self.reboots.record)
-        {
+        if self.chores.reboots.is_stored() {
             return Ok(());
         }
         Err(Finding::refusal(code::REBOOT_UNRECORDED, "the cluster cannot record a reboot")
@@ -265,14 +252,14 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     fn boot_to_end(&self, member: &LiveMember) -> Option<&BootId> {
-        match self.reboots.record.0.get(&member.id)? {
+        match self.chores.reboots.record.0.get(&member.id)? {
             Reboot::Requested { boot, .. } => boot.as_ref(),
             Reboot::Due | Reboot::Done => None,
         }
     }
 
     fn recorded_members(&self) -> Vec<LiveMember> {
-        let ids = self.reboots.record.0.keys();
+        let ids = self.chores.reboots.record.0.keys();
         ids.filter_map(|id| self.progress.seen.member(*id).cloned()).collect()
     }
 

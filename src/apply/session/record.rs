@@ -3,6 +3,7 @@
 use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
+use crate::apply::session::settings::SettingsState;
 use crate::backend::keys::last_apply::{self, ApplyState};
 use crate::backend::keys::{installs, out_of_service};
 use crate::backend::{Backend, Etcd as _};
@@ -10,12 +11,23 @@ use crate::base::finding::{Finding, code};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::intent::{Intent, Restarted};
+use crate::evidence::scope::Scope;
 use crate::plan::purpose::Purpose;
 use crate::topology::Hook;
 
-/// What the cluster's record of the last apply says about this run's change.
-#[derive(PartialEq)]
+/// What a run knows about the cluster's record of the last apply.
+#[derive(Default)]
+pub(super) struct RecordState {
+    pub status: Record,
+    /// The interrupted changes of which this plan is the rest.
+    continued: Vec<Scope>,
+    pub settings: SettingsState,
+}
+
+/// What that record says about this run's change.
+#[derive(Default, PartialEq)]
 pub(super) enum Record {
+    #[default]
     Unread,
     /// The record is about another change, or a finished one.
     Other,
@@ -34,9 +46,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Takes over what an earlier run of the same change has recorded.
     pub(super) async fn read_intent(&mut self, seen: &Observation) -> Result<(), Finding> {
         if self.plan.hooks().program(Hook::AfterStart).is_some() {
-            self.hooks.out_of_service.extend(out_of_service::read(&*self.etcd, seen).await);
+            self.chores.hooks.out_of_service.extend(out_of_service::read(&*self.etcd, seen).await);
         }
-        self.installs.records = installs::read(&*self.etcd, seen).await.unwrap_or_default();
+        self.chores.installs.records = installs::read(&*self.etcd, seen).await.unwrap_or_default();
         let (earlier, own) =
             (last_apply::intent(&*self.etcd, seen).await?, self.plan.intent(Restarted::default()));
         let mut continues_reboots = false;
@@ -47,16 +59,15 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         } else if let Some(earlier) = earlier.as_ref().filter(|intent| intent.is_same_change(&own))
         {
             self.progress.inherit(earlier, seen);
-            self.prepared.hashed.clone_from(&earlier.hashed);
+            self.chores.prepared.hashed.clone_from(&earlier.hashed);
         }
         let scope = self.plan.scope();
         let begun = earlier.iter().flat_map(|intent| &intent.scopes);
-        self.scopes =
+        self.record.continued =
             begun.filter(|begun| **begun != scope && begun.covers(&scope)).cloned().collect();
-        self.scopes.push(scope);
         self.read_settings(seen).await;
         if own.is_upkeep() && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
-            self.record = Record::Kept;
+            self.record.status = Record::Kept;
             return Ok(());
         }
         let is_begun = continues_reboots
@@ -65,39 +76,42 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 .last_apply
                 .iter()
                 .any(|last| !last.finished && last.plan_id.as_str() == self.plan.plan_id);
-        self.record = if is_begun { Record::Inherited } else { Record::Other };
+        self.record.status = if is_begun { Record::Inherited } else { Record::Other };
         Ok(())
     }
 
     /// Records this change before it is acted on. Without a leader, the write would fail.
     pub(super) async fn record_intent(&mut self) -> Result<(), Finding> {
         self.confirm_starts();
-        let hashed = self.prepared.hashed.clone();
+        let hashed = self.chores.prepared.hashed.clone();
         let intent = Intent {
             hashed,
-            scopes: self.scopes.clone(),
-            reboots: self.reboots.record.clone(),
+            scopes: self.record.continued.iter().cloned().chain([self.plan.scope()]).collect(),
+            reboots: self.chores.reboots.record.clone(),
             replace: self.flags.replace.clone(),
             ..self.plan.intent(self.progress.restarts.done())
         };
         let written = Record::Written(intent.clone().into());
-        if (self.record == written && self.settings.is_stored())
-            || self.record == Record::Kept
+        if (self.record.status == written && self.record.settings.is_stored())
+            || self.record.status == Record::Kept
             || self.progress.seen.leader.is_none()
             || self.sees_ending_cluster()
         {
             return Ok(());
         }
         match self.write_record(ApplyState::Begun(Some(&intent))).await {
-            Ok(()) => self.record = written,
+            Ok(()) => {
+                self.record.status = written;
+                self.chores.reboots.stored = intent.reboots;
+            }
             // A run that could write the lock must be able to write this record too, unless an alarm has been raised
             // since. The plan may be the remedy for that alarm.
             Err(finding) if self.lock.is_held() && finding.code != code::ALARM_BLOCKS_WRITE => {
                 return Err(finding);
             }
-            Err(_) if self.record == Record::Unwritable => {}
+            Err(_) if self.record.status == Record::Unwritable => {}
             Err(finding) => {
-                self.record = Record::Unwritable;
+                self.record.status = Record::Unwritable;
                 if self.plan.steps.iter().any(|step| matches!(step.op(), Op::Restart { .. })) {
                     self.say_unrecorded(
                         "this apply, so a second run would repeat its restarts",
@@ -119,10 +133,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let has_lock = !self.lock.may_be_lost();
         self.confirm_starts();
         // The run has acted only while there was no leader, so it has recorded nothing yet.
-        let is_overdue = self.has_acted
+        let is_overdue = self.history.has_acted
             && self.progress.seen.leader.is_some()
-            && (self.plan.purpose() == Purpose::Bootstrap || !self.settings.is_stored());
-        let written = match self.record {
+            && (self.plan.purpose() == Purpose::Bootstrap || !self.record.settings.is_stored());
+        let written = match self.record.status {
             Record::Other if is_overdue && is_finished => {
                 self.write_record(ApplyState::Finished).await
             }
@@ -150,10 +164,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             &self.plan.plan_id,
             &self.progress.seen,
             state,
-            &self.settings.current,
+            &self.record.settings.current,
         )
         .await?;
-        self.settings.stored = self.settings.current.clone();
+        self.record.settings.stored = self.record.settings.current.clone();
         Ok(())
     }
 

@@ -32,7 +32,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let is_void = self.plan.steps.iter().any(|step| step.op().replaces_cluster());
         let mut current = if is_void { GivenSettings::default() } else { stored.clone() };
         self.plan.add_found_settings(&mut current);
-        self.settings = SettingsState { stored, current };
+        self.record.settings = SettingsState { stored, current };
     }
 
     /// Marks the settings that an action is about to change as unknown.
@@ -40,18 +40,18 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if let Some(id) = self.recorded_member_started_by(action)
             && let Some(entry) = self.plan.topology.member(&action.member)
         {
-            self.settings.current.begin_start(id, entry);
+            self.record.settings.current.begin_start(id, entry);
         }
     }
 
     /// Takes in the settings of each start that was performed, and then seen.
     pub(super) fn confirm_starts(&mut self) {
-        for step in self.plan.steps.iter().take(self.steps_done) {
+        for step in self.plan.steps.iter().take(self.history.steps_done) {
             if self.progress.done.contains(&step.action)
                 && let Some(id) = self.recorded_member_started_by(&step.action)
                 && let Some(entry) = self.plan.entry_for(step)
             {
-                self.settings.current.confirm(id, &entry);
+                self.record.settings.current.confirm(id, &entry);
             }
         }
     }
@@ -60,7 +60,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     fn recorded_member_started_by(&self, action: &Action) -> Option<MemberId> {
         let id = self.progress.member(action)?.id;
         let is_recorded =
-            self.plan.settings_base().is_some() || self.settings.current.0.contains_key(&id);
+            self.plan.settings_base().is_some() || self.record.settings.current.0.contains_key(&id);
         (is_recorded && action.op().applies_settings()).then_some(id)
     }
 }

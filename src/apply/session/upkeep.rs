@@ -19,7 +19,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let cluster_name = plan.topology.cluster.name.replace('/', "_");
         let file = folder.join(format!("{cluster_name}-{}.db", plan.plan_id));
         let divergence =
-            plan.requires().divergence.clone().or(self.evidence.comparison().by_majority());
+            plan.requires().divergence.clone().or(self.chores.evidence.comparison().by_majority());
         let sources = divergence.map_or_else(|| seen.clone(), |found| found.backup_sources(seen));
         let saving = self.etcd.call(action, Call::Backup(&file), &sources);
         let warn = |warning: Finding| {
@@ -30,19 +30,19 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     pub(super) async fn compact(&mut self, action: &Action, revision: u64) -> Result<(), Finding> {
-        self.call(action, Call::Compact(revision, self.step_timeout)).await?;
+        self.call(action, Call::Compact(revision, self.limits.step_timeout)).await?;
         self.tell_sizes(action).await
     }
 
     pub(super) async fn defragment(&mut self, action: &Action) -> Result<(), Finding> {
         let member = self.progress.member(action);
-        if let Some((then, now)) = self.last_defragmented.as_ref().zip(member) {
+        if let Some((then, now)) = self.history.last_defragmented.as_ref().zip(member) {
             check_survived(action, then, now)?;
         }
-        self.last_defragmented = member.cloned();
+        self.history.last_defragmented = member.cloned();
         let answer = self
             .etcd
-            .call(action, Call::Defragment(member, self.step_timeout), &self.progress.seen)
+            .call(action, Call::Defragment(member, self.limits.step_timeout), &self.progress.seen)
             .await;
         // A sole voter renews no lease while it defragments. The next observation takes the lock again.
         if self.lock.may_be_lost() {

@@ -1,0 +1,228 @@
+//! What a run does around a step, as one ordered list. Choosing a chore is pure; `Session::do_chore` performs it.
+//!
+//! ```text
+//! observe -> Run::next: the action is safe -> chores::next -> none is due -> act
+//!    ^                                             |
+//!    └──────────────── do the chore <──────────────┘
+//! ```
+
+use crate::apply::session::evidence::{GatheredEvidence, StartQuestions};
+use crate::apply::session::hooks::HookState;
+use crate::apply::session::install::InstallState;
+use crate::apply::session::reboot::RebootState;
+use crate::base::finding::{Finding, code};
+use crate::base::version::Version;
+use crate::cluster::action::Action;
+use crate::cluster::member::{Health, MemberId};
+use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
+use crate::plan::Step;
+use crate::plan::document::Document;
+use crate::plan::hooks::takes_out_of_service;
+use crate::plan::preparation::{Preparation, Prepared};
+use crate::plan::progress::Progress;
+use crate::topology::Hook;
+
+/// Work that is no step of the plan.
+#[derive(Debug)]
+pub(super) enum Chore<'p> {
+    /// Deletes the record of the hook `install` for a host whose member has started since.
+    ForgetInstall {
+        host: String,
+    },
+    /// Deletes the record that a removed member is out of service.
+    ForgetRemoved(MemberId),
+    /// Runs `afterStart`, and deletes the record that the member is out of service.
+    ReturnToService(LiveMember),
+    /// Lets the operator hold the run before this action.
+    Pause(Action),
+    /// Gathers the evidence that a start is judged by.
+    GatherEvidence(StartQuestions),
+    Prepare(Preparation),
+    /// Runs the hook `install`, and checks its result.
+    Install(&'p Step, LiveMember, Version),
+    /// Ends the run.
+    Refuse(Finding),
+    /// Records which reboots are due and done, which also proves that the cluster can record the next one.
+    RecordReboots,
+    RecordOutOfService(LiveMember),
+    RunHook(Hook, &'p Step, LiveMember),
+    /// Checks that the member would come back from a reboot.
+    CheckHost(&'p Step, LiveMember),
+}
+
+/// What the chores have done so far.
+#[derive(Debug, Default)]
+pub(super) struct ChoreState {
+    /// The last action that the operator has allowed.
+    pub allowed: Option<Action>,
+    pub evidence: GatheredEvidence,
+    pub prepared: Prepared,
+    pub hooks: HookState,
+    pub installs: InstallState,
+    pub reboots: RebootState,
+}
+
+/// The next chore before an action or, without one, at the end of the run. The hooks come last, so that a member is out
+/// of service for as short a time as possible.
+pub(super) fn next<'p>(
+    progress: &Progress<'p>,
+    state: &ChoreState,
+    action: Option<&Action>,
+) -> Option<Chore<'p>> {
+    let list = [
+        // What earlier steps have left.
+        Moment::forget_install,
+        Moment::forget_removed,
+        Moment::return_to_service,
+        // What the next action needs.
+        Moment::pause,
+        Moment::gather_evidence,
+        Moment::prepare,
+        Moment::install,
+        Moment::refuse_second_reboot,
+        Moment::record_reboots,
+        Moment::record_out_of_service,
+        Moment::before_stop,
+        Moment::before_reboot,
+        Moment::check_host,
+    ];
+    let moment = Moment { plan: progress.plan, progress, state, action };
+    list.into_iter().find_map(|if_due| if_due(&moment))
+}
+
+/// All that decides whether a chore is due.
+struct Moment<'a, 'p> {
+    plan: &'p Document,
+    progress: &'a Progress<'p>,
+    state: &'a ChoreState,
+    action: Option<&'a Action>,
+}
+
+impl<'p> Moment<'_, 'p> {
+    /// A start by this run counts whatever version it shows, because no hook is running while this run holds the lock.
+    fn forget_install(&self) -> Option<Chore<'p>> {
+        let (host, _) = self.state.installs.records.0.iter().find(|(host, install)| {
+            install.is_proven(&self.progress.seen) || self.has_started_on(host)
+        })?;
+        Some(Chore::ForgetInstall { host: host.clone() })
+    }
+
+    /// Hooks know members by name. So `beforeStop` for a removed member may have drained the new one that has its name.
+    fn forget_removed(&self) -> Option<Chore<'p>> {
+        let (seen, out_of_service) = (&self.progress.seen, &self.state.hooks.out_of_service);
+        let removed = *out_of_service.iter().find(|id| seen.member(**id).is_none())?;
+        if let Some(name) = self.plan.base.member(removed).and_then(|old| old.name.as_ref())
+            && let Some(new) = seen.members.iter().find(|new| new.name.as_ref() == Some(name))
+            && !out_of_service.contains(&new.id)
+        {
+            return Some(Chore::RecordOutOfService(new.clone()));
+        }
+        Some(Chore::ForgetRemoved(removed))
+    }
+
+    /// The member of the next action stays out of service, and so does one whose host may still go down.
+    fn return_to_service(&self) -> Option<Chore<'p>> {
+        let is_due = |member: &&LiveMember| {
+            self.state.hooks.out_of_service.contains(&member.id)
+                && self.has_yet_to_call(Hook::AfterStart, member)
+                && self.plan.is_fit_for_service(member)
+                && !self.state.reboots.record.is_requested(member.id)
+                && self.action.is_none_or(|next| next.member != self.plan.name(member))
+        };
+        self.progress.seen.members.iter().find(is_due).cloned().map(Chore::ReturnToService)
+    }
+
+    fn pause(&self) -> Option<Chore<'p>> {
+        let action = self.action?;
+        (self.state.allowed.as_ref() != Some(action)).then(|| Chore::Pause(action.clone()))
+    }
+
+    fn gather_evidence(&self) -> Option<Chore<'p>> {
+        self.state.evidence.open_questions(self.progress, self.action?).map(Chore::GatherEvidence)
+    }
+
+    fn prepare(&self) -> Option<Chore<'p>> {
+        let (seen, features) = (&self.progress.seen, self.state.evidence.features());
+        self.state.prepared.next(self.plan, self.action?, seen, features).map(Chore::Prepare)
+    }
+
+    fn install(&self) -> Option<Chore<'p>> {
+        let (step, member) = self.step()?;
+        let version = self.plan.version_to_install(step)?;
+        let is_due = !self.state.installs.called.contains(&step.action.member);
+        is_due.then(|| Chore::Install(step, member.clone(), version))
+    }
+
+    fn refuse_second_reboot(&self) -> Option<Chore<'p>> {
+        let (_, member) = self.reboot()?;
+        let mut others = self.progress.seen.members.iter().filter(|other| other.id != member.id);
+        let other = others.find(|other| self.state.reboots.record.is_requested(other.id))?;
+        let message = format!("the reboot for {other} was requested, and may still happen");
+        let help = format!("plan again, and name {other} in `--reboot` too");
+        Some(Chore::Refuse(Finding::refusal(code::NOT_BACK, message).help(help)))
+    }
+
+    fn record_reboots(&self) -> Option<Chore<'p>> {
+        self.reboot()?;
+        (!self.state.reboots.is_stored()).then_some(Chore::RecordReboots)
+    }
+
+    fn record_out_of_service(&self) -> Option<Chore<'p>> {
+        let (step, member) = self.step()?;
+        let is_due = self.plan.hooks().program(Hook::AfterStart).is_some()
+            && !self.state.hooks.out_of_service.contains(&member.id)
+            && (takes_out_of_service(step, &self.progress.cluster())
+                || self.plan.puts_into_service(step));
+        is_due.then(|| Chore::RecordOutOfService(member.clone()))
+    }
+
+    fn before_stop(&self) -> Option<Chore<'p>> {
+        let (step, member) = self.step()?;
+        let is_due = self.has_yet_to_call(Hook::BeforeStop, member)
+            && takes_out_of_service(step, &self.progress.cluster());
+        is_due.then(|| Chore::RunHook(Hook::BeforeStop, step, member.clone()))
+    }
+
+    /// An earlier request may yet take the host down, which must not happen in the middle of an update.
+    fn before_reboot(&self) -> Option<Chore<'p>> {
+        let (step, member) = self.reboot()?;
+        let is_due = self.has_yet_to_call(Hook::BeforeReboot, member)
+            && !self.state.reboots.record.has_begun(member.id);
+        is_due.then(|| Chore::RunHook(Hook::BeforeReboot, step, member.clone()))
+    }
+
+    fn check_host(&self) -> Option<Chore<'p>> {
+        let ((step, member), reboots) = (self.reboot()?, &self.state.reboots);
+        let is_due =
+            !reboots.record.is_done(member.id) && !reboots.checked.contains_key(&member.id);
+        is_due.then(|| Chore::CheckHost(step, member.clone()))
+    }
+
+    /// The step of the next action, if it is one, and its member is listed.
+    fn step(&self) -> Option<(&'p Step, &LiveMember)> {
+        let action = self.action?;
+        self.plan.steps.iter().find(|step| step.action == *action).zip(self.progress.member(action))
+    }
+
+    fn reboot(&self) -> Option<(&'p Step, &LiveMember)> {
+        self.step().filter(|(step, _)| matches!(step.op(), Op::Reboot { .. }))
+    }
+
+    fn has_yet_to_call(&self, hook: Hook, member: &LiveMember) -> bool {
+        self.plan.hooks().program(hook).is_some()
+            && !self.state.hooks.called.contains(&(hook, member.id))
+    }
+
+    fn has_started_on(&self, host: &str) -> bool {
+        let mut actions = self.progress.done.iter();
+        actions.any(|action| {
+            matches!(action.op(), Op::Start { at } | Op::Restart { at, .. } if at.host == host)
+                && self
+                    .progress
+                    .member(action)
+                    .is_some_and(|member| member.health == Health::Healthy)
+                && self.progress.cluster().satisfies(action)
+        })
+    }
+}
