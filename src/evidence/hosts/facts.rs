@@ -138,7 +138,6 @@ pub(crate) struct DataDirectory {
     Deserialize,
     JsonSchema,
     strum::Display,
-    strum::EnumString,
 )]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum DataState {
@@ -147,7 +146,7 @@ pub(crate) enum DataState {
     #[strum(to_string = "no data")]
     Empty,
     /// A log with entries, and its database.
-    #[strum(serialize = "its data", to_string = "data")]
+    #[strum(to_string = "data")]
     Whole,
     /// A log that has no entry yet.
     #[strum(to_string = "an empty log")]
@@ -159,7 +158,7 @@ pub(crate) enum DataState {
     #[strum(to_string = "a log without a database")]
     WithoutDatabase,
     /// The log cannot be read, or is not etcd's.
-    #[strum(serialize = "the data of another member", to_string = "a log that cannot be read")]
+    #[strum(to_string = "a log that cannot be read")]
     Unreadable,
 }
 

@@ -10,17 +10,30 @@ fail() {
   exit 1
 }
 
-# Prints what the data directory holds. etcd's log begins with its member and cluster ids (IDS). An entry is a
-# record of kind 2, preceded by its 8-byte length (wal/encoder.go).
+# Describes an answer of `data` for a message.
+in_words() {
+  case $1 in
+  whole) echo "its data" ;;
+  empty) echo "no data" ;;
+  empty-log) echo "an empty log" ;;
+  without-log) echo "data without a log" ;;
+  without-database) echo "a log without a database" ;;
+  unreadable) echo "a log that cannot be read" ;;
+  foreign) echo "the data of another member" ;;
+  esac
+}
+
+# Prints what the data directory holds, as one token. etcd's log begins with its member and cluster ids (IDS). An
+# entry is a record of kind 2, preceded by its 8-byte length (wal/encoder.go).
 data() {
   set -- "${WAL_DIR:-$DATA_DIR/member/wal}"/*.wal
   log=$1
   if [ ! -e "$log" ]; then
-    if [ -e "$DATA_DIR/member" ]; then echo "data without a log"; else echo "no data"; fi
+    if [ -e "$DATA_DIR/member" ]; then echo without-log; else echo empty; fi
     return
   fi
   if ! begin=$(od -A n -t x1 -v -N 16384 "$log") || ! begin=$(echo "$begin" | tr -d ' \n'); then
-    echo "a log that cannot be read"
+    echo unreadable
     return
   fi
   case $begin in
@@ -29,11 +42,11 @@ data() {
     # restored cluster's log begins with such a record, and its keys are only in the database.
     snapshots=$(find "$DATA_DIR/member/snap" -name '*.snap' 2>/dev/null || true)
     snapshots=$snapshots$(echo "$begin" | grep -o -E '080510(..){1,5}1a..08(0[1-9a-f]|[1-9a-f].)' || true)
-    case ${log##*/}$snapshots in 0000000000000000-0000000000000000.wal) echo "its data" && return ;; esac
-    if [ -s "$DATA_DIR/member/snap/db" ]; then echo "its data"; else echo "a log without a database"; fi
+    case ${log##*/}$snapshots in 0000000000000000-0000000000000000.wal) echo whole && return ;; esac
+    if [ -s "$DATA_DIR/member/snap/db" ]; then echo whole; else echo without-database; fi
     ;;
-  *"$IDS"*) echo "an empty log" ;;
-  *) echo "the data of another member" ;;
+  *"$IDS"*) echo empty-log ;;
+  *) echo foreign ;;
   esac
 }
 

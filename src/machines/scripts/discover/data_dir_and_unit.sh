@@ -10,7 +10,7 @@ if [ -z "$DATA_DIR" ]; then
   # With a separate log, the ids would match whichever directory is tried first.
   [ -z "$WAL_DIR" ] || stored=
   for DATA_DIR in $(echo "$logs" | sed 's,/member/wal/.*,,' | sort -u) $stored ''; do
-    case $(data) in "its data" | "an empty log") break ;; esac
+    case $(data) in whole | empty-log) break ;; esac
   done
 fi
 
@@ -37,7 +37,7 @@ if [ "$UNIT" != none ]; then
   WAL_DIR=${WAL_DIR:-$value}
   setting ETCD_DATA_DIR
   DATA_DIR=${DATA_DIR:-$value}
-  if [ "$DATA_DIR" != "$value" ] && [ "$(DATA_DIR=$value && data)" = "the data of another member" ]; then
+  if [ "$DATA_DIR" != "$value" ] && [ "$(DATA_DIR=$value && data)" = foreign ]; then
     UNIT=none WAL_DIR=$given
   fi
 fi

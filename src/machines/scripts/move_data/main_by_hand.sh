@@ -23,7 +23,7 @@ if [ -n "$LOCATE" ]; then
   FROM_DIR=$(quoted data-dir) FROM_WAL_DIR=$(quoted wal-dir)
 fi
 if ! there "[ -e $FROM_DIR/member ]"; then
-  [ "$(data)" != "its data" ] || exit 0 # an earlier run has brought it
+  [ "$(data)" != whole ] || exit 0 # an earlier run has brought it
   fail "there is no data in $FROM_DIR" "let a new member take its place: etcdplan plan --replace $MEMBER"
 fi
 pids=$(processes)$(there "find /proc/[0-9]*/fd -lname $FROM_DIR'/member/*' 2>/dev/null | cut -d / -f 3 | sort -u")
@@ -37,7 +37,7 @@ rm -rf "$partial"
 copy "$FROM_DIR/member" "$partial/member"
 [ -z "$FROM_WAL_DIR" ] || copy "$FROM_WAL_DIR" "$partial/member/wal"
 found=$(DATA_DIR=$partial && WAL_DIR='' && data)
-[ "$found" = "its data" ] || fail "$FROM_DIR has $found; expected the data of $MEMBER" \
+[ "$found" = whole ] || fail "$FROM_DIR has $(in_words "$found"); expected the data of $MEMBER" \
   "set host.dataDir in the topology file to the member's data directory"
 if [ -e "$DATA_DIR/member" ]; then mv "$DATA_DIR/member" "$DATA_DIR/member.old-$(date +%s)"; fi
 [ "$(stat -L -c %u "$DATA_DIR")" != 0 ] || chown --reference="$partial/member" "$DATA_DIR"

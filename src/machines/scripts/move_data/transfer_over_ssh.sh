@@ -57,7 +57,7 @@ can_be_moved() {
 
 list_source() {
   use ''
-  [ "$(data)" = "its data" ] || fail "$DATA_DIR has $(data); expected the data of $MEMBER" \
+  [ "$(data)" = whole ] || fail "$DATA_DIR has $(in_words "$(data)"); expected the data of $MEMBER" \
     "set host.dataDir in the topology file to the member's data directory"
   can_be_moved
   list
@@ -186,8 +186,8 @@ put_in_place() {
   is_as_listed
   is_unused
   found=$(data)
-  case $found in "the data of another member" | "a log that cannot be read")
-    fail "$DATA_DIR has $found" "if nobody needs that data, rename $DATA_DIR/member"
+  case $found in foreign | unreadable)
+    fail "$DATA_DIR has $(in_words "$found")" "if nobody needs that data, rename $DATA_DIR/member"
     ;;
   esac
   chown -R --reference="$DATA_DIR" "$folder" "$log_folder"
@@ -196,7 +196,7 @@ put_in_place() {
   mv -T "$folder" "$DATA_DIR/member"
   [ -z "$WAL_DIR" ] || mv -T "$log_folder" "$WAL_DIR"
   sync -f "$DATA_DIR" ${WAL_DIR:+"$WAL_DIR"}
-  [ "$(data)" = "its data" ] || fail "the copy in $DATA_DIR has $(data)" "run the same command again"
+  [ "$(data)" = whole ] || fail "the copy in $DATA_DIR has $(in_words "$(data)")" "run the same command again"
 }
 
 # Renames the old data, so that etcd cannot start on both. Without a LISTING, an earlier run has begun that.
@@ -210,9 +210,9 @@ leave() {
     [ -z "$WAL_DIR" ] || mv -T --backup=numbered "$WAL_DIR" "$WAL_DIR.moved-away"
   else
     # The data on the new host may be of a move that was given up, and the member may have voted since.
-    case $(data) in "no data" | "data without a log") ;; *) false ;; esac &&
+    case $(data) in empty | without-log) ;; *) false ;; esac &&
       [ -e "${WAL_DIR:-$folder}.moved-away" ] ||
-      fail "$DATA_DIR has $(data), and nothing shows that the data of $MEMBER was moved away" \
+      fail "$DATA_DIR has $(in_words "$(data)"), and nothing shows that the data of $MEMBER was moved away" \
         "check that the disk is mounted; if the data is lost, replace the member: etcdplan plan --replace $MEMBER"
     is_unused
   fi

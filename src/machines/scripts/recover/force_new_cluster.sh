@@ -1,6 +1,6 @@
 lock_host
-[ "$(data)" = "its data" ] ||
-  fail "$DATA_DIR has $(data); expected the data of $MEMBER" "make a new recovery plan: etcdplan recover"
+[ "$(data)" = whole ] ||
+  fail "$DATA_DIR has $(in_words "$(data)"); expected the data of $MEMBER" "make a new recovery plan: etcdplan recover"
 # Doing it twice would drop the members that have joined since.
 done_mark=$DATA_DIR/member/recovered-$TOKEN
 [ ! -e "$done_mark" ] || exit 0

@@ -1,23 +1,23 @@
 lock_host
 case $(data) in
-"its data") # an earlier run has restored it
+whole) # an earlier run has restored it
   rm -rf "$DATA_DIR/restored" "$DATA_DIR/restore-tools" ${BROUGHT:+"$BROUGHT"}
   exit
   ;;
-"no data") ;;
-"a log without a database") # an earlier run was interrupted
+empty) ;;
+without-database) # an earlier run was interrupted
   [ ! -e "$DATA_DIR/member" ] || fail "$DATA_DIR has lost the database" "move $DATA_DIR/member elsewhere"
   rm -r "$WAL_DIR"
   ;;
-"data without a log") # a start on an empty directory has failed
+without-log) # a start on an empty directory has failed
   [ -z "$(processes)" ] || fail "process $(processes) is using $DATA_DIR" "stop that process first"
   mv -T "$DATA_DIR/member" "$DATA_DIR/member.old-$(date +%s)"
   ;;
-"the data of another member")
+foreign)
   fail "$DATA_DIR has the data of another member" \
     "if another recovery has restored it, leave it alone; if it is the old data, run the previous script, which renames it"
   ;;
-*) fail "$DATA_DIR has $(data)" "first run the previous script, which renames the old data; if you already did, make a new plan: etcdplan recover" ;;
+*) fail "$DATA_DIR has $(in_words "$(data)")" "first run the previous script, which renames the old data; if you already did, make a new plan: etcdplan recover" ;;
 esac
 
 # etcdctl restores up to 3.5, and etcdutl from 3.5 on.

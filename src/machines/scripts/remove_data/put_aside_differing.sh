@@ -3,14 +3,14 @@ aside=$DATA_DIR/member.$SUFFIX
 found=$(data)
 if [ -e "$aside" ]; then
   # An earlier run has done it, and a new member may be here by now.
-  [ "$found" != "its data" ] || fail "$aside already exists" "move that directory elsewhere"
-elif [ "$found" = "no data" ]; then
+  [ "$found" != whole ] || fail "$aside already exists" "move that directory elsewhere"
+elif [ "$found" = empty ]; then
   echo "$DATA_DIR has no data of $MEMBER: there is nothing to rename"
   exit
 else
-  [ "$found" != "a log that cannot be read" ] || fail "$DATA_DIR has $found" "check that the disk is readable"
-  [ "$found" != "the data of another member" ] ||
-    fail "$DATA_DIR has $found; expected the data of $MEMBER" \
+  [ "$found" != unreadable ] || fail "$DATA_DIR has $(in_words "$found")" "check that the disk is readable"
+  [ "$found" != foreign ] ||
+    fail "$DATA_DIR has $(in_words "$found"); expected the data of $MEMBER" \
       "set host.dataDir in the topology file to the member's data directory"
   keep_down
   # Move the log first: if this is interrupted, what remains does not count as any member's data.

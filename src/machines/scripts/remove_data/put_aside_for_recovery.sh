@@ -4,15 +4,15 @@ pids=$(processes)
 found=$(data)
 case $found in
 # An earlier run has done it.
-"no data" | "the data of another member") exit ;;
-"a log that cannot be read") fail "$DATA_DIR has $found" "check that the disk is readable" ;;
+empty | foreign) exit ;;
+unreadable) fail "$DATA_DIR has $(in_words "$found")" "check that the disk is readable" ;;
 esac
 keep_down
 # A cluster that was recovered in place has kept its id, so an earlier recovery may have used these names.
 if [ -e "$DATA_DIR/member.$CLUSTER" ]; then
   # Anything else may be left from a failed start, after this very recovery has put the real data aside.
-  [ "$found" = "its data" ] ||
-    fail "$DATA_DIR has $found, and member.$CLUSTER already exists" \
+  [ "$found" = whole ] ||
+    fail "$DATA_DIR has $(in_words "$found"), and member.$CLUSTER already exists" \
       "decide which of member and member.$CLUSTER to restore, and move the other directory elsewhere"
   older=$CLUSTER.old-$(date +%s)
   [ ! -e "${WAL_DIR:-/none}.$CLUSTER" ] || mv -T "$WAL_DIR.$CLUSTER" "$WAL_DIR.$older"

@@ -5,7 +5,7 @@ EXITED_AGAIN=76
 # start_with FUNCTION: starts etcd, and checks that it does not exit at once. A slow start goes on by itself.
 start_with() {
   # A first attempt that failed has left a database.
-  if [ "$found" = "data without a log" ] && [ -z "$(processes)" ]; then
+  if [ "$found" = without-log ] && [ -z "$(processes)" ]; then
     mv "$DATA_DIR/member" "$DATA_DIR/member.old-$(date +%s)"
   fi
   # From now on, something may start it again (supervisor.sh).

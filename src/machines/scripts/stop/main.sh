@@ -1,5 +1,5 @@
 lock_host
-if [ "$(data)" = "the data of another member" ]; then
+if [ "$(data)" = foreign ]; then
   echo "$MEMBER is not here: $DATA_DIR has the data of another member"
   exit
 fi
@@ -7,9 +7,9 @@ if [ "$IS_DISABLED" = no ]; then
   has_no_other_supervisor
   # Ask first: a unit that is disabled no longer shows that it was in use.
   doubt=$(doubts | sed -n 1p)
-  [ -z "$doubt" ] || [ "$(data)" = "no data" ] || (supervisor_is_known) 2>&1 || true
+  [ -z "$doubt" ] || [ "$(data)" = empty ] || (supervisor_is_known) 2>&1 || true
   # Only a separate log may be left, and the note needs its folder.
-  [ -e "$DATA_DIR/member" ] || [ "$(data)" = "no data" ] ||
+  [ -e "$DATA_DIR/member" ] || [ "$(data)" = empty ] ||
     { mkdir -p "$DATA_DIR/member" && chown --reference="$DATA_DIR" "$DATA_DIR/member"; } || true
   # After a power cut between here and the note below, nothing would show any more that the unit was all.
   if [ -z "$doubt" ] && touch "$DATA_DIR/$CONFIRMED" 2>/dev/null; then

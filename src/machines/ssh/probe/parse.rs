@@ -151,10 +151,14 @@ pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> R
         wal_dir: wal_dir
             .map(|path| path.trim_end_matches('/').to_owned())
             .filter(|path| *path != usual_wal),
-        state: answer
-            .get("state")
-            .and_then(|state| state.parse().ok())
-            .unwrap_or(DataState::Unreadable),
+        state: match answer.get("state") {
+            Some("empty") => DataState::Empty,
+            Some("whole") => DataState::Whole,
+            Some("empty-log") => DataState::EmptyLog,
+            Some("without-log") => DataState::WithoutLog,
+            Some("without-database") => DataState::WithoutDatabase,
+            _ => DataState::Unreadable,
+        },
         aside: answer.all("aside").map(str::to_owned).collect(),
         ..DataDirectory::default()
     };
