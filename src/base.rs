@@ -3,6 +3,7 @@
 pub mod amount;
 pub(crate) mod exit;
 pub mod finding;
+pub(crate) mod help;
 pub mod json;
 pub mod spelling;
 pub(crate) mod state_folder;

@@ -34,7 +34,6 @@ use crate::cluster::quorum::Standing;
 use crate::topology::{MinCanLose, Policy};
 
 pub(crate) use alarms::alarm_is_back;
-pub(crate) use disturbances::unfinished_plan_id;
 pub use disturbances::{troubles, unfinished_apply};
 pub(crate) use evidence::NamedEvidence;
 pub(crate) use known_bugs::{of_target as known_bugs_of_target, of_version as known_bugs_of};

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::help::{Help, Remedy};
 use crate::base::text::Text;
 
 /// An error, refusal or warning reported to the user.
@@ -122,10 +123,15 @@ impl Finding {
         self
     }
 
+    /// Drops a help, and returns whether the finding had it.
+    pub(crate) fn withdraw(&mut self, remedy: Remedy) -> bool {
+        self.help.extract_if(.., |help| Remedy::stored_as(help) == Some(remedy)).count() > 0
+    }
+
     /// Adds other findings as details. Of their help, lines that differ only in the command are added once.
     pub(crate) fn with_causes(mut self, causes: impl IntoIterator<Item = Self>) -> Self {
         let (mut told, mut advised) = (BTreeSet::new(), BTreeSet::new());
-        let gist = |help: &Text| help.as_str().split(": `").next().map(str::to_owned);
+        let gist = |help: &Text| Help::from(help).without_commands();
         for Self { message, details, help, .. } in causes {
             self.details.extend(
                 [message].into_iter().chain(details).filter(|line| told.insert(line.clone())),

@@ -8,9 +8,9 @@ use crate::backend::journal::{Invocation, LineKind};
 use crate::base::finding::{Finding, code};
 use crate::cli::args::{command_line, connection_flags, only_file};
 use crate::cli::{file, journals};
+use crate::cluster::observation::LastApply;
 use crate::plan::document::Document;
 use crate::report::commands::{self, is_shown_as_it_is};
-use crate::safety::unfinished_plan_id;
 
 /// The topology file of the saved plan that this process applies.
 static FILE_OF_PLAN: OnceLock<String> = OnceLock::new();
@@ -29,7 +29,12 @@ pub(super) fn complete(findings: &mut [Finding]) {
     {
         commands::complete(findings, &file, &connection_flags());
     }
-    let Some(command) = findings.iter().find_map(unfinished_plan_id).and_then(command_of) else {
+}
+
+/// Adds the command that continues an unfinished apply to the first warning about that apply.
+pub(super) fn name_unfinished_command(findings: &mut [Finding], last: Option<&LastApply>) {
+    let unfinished = last.filter(|last| !last.finished);
+    let Some(command) = unfinished.and_then(|last| command_of(last.plan_id.as_str())) else {
         return;
     };
     let mut about_it = findings

@@ -33,6 +33,7 @@ pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>>
     if args.format != DoctorFormat::Json {
         advice::complete(&mut checkup.findings);
         advice::complete(&mut checkup.warnings);
+        advice::name_unfinished_command(&mut checkup.warnings, checkup.last_apply.as_ref());
     }
     match args.format {
         DoctorFormat::Text => console.print(&checkup.text(if args.verbose {

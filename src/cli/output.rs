@@ -5,7 +5,7 @@ use anstream::adapter::strip_str;
 use crate::base::finding::Finding;
 use crate::cli::args::{Format, Output, OutputFile, connection_flags};
 use crate::cli::{advice, file};
-use crate::report::{self, Depth, PlanView, Planned, Report};
+use crate::report::{self, Depth, PlanView, Planned, Reader, Report};
 
 /// The results of planning one or more files.
 #[derive(Default)]
@@ -77,13 +77,17 @@ impl Results {
 }
 
 fn report_for(file: &Planned, format: Format, depth: Depth) -> Report {
-    let mut report = report::of_file(file);
+    let reader = if format == Format::Markdown { Reader::Reviewer } else { Reader::Operator };
+    let mut report = report::of_file(file, reader);
     if let (Ok(plan), Depth::Verbose) = (file, depth) {
-        report.notes.extend(plan.routine_notes());
+        report.notes.extend(plan.routine_notes(reader));
     }
     if format == Format::Text {
         report.complete_commands(&connection_flags());
         advice::complete(&mut report.findings);
+        if let Ok(PlanView::Current(plan)) = file {
+            advice::name_unfinished_command(&mut report.findings, plan.base.last_apply.as_ref());
+        }
     } else {
         // A comment or a page is read elsewhere, where the logins and journals of this machine mean nothing.
         report.complete_commands(&[]);

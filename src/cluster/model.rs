@@ -14,6 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
+use crate::base::help::Remedy;
 use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::base::version::Version;
@@ -309,7 +310,7 @@ impl ClusterModel {
             let message = "quorum may be lost: too few voters answer, and no leader was seen";
             look_elsewhere(Finding::not_yet("E0303", message))
                 .help("start the members that are down: a majority brings the cluster back")
-                .help("if a majority is lost for good: `etcdplan recover -f FILE`")
+                .help(Remedy::Recover)
         };
         Some(finding.detail(standing))
     }
@@ -361,8 +362,7 @@ pub fn kept_apart() -> Finding {
 
 /// Adds the help for a member that may be alive but cannot be reached from here.
 pub fn look_elsewhere(finding: Finding) -> Finding {
-    finding
-        .help("if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`")
+    finding.help(Remedy::LookElsewhere)
 }
 
 /// Details for the operator about a member that is not healthy yet.

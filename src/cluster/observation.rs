@@ -13,6 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
+use crate::base::help::Remedy;
 use crate::base::json;
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url, Urls, is_localhost};
@@ -345,7 +346,7 @@ impl Disturbance {
         match self {
             Self::NoSpace => Finding::refusal("E0330", "the cluster is out of space")
                 .detail("the NOSPACE alarm is active: etcd takes no writes")
-                .help("free space: `etcdplan apply -f FILE --free-space`")
+                .help(Remedy::FreeSpace)
                 .help("to change members before you free space: `--allow-outage`"),
             Self::Corrupt => Finding::refusal("E0331", "members hold different data")
                 .detail("the CORRUPT alarm is active")

@@ -15,10 +15,8 @@ use super::network::CONNECT_ERROR;
 use super::{Cluster, error_message, timeouts, with_timeout};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, code};
+use crate::base::help::Remedy;
 use crate::base::url::{Scheme, Url};
-
-/// The last resort. It is never offered where a member may be serving others.
-pub(super) const RECOVER_HELP: &str = "if a majority is lost for good: `etcdplan recover -f FILE`";
 
 /// Why an endpoint cannot be used.
 #[derive(Clone, Debug)]
@@ -145,7 +143,7 @@ impl Cluster {
                     let limit = TimeSpan(timeouts::LOGIN);
                     Finding::not_yet("E0435", format!("{problem} within {limit}: {cause}"))
                 }
-                Some(false) => finding.help(help).help(RECOVER_HELP),
+                Some(false) => finding.help(help).help(Remedy::Recover),
                 None => finding.help(help),
             }
         } else if user.is_empty() {

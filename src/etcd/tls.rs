@@ -17,6 +17,7 @@ use rustls::{ClientConfig, RootCertStore};
 use super::Settings;
 use super::connection_settings::is_https;
 use crate::base::finding::Finding;
+use crate::base::help::Remedy;
 use crate::base::url::Url;
 use crate::evidence::hosts::Certificate;
 
@@ -57,7 +58,7 @@ impl Tls {
             (one, _) => {
                 let missing = if one.is_some() { "key" } else { "certificate" };
                 return Err(Finding::error("E0455", format!("the client {missing} is missing"))
-                    .help("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"));
+                    .help(Remedy::NameKeyPair));
             }
         };
         Ok(Self { config, trust, own, handshakes: Arc::default() })

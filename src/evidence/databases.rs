@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
+use crate::base::help::Remedy;
 use crate::base::json;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -174,7 +175,7 @@ pub(crate) fn nearly_full(live: &Observation) -> Option<Finding> {
     let percent = full().filter_map(LiveMember::percent_of_quota).max()?;
     let finding = Finding::warning("W0383", format!("the database is at {percent} % of its quota"))
         .details(full().filter_map(LiveMember::fullness))
-        .help("free space: `etcdplan apply -f FILE --free-space`");
+        .help(Remedy::FreeSpace);
     // If the NOSPACE alarm is active, it already reports the problem.
     (!live.disturbances.contains_key(&Disturbance::NoSpace)).then_some(finding)
 }

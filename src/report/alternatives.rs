@@ -7,13 +7,13 @@ use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
-use crate::report::steps::listed;
+use crate::report::note::{Effect, Note};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Alternative {
-    /// `ClusterModel::move_leader_first`
+pub(super) enum Alternative {
+    /// `safety/next_leader.rs`
     MoveLeader,
-    /// `Trust::move_leader_first`
+    /// The same, while members hold different data.
     MoveLeaderToTrusted,
     /// `Run::action_for`
     UndoMove,
@@ -21,12 +21,12 @@ enum Alternative {
     RenameData,
 }
 
-/// A sentence for each alternative that the plan has, with its steps.
-pub(super) fn notes(plan: &Document) -> impl Iterator<Item = String> {
+/// A note for each alternative that the plan has, with its steps.
+pub(super) fn notes(plan: &Document) -> impl Iterator<Item = Note<'_>> {
     use Alternative::{MoveLeader, MoveLeaderToTrusted, RenameData, UndoMove};
-    [MoveLeader, MoveLeaderToTrusted, UndoMove, RenameData].into_iter().filter_map(|alternative| {
+    [MoveLeader, MoveLeaderToTrusted, UndoMove, RenameData].into_iter().map(|alternative| {
         let steps = plan.steps.iter().filter(|step| of_step(plan, step) == Some(alternative));
-        Some(format!("In {}, `apply` {}.", listed(steps)?, alternative.words()))
+        Note::OfSteps(steps.collect(), Effect::Alternative(alternative))
     })
 }
 
@@ -65,7 +65,7 @@ fn may_have_quorum(plan: &Document, step: &Step) -> bool {
 }
 
 impl Alternative {
-    const fn words(self) -> &'static str {
+    pub(super) const fn words(self) -> &'static str {
         match self {
             Self::MoveLeader => "first moves leadership if the member leads by then",
             Self::MoveLeaderToTrusted => {

@@ -4,7 +4,8 @@
 //! no id depends on how a command was typed.
 
 use crate::base::finding::Finding;
-use crate::base::text::{Text, acts};
+use crate::base::help::{Help, Part, Program};
+use crate::base::text::acts;
 use crate::report::Report;
 use crate::report::plan::FILE;
 
@@ -24,12 +25,13 @@ pub(crate) fn complete(findings: &mut [Finding], file: &str, connection: &[Strin
         return;
     }
     for help in findings.iter_mut().flat_map(|finding| &mut finding.help) {
-        let spans = help.as_str().split('`').zip([false, true].into_iter().cycle());
-        let spans = spans.map(|(span, is_code)| match with_target(span, &target) {
-            Some(command) if is_code => command,
-            _ => span.to_owned(),
-        });
-        *help = Text::from(spans.collect::<Vec<_>>().join("`"));
+        let mut parts = Help::from(&*help);
+        for part in &mut parts.0 {
+            if let Part::Command { program: Program::Etcdplan, arguments } = part {
+                set_target(arguments, &target);
+            }
+        }
+        *help = parts.into();
     }
 }
 
@@ -47,15 +49,14 @@ impl Report {
     }
 }
 
-fn with_target(span: &str, target: &str) -> Option<String> {
-    let words = span.strip_prefix("etcdplan ")?;
-    let (command, rest) = words.split_at_checked(words.find(' ').unwrap_or(words.len()))?;
-    let rest = match rest.strip_prefix(" -f FILE") {
-        Some(rest) if rest.is_empty() || rest.starts_with(' ') => rest,
-        _ if matches!(command, "recover" | "status" | "observe") && !rest.contains(" -f ") => rest,
-        _ => return None,
+fn set_target(arguments: &mut Vec<String>, target: &str) {
+    let words: Vec<_> = arguments.iter().map(String::as_str).collect();
+    let place = match words[..] {
+        [_, "-f", "FILE", ..] => 1..3,
+        ["recover" | "status" | "observe", ..] if !words.contains(&"-f") => 1..1,
+        _ => return,
     };
-    Some(format!("etcdplan {command} {target}{rest}"))
+    arguments.splice(place, [target.to_owned()]);
 }
 
 #[cfg(test)]

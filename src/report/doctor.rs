@@ -10,6 +10,7 @@ use serde::Serialize;
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::member::ClusterId;
+use crate::cluster::observation::LastApply;
 use crate::diagnosis::{diagnose, needs_action};
 use crate::evidence::examination::{Examination, NotMeasured};
 use crate::report::aligned::bare;
@@ -35,6 +36,8 @@ pub(crate) struct Checkup {
     pub findings: Vec<Finding>,
     /// What is worth knowing.
     pub warnings: Vec<Finding>,
+    #[serde(skip)]
+    pub last_apply: Option<LastApply>,
     #[serde(flatten)]
     seen: Examination,
 }
@@ -65,6 +68,7 @@ impl Checkup {
         let subject = name.map_or_else(|| live.cluster_id.to_string(), str::to_owned);
         Self {
             cluster_id: Some(live.cluster_id),
+            last_apply: live.last_apply.clone(),
             ..Self::new(&subject, &live.observed_at, findings, seen)
         }
     }
@@ -86,6 +90,7 @@ impl Checkup {
             format_version: OUTPUT_VERSION,
             subject,
             cluster_id: None,
+            last_apply: None,
             observed_at,
             findings,
             warnings,

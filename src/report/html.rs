@@ -8,6 +8,7 @@ use sha2::{Digest as _, Sha256};
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::{Style, Text};
 use crate::report::aligned::bare;
+use crate::report::note::Reader;
 use crate::report::overview::{self, Group, Overview};
 use crate::report::{
     Cell, Column, Planned, Report, Row, Section, can_lose, chart, explanation, label,
@@ -25,7 +26,7 @@ pub fn html(report: &Report) -> String {
 
 /// One page for many files.
 pub(crate) fn html_overview(files: &[Planned]) -> String {
-    let overview = Overview::new(files);
+    let overview = Overview::new(files, Reader::Operator);
     let (subject, headline) = (overview.subject(), overview.headline());
     let (unchanged, others): (Vec<_>, Vec<_>) =
         overview.groups.iter().partition(|group| group.is_unchanged());

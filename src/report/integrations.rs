@@ -9,6 +9,7 @@ use crate::base::finding::Severity;
 use crate::base::text::Text;
 use crate::plan::{Plan, Summary};
 use crate::report::aligned::bare;
+use crate::report::note::Reader;
 use crate::report::plan::{CLUSTER, FILE, REFUSED};
 use crate::report::view::graph;
 use crate::report::{GraphStep, PlanView, Planned, Report, explanation, of_file, settings};
@@ -45,8 +46,10 @@ fn dot_steps(steps: &[GraphStep], is_applyable: bool) -> String {
 pub(crate) fn mermaid(files: &[Planned]) -> String {
     let mut lines = vec!["flowchart TD".to_owned()];
     for (number, file) in (1..).zip(files) {
-        let (report, steps) =
-            (of_file(file), file.as_ref().map(PlanView::steps).unwrap_or_default());
+        let (report, steps) = (
+            of_file(file, Reader::Operator),
+            file.as_ref().map(PlanView::steps).unwrap_or_default(),
+        );
         let name = report.fact(CLUSTER).or(report.fact(FILE)).unwrap_or_default();
         lines.push(format!("  subgraph c{number} [{}]", quoted(name)));
         if steps.is_empty() || !file.as_ref().is_ok_and(PlanView::is_applyable) {

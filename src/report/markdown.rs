@@ -68,16 +68,15 @@ fn parts(report: &Report) -> Vec<Part> {
         report.sections.iter().partition(|section| section.is_folded());
     let (tables, diffs): (Vec<_>, Vec<_>) =
         open.into_iter().partition(|section| section.has_numbers());
-    let notes = report.notes.iter().filter_map(advice::note);
 
     let mut parts: Vec<_> = blockers.into_iter().map(alert).collect();
     parts.extend(diffs.into_iter().map(section));
     parts.extend(warnings.into_iter().map(alert));
     parts.extend(tables.into_iter().map(section));
-    parts.extend(notes.map(|note| Part {
+    parts.extend(report.notes.iter().map(|note| Part {
         name: "notes".to_owned(),
         is_section: false,
-        text: inline(&note) + "\n\n",
+        text: inline(note) + "\n\n",
     }));
     parts.extend(folded.into_iter().map(section));
     parts

@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::plan::Summary;
+use crate::report::note::Reader;
 use crate::report::overview::pattern::Names;
 use crate::report::plan::{CHANGE, CLUSTER, FILE, NO_CHANGES, outage};
 use crate::report::status::problems;
@@ -63,10 +64,10 @@ struct Rank {
 }
 
 impl Overview {
-    pub(super) fn new(files: &[Planned]) -> Self {
+    pub(super) fn new(files: &[Planned], reader: Reader) -> Self {
         let files = files.iter().enumerate();
         let mut clusters: Vec<_> =
-            files.map(|(position, file)| Cluster::new(position, file)).collect();
+            files.map(|(position, file)| Cluster::new(position, file, reader)).collect();
         clusters.sort_by_key(Cluster::rank);
         Self { groups: Group::all(clusters) }
     }
@@ -113,8 +114,8 @@ pub(super) fn table(rows: Vec<Row>) -> Section {
 }
 
 impl Cluster {
-    fn new(position: usize, file: &Planned) -> Self {
-        let mut report = of_file(file);
+    fn new(position: usize, file: &Planned, reader: Reader) -> Self {
+        let mut report = of_file(file, reader);
         let plan = match file {
             Ok(PlanView::Current(plan)) => Some(&**plan),
             _ => None,

@@ -10,6 +10,7 @@ use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 use crate::report::aligned::aligned;
+use crate::report::note::Reader;
 use crate::report::plan::CLUSTER;
 use crate::report::settings::possible_change;
 use crate::report::text::paint;
@@ -54,7 +55,8 @@ impl PastRun {
         plan_id: String,
         plan: Option<&PlanView>,
     ) -> Self {
-        let cluster = plan.and_then(|plan| Some(plan.report().fact(CLUSTER)?.to_owned()));
+        let cluster =
+            plan.and_then(|plan| Some(plan.report(Reader::Operator).fact(CLUSTER)?.to_owned()));
         let change = plan.map(|plan| match plan {
             PlanView::Current(plan) => change(plan),
             PlanView::Format1(plan) => bare(&plan.report.headline),

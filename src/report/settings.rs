@@ -8,7 +8,7 @@ use crate::evidence::hosts::{MemberChanges, SettingChange};
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
-use crate::report::steps::listed;
+use crate::report::note::{Effect, Note};
 use crate::report::{Column, Depth, Row, Section, Sign, code, recorded_settings};
 use crate::topology::{DriverKind, SettingsPolicy};
 
@@ -39,7 +39,7 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
 }
 
 /// For a plan without a diff: a note for each group of starts that may change the same settings.
-pub(super) fn notes(plan: &Document) -> Vec<String> {
+pub(super) fn notes(plan: &Document) -> Vec<Note<'_>> {
     let mut groups: Vec<(String, Vec<&Step>)> = Vec::new();
     for step in &plan.steps {
         let Some(change) = possible_change(plan, step) else { continue };
@@ -48,18 +48,16 @@ pub(super) fn notes(plan: &Document) -> Vec<String> {
             None => groups.push((change, vec![step])),
         }
     }
-    let mut notes = Vec::new();
-    for (change, steps) in groups {
-        notes.extend(listed(steps).map(|steps| format!("In {steps}, `apply` {change}.")));
-    }
-    notes
+    groups
+        .into_iter()
+        .map(|(change, steps)| Note::OfSteps(steps, Effect::ChangesSettings(change)))
+        .collect()
 }
 
 /// How to get a diff instead of those notes.
-pub(super) fn tip(plan: &Document) -> Option<Text> {
+pub(super) fn tip(plan: &Document) -> Option<Note<'_>> {
     let can_show_diff = plan.topology.driver.capabilities().probes_hosts && !plan.is_recovery();
-    (can_show_diff && !notes(plan).is_empty())
-        .then(|| "`--check-hosts` shows the lines that change on each host.".into())
+    (can_show_diff && !notes(plan).is_empty()).then_some(Note::DiffIsAvailable)
 }
 
 /// What a start may do to its member's settings, besides the name and URLs that the table of members shows. It names
@@ -118,7 +116,7 @@ pub(super) fn titled(plan: &Document, step: &Step, title: &Text) -> Text {
 }
 
 /// Notes what was not compared, so that "No changes" is not taken to cover it.
-pub(super) fn not_compared(plan: &Document) -> Option<Text> {
+pub(super) fn not_compared(plan: &Document) -> Option<Note<'_>> {
     let topology = &plan.topology;
     let has_settings = topology.members.iter().any(|entry| !entry.host.env.is_empty());
     let has_quota = plan.findings.iter().any(|finding| finding.code == OTHER_QUOTA);
@@ -127,11 +125,13 @@ pub(super) fn not_compared(plan: &Document) -> Option<Text> {
         _ if !plan.applyable || !plan.steps.is_empty() || plan.settings().is_some() => None,
         _ if plan.leaves_file_out() => None,
         _ if plan.settings_base().is_some() => has_settings.then(|| {
-            "The settings are those that were last applied. The hosts were not checked.".into()
+            Note::OfPlan(
+                "The settings are those that were last applied. The hosts were not checked.".into(),
+            )
         }),
-        true => Some(format!("{settings} were not compared: `--check-hosts` does that.").into()),
+        true => Some(Note::NotCompared { settings }),
         false => has_settings.then(|| {
-            format!("{settings} were not compared: `policy.syncSettings` does that.").into()
+            Note::OfPlan(format!("{settings} were not compared: `policy.syncSettings` does that."))
         }),
     }
 }

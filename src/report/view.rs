@@ -6,10 +6,10 @@ use crate::base::json;
 use crate::base::text::Text;
 use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
-use crate::report::plan::routine_notes;
-use crate::report::{
-    Report, Section, alternatives, members, of_plan, recorded_settings, settings, title,
-};
+use crate::report::note::Reader;
+use crate::report::notes::routine_notes;
+use crate::report::plan::for_reader;
+use crate::report::{Report, Section, alternatives, members, recorded_settings, settings, title};
 
 /// A plan of any format.
 #[derive(Clone, Debug)]
@@ -67,17 +67,17 @@ impl PlanView {
         }
     }
 
-    pub(crate) fn report(&self) -> Report {
+    pub(crate) fn report(&self, reader: Reader) -> Report {
         match self {
-            Self::Current(plan) => whole_report(plan),
+            Self::Current(plan) => whole_report(plan, reader),
             Self::Format1(plan) => plan.report.clone(),
         }
     }
 
     /// The notes that only `-v` shows.
-    pub(crate) fn routine_notes(&self) -> Vec<Text> {
+    pub(crate) fn routine_notes(&self, reader: Reader) -> Vec<Text> {
         match self {
-            Self::Current(plan) => routine_notes(plan),
+            Self::Current(plan) => reader.words_of(routine_notes(plan)).collect(),
             Self::Format1(_) => Vec::new(),
         }
     }
@@ -104,12 +104,12 @@ impl PlanView {
     }
 }
 
-pub(crate) fn of_file(planned: &Planned) -> Report {
-    planned.as_ref().map_or_else(Report::clone, PlanView::report)
+pub(crate) fn of_file(planned: &Planned, reader: Reader) -> Report {
+    planned.as_ref().map_or_else(Report::clone, |plan| plan.report(reader))
 }
 
-fn whole_report(plan: &Document) -> Report {
-    let mut report = of_plan(plan);
+fn whole_report(plan: &Document, reader: Reader) -> Report {
+    let mut report = for_reader(plan, reader);
     // The change comes first. Where members join, leave or move, their settings only follow from that.
     let changes_members =
         plan.summary.add + plan.summary.destroy > 0 || members::difference(plan).is_some();
@@ -120,7 +120,7 @@ fn whole_report(plan: &Document) -> Report {
         .splice(place..place, members::versions(plan).into_iter().chain(settings::section(plan)));
     // In an outage, nothing must follow the note that says so.
     if report.outage().is_none() {
-        report.notes.extend(settings::not_compared(plan));
+        report.notes.extend(reader.words_of(settings::not_compared(plan)));
         report.notes.extend(recorded_settings::notes(plan));
     }
     report

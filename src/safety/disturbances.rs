@@ -2,6 +2,7 @@
 
 use crate::base::finding::Finding;
 use crate::base::finding::code::UNFINISHED_APPLY;
+use crate::base::help::Remedy;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{Disturbance, LastApply, Observation};
@@ -30,12 +31,6 @@ pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
         .into()
 }
 
-/// The plan that a warning of [`unfinished_apply`] is about.
-pub(crate) fn unfinished_plan_id(finding: &Finding) -> Option<&str> {
-    let (_, id) = finding.message.as_str().rsplit_once(", plan ")?;
-    (finding.code == UNFINISHED_APPLY).then_some(id)
-}
-
 /// Alarms, downgrades and disagreements must be resolved before members change.
 pub(super) fn nothing_disturbs(case: &Case<'_>) -> Option<Finding> {
     when(case.changes_members() || case.interrupts())?;
@@ -60,7 +55,7 @@ pub(super) fn nothing_disturbs(case: &Case<'_>) -> Option<Finding> {
     let differs = case.cluster.disturbances.contains(&Disturbance::Corrupt)
         || !case.evidence.trust.differing.is_empty();
     if what == Disturbance::NoSpace && differs {
-        finding.help.retain(|help| !help.as_str().contains("--free-space"));
+        finding.withdraw(Remedy::FreeSpace);
     }
     Some(finding)
 }

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use super::{ClusterView, answered, names};
 use crate::base::finding::{Finding, code};
+use crate::base::help::Remedy;
 use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
 use crate::etcd::answers::Answers;
-use crate::etcd::endpoint_error::{EndpointError, Presence, RECOVER_HELP};
+use crate::etcd::endpoint_error::{EndpointError, Presence};
 use crate::etcd::network::no_tunnel;
 
 /// Selects the target cluster by id, or else by endpoints. Another cluster may run at a new member's URL.
@@ -92,8 +93,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     finding.help.sort();
     finding.help.dedup();
     // A member that answers rules out a recovery, unless it has itself reported that it has no leader.
-    let lacks_leader =
-        finding.help.extract_if(.., |help| help.as_str() == RECOVER_HELP).count() > 0;
+    let lacks_leader = finding.withdraw(Remedy::Recover);
     finding = finding.help("if the cluster has other addresses now, name one: `--endpoints`");
     let is_elsewhere = |url: &Url| !url.is_localhost() && !url.host().starts_with("127.");
     if !(answers.is_tunnelled || voters_may_run || is_stalled)
@@ -104,7 +104,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
         );
     }
     if lacks_leader || !(voters_may_run || is_stalled) {
-        finding = finding.help(RECOVER_HELP);
+        finding = finding.help(Remedy::Recover);
     }
     vec![finding]
 }

@@ -27,7 +27,7 @@ use config::HostConfig;
 use failure::{cannot_work, needs_password, rejects_password};
 use password::{PASSWORD, SudoPassword};
 
-pub(super) use failure::{is_rejected_login, lost_connection};
+pub(super) use failure::{FailedLogin, lost_connection};
 pub(super) use master::{Master, NotForwarded};
 
 /// How long a host may take from accepting the connection to running the shell.

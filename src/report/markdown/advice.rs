@@ -2,38 +2,20 @@
 
 use crate::base::finding::Finding;
 use crate::base::finding::code::USAGE;
+use crate::base::help::{Help, Part, Program, Remedy};
 use crate::base::text::Text;
 use crate::config::Key;
-use crate::report::plan::UPDATE_CLIENTS;
-use crate::report::{code, evidence};
+use crate::report::evidence;
 
 /// The flags that a field of the file can stand in for.
 const FIELDS: [(&str, &str); 6] = [
-    ("--endpoints", "connect.endpoints"),
-    ("--cacert", "connect.caFile"),
-    ("--cert", "connect.certFile"),
-    ("--key", "connect.keyFile"),
-    ("--user", "connect.user"),
-    ("--step-timeout", "policy.stepTimeout"),
+    ("endpoints", "connect.endpoints"),
+    ("cacert", "connect.caFile"),
+    ("cert", "connect.certFile"),
+    ("key", "connect.keyFile"),
+    ("user", "connect.user"),
+    ("step-timeout", "policy.stepTimeout"),
 ];
-
-/// What a note says without its tip for the command line. `None`: it is only a tip.
-pub(super) fn note(note: &Text) -> Option<Text> {
-    let words = note.as_str();
-    if let Some((step, _)) = words.strip_prefix(UPDATE_CLIENTS).and_then(|end| end.split_once(':'))
-    {
-        let risk =
-            "a client endpoint goes away, and `apply` does not wait for you to update the clients";
-        return Some(format!("After step {step}, {risk}.").into());
-    }
-    if words.starts_with("`--") {
-        return None;
-    }
-    Some(match words.strip_suffix(": `--check-hosts` does that.") {
-        Some(fact) => format!("{fact}.").into(),
-        None => note.clone(),
-    })
-}
 
 /// The lines below a finding's message. Help that needs a command line may be the only way out, so it stays, and says
 /// what it needs.
@@ -43,8 +25,8 @@ pub(super) fn explanation(finding: &Finding) -> Vec<Text> {
         if finding.code == USAGE {
             return format!("help: {}", help.as_str());
         }
-        let help = with_fields(help.as_str());
-        if help.split('`').skip(1).step_by(2).any(needs_command_line) {
+        let help = for_reviewer(help);
+        if help.0.iter().any(needs_command_line) {
             format!("help (needs a manual run, a pull request cannot do this): {help}")
         } else {
             format!("help: {help}")
@@ -53,30 +35,46 @@ pub(super) fn explanation(finding: &Finding) -> Vec<Text> {
     evidence(finding).chain(help.map(Text::from)).collect()
 }
 
-fn with_fields(help: &str) -> String {
-    // Each push plans again.
-    let mut help = match help.split_once("in the file: `etcdplan plan -f ") {
-        Some((edit, command)) if !command.contains(" --") => format!("{edit}in the file"),
-        _ => help.to_owned(),
-    };
-    help = help.replace("`--cert` and `--key`, or `connect.", "`connect.");
-    for (flag, field) in FIELDS {
-        help = help.replace(&format!("pass {}", code(flag)), &format!("set {}", code(field)));
-        help = help.replace(&code(flag), &code(field));
+fn for_reviewer(help: &Text) -> Help {
+    let Help(mut parts) = Help::from(&match Remedy::stored_as(help) {
+        Some(Remedy::LookElsewhere) => {
+            "if only this machine cannot reach the members: run the command elsewhere, or set `connect.endpoints`".into()
+        }
+        Some(Remedy::NameKeyPair) => "name both: `connect.certFile` and `keyFile`".into(),
+        _ => help.clone(),
+    });
+    // After an edit of the file, the push plans again.
+    if let [.., Part::Field(_), Part::Prose(lead_in), last] = &mut parts[..]
+        && only_plans(last)
+    {
+        *lead_in = lead_in.trim_end_matches([':', ' ']).to_owned();
+        parts.pop();
     }
-    help
+    for part in &mut parts {
+        if let Part::Flag { name, rest } = part
+            && rest.is_empty()
+            && let Some((_, field)) = FIELDS.iter().find(|(flag, _)| flag == name)
+        {
+            *part = Part::Field((*field).to_owned());
+        }
+    }
+    Help(parts)
 }
 
-fn needs_command_line(span: &str) -> bool {
-    let mut words = span.split([' ', '=']);
-    match (words.next().unwrap_or_default(), words.next()) {
-        ("etcdplan", Some("explain")) => false,
-        ("etcdplan" | "etcdctl" | "etcdutl" | "apply" | "plan" | "recover" | "status", Some(_)) => {
-            true
+fn only_plans(part: &Part) -> bool {
+    let Part::Command { program: Program::Etcdplan, arguments } = part else { return false };
+    arguments.first().is_some_and(|command| command == "plan")
+        && !arguments.iter().any(|argument| argument.starts_with("--"))
+}
+
+fn needs_command_line(part: &Part) -> bool {
+    match part {
+        Part::Command { program: Program::Etcdplan, arguments } => {
+            arguments.first().is_some_and(|command| command != "explain")
         }
-        // etcd's own flags are settings, which the file has. Three dashes begin a line of PEM or YAML.
-        (word, _) => word
-            .strip_prefix("--")
-            .is_some_and(|flag| !flag.starts_with('-') && !Key::from_flag(flag).is_known()),
+        Part::Command { program, .. } => *program != Program::Ssh,
+        // etcd's own flags are settings, which the file has.
+        Part::Flag { name, .. } => !Key::from_flag(name).is_known(),
+        Part::Prose(_) | Part::Field(_) | Part::Code(_) => false,
     }
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::report::markdown::{LIMIT, heading, marker, parts, table, table_row};
+use crate::report::note::Reader;
 use crate::report::overview::{self, Cluster, Group, Overview};
 use crate::report::plan::{CHANGE, CLUSTER, FILE};
 use crate::report::{Planned, counted};
@@ -22,7 +23,7 @@ struct Excerpt<'o> {
 }
 
 pub(crate) fn markdown_overview(files: &[Planned]) -> String {
-    let overview = Overview::new(files);
+    let overview = Overview::new(files, Reader::Reviewer);
     let without_ids: usize =
         overview.clusters().map(|cluster| short_marker(cluster, false).len()).sum();
     let marks_all = without_ids <= LIMIT / 2;

@@ -95,11 +95,27 @@ pub(in crate::machines::ssh) fn lost_connection(host: &str) -> Finding {
     Finding::not_yet("E0510", format!("lost the connection to `{host}`"))
 }
 
-/// Whether a host or its jump host has seen a login fail, which it may hold against the user.
-pub(in crate::machines::ssh) fn is_rejected_login(why: &Finding) -> bool {
-    let signs = ["Permission denied", "authentication failures", ASKS];
-    let mut lines = why.details.iter().chain([&why.message]);
-    lines.any(|line| signs.iter().any(|sign| line.as_str().contains(sign)))
+/// Why a login has failed.
+pub(in crate::machines::ssh) struct FailedLogin {
+    pub why: Finding,
+    /// The host or its jump host has seen it fail, which it may hold against the user.
+    pub is_rejected: bool,
+}
+
+impl From<Finding> for FailedLogin {
+    fn from(why: Finding) -> Self {
+        Self { why, is_rejected: false }
+    }
+}
+
+pub(super) fn is_rejected(broken: &Broken) -> bool {
+    match broken {
+        Broken::Ended { stderr, .. } => {
+            line_with(stderr, &["Permission denied", "authentication failures"]).is_some()
+        }
+        Broken::Asks => true,
+        Broken::Stalled(_) => false,
+    }
 }
 
 pub(super) fn needs_password(broken: &Broken) -> bool {

@@ -11,9 +11,8 @@ use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::OnceCell;
 use tokio::time::{sleep, timeout};
 
-use crate::base::finding::Finding;
 use crate::etcd::Stream;
-use crate::machines::ssh::login::failure::cannot_work;
+use crate::machines::ssh::login::failure::{FailedLogin, cannot_work, is_rejected};
 use crate::machines::ssh::login::{Destination, Login, private_folder};
 use crate::machines::ssh::mux::Control;
 use crate::machines::ssh::shell::{Broken, SSH_FAILED, end_if_it_asks, last_lines};
@@ -84,7 +83,7 @@ impl Login {
     pub(in crate::machines::ssh) async fn master(
         &self,
         host: &str,
-    ) -> Result<(Master, Control), Finding> {
+    ) -> Result<(Master, Control), FailedLogin> {
         let to = self.destination(host).await?;
         if let Some(socket) = to.config.control_path()
             && let Ok(Ok(control)) = timeout(to.limit(), Control::connect(socket)).await
@@ -108,7 +107,10 @@ impl Login {
             _ = ssh.wait() => Err(Broken::Ended { status: SSH_FAILED, stderr: last_lines(&own.log()) }),
             asks = asks => Err(asks),
         };
-        let control = control.map_err(|broken| to.explain(broken))?;
+        let control = control.map_err(|broken| FailedLogin {
+            is_rejected: is_rejected(&broken),
+            why: to.explain(broken),
+        })?;
         self.warn_of_unchecked_key(&to);
         Ok((Master { socket, owner: Owner::Etcdplan(own) }, control))
     }

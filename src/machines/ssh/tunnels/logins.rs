@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::base::finding::Finding;
 use crate::base::url::Url;
-use crate::machines::ssh::login::{Login, Master, is_rejected_login, lost_connection};
+use crate::machines::ssh::login::{FailedLogin, Login, Master, lost_connection};
 
 /// How much longer than three logins to another host a first login is waited for.
 const GRACE: Duration = Duration::from_secs(2);
@@ -112,16 +112,15 @@ impl Logins {
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         while tasks.try_join_next().is_some() {}
         tasks.spawn(async move {
-            let why = keep(&login, &states, &host, &url).await;
-            let retry_at =
-                Instant::now() + if is_rejected_login(&why) { RETRY_REJECTED } else { RETRY };
+            let FailedLogin { why, is_rejected } = keep(&login, &states, &host, &url).await;
+            let retry_at = Instant::now() + if is_rejected { RETRY_REJECTED } else { RETRY };
             set(&states, &host, State::Failed { why, retry_at });
         });
     }
 }
 
 /// Logs in, and returns why the host has no master once it has none.
-async fn keep(login: &Login, states: &watch::Sender<States>, host: &str, url: &Url) -> Finding {
+async fn keep(login: &Login, states: &watch::Sender<States>, host: &str, url: &Url) -> FailedLogin {
     let (began, mut attempt) = (Instant::now(), Box::pin(login.master(host)));
     let turn = TURNS.acquire().await;
     let early = timeout(TURN, &mut attempt).await;
@@ -135,7 +134,7 @@ async fn keep(login: &Login, states: &watch::Sender<States>, host: &str, url: &U
     }
     set(states, host, State::Open { master: Arc::new(master), took: began.elapsed() });
     control.closed().await;
-    lost_connection(host)
+    lost_connection(host).into()
 }
 
 fn set(states: &watch::Sender<States>, host: &str, state: State) {

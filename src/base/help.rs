@@ -1,0 +1,144 @@
+//! A help as the program sees it: prose that only people read, and the commands, flags and fields within it.
+//!
+//! A finding is released, and saved plans hold theirs, so a help is stored as a [`Text`] with its code in backticks. Only
+//! this file reads that form. Each format renders its words from the parts, and none looks into the prose.
+
+use std::fmt;
+
+use strum::{EnumIter, IntoEnumIterator as _};
+
+use crate::base::text::Text;
+
+/// One way to fix a problem.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Help(pub Vec<Part>);
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Part {
+    Prose(String),
+    Command {
+        program: Program,
+        arguments: Vec<String>,
+    },
+    /// Flags for the same command, or for etcd. `name` is the first one without its dashes, and `rest` all that follows.
+    Flag {
+        name: String,
+        rest: String,
+    },
+    /// A field of the topology file.
+    Field(String),
+    /// A name, a path or a value.
+    Code(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display, strum::EnumString)]
+#[strum(serialize_all = "lowercase")]
+pub(crate) enum Program {
+    Etcdplan,
+    Etcdctl,
+    Etcdutl,
+    Ssh,
+}
+
+/// The helps that the program itself must recognize, to drop them or to word them for another reader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
+pub(crate) enum Remedy {
+    FreeSpace,
+    Recover,
+    LookElsewhere,
+    NameKeyPair,
+}
+
+impl Remedy {
+    pub(crate) fn stored_as(help: &Text) -> Option<Self> {
+        Self::iter().find(|remedy| Text::from(remedy) == *help)
+    }
+}
+
+impl fmt::Display for Remedy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::FreeSpace => "free space: `etcdplan apply -f FILE --free-space`",
+            Self::Recover => "if a majority is lost for good: `etcdplan recover -f FILE`",
+            Self::LookElsewhere => {
+                "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`"
+            }
+            Self::NameKeyPair => {
+                "name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"
+            }
+        })
+    }
+}
+
+impl Help {
+    /// What remains equal if the same advice is given for several hosts.
+    pub(crate) fn without_commands(mut self) -> Self {
+        self.0.retain(|part| !matches!(part, Part::Command { .. }));
+        self
+    }
+}
+
+impl From<&Text> for Help {
+    fn from(stored: &Text) -> Self {
+        let (mut parts, mut rest) = (Vec::new(), stored.as_str());
+        while let Some((prose, after)) = rest.split_once('`')
+            && let Some((code, after)) = after.split_once('`')
+        {
+            parts.extend([Part::Prose(prose.to_owned()), Part::from_code(code)]);
+            rest = after;
+        }
+        parts.extend((!rest.is_empty()).then(|| Part::Prose(rest.to_owned())));
+        Self(parts)
+    }
+}
+
+impl Part {
+    fn from_code(code: &str) -> Self {
+        if let Some((program, arguments)) = code.split_once(' ')
+            && let Ok(program) = program.parse()
+        {
+            return Self::Command {
+                program,
+                arguments: arguments.split(' ').map(str::to_owned).collect(),
+            };
+        }
+        // Three dashes begin a line of PEM or YAML.
+        if let Some(flags) = code.strip_prefix("--")
+            && !flags.starts_with('-')
+        {
+            let (name, rest) = flags.split_at(flags.find([' ', '=']).unwrap_or(flags.len()));
+            return Self::Flag { name: name.to_owned(), rest: rest.to_owned() };
+        }
+        match code.split_once('.') {
+            Some(("cluster" | "connect" | "driver" | "hooks" | "host" | "policy", _)) => {
+                Self::Field(code.to_owned())
+            }
+            _ => Self::Code(code.to_owned()),
+        }
+    }
+}
+
+impl fmt::Display for Help {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|part| match part {
+            Part::Prose(words) => f.write_str(words),
+            Part::Command { program, arguments } => {
+                write!(f, "`{program} {}`", arguments.join(" "))
+            }
+            Part::Flag { name, rest } => write!(f, "`--{name}{rest}`"),
+            Part::Field(code) | Part::Code(code) => write!(f, "`{code}`"),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_help_keeps_its_text(words in "(`|`|--|-|=| |a|etcdplan |host\\.){0,12}") {
+            assert_eq!(Help::from(&Text::from(&words)).to_string(), words);
+        }
+    }
+}
