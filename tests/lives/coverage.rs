@@ -8,6 +8,7 @@ use strum::IntoEnumIterator as _;
 
 use crate::generator::{Errand, errand_for_plan, errand_for_step};
 use crate::laws::Alternative;
+use crate::laws::Exemption;
 use crate::story::{Accident, Blow, FaultKind};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,6 +21,9 @@ enum Thing {
     Accident(Accident),
     Alternative(Alternative),
     Pair(Errand, Errand),
+    Exemption(Exemption),
+    /// The way out has taken up to this many commands.
+    WayOut(usize),
 }
 
 #[derive(Clone, Debug, Default)]
@@ -44,6 +48,14 @@ impl Coverage {
 
     pub fn count_alternative(&mut self, alternative: Alternative) {
         self.count(Thing::Alternative(alternative), 1);
+    }
+
+    pub fn count_exemption(&mut self, exemption: Exemption) {
+        self.count(Thing::Exemption(exemption), 1);
+    }
+
+    pub fn count_way_out(&mut self, commands: usize) {
+        self.count(Thing::WayOut(commands.next_power_of_two()), 1);
     }
 
     pub fn count_errands(&mut self, errands: &[Errand]) {
@@ -88,9 +100,12 @@ fn singles() -> impl Iterator<Item = Thing> {
 
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let alternatives =
-            self.0.keys().copied().filter(|thing| matches!(thing, Thing::Alternative(_)));
-        for thing in singles().chain(alternatives) {
+        let others = self
+            .0
+            .keys()
+            .copied()
+            .filter(|thing| matches!(thing, Thing::Alternative(_) | Thing::WayOut(_)));
+        for thing in singles().chain(others).chain(Exemption::iter().map(Thing::Exemption)) {
             writeln!(f, "{:>9}  {thing:?}", self.times(thing))?;
         }
         writeln!(f, "\nEach row is a command, and each column the next one, in the same order:")?;

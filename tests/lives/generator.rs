@@ -11,6 +11,11 @@ use crate::story::{
 
 const MOST_COMMANDS: usize = 30;
 const MOST_MEMBERS: usize = 5;
+/// The first seeds also run on real servers, which have no hosts to reboot, no slow stops and no gigabytes of data.
+const REAL_SEEDS: u64 = 20;
+/// The quotas that a file has in turn. The large ones are above etcd's default.
+const SMALL_QUOTAS: &[Option<u64>] = &[Some(1), Some(2), Some(3)];
+const LARGE_QUOTAS: &[Option<u64>] = &[Some(256), Some(512), None];
 
 /// What the operator sets out to do with one command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, EnumIter)]
@@ -80,9 +85,11 @@ pub const fn errand_for_plan(purpose: Purpose) -> Errand {
 pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     let mut rng = Rng::with_seed(seed);
     let members = (1..=pick(&mut rng, &[1, 1, 2, 3, 3, 3, 3, 4, 5, 5])).map(Entry::new).collect();
-    let file = File { members, minor: rng.u16(MINORS), quota: 1 };
+    let quotas = if seed >= REAL_SEEDS && seed % 5 == 1 { LARGE_QUOTAS } else { SMALL_QUOTAS };
+    let file = File { members, minor: rng.u16(MINORS), quota: quotas[0] };
     let install = pick(&mut rng, &[None, Some(HookKind::Install), Some(HookKind::Package)]);
     let site = Site {
+        stops_slowly: seed >= REAL_SEEDS && seed % 3 == 1,
         driver: pick(&mut rng, &[Driver::Process, Driver::Exec]),
         hooks: install.into_iter().chain(rng.bool().then_some(HookKind::Drain)).collect(),
         policies: Policy::iter()
@@ -99,9 +106,10 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     errands.push(Errand::Again);
     let mut operator = Operator {
         bad_luck: pick(&mut rng, &[10, 30, 60]),
-        // It draws no number either. The first seeds also run on real servers, which have no hosts to reboot.
-        reboots: site.driver == Driver::Exec && seed >= 20 && seed % 4 >= 2,
+        // It draws no number either.
+        reboots: site.driver == Driver::Exec && seed >= REAL_SEEDS && seed % 4 >= 2,
         earlier_minor: file.minor,
+        quotas,
         story: Story { file: file.clone(), site, lines: Vec::new() },
         file,
         last: Command::Apply(Flags::default()),
@@ -130,6 +138,7 @@ struct Operator {
     story: Story,
     file: File,
     earlier_minor: u16,
+    quotas: &'static [Option<u64>],
     last: Command,
     /// In percent: how many commands have a mishap.
     bad_luck: u8,
@@ -189,7 +198,9 @@ impl Operator {
             Errand::Restart if self.reboots => flags.reboot = one_or_all,
             Errand::Restart => flags.restart = one_or_all,
             Errand::Settings => {
-                self.file.quota = self.file.quota % 3 + 1;
+                let mut turns =
+                    self.quotas.iter().cycle().skip_while(|quota| **quota != self.file.quota);
+                self.file.quota = *turns.nth(1).unwrap();
                 if !self.story.site.syncs_settings() {
                     flags.restart = vec!["all".to_owned()];
                 }

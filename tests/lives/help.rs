@@ -2,7 +2,7 @@
 
 mod reading;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use etcdplan::internal::Exit;
@@ -14,9 +14,8 @@ use crate::world::{Host, Power, SECOND};
 
 use reading::map_flags;
 
-/// How many commands the operator gives on one way, and on all ways together.
-const LONGEST_WAY: usize = 40;
-const PATIENCE: usize = 1500;
+/// How many commands the operator gives before giving up.
+const PATIENCE: usize = 64;
 
 /// What a help tells the operator to do.
 #[derive(Clone, Debug)]
@@ -47,7 +46,7 @@ impl Life {
         }
     }
 
-    /// Ends the faults, and looks for a way to the file. Each step must be one that was printed.
+    /// Ends the faults, and follows the help until the cluster matches the file. What is done stays done.
     pub fn find_way_out(&mut self) {
         self.world.end_faults();
         let is_lost = self.world.has_lost_everything();
@@ -58,10 +57,7 @@ impl Life {
             if is_lost { Flags::default().with(Switch::Bootstrap) } else { Flags::default() };
         let goal = self.file_without_lost_hosts();
         let first = Advice { chore: None, file: goal.clone(), command: Command::Apply(flags) };
-        let mut search = Search { goal, tried: BTreeSet::new(), deepest: None };
-        let end = search.visit(self.clone(), &first, 0);
-        let is_found = end.is_some();
-        *self = end.or(search.deepest.map(|(_, life)| life)).unwrap_or_else(|| self.clone());
+        let is_found = self.walk(first, &goal);
         let code = self
             .last
             .iter()
@@ -70,6 +66,35 @@ impl Life {
             .map(|finding| finding.code.clone());
         let how = format!("no help leads to the goal, after {}", code.unwrap_or_default());
         self.judge.require(is_found, Law::ThereIsAWayOut, how);
+    }
+
+    /// Takes the first advice that is new in this situation, but tires of one that has acted twice. If a command has
+    /// changed nothing, the advice before it still stands. Returns whether the goal was reached.
+    fn walk(&mut self, first: Advice, goal: &File) -> bool {
+        let (mut open, mut tried) = (vec![first], BTreeSet::new());
+        let mut uses = BTreeMap::<String, usize>::new();
+        for commands in 1..=PATIENCE {
+            let situation = self.situation();
+            let is_new =
+                |advice: &&Advice| !tried.contains(&(advice.to_string(), situation.clone()));
+            let weariness =
+                |advice: &&Advice| uses.get(&advice.to_string()).map_or(0, |uses| uses / 2);
+            let Some(advice) = open.iter().filter(is_new).min_by_key(weariness) else {
+                return false;
+            };
+            tried.insert((advice.to_string(), situation));
+            self.follow(advice, None);
+            if self.judge.breach.is_some() || self.has_reached(goal) {
+                self.judge.coverage.count_way_out(commands);
+                return true;
+            }
+            if self.last.as_ref().is_some_and(|(_, output)| output.has_acted) {
+                *uses.entry(advice.to_string()).or_default() += 1;
+                open.clear();
+            }
+            open.splice(0..0, self.advice(goal));
+        }
+        false
     }
 
     fn file_without_lost_hosts(&mut self) -> File {
@@ -191,8 +216,8 @@ impl Life {
             && goal.members.iter().all(is_well)
     }
 
-    /// What tells two states of the search apart.
-    fn fingerprint(&self) -> String {
+    /// What makes it worth trying the same thing again.
+    fn situation(&self) -> String {
         let hosts = self.world.hosts.iter().map(|(number, host)| {
             let data = host.data.as_ref().map(|data| {
                 (data.replica.cluster, data.format, data.replica.members.len(), data.file_size)
@@ -221,36 +246,6 @@ impl Life {
             self.world.drained,
             (self.cluster_id, self.passes_endpoints)
         )
-    }
-}
-
-/// A search in depth, which tries the first help first.
-struct Search {
-    goal: File,
-    tried: BTreeSet<String>,
-    /// The end of the first way that has led nowhere, with its length.
-    deepest: Option<(usize, Life)>,
-}
-
-impl Search {
-    /// The life at the goal, or at a breach on the way.
-    fn visit(&mut self, mut life: Life, advice: &Advice, depth: usize) -> Option<Life> {
-        if self.tried.len() >= PATIENCE
-            || !self.tried.insert(format!("{advice} {}", life.fingerprint()))
-        {
-            return None;
-        }
-        life.follow(advice, None);
-        if life.judge.breach.is_some() || life.has_reached(&self.goal) {
-            return Some(life);
-        }
-        for next in life.advice(&self.goal).iter().filter(|_| depth < LONGEST_WAY) {
-            if let Some(end) = self.visit(life.clone(), next, depth + 1) {
-                return Some(end);
-            }
-        }
-        self.deepest.get_or_insert((depth, life));
-        None
     }
 }
 

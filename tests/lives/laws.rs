@@ -2,11 +2,13 @@
 
 mod effects;
 mod endings;
+mod exemptions;
 mod reboots;
 mod settings;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::rc::Rc;
 use std::time::Duration;
 
 use etcdplan::action::Action;
@@ -16,8 +18,10 @@ use etcdplan::survey::ListedMember;
 use strum::Display;
 
 use crate::coverage::Coverage;
-use crate::story::{Accident, Blow, Target};
+use crate::story::{Blow, Target};
 use crate::world::{Host, World};
+
+pub use exemptions::Exemption;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
 pub enum Law {
@@ -71,8 +75,8 @@ pub struct Judge {
     rebooted: BTreeSet<(MemberId, u32)>,
     /// The plan that has last changed members while the cluster took writes, and when.
     last_change: Option<(String, Duration)>,
-    /// A job has run while the cluster could record nothing.
-    pub has_unrecorded_job: bool,
+    /// The members whose last start the cluster could not record, and why.
+    unrecorded: BTreeMap<MemberId, Exemption>,
     command: CommandRecord,
 }
 
@@ -80,17 +84,19 @@ pub struct Judge {
 #[derive(Clone, Debug, Default)]
 struct CommandRecord {
     plan_made_at: Duration,
-    /// A host has had a fault since the command began.
-    is_disturbed: bool,
-    /// A host has had a fault since the last observation, so the run cannot know of it.
-    is_outdated: bool,
+    /// What has struck the command.
+    blow: Option<Blow>,
+    /// The world just before a fault, until the next observation.
+    before_unseen_fault: Option<Rc<World>>,
+    /// The last member that was started before the blow.
+    started_before_blow: Option<MemberId>,
+    /// Whether the alarm was active when the command began.
+    had_alarm: bool,
     /// The members whose installed etcd has failed its check.
     rejected: BTreeSet<Name>,
     has_installed: bool,
     /// It has taken the lock, or an alarm has kept it from that.
     has_locked: bool,
-    has_had_mishap: bool,
-    has_hung: bool,
 }
 
 /// Whether a plan says that acknowledged writes are lost, or may be.
@@ -116,21 +122,21 @@ impl Effect<'_> {
 }
 
 impl Judge {
-    pub fn begin_command(&mut self) {
-        self.command = CommandRecord::default();
+    pub fn begin_command(&mut self, world: &World) {
+        let had_alarm = world.newest().is_some_and(|replica| replica.has_alarm);
+        self.command = CommandRecord { had_alarm, ..CommandRecord::default() };
     }
 
-    pub fn struck_by(&mut self, blow: Blow) {
+    pub fn struck_by(&mut self, blow: Blow, world: &World) {
         self.coverage.count_blow(blow);
-        self.command.has_had_mishap = true;
-        self.command.has_hung = blow == Blow::Accident(Accident::Hang);
+        self.command.blow = Some(blow);
         if let Blow::Fault(_) = blow {
-            (self.command.is_disturbed, self.command.is_outdated) = (true, true);
+            self.command.before_unseen_fault = Some(Rc::new(world.clone()));
         }
     }
 
-    pub const fn was_observed(&mut self) {
-        self.command.is_outdated = false;
+    pub fn was_observed(&mut self) {
+        self.command.before_unseen_fault = None;
     }
 
     pub const fn has_locked(&mut self) {

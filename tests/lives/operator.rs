@@ -53,6 +53,8 @@ pub struct Life {
     topology: Rc<Topology>,
     /// Each with the time at which it was made.
     saved: Vec<(Rc<Document>, Duration)>,
+    /// The last change that `plan` has shown.
+    review: Option<Rc<review::Review>>,
     /// The plans whose journal ends with success.
     finished: BTreeSet<String>,
 }
@@ -71,6 +73,7 @@ impl Life {
             unfinished: None,
             transcript: None,
             saved: Vec::new(),
+            review: None,
             finished: BTreeSet::new(),
         }
     }
@@ -113,7 +116,7 @@ impl Life {
     }
 
     pub fn run(&mut self, command: &Command, mishap: Option<Mishap>) {
-        self.judge.begin_command();
+        self.judge.begin_command(&self.world);
         let could_record = self.world.takes_writes();
         let (shown, output) = self.play(command, mishap);
         self.tell(|| output.describe(shown.as_deref()));
@@ -129,6 +132,7 @@ impl Life {
         self.do_what_was_left_to_the_operator(&output);
         if output.has_acted || output.exit.is_none() {
             self.unfinished = (!output.is_complete).then(|| (self.file.clone(), command.clone()));
+            self.check_id_refuses();
         }
         self.last = Some((command.clone(), output));
         self.world.pass(6 * SECOND);
@@ -138,13 +142,13 @@ impl Life {
         self.play(&Command::Status, None).1
     }
 
-    /// A run says when the operator must call `afterStart` by hand.
+    /// A recovery runs no hooks, and tells the operator to call `afterStart` by hand.
     fn do_what_was_left_to_the_operator(&mut self, output: &Output) {
-        let is_asked_for =
-            |name: &Name| output.mentions(&format!("`afterStart` for {name} by hand"));
-        let is_for_all = (output.has_acted || output.exit.is_none())
-            && output.mentions("run `afterStart` for it by hand");
-        self.world.drained.retain(|name| !is_for_all && !is_asked_for(name));
+        let is_asked =
+            (output.has_acted || output.exit.is_none()) && output.leaves_hooks_to_the_operator();
+        if is_asked {
+            self.world.drained.clear();
+        }
     }
 
     /// Returns the plan that `apply` has shown, if it has come that far.
@@ -185,6 +189,7 @@ impl Life {
             }
             Command::Plan(flags) => {
                 let (plan, _) = self.plan(flags, scene).await?;
+                scene.with(|state| self.note_review(&plan, flags, &state.world));
                 Ok(self.save(&plan, scene, output))
             }
             Command::Recover(flags) => {
@@ -365,16 +370,15 @@ impl Life {
         let program = |is_set: bool| is_set.then_some(["hook"]);
         let (install, drain) =
             (program(self.site.installs()), program(self.site.has(HookKind::Drain)));
+        let hooks = json!({ "install": install, "beforeStop": drain,
+            "beforeReboot": install, "afterStart": drain });
         Request {
             task,
             allow_outage: flags.has(Switch::AllowOutage),
             removes_failed_joins: self.site.policies.contains(&Policy::RemoveFailedJoins),
             syncs_settings: self.site.syncs_settings(),
-reboot_program: Some(vec!["reboot".to_owned()]),
-            hooks: serde_json::from_value(
-                json!({ "install": install, "beforeStop": drain, "beforeReboot": install, "afterStart": drain }),
-            )
-            .unwrap(),
+            reboot_program: Some(vec!["reboot".to_owned()]),
+            hooks: serde_json::from_value(hooks).unwrap(),
             ..Request::default()
         }
     }

@@ -113,8 +113,6 @@ impl Scene {
         self.strike(blow_at(Moment::Before), limit).await?;
         let answer = self.with(|state| {
             state.judge.before_effect(effect, state.shown.as_deref(), &state.world, &state.site);
-            state.judge.has_unrecorded_job |=
-                effect.target() == Target::Job && !state.world.takes_writes();
             let answer = work(state);
             state.world.settle();
             answer
@@ -125,7 +123,7 @@ impl Scene {
 
     async fn strike(&self, blow: Option<Blow>, limit: Duration) -> Result<(), Failed> {
         let Some(blow) = blow else { return Ok(()) };
-        self.with(|state| state.judge.struck_by(blow));
+        self.with(|state| state.judge.struck_by(blow, &state.world));
         match blow {
             Blow::Fault(fault) => self.with(|state| state.world.suffer(fault)),
             Blow::Accident(Accident::CtrlC) => {

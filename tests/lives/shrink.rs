@@ -31,7 +31,8 @@ fn simpler(story: &Story) -> Vec<Story> {
     (0..story.site.hooks.len()).for_each(|place| add(&|story| _ = story.site.hooks.remove(place)));
     (0..story.site.policies.len())
         .for_each(|place| add(&|story| _ = story.site.policies.remove(place)));
-    add(&|story| files(story).for_each(|file| file.quota = 1));
+    add(&|story| files(story).for_each(|file| file.quota = Some(1)));
+    add(&|story| story.site.stops_slowly = false);
     for number in (1..=9).rev() {
         add(&|story| {
             files(story).for_each(|file| file.members.retain(|entry| entry.number != number));

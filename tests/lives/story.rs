@@ -36,6 +36,8 @@ pub struct Site {
     pub driver: Driver,
     pub hooks: Vec<HookKind>,
     pub policies: Vec<Policy>,
+    /// Whether the step `stop` takes longer than the lock lasts.
+    pub stops_slowly: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Display, EnumString)]
@@ -72,8 +74,8 @@ pub enum Policy {
 pub struct File {
     pub members: Vec<Entry>,
     pub minor: u16,
-    /// In units of 16 MiB.
-    pub quota: u64,
+    /// In units of 16 MiB. `None`: the file has no such line.
+    pub quota: Option<u64>,
 }
 
 /// `m2`, or with all marks `m2@12:2390+/copy/learner`. `+` is another client port.
@@ -259,8 +261,8 @@ impl Entry {
 }
 
 impl File {
-    pub const fn quota_bytes(&self) -> u64 {
-        self.quota << 24
+    pub fn quota_bytes(&self) -> Option<u64> {
+        self.quota.map(|units| units << 24)
     }
 
     /// The section `members` of the topology file. `network` is the first three numbers of each address.

@@ -24,6 +24,9 @@ pub const NETWORK: &str = "10.0.0";
 
 pub const SECOND: Duration = Duration::from_secs(1);
 
+pub const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
+const DEFAULT_QUOTA: u64 = 2 << 30;
+
 /// How long etcd needs from its start until it takes part.
 const START: Duration = Duration::from_millis(500);
 
@@ -135,7 +138,18 @@ impl World {
         serde_json::from_str(self.leading()?.keys.get(etcdplan::internal::LAST_APPLY_KEY)?).ok()
     }
 
-    /// A healthy cluster that has run for a minute.
+    /// The quota that this record gives each member.
+    pub fn recorded_quotas(&self) -> BTreeMap<MemberId, u64> {
+        let record = self.last_apply().unwrap_or_default();
+        let members = record["settings"]["members"].as_object().into_iter().flatten();
+        members
+            .filter_map(|(id, given)| {
+                Some((id.parse().ok()?, quota_in_effect(Some(&given[QUOTA].as_str()?.to_owned()))))
+            })
+            .collect()
+    }
+
+    /// A healthy cluster that has run for a minute. If its quota is above the default, so is its size.
     pub fn new(file: &File) -> Self {
         let mut world = Self { usual_minor: file.minor, last_id: 0x100, ..Self::default() };
         let listed = file.members.iter().map(|entry| ListedMember {
@@ -144,14 +158,18 @@ impl World {
             role: if entry.is_learner { Role::Learner } else { Role::Voter },
             ..ListedMember::default()
         });
-        let replica = Rc::new(Replica::new(ClusterId(0xc1), listed.collect(), file.minor));
+        let history = if file.quota_bytes() > Some(DEFAULT_QUOTA) { DEFAULT_QUOTA } else { 0 };
+        let replica = Rc::new(Replica {
+            history,
+            ..Replica::new(ClusterId(0xc1), listed.collect(), file.minor)
+        });
         for (entry, listed) in file.members.iter().zip(&replica.members) {
             let host = world.host(entry.host);
             host.stored = Some(Settings {
                 name: entry.name().into(),
                 peer_urls: listed.peer_urls.clone(),
                 client_urls: Urls::observed(&[entry.client_url(NETWORK)]),
-                quota: file.quota_bytes(),
+                quota: file.quota_bytes().unwrap_or(DEFAULT_QUOTA),
                 token: None,
             });
             host.data = Some(Data::new(listed.id, Rc::clone(&replica)));
@@ -404,4 +422,9 @@ impl Data {
 /// The last number of an address.
 pub fn host_number(address: &str) -> u8 {
     address.rsplit('.').next().and_then(|last| last.parse().ok()).expect(address)
+}
+
+/// An empty variable is one that was removed.
+pub fn quota_in_effect(variable: Option<&String>) -> u64 {
+    variable.and_then(|bytes| bytes.parse().ok()).unwrap_or(DEFAULT_QUOTA)
 }

@@ -131,8 +131,9 @@ impl Life {
                 .map(|entry| Entry { stays_in_place: has_data(entry), ..*entry });
             all.push(File { members: members.collect(), ..file.clone() });
         }
-        if help.contains("ETCD_QUOTA_BACKEND_BYTES") {
-            all.push(File { quota: file.quota + 1, ..file.clone() });
+        if let Some((_, rest)) = help.split_once("ETCD_QUOTA_BACKEND_BYTES: \"") {
+            let bytes: u64 = rest.split('"').next().unwrap().parse().unwrap();
+            all.push(File { quota: Some(bytes.div_ceil(1 << 24)), ..file.clone() });
         }
         all
     }

@@ -1,7 +1,8 @@
 //! What must hold whenever a command is about to change something.
 
+use crate::laws::Exemption;
 use crate::laws::{Alternative, Effect, Judge, Law, members};
-use crate::story::{Driver, HookKind, Site};
+use crate::story::{Driver, HookKind, Policy, Site};
 use crate::world::{Host, World, host_number};
 use etcdplan::action::{Action, HostTask, Kind};
 use etcdplan::internal::{Document, Hook, HookCall, Job, Purpose, StepKind, report_of_plan};
@@ -24,13 +25,20 @@ impl Judge {
                 "something is changed before a plan is shown",
             );
         };
+        if let Effect::Job(job) = effect {
+            self.note_start(job, world);
+        }
+        self.as_last_seen(world, |judge, world| judge.check_effect(effect, plan, world, site));
+    }
+
+    fn check_effect(&mut self, effect: Effect<'_>, plan: &Document, world: &World, site: &Site) {
         match effect {
             Effect::Call(action) => self.before_action(action, plan, world, site),
             Effect::Job(job) => {
                 let action =
                     Action { member: job.member.clone(), kind: Kind::Host(job.task.clone()) };
                 self.before_action(&action, plan, world, site);
-                self.before_wipe(job, plan, world);
+                self.before_wipe(job, plan, world, site);
                 self.before_start(job, plan, world, site);
             }
             Effect::Hook(call) => self.before_hook(call, plan, world),
@@ -44,7 +52,7 @@ impl Judge {
                 self.before_action(&step.action, plan, world, site);
                 self.before_reboot(job, world);
             }
-            Effect::Key => self.before_write(world),
+            Effect::Key => {}
         }
     }
 
@@ -97,8 +105,9 @@ impl Judge {
         };
         let is_stranded = members(world).any(|(_, host)| keeps_older(host));
         let removes = plan.steps.iter().any(|step| StepKind::of(&step.action) == StepKind::Remove);
+        let holds = !is_stranded || self.exempts(Exemption::RemovalGoesFirst, removes);
         self.require(
-            !is_stranded || removes,
+            holds,
             Law::CheckBeforeYouStop,
             "a downgrade is cancelled while a host has the older etcd",
         );
@@ -115,9 +124,8 @@ impl Judge {
         let Some(replica) = world.leading().filter(|_| plan.purpose() == Purpose::Change) else {
             return;
         };
-        let may_act = self.command.has_locked || self.command.is_outdated;
         self.require(
-            may_act,
+            self.command.has_locked,
             Law::CurrentPlan,
             format_args!("a run acts without the lock: {kind:?}"),
         );
@@ -184,7 +192,7 @@ impl Judge {
     ) -> bool {
         let Some((replica, id)) = world.leading().zip(step.member_id) else { return false };
         let serves = |member: &&ListedMember| world.serves(replica.cluster, member.id);
-        if !replica.member(id).iter().any(serves) || self.command.is_outdated {
+        if !replica.member(id).iter().any(serves) {
             return false;
         }
         let others = || replica.voters().filter(|voter| voter.id != id);
@@ -216,7 +224,7 @@ impl Judge {
         true
     }
 
-    fn before_wipe(&mut self, job: &Job, plan: &Document, world: &World) {
+    fn before_wipe(&mut self, job: &Job, plan: &Document, world: &World, site: &Site) {
         let HostTask::Wipe { at } = &job.task else { return };
         let Some(data) =
             world.hosts.get(&host_number(&at.host)).and_then(|host| host.data.as_ref())
@@ -226,10 +234,13 @@ impl Judge {
         let is_listed = world.newest().is_some_and(|replica| replica.member(data.member).is_some());
         let is_meant = job.live.as_ref().is_some_and(|live| live.id == data.member);
         self.require(!(is_listed && is_meant), Law::RightTarget, "the data of a member is wiped");
-        let was_alive = plan.base.member(data.member).is_some_and(|member| member.health.may_run());
+        let may_be_lost = plan.base.member(data.member).is_none_or(|member| {
+            member.name.is_none()
+                || (!member.health.may_run() && site.policies.contains(&Policy::WipeRemoved))
+        });
         let is_compared = self.hashed.contains(&data.member);
         self.require(
-            !was_alive || is_compared,
+            may_be_lost || is_compared,
             Law::UnknownIsNotGood,
             "data is wiped that was never compared",
         );
@@ -244,7 +255,6 @@ impl Judge {
         let is_other =
             plan.topology.cluster.version.is_some_and(|version| version.minor != host.installed);
         let could_have_known = site.driver == Driver::Process
-            && !self.command.is_disturbed
             && !site.installs()
             && matches!(job.task, HostTask::Restart { .. });
         self.require(
@@ -252,11 +262,24 @@ impl Judge {
             Law::CheckBeforeYouStop,
             "a missing etcd is noticed only at its restart",
         );
+        let was_struck = self.has_struck(host_number(&at.host));
+        let holds = !(could_have_known && host.check_starts().is_err())
+            || self.exempts(Exemption::FaultSinceTheChecks, was_struck);
         self.require(
-            !(could_have_known && host.check_starts().is_err()),
+            holds,
             Law::CheckBeforeYouStop,
             "an etcd that cannot start is noticed only at its restart",
         );
+        if let Some(data) = host.data.as_ref().filter(|_| plan.purpose() == Purpose::Change) {
+            let is_downgrade = world.leading().is_some_and(|replica| replica.downgrade.is_some());
+            let is_unconverted = is_downgrade && !is_other && host.installed < data.format;
+            self.require(
+                !is_unconverted,
+                Law::UnknownIsNotGood,
+                "the older etcd starts on data that is not converted",
+            );
+            self.check_quota(job, host, plan, site);
+        }
         let is_wrong = host.is_installed_by_hook
             && host.untried_since.is_some()
             && is_other
@@ -296,7 +319,7 @@ impl Judge {
                 let id = start.cluster.zip(start.live.as_ref());
                 let serves = id.is_some_and(|(cluster, live)| world.serves(cluster, live.id));
                 self.require(
-                    serves || self.command.is_outdated,
+                    serves,
                     Law::DoneMeansSeen,
                     "`afterStart` runs for a member that is down",
                 );

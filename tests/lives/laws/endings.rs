@@ -1,7 +1,10 @@
 //! What must hold when an apply has ended.
 
+use crate::laws::Exemption;
 use crate::laws::{Judge, Law, members};
 use crate::operator::Output;
+use crate::story::{Accident, Blow};
+use crate::world::QUOTA;
 use crate::world::{Host, World};
 use etcdplan::internal::{Document, Exit, Purpose, StepKind};
 use etcdplan::member::Role;
@@ -22,20 +25,10 @@ impl Judge {
             self.finished_plans.insert(plan.plan_id.clone());
         }
         // What a saved plan says when it has nothing left to do is about its steps, and not about the cluster.
-        if is_done && !self.command.is_disturbed && (output.has_acted || output.is_from_file) {
-            self.check_goal(plan, output, world);
+        if is_done && (output.has_acted || output.is_from_file) {
+            self.as_last_seen(world, |judge, world| judge.check_goal(plan, output, world));
         }
-        let has_lost_lock = output.findings.first().is_some_and(|finding| finding.code == "E0432");
-        // The lock expires while a job hangs that has given the only member another URL.
-        let is_blind = !self.command.has_hung
-            && has_lost_lock
-            && world.leader().is_some()
-            && !self.command.is_disturbed;
-        self.require(
-            !is_blind,
-            Law::DoneMeansSeen,
-            "a run gives up its lock although the cluster serves",
-        );
+        self.check_reason_to_stop(output);
         let cannot_restart = |(_, host): &(&ListedMember, &Host)| {
             host.is_installed_by_hook && host.process.is_some() && host.check_starts().is_err()
         };
@@ -46,8 +39,9 @@ impl Judge {
         };
         let is_downgrade =
             plan.steps.iter().any(|step| StepKind::of(&step.action) == StepKind::EnableDowngrade);
-        let was_due_back =
-            is_downgrade && self.command.rejected.contains(&name) && !self.command.has_had_mishap;
+        let was_due_back = is_downgrade
+            && self.command.rejected.contains(&name)
+            && !self.exempts(Exemption::MishapBeforeThePutBack, self.command.blow.is_some());
         self.require(!was_due_back, Law::DoneMeansSeen, "the newer etcd is not put back");
         let must_name = output.exit.is_some() && (is_done || self.command.has_installed);
         let has_looked = output.has_acted || output.is_from_file;
@@ -67,7 +61,22 @@ impl Judge {
         );
     }
 
+    /// Nobody else works on the cluster during a command. So its lock and its fresh plan must last.
+    fn check_reason_to_stop(&mut self, output: &Output) {
+        let ends_with = |code| output.findings.first().is_some_and(|why| why.code == code);
+        let has_hung = self.command.blow == Some(Blow::Accident(Accident::Hang));
+        let holds = !ends_with("E0432") || self.exempts(Exemption::JobHasHung, has_hung);
+        self.require(holds, Law::ThereIsAWayOut, "a run gives up its lock");
+        let is_untouched = output.is_from_file && !output.has_acted && self.command.blow.is_none();
+        self.require(
+            !(is_untouched && ends_with("E0422")),
+            Law::ThereIsAWayOut,
+            "a fresh plan is stale",
+        );
+    }
+
     fn check_goal(&mut self, plan: &Document, output: &Output, world: &World) {
+        let had_alarm = self.command.had_alarm;
         let mut done = |holds, how: &str| {
             self.require(holds, Law::DoneMeansSeen, format_args!("exit code 0, but {how}"));
         };
@@ -81,6 +90,12 @@ impl Judge {
             );
         }
         let Some(replica) = world.leading() else { return done(false, "there is no quorum") };
+        done(
+            had_alarm
+                || !replica.has_alarm
+                || !matches!(plan.purpose(), Purpose::Change | Purpose::Upkeep),
+            "there is a new alarm",
+        );
         let all_serve =
             replica.members.iter().all(|member| world.serves(replica.cluster, member.id));
         done(all_serve || !plan.steps.is_empty(), "a member is down, and nothing was planned");
@@ -93,7 +108,10 @@ impl Judge {
                 .member(name)
                 .is_some_and(|entry| entry.role == Role::Voter && member.role == Role::Voter);
             let is_left_drained = is_wanted && world.drained.contains(name);
-            done(!is_left_drained || output.warns_of_drained(name), "a member is left drained");
+            done(
+                !is_left_drained || output.leaves_hooks_to_the_operator(),
+                "a member is left drained",
+            );
         }
         if !matches!(plan.purpose(), Purpose::Change | Purpose::Bootstrap) || output.is_upkeep {
             return;
@@ -117,8 +135,11 @@ impl Judge {
                 |step: &Step| step.action.member == entry.name && step.action.kind.starts();
             let was_started = plan.steps.iter().any(starts);
             done(
-                process.is_some() || !was_started || !output.is_from_file,
-                "a member that was to start is down",
+                process.is_some()
+                    || !was_started
+                    || !output.has_acted
+                    || output.mentions(&format!("{} is down", entry.name)),
+                "a member that was to start is down, and is not named",
             );
             let Some(process) = process else { continue };
             done(
@@ -132,8 +153,11 @@ impl Judge {
                 .steps
                 .iter()
                 .any(|step| starts(step) && StepKind::of(&step.action) == StepKind::Restart);
-            let has_quota =
-                entry.host.env["ETCD_QUOTA_BACKEND_BYTES"] == process.settings.quota.to_string();
+            let has_quota = entry
+                .host
+                .env
+                .get(QUOTA)
+                .is_none_or(|quota| *quota == process.settings.quota.to_string());
             done(has_quota || !is_restarted, "a member that was restarted has its old settings");
         }
     }

@@ -1,6 +1,6 @@
 //! A host is rebooted only on record, only once, and only when the hosts before it are back.
 
-use etcdplan::internal::{Document, Job};
+use etcdplan::internal::{Document, Job, LAST_APPLY_KEY, Purpose, StepKind};
 use serde_json::Value;
 
 use crate::laws::{Judge, Law};
@@ -8,11 +8,12 @@ use crate::world::{World, host_number};
 
 impl Judge {
     pub(super) fn before_reboot(&mut self, job: &Job, world: &World) {
-        let Some(replica) = world.leading().filter(|_| !self.command.is_outdated) else { return };
+        let Some(replica) = world.leading() else { return };
         let (id, host) =
             (job.live.as_ref().unwrap().id, &world.hosts[&host_number(&job.place().host)]);
         let is_recorded = record(world)[id.to_string()]["requested"].is_object();
         self.require(is_recorded, Law::UnknownIsNotGood, "a reboot is not recorded");
+        self.rebooted.retain(|(_, generation)| *generation == replica.generation);
         let is_first =
             self.rebooted.insert((id, replica.generation)) || host.goes_down_at.is_some();
         self.require(is_first, Law::CurrentPlan, "a host is rebooted twice");
@@ -28,9 +29,18 @@ impl Judge {
         );
     }
 
-    /// Once the reboots have finished or another change has taken their place, the next ones begin anew.
-    pub(super) fn before_write(&mut self, world: &World) {
-        if world.leader().is_some() && record(world).is_null() {
+    /// The next reboots begin anew once these have all happened and their run ends, or another change takes their place.
+    pub fn after_write(&mut self, key: &str, value: Option<&str>, plan: &Document) {
+        if key != LAST_APPLY_KEY || self.rebooted.is_empty() {
+            return;
+        }
+        let mut reboots =
+            plan.steps.iter().filter(|step| StepKind::of(&step.action) == StepKind::Reboot);
+        let are_done =
+            reboots.all(|step| self.rebooted.iter().any(|(id, _)| step.member_id == Some(*id)));
+        let ends = value.is_some_and(|value| value.contains(r#""finished":true"#));
+        let is_other_change = !plan.reboots_hosts() && plan.purpose() != Purpose::Upkeep;
+        if is_other_change || (plan.reboots_hosts() && ends && are_done) {
             self.rebooted.clear();
         }
     }

@@ -1,6 +1,7 @@
 //! What a story's file and flags mean to the engine.
 
 use crate::story::{Driver, File, Flags, Policy, Site, Switch, release};
+use crate::world::QUOTA;
 use crate::world::{NETWORK, Power, World};
 use etcdplan::amount::Size;
 use etcdplan::diff::Requests;
@@ -87,10 +88,10 @@ pub(super) fn load(file: &File, site: &Site) -> Topology {
     let backup = if site.policies.contains(&Policy::Backup) { ", backupDir: backups" } else { "" };
     let text = format!(
         "apiVersion: etcdplan/v1\ncluster: {{ name: life, version: \"{}\" }}\ndriver: {driver}\n\
-         host: {{ env: {{ ETCD_QUOTA_BACKEND_BYTES: \"{}\" }} }}\n\
+         host: {{ env: {{ {} }} }}\n\
          policy: {{ allowEvenVoters: true, stepTimeout: 12s, wipeRemoved: {}{backup} }}\n{}",
         release(file.minor),
-        file.quota_bytes(),
+        file.quota_bytes().map(|bytes| format!("{QUOTA}: \"{bytes}\"")).unwrap_or_default(),
         site.policies.contains(&Policy::WipeRemoved),
         file.members_yaml(NETWORK),
     );

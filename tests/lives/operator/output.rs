@@ -65,8 +65,8 @@ impl Output {
         self.connects(name, "next start")
     }
 
-    pub fn warns_of_drained(&self, name: &str) -> bool {
-        self.connects(name, "by hand") || self.mentions("run `afterStart` for it by hand")
+    pub fn leaves_hooks_to_the_operator(&self) -> bool {
+        self.mentions("run `afterStart` for it by hand")
     }
 
     pub(super) fn describe(&self, plan: Option<&Document>) -> String {

@@ -1,14 +1,88 @@
-//! A run that is only interrupted must go on under the id that was reviewed.
+//! A run that is only interrupted must go on under the id that was reviewed, and no other change may.
 
-use etcdplan::internal::{Document, check_is_expected};
+use std::rc::Rc;
+
+use etcdplan::internal::{Document, Purpose, StepKind, check_is_expected};
+use etcdplan::plan::Step;
+use etcdplan::topology::Topology;
 
 use crate::help::continuation;
+use crate::laws::Exemption;
 use crate::laws::Law;
 use crate::operator::{Life, Output};
 use crate::scene::Scene;
-use crate::story::{Accident, Blow, Command, Mishap};
+use crate::story::{Accident, Blow, Command, Flags, Mishap};
+use crate::world::quota_in_effect;
+use crate::world::{QUOTA, World};
+
+/// A change that was shown, and the world that it was shown for.
+pub(super) struct Review {
+    plan: Document,
+    flags: Flags,
+    topology: Rc<Topology>,
+    world: World,
+}
 
 impl Life {
+    pub(super) fn note_review(&mut self, plan: &Document, flags: &Flags, world: &World) {
+        if plan.applyable && plan.purpose() == Purpose::Change {
+            let (plan, flags, topology) = (plan.clone(), flags.clone(), Rc::clone(&self.topology));
+            self.review = Some(Rc::new(Review { plan, flags, topology, world: world.clone() }));
+        }
+    }
+
+    /// Somebody else has changed the cluster since the review. If `--expect` still accepts the reviewed file, each step must
+    /// do what was shown, to a member that is as it was shown.
+    pub(super) fn check_id_refuses(&mut self) {
+        let Some(review) = self.review.clone() else { return };
+        let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
+        let pipeline = Self { topology: Rc::clone(&review.topology), ..self.clone() };
+        let accepted = scene.play(Box::pin(async {
+            let (plan, _) = pipeline.plan(&review.flags, &scene).await.ok()?;
+            let cluster = pipeline.client(&plan.topology, &scene);
+            check_is_expected(&plan, review.plan.change_id()?, &cluster).await.ok()?;
+            plan.applyable.then_some(plan)
+        }));
+        for step in accepted.flatten().iter().flat_map(|plan| &plan.steps) {
+            self.check_was_reviewed(step, &review);
+        }
+    }
+
+    fn check_was_reviewed(&mut self, step: &Step, review: &Review) {
+        let (kind, starts) = (StepKind::of(&step.action), step.action.kind.starts());
+        let is_same = |shown: &Step| match kind {
+            StepKind::Remove | StepKind::Wipe | StepKind::Stop | StepKind::MoveData => {
+                StepKind::of(&shown.action) == kind && shown.member_id == step.member_id
+            }
+            _ if starts => shown.action.kind.starts() && shown.action.member == step.action.member,
+            _ => StepKind::of(&shown.action) == kind,
+        };
+        let was_shown = kind == StepKind::MoveLeader || review.plan.steps.iter().any(is_same);
+        self.judge.require(
+            was_shown,
+            Law::CurrentPlan,
+            "`--expect` accepts a step that was not reviewed",
+        );
+
+        let Some(id) = step.member_id.filter(|_| starts && self.site.syncs_settings()) else {
+            return;
+        };
+        let quota = |world: &World| {
+            Some(world.hosts[&world.host_with_data_of(id)?].process.as_ref()?.settings.quota)
+        };
+        let wanted = quota_in_effect(review.topology.host.env.get(QUOTA));
+        if quota(&review.world)
+            .zip(quota(&self.world))
+            .is_some_and(|(then, now)| now != then && now != wanted)
+        {
+            let is_recorded = [&review.world, &self.world]
+                .iter()
+                .any(|world| world.recorded_quotas().contains_key(&id));
+            let holds = self.judge.exempts(Exemption::OldValueIsUnrecorded, !is_recorded);
+            self.judge.require(holds, Law::CurrentPlan, "`--expect` accepts another old value");
+        }
+    }
+
     /// `plan` is that of `command`, which has begun on a cluster that could record it.
     pub(super) fn check_id_continues(
         &mut self,

@@ -230,7 +230,7 @@ impl Desk {
              host: {{ env: {{ ETCD_QUOTA_BACKEND_BYTES: \"{}\", ETCD_UNSAFE_NO_FSYNC: \"true\" }} }}\n\
              hooks: {{ {} }}\npolicy: {{ allowEvenVoters: true{} }}\n{}",
             release(file.minor),
-            file.quota_bytes(),
+            file.quota_bytes().expect("a life on real servers has a quota"),
             hooks.collect::<Vec<_>>().join(", "),
             policies.collect::<String>(),
             file.members_yaml(&cluster.hosts.network),

@@ -82,7 +82,7 @@ impl Hosts {
              ETCD_QUOTA_BACKEND_BYTES={}\nETCD_UNSAFE_NO_FSYNC=true\n",
             entry.name(),
             self.home(entry.host).display(),
-            file.quota_bytes(),
+            file.quota_bytes().expect("a life on real servers has a quota"),
         );
         fs::create_dir_all(self.home(entry.host)).unwrap();
         fs::write(self.fact(entry.host, "settings"), settings).unwrap();

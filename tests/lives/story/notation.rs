@@ -21,6 +21,9 @@ impl Display for Story {
         if !self.site.policies.is_empty() {
             write!(f, " policy={}", joined(&self.site.policies, ","))?;
         }
+        if self.site.stops_slowly {
+            f.write_str(" stops=slow")?;
+        }
         self.lines.iter().try_for_each(|line| write!(f, "\n{line}"))
     }
 }
@@ -41,6 +44,7 @@ impl FromStr for Story {
                 Some(("policy", list)) => {
                     site.policies = list.split(',').map(parsed).collect::<Result<_, _>>()?;
                 }
+                Some(("stops", "slow")) => site.stops_slowly = true,
                 _ => file.push(word),
             }
         }
@@ -52,7 +56,11 @@ impl FromStr for Story {
 impl Display for File {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} version=3.{}", joined(&self.members, " "), self.minor)?;
-        if self.quota == 1 { Ok(()) } else { write!(f, " quota={}", self.quota) }
+        match self.quota {
+            Some(1) => Ok(()),
+            Some(units) => write!(f, " quota={units}"),
+            None => f.write_str(" quota=none"),
+        }
     }
 }
 
@@ -60,13 +68,14 @@ impl FromStr for File {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut file = Self { members: Vec::new(), minor: 5, quota: 1 };
+        let mut file = Self { members: Vec::new(), minor: 5, quota: Some(1) };
         for word in text.split(' ') {
             match word.split_once('=') {
                 Some(("version", version)) => {
                     file.minor = parsed(version.trim_start_matches("3."))?;
                 }
-                Some(("quota", quota)) => file.quota = parsed(quota)?,
+                Some(("quota", "none")) => file.quota = None,
+                Some(("quota", quota)) => file.quota = Some(parsed(quota)?),
                 _ => file.members.push(word.parse()?),
             }
         }

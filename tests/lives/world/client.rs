@@ -101,6 +101,9 @@ impl Client {
                 Some(value) => Rc::make_mut(&mut replica.keys).insert(key.to_owned(), value.into()),
                 None => Rc::make_mut(&mut replica.keys).remove(key),
             });
+            if let Some(plan) = &state.shown {
+                state.judge.after_write(key, value, plan);
+            }
             Ok(())
         });
         changed.await.unwrap_or(Err(TIMED_OUT)).map_err(str::to_owned)

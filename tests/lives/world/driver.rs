@@ -21,10 +21,15 @@ use etcdplan::url::Urls;
 use crate::laws::{Effect, warns_of_lost_writes};
 use crate::scene::{Failed, Scene, State};
 use crate::story::{Driver, HookKind, release};
+use crate::world::QUOTA;
+use crate::world::quota_in_effect;
 use crate::world::{Data, Host, Power, Replica, SECOND, Settings, World, host_number};
 
 /// How long a driver waits for a program that hangs.
 const PATIENCE: Duration = Duration::from_secs(20);
+
+/// A slow stop returns this long after etcd has ended, which is longer than the lock lasts.
+const SLOW_STOP: Duration = Duration::from_secs(20);
 
 pub struct Machines(pub Scene);
 
@@ -99,7 +104,7 @@ impl World {
         if driver == Driver::Process {
             check_program(job, host)?;
         }
-        host.stored = Some(settings(job));
+        host.stored = Some(settings(job, host, driver));
         host.starts_at_boot = true;
         if matches!(job.task, HostTask::Restart { .. }) {
             host.process = None;
@@ -189,6 +194,7 @@ impl World {
             generation,
             keys: Rc::clone(&old.keys),
             lock: old.lock,
+            downgrade: old.downgrade,
             writes: old.writes,
             history: old.history,
             // An earlier plan has given those writes up, and was interrupted before its data served.
@@ -232,7 +238,7 @@ fn is_own(job: &Job, data: &Data) -> bool {
         || matches!(job.kind, JobKind::Restore { lost, .. } if lost == data.replica.cluster && !starts(job))
 }
 
-fn starts(job: &Job) -> bool {
+pub fn starts(job: &Job) -> bool {
     matches!(job.task, HostTask::Start { .. } | HostTask::Restart { .. })
 }
 
@@ -251,7 +257,8 @@ fn check_program(job: &Job, host: &Host) -> Result<(), Finding> {
     Ok(())
 }
 
-fn settings(job: &Job) -> Settings {
+/// The program of the driver `exec` changes only the variables that it is given.
+pub fn settings(job: &Job, host: &Host, driver: Driver) -> Settings {
     let all = job.settings();
     let urls = |name: &str| Urls::observed(&[&all[name]]);
     let is_alone =
@@ -260,7 +267,10 @@ fn settings(job: &Job) -> Settings {
         name: all["ETCD_NAME"].as_str().into(),
         peer_urls: urls("ETCD_INITIAL_ADVERTISE_PEER_URLS"),
         client_urls: urls("ETCD_ADVERTISE_CLIENT_URLS"),
-        quota: all["ETCD_QUOTA_BACKEND_BYTES"].parse().expect("a quota"),
+        quota: match (all.get(QUOTA), &host.stored) {
+            (None, Some(stored)) if driver == Driver::Exec && !job.is_new() => stored.quota,
+            (given, _) => quota_in_effect(given),
+        },
         token: is_alone.then(|| all.get("ETCD_INITIAL_CLUSTER_TOKEN").cloned().unwrap_or_default()),
     }
 }
@@ -387,6 +397,10 @@ impl Hosts for Machines {
         check_owner(job, async { self.inspected(job) }).await?;
         let done = self.0.effect(Effect::Job(job), PATIENCE, |state| state.work(job, live)).await;
         done.unwrap_or_else(|Failed| Err(failed("the program has failed")))?;
+        if matches!(job.task, HostTask::Stop { .. }) && self.0.with(|state| state.site.stops_slowly)
+        {
+            self.0.sleep(SLOW_STOP).await;
+        }
         // A driver returns once etcd has opened its data.
         let number = host_number(&job.place().host);
         let opens = |state: &mut State| {
