@@ -246,7 +246,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.wait_for_end_of_downgrade().await;
         }
         self.record_end(end.is_ok()).await;
-        self.end_outage().await;
+        self.end_outage(end.is_ok()).await;
         self.lock.release(self.etcd.now()).await;
         end
     }
@@ -350,11 +350,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if let Err(no_lock) = self.hold_lock().await
             && !self.continues_outage().await
         {
-            // The lock is renewed where the members last answered, and a step may have given them other URLs.
-            if self.lock.is_held() {
-                let _ = self.etcd.look().await;
+            if !self.lock.is_held() {
+                return Err(no_lock.into());
             }
-            return Err(no_lock.into());
+            // The last action may have ended the quorum, without which no lock is renewed or taken. It may also have
+            // given the members other URLs, which the renewal learns from an observation.
+            let cluster = self.progress.observe(self.etcd.look().await);
+            return if self.can_lock() { Err(no_lock.into()) } else { cluster };
         }
         let look = self.etcd.look().await;
         if let (Ok(seen), Record::Unread) = (&look, &self.record.status) {

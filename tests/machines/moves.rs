@@ -62,6 +62,13 @@ pub(crate) fn of_the_only_voter(layout: &Layout) {
     apply("--allow-outage", 5).mentions(&["E0530", "started again on its old host"]);
     await_health(4);
     bed::run(5, "rm /usr/local/sbin/chown");
+    // The stop returns long after etcd has ended, and nobody renews the lock meanwhile.
+    write(
+        4,
+        "/etc/systemd/system/etcd.service.d/slow.conf",
+        "[Service]\nExecStopPost=/bin/sleep 20\n",
+    );
+    bed::run(4, "systemctl daemon-reload");
     plan("--allow-outage --check-hosts -o move.json", 0);
     for until in ["--until 2", "--until 3", ""] {
         etcdplan(&format!("apply move.json --yes {until}"), 0);

@@ -42,6 +42,11 @@ impl<E: Etcd> RunLock<E> {
         self.age().is_some_and(|age| age > MAX_AGE)
     }
 
+    /// Whether this run has as much of the lock as it can get, or needs none.
+    pub(super) fn lets_write(&self) -> bool {
+        !matches!(self, Self::Wanted { .. }) && !self.may_be_lost()
+    }
+
     /// Gives the lock up. If the run goes on, its next observation takes the lock again.
     pub(super) async fn release(&mut self, now: Duration) {
         if self.is_held()
@@ -63,7 +68,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         matches!(self.lock, RunLock::Wanted { .. }) && has_quorum
     }
 
-    fn can_lock(&self) -> bool {
+    pub(super) fn can_lock(&self) -> bool {
         let is_ending = self.sees_ending_cluster() && !self.progress.done.is_empty();
         self.progress.seen.standing().has_quorum() && !is_ending
     }

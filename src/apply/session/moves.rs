@@ -2,7 +2,6 @@
 
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
-use crate::apply::session::record::Record;
 use crate::backend::{Backend, Etcd as _, Hosts as _};
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
@@ -44,13 +43,14 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
-    /// Deletes that record once this run has worked on the move, and the cluster has a leader.
-    pub(super) async fn end_outage(&mut self) {
-        let is_moved = |action: &Action| self.plan.streamed_move(&action.member).is_some();
-        let has_acted = matches!(self.record.status, Record::Written(_))
-            || self.progress.done.iter().any(is_moved);
-        let is_over = has_acted && self.progress.seen.leader.is_some();
-        if is_over && moves_only_voter(self.plan) {
+    /// Deletes the outage record from the new host once the member was started again, and leads. A leader alone proves
+    /// nothing: it may have been seen before its stop, or that stop may still be under way.
+    pub(super) async fn end_outage(&mut self, is_complete: bool) {
+        let starts_it = |action: &Action| {
+            action.op().starts() && self.plan.streamed_move(&action.member).is_some()
+        };
+        let was_started = is_complete || self.progress.done.iter().any(starts_it);
+        if was_started && self.progress.seen.leader.is_some() && moves_only_voter(self.plan) {
             // A leftover record is harmless: it is used only while no member answers, and only for these steps.
             let _ = self.backend.hosts().record_outage(None).await;
         }
