@@ -31,6 +31,7 @@ pub(crate) mod preparation;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub(crate) mod progress;
 pub(crate) mod purpose;
+mod quotas;
 pub(crate) mod reboots;
 mod recovery;
 pub(crate) mod request;

@@ -1,5 +1,6 @@
 //! How an apply has ended, and the exit code that follows from it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tokio::sync::watch;
@@ -55,6 +56,8 @@ pub struct Outcome {
 pub enum Shortfall {
     /// The members hold different data, and the plan did not know that.
     DifferentData,
+    /// An alarm blocks writes that the run has not found, or that it has disarmed.
+    NewAlarm,
     /// A member runs another minor version than the file's.
     OtherVersion,
     /// The cluster has no leader, does not answer, or still disagrees on its members. Or the plan had nothing to do but a hook, and the cluster is not healthy.
@@ -66,7 +69,7 @@ impl Ending {
     /// with `--no-verify`.
     pub async fn after(
         plan: &Document,
-        RunEnd { result, has_acted, aftermath }: RunEnd,
+        RunEnd { result, has_acted, found, aftermath }: RunEnd,
         verifies: bool,
         backend: &impl Backend,
         say: &mut impl FnMut(Text),
@@ -81,7 +84,10 @@ impl Ending {
             Ok(()) if plan.purpose() == Purpose::Destroy => Ok(Outcome::default()),
             Ok(()) => {
                 let interrupts = backend.interrupts().clone();
-                Ok(Outcome::examine(plan, &**backend.etcd(), verifies, interrupts).await)
+                let mut outcome =
+                    Outcome::examine(plan, &**backend.etcd(), verifies, interrupts).await;
+                outcome.check_alarms(plan, &found);
+                Ok(outcome)
             }
             Err(findings) => Err(findings),
         };
@@ -161,6 +167,17 @@ impl Outcome {
             }
         }
         outcome
+    }
+
+    fn check_alarms(&mut self, plan: &Document, found: &BTreeSet<Disturbance>) {
+        let is_new = |active: &Disturbance| {
+            let disarms =
+                |step: &Step| matches!(step.op(), Op::Disarm { alarm } if *active == alarm.into());
+            !found.contains(active) || plan.steps.iter().any(disarms)
+        };
+        if self.alarms.iter().any(is_new) {
+            self.shortfall.get_or_insert(Shortfall::NewAlarm);
+        }
     }
 
     /// Going back from 3.6 does not repair the member list of a member that has written a raft snapshot with that version.

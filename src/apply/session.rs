@@ -17,7 +17,7 @@ mod record;
 mod settings;
 mod upkeep;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ use crate::backend::{Backend, Call, Clock as _, Etcd as _, JournalLine};
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::cluster::action::Action;
-use crate::cluster::member::Name;
+use crate::cluster::member::{ClusterId, Name};
 use crate::cluster::model::{self, ClusterModel};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{Channel, Op};
@@ -67,6 +67,8 @@ pub struct RunEnd {
     pub result: Result<(), Vec<Finding>>,
     /// Whether anything may have been changed.
     pub has_acted: bool,
+    /// What disturbed the cluster before the run did anything to it.
+    pub found: BTreeSet<Disturbance>,
     /// What it has left behind.
     pub aftermath: Aftermath,
 }
@@ -104,7 +106,12 @@ pub async fn run_session<B: Backend>(
     };
     let result = Box::pin(session.run(options)).await;
     let aftermath = Box::pin(session.aftermath(result.is_err())).await;
-    RunEnd { result, has_acted: session.history.has_acted, aftermath }
+    let found = session
+        .history
+        .first_disturbances
+        .remove(&session.progress.seen.cluster_id)
+        .unwrap_or_default();
+    RunEnd { result, found, has_acted: session.history.has_acted, aftermath }
 }
 
 /// The environment of a run on a backend.
@@ -132,6 +139,8 @@ struct History {
     last_defragmented: Option<LiveMember>,
     /// The members in the first observation of this run.
     members_at_start: Option<Vec<LiveMember>>,
+    /// What disturbed each cluster when this run first saw it with a leader.
+    first_disturbances: BTreeMap<ClusterId, BTreeSet<Disturbance>>,
     /// The last start that the driver has performed.
     last_start: Option<Job>,
 }
@@ -364,6 +373,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
         if let Ok(seen) = &look {
             self.history.members_at_start.get_or_insert_with(|| seen.members.clone());
+            if seen.leader.is_some() {
+                let found = || seen.disturbances.keys().copied().collect();
+                self.history.first_disturbances.entry(seen.cluster_id).or_insert_with(found);
+            }
         }
         self.progress.observe(look)
     }

@@ -9,7 +9,7 @@ use crate::evidence::secret;
 use crate::plan::document::{Document, RebootMethod, Requirements};
 use crate::plan::purpose::Purpose;
 use crate::plan::request::{Request, Task};
-use crate::plan::{Plan, Step, warnings};
+use crate::plan::{Plan, Step, quotas};
 use crate::safety::{Limits, NamedEvidence, missed_floor};
 use crate::topology::Topology;
 
@@ -75,8 +75,7 @@ impl Draft {
         // Upkeep ends with the members that it began with.
         let floor = missed_floor(&self.first_stage(), self.goal(), &self.limits)
             .filter(|_| self.purpose() != Purpose::Upkeep);
-        let quotas =
-            self.changes.iter().filter_map(|change| warnings::quota_is_small(self, change));
+        let quotas = self.changes.iter().filter_map(|change| quotas::too_small(self, change));
         let warnings = permit(floor.into_iter().chain(quotas).collect())?;
         self.warn(warnings);
         Ok(())

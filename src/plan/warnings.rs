@@ -12,6 +12,7 @@ use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
 use crate::plan::host_names::listens_wider;
+use crate::plan::quotas;
 use crate::plan::{Plan, Step};
 use crate::safety::{known_bugs_of_target, troubles, unfinished_apply};
 use crate::topology::DataPolicy;
@@ -28,7 +29,7 @@ pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
         unfinished_apply(&plan.base),
         programs_run_unchecked(plan),
         bugs_of_next_version(plan),
-        other_quota(plan).filter(|_| !has_hosts),
+        quotas::differ_from_file(plan).filter(|_| !has_hosts),
         plan.base.another_cluster().filter(|_| !plan.is_refused()),
     ];
     let members = plan.changes.iter().filter_map(|change| {
@@ -173,58 +174,4 @@ fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
         .detail("etcd does not start without a certificate, so the host's own settings or your start program must provide one")
         .help("write the paths of its certificate, its key and the CA into `host.env`");
     (!lacking.is_empty()).then_some(finding)
-}
-
-/// The quota is the only setting of `host.env` that can be compared without inspecting the hosts.
-fn other_quota(plan: &Document) -> Option<Finding> {
-    let kept = plan.changes.iter().filter(|change| change.kind == ChangeKind::Keep);
-    let lines = kept.filter_map(|change| {
-        let (wanted, has) = (plan.wanted(change)?.host.env.get(QUOTA)?, plan.live(change)?.quota?);
-        let wanted = Size(wanted.parse().ok().filter(|bytes| *bytes != 0)?);
-        (wanted != has).then(|| format!("{} has {has}, but the file says {wanted}", change.member))
-    });
-    let lines: Vec<_> = lines.collect();
-    let flag = if plan.topology.driver.capabilities().probes_hosts {
-        "--sync-settings"
-    } else {
-        "--restart all"
-    };
-    let finding = Finding::warning(
-        code::OTHER_QUOTA,
-        "the quota differs from the file, and this plan does not change it",
-    )
-    .help(format!("restart the members with the file's settings: `{flag}`"));
-    let finding = if plan.settings_base().is_some() {
-        finding
-    } else {
-        finding.help("to let every plan apply changed settings, add `policy: { syncSettings: true }` to the file")
-    };
-    (!lines.is_empty()).then(|| finding.details(lines))
-}
-
-/// The first member that reaches its quota stops all writes.
-pub(super) fn quota_is_small(plan: &Plan, change: &Change) -> Option<Finding> {
-    let entry = plan.wanted(change).filter(|_| change.kind != ChangeKind::Keep)?;
-    let set = entry
-        .host
-        .env
-        .get(QUOTA)
-        .filter(|bytes| bytes.parse::<i64>().is_ok_and(|bytes| bytes != 0));
-    // An existing member keeps its quota. With systemd units, a new member inherits a peer's.
-    let is_default = change.arrives() && !plan.topology.driver.capabilities().probes_hosts;
-    let quota = quota_setting(set).filter(|_| set.is_some() || is_default)?;
-    // A new member copies a voter's database. A learner's may be larger, as it cannot be defragmented.
-    let own = plan.live(change).filter(|_| !change.arrives());
-    let size = plan.base.voters().chain(own).filter_map(|live| live.db_size).max()?;
-    let others = plan.base.members.iter().filter_map(|live| live.quota).min();
-    let is_less = change.arrives() && others.is_some_and(|others| quota < others);
-    // A full cluster can still restart or replace a member with the quota that it has.
-    let is_usual = others.is_some_and(|others| quota >= others);
-    let severity = if quota < size && !is_usual { Severity::Refusal } else { Severity::Warning };
-    let enough = others.filter(|others| *others >= size).unwrap_or(Size(4 * size.0)).0;
-    let message = format!("{} would have a quota of {quota} for its database", entry.name);
-    let finding = Finding::refusal("E0343", message)
-        .detail(format!("the database has {size}, and all members should have the same quota"))
-        .help(format!("write `{QUOTA}: \"{enough}\"` into `host.env`"));
-    (quota < size || is_less).then_some(Finding { severity, ..finding })
 }

@@ -90,6 +90,7 @@ fn print_outcome(
 pub(super) fn reservation(outcome: &Outcome) -> Option<&'static str> {
     Some(match (outcome.shortfall, outcome.alarms.first()) {
         (Some(Shortfall::DifferentData), _) => "But the members hold different data.",
+        (Some(Shortfall::NewAlarm), _) => "But a new alarm blocks all writes.",
         (_, Some(Disturbance::NoSpace)) => "But the NOSPACE alarm still blocks writes.",
         (_, Some(_)) => "But the CORRUPT alarm still blocks writes.",
         (Some(Shortfall::OtherVersion), None) => "But a member runs another version of etcd.",

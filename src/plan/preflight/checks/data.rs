@@ -207,15 +207,11 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
         .into()
 }
 
-/// A new member whose quota is below the size of the database raises the NOSPACE alarm for the whole cluster. The plan
+/// A member whose quota is below the size of the database raises the NOSPACE alarm for the whole cluster. The plan
 /// itself checks a quota that the file sets.
 pub(super) fn fits_quota(start: &Start<'_>) -> Vec<Finding> {
     let is_in_file = start.job.entry.iter().any(|entry| entry.host.env.contains_key(QUOTA));
-    if is_in_file
-        || !start.job.is_new()
-        || start.job.replaces_cluster()
-        || start.facts.stored.is_none()
-    {
+    if is_in_file || start.job.replaces_cluster() || start.facts.stored.is_none() {
         return Vec::new();
     }
     let quota = quota_setting(start.values.get(&Key::named(QUOTA)));
@@ -223,7 +219,8 @@ pub(super) fn fits_quota(start: &Start<'_>) -> Vec<Finding> {
     let size = voters.filter_map(|member| member.db_size).max();
     // A full cluster can still replace a member with the quota that it has.
     let others = start.members.iter().filter_map(|member| member.quota).min();
-    let quota = quota.filter(|quota| others.is_none_or(|others| *quota < others));
+    let present = start.job.live.as_ref().and_then(|live| live.quota).or(others);
+    let quota = quota.filter(|quota| present.is_none_or(|present| *quota < present));
     let Some((quota, size)) = quota.zip(size).filter(|(quota, size)| quota < size) else {
         return Vec::new();
     };
