@@ -3,8 +3,14 @@
 use crate::backend::Etcd;
 use crate::backend::keys::last_apply;
 use crate::base::finding::{Finding, code};
+use crate::evidence::intent::Intent;
 use crate::evidence::scope::Scope;
 use crate::plan::document::Document;
+
+const DIFFERS: &str =
+    "the cluster, the file or the flags differ from those of the review, so nothing was changed";
+const WITHOUT_OLD_VALUES: &str = "the expected id does not cover the old values of the settings, so the change must be \
+    planned again: the id is from etcdplan 0.2, or those values were recorded after the review";
 
 /// Refuses a plan that would act, unless it is the expected change or what an interrupted apply has left of it.
 pub async fn check_is_expected(
@@ -17,20 +23,29 @@ pub async fn check_is_expected(
         return Ok(());
     }
     // Whoever can write to the cluster cannot widen a recorded scope: its id would change.
-    let begun = unfinished_changes(cluster).await?.into_iter().find(|begun| begun.id() == expected);
-    let message = match begun {
-        Some(begun) if begun.covers(&scope) => return Ok(()),
-        Some(_) => "the expected change was begun, but this plan is not just the rest of it",
-        None => "this plan is not the expected change",
+    let unfinished = unfinished_apply(cluster).await?;
+    let is_expected = |begun: &Scope| begun.id() == expected;
+    if unfinished.iter().flat_map(|intent| intent.continued_by(&scope)).any(is_expected) {
+        return Ok(());
+    }
+    let message = if unfinished.iter().flat_map(|intent| &intent.scopes).any(is_expected) {
+        "the expected change was begun, but this plan is not just the rest of it"
+    } else {
+        "this plan is not the expected change"
     };
+    let cause =
+        if scope.id_without_old_values() == expected { WITHOUT_OLD_VALUES } else { DIFFERS };
     Err(Finding::refusal(code::OTHER_CHANGE, message)
         .detail(format!("expected: {expected}"))
         .detail(format!("this plan: {}", scope.id()))
-        .detail("the cluster, the file or the flags differ from those of the review, so nothing was changed")
-        .help(format!("review the plan above. If it is right, apply it with `--expect {}`", scope.id())))
+        .detail(cause)
+        .help(format!(
+            "review the plan above. If it is right, apply it with `--expect {}`",
+            scope.id()
+        )))
 }
 
-async fn unfinished_changes(cluster: &impl Etcd) -> Result<Vec<Scope>, Finding> {
-    let Ok(live) = cluster.look().await else { return Ok(Vec::new()) };
-    Ok(last_apply::intent(cluster, &live).await?.map(|intent| intent.scopes).unwrap_or_default())
+async fn unfinished_apply(cluster: &impl Etcd) -> Result<Option<Intent>, Finding> {
+    let Ok(live) = cluster.look().await else { return Ok(None) };
+    last_apply::intent(cluster, &live).await
 }

@@ -84,6 +84,15 @@ impl GivenSettings {
         self.0.entry(id).or_default().extend(values);
     }
 
+    /// Whether this record has each value of the other one.
+    pub(crate) fn includes(&self, other: &Self) -> bool {
+        other.0.iter().all(|(id, values)| {
+            values
+                .iter()
+                .all(|(key, value)| self.0.get(id).and_then(|own| own.get(key)) == Some(value))
+        })
+    }
+
     pub(crate) fn has_unfinished_start(&self, id: MemberId) -> bool {
         self.0.get(&id).is_some_and(|given| given.values().any(Option::is_none))
     }

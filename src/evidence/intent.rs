@@ -77,6 +77,16 @@ impl Intent {
         is_upkeep(&self.steps)
     }
 
+    /// The begun changes of which `rest` is only the remainder.
+    pub(crate) fn continued_by(&self, rest: &Scope) -> impl Iterator<Item = &Scope> {
+        self.scopes.iter().filter(move |begun| {
+            // etcdplan 0.2 has the old values only in the intent.
+            let old_values =
+                if begun.old_values.0.is_empty() { &self.settings } else { &begun.old_values };
+            Scope { old_values: old_values.clone(), ..(*begun).clone() }.covers(rest)
+        })
+    }
+
     /// An earlier release wipes some data that is renamed today, and its apply must be continued all the same.
     pub(crate) fn has_same_steps(&self, other: &Self) -> bool {
         let as_wipe = |step: &Action| match step.op() {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::json;
 use crate::base::text::sha256;
 use crate::cluster::member::ClusterId;
+use crate::evidence::given_settings::GivenSettings;
 
 /// The hex digits of a change id. With half as many, the author of a file could find two changes with one id.
 pub(crate) const CHANGE_ID_LENGTH: usize = 32;
@@ -25,11 +26,19 @@ pub(crate) struct Scope {
     pub(crate) effects: BTreeSet<String>,
     /// How many voters can be lost at the worst moment.
     pub(crate) min_can_lose: i64,
+    /// The recorded values that the change replaces, except those of secrets.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) old_values: GivenSettings,
 }
 
 impl Scope {
     pub(crate) fn id(&self) -> String {
         sha256(json::write(self).as_bytes()).chars().take(CHANGE_ID_LENGTH).collect()
+    }
+
+    /// The id that etcdplan 0.2 gave this change, which did not cover the old values.
+    pub(crate) fn id_without_old_values(&self) -> String {
+        Self { old_values: GivenSettings::default(), ..self.clone() }.id()
     }
 
     /// Whether `rest` does nothing that this change does not do, and is no less safe.
@@ -38,5 +47,6 @@ impl Scope {
             && self.file == rest.file
             && self.effects.is_superset(&rest.effects)
             && self.min_can_lose <= rest.min_can_lose
+            && self.old_values.includes(&rest.old_values)
     }
 }

@@ -7,7 +7,9 @@ use serde_json::json;
 use crate::base::json;
 use crate::base::text::sha256;
 use crate::cluster::op::Op;
+use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
 use crate::evidence::scope::Scope;
+use crate::evidence::secret::WITHHELD;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
@@ -26,7 +28,11 @@ impl Document {
     /// Whether the plan's id is the digest of a text that also had a change id. The released `Plan` has no field for
     /// that id, so a program that reads a plan and writes it again drops it.
     pub(crate) fn has_lost_change_id(&self) -> bool {
-        self.change_id.is_none() && self.clone().with_change_id().with_id().plan_id == self.plan_id
+        let scope = self.scope();
+        let was_its_id =
+            |id| Self { change_id: Some(id), ..self.clone() }.with_id().plan_id == self.plan_id;
+        self.change_id.is_none()
+            && [scope.id(), scope.id_without_old_values()].into_iter().any(was_its_id)
     }
 
     pub(crate) fn scope(&self) -> Scope {
@@ -36,7 +42,23 @@ impl Document {
             file: sha256(json::write(&(&self.topology, &self.extras_digest)).as_bytes()),
             effects: steps.chain(self.effects_of_starts()).chain(self.permissions()).collect(),
             min_can_lose: self.summary.min_can_lose,
+            old_values: self.old_values(),
         }
+    }
+
+    /// The same new value is another change if it replaces another old one: a raise may have become a cut.
+    fn old_values(&self) -> GivenSettings {
+        let mut old = GivenSettings::default();
+        for step in &self.steps {
+            for ChangedSetting { key, from, .. } in self.changed_settings(step) {
+                if let Some(id) = step.member_id
+                    && from.as_ref().is_some_and(|from| !from.is_empty() && from != WITHHELD)
+                {
+                    old.0.entry(id).or_default().insert(key, from);
+                }
+            }
+        }
+        old
     }
 
     /// What each start changes about its member. The topology has the new values.

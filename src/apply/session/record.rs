@@ -62,9 +62,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.chores.prepared.hashed.clone_from(&earlier.hashed);
         }
         let scope = self.plan.scope();
-        let begun = earlier.iter().flat_map(|intent| &intent.scopes);
-        self.record.continued =
-            begun.filter(|begun| **begun != scope && begun.covers(&scope)).cloned().collect();
+        let begun = earlier.iter().flat_map(|intent| intent.continued_by(&scope));
+        self.record.continued = begun.filter(|begun| **begun != scope).cloned().collect();
         self.read_settings(seen).await;
         if own.is_upkeep() && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
             self.record.status = Record::Kept;
