@@ -227,6 +227,12 @@ pub trait Etcd: Clock + Sized {
     /// Deletes a key. The error is etcd's message.
     fn delete_key(&self, key: &str) -> impl Future<Output = Result<(), String>>;
 
+    /// The writes that wait on this machine for a cluster.
+    fn read_deferred(&self, cluster: ClusterId) -> Option<String>;
+
+    /// Replaces or deletes them. The change is on disk when this returns.
+    fn write_deferred(&self, cluster: ClusterId, text: Option<&str>) -> Result<(), Finding>;
+
     /// Who runs this command, and where.
     fn holder(&self) -> String;
 

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 
 use crate::apply::session::RunEnd;
 use crate::apply::session::aftermath::Aftermath;
+use crate::backend::keys::deferred::{self, Deferred};
 use crate::backend::keys::last_apply::{self, ApplyState};
 use crate::backend::{Backend, Etcd, Hosts as _, Lease as _};
 use crate::base::exit::Exit;
@@ -16,6 +17,7 @@ use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::{AlarmKind, Op};
 use crate::cluster::quorum::Standing;
 use crate::etcd::LockAttempt;
+use crate::etcd::lock::key_unavailable;
 use crate::evidence::databases::{may_be_full, nearly_full};
 use crate::gather::look::look;
 use crate::plan::Step;
@@ -136,6 +138,7 @@ impl Outcome {
         if live.leader.is_none() {
             outcome.shortfall = Some(Shortfall::Unhealthy);
         }
+        outcome.check_starts(plan, &live);
         outcome.check_versions(plan, &live);
         outcome.check_lists(plan, &live);
         let alarms = [Disturbance::NoSpace, Disturbance::Corrupt, Disturbance::Inconsistent];
@@ -167,6 +170,17 @@ impl Outcome {
             }
         }
         outcome
+    }
+
+    /// A member may have died since its start was seen to succeed.
+    fn check_starts(&mut self, plan: &Document, live: &Observation) {
+        for member in live.members.iter().filter(|member| !member.health.may_run()) {
+            if plan.steps_of(&plan.name(member)).any(|step| step.op().starts()) {
+                let message = format!("{member} is down, although this plan has started it");
+                self.findings
+                    .push(Finding::warning("W0428", message).detail("etcd's log shows the cause"));
+            }
+        }
     }
 
     fn check_alarms(&mut self, plan: &Document, found: &BTreeSet<Disturbance>) {
@@ -238,13 +252,16 @@ pub async fn end_without_run(
     }
     let supersedes = supersedes_unfinished_apply(plan, task, &**cluster).await;
     let has_found_settings = plan.settings_base().is_some_and(|base| !base.found.is_empty());
-    if (supersedes || has_found_settings)
-        && let Err(why) = record_as_finished(plan, cluster).await
+    let is_last_apply = supersedes || has_found_settings;
+    if (is_last_apply || Deferred::load(&**cluster, &plan.base).keys().next().is_some())
+        && let Err(why) = update_records(plan, is_last_apply, cluster).await
     {
         let result = if supersedes {
             "The earlier apply still counts as unfinished"
-        } else {
+        } else if has_found_settings {
             "The settings were not recorded"
+        } else {
+            "The cluster did not record what has waited on this machine"
         };
         say(format!("{result}: {}", why.message.as_str()).into());
     }
@@ -263,7 +280,10 @@ async fn supersedes_unfinished_apply(
     cluster: &impl Etcd,
 ) -> bool {
     match task {
-        Some(Task::Change(_)) => unfinished_apply(&plan.base).is_some(),
+        Some(Task::Change(_)) => {
+            unfinished_apply(&plan.base).is_some()
+                || matches!(last_apply::intent(cluster, &plan.base).await, Ok(Some(_)))
+        }
         Some(Task::Upkeep(_)) => {
             matches!(last_apply::intent(cluster, &plan.base).await, Ok(Some(intent)) if intent.is_upkeep())
         }
@@ -271,15 +291,20 @@ async fn supersedes_unfinished_apply(
     }
 }
 
-/// Records a plan that has nothing to do as the last apply.
-async fn record_as_finished(plan: &Document, cluster: &Arc<impl Etcd>) -> Result<(), Finding> {
+/// Records a plan that has nothing to do if it `is_last_apply`, and then what has waited on this machine.
+async fn update_records(
+    plan: &Document,
+    is_last_apply: bool,
+    cluster: &Arc<impl Etcd>,
+) -> Result<(), Finding> {
     let lock = match cluster.try_lock().await? {
         LockAttempt::Taken(lock) => lock,
         LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
     };
-    let written = write_unless_stale(plan, &**cluster).await;
+    let written = if is_last_apply { write_unless_stale(plan, &**cluster).await } else { Ok(()) };
+    let flushed = deferred::flush(&**cluster, &plan.base).await.map_err(key_unavailable);
     lock.release().await;
-    written
+    written.and(flushed)
 }
 
 async fn write_unless_stale(plan: &Document, cluster: &impl Etcd) -> Result<(), Finding> {
@@ -304,6 +329,7 @@ async fn write_unless_stale(plan: &Document, cluster: &impl Etcd) -> Result<(), 
         &settings,
     )
     .await
+    .map(drop)
 }
 
 impl Document {

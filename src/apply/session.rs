@@ -203,6 +203,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         self.progress.record(action);
         // The alarm has kept this run from being recorded.
         if matches!(action.op(), Op::Disarm { .. }) {
+            self.flush_deferred().await;
             self.record_intent().await?;
         }
         Ok(())
@@ -255,6 +256,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.wait_for_end_of_downgrade().await;
         }
         self.record_end(end.is_ok()).await;
+        self.flush_deferred().await;
         self.end_outage(end.is_ok()).await;
         self.lock.release(self.etcd.now()).await;
         end
@@ -272,7 +274,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Chore::Install(step, member, version) => self.install(step, &member, version).await?,
             Chore::Refuse(refusal) => return Err(refusal),
             Chore::RecordReboots => self.record_reboots().await?,
-            Chore::RecordOutOfService(member) => self.record_out_of_service(&member).await,
+            Chore::RecordOutOfService(member) => self.record_out_of_service(&member).await?,
             Chore::RunHook(hook, step, member) => self.call_hook(hook, Some(step), &member).await?,
             Chore::CheckHost(step, member) => self.check_before_reboot(step, &member).await?,
         }

@@ -3,6 +3,7 @@
 //!
 //! The file is `$XDG_STATE_HOME/etcdplan/<cluster id>/<plan id>.jsonl`. A run reads only whether its plan has
 //! finished before, which no member can tell it during an outage. No run needs the journal to continue.
+//! `deferred.json` in the same folder has the records that the cluster could not take.
 
 use std::fmt;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -18,8 +19,11 @@ use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::state_folder::state_folder;
 use crate::cluster::action::Action;
+use crate::cluster::member::ClusterId;
 use crate::plan::Plan;
 use crate::plan::document::Document;
+
+const DEFERRED: &str = "deferred.json";
 
 /// A journal that is open for writing.
 #[derive(Debug)]
@@ -124,11 +128,7 @@ impl Journal {
         let open = || {
             DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
             let mut file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path)?;
-            // This also rejects a symlink, whose mode is world-writable.
-            let about = path.symlink_metadata()?;
-            if about.uid() != geteuid().as_raw() || about.mode() & 0o022 != 0 {
-                return Err(io::Error::other("other users can write to it"));
-            }
+            let about = own_file(&path)?;
             // A crash may have cut off the last line.
             let earlier = fs::read(&path)?;
             if !earlier.ends_with(b"\n") && about.len() > 0 {
@@ -244,6 +244,35 @@ impl fmt::Display for Fact {
 pub fn folder() -> Result<PathBuf, Finding> {
     let nowhere = || io::Error::other("neither XDG_STATE_HOME nor HOME is set");
     state_folder().ok_or_else(|| unwritten(Path::new("journal"), &nowhere()))
+}
+
+pub(super) fn read_deferred(cluster: ClusterId) -> Option<String> {
+    let path = folder().ok()?.join(cluster.to_string()).join(DEFERRED);
+    own_file(&path).and_then(|_| fs::read_to_string(&path)).ok()
+}
+
+pub(super) fn write_deferred(cluster: ClusterId, text: Option<&str>) -> Result<(), Finding> {
+    let folder = folder()?.join(cluster.to_string());
+    let path = folder.join(DEFERRED);
+    let write = || {
+        let Some(text) = text else { return fs::remove_file(&path) };
+        DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
+        let mut file = tempfile::NamedTempFile::new_in(&folder)?;
+        file.write_all(text.as_bytes())?;
+        file.as_file().sync_data()?;
+        file.persist(&path)?;
+        File::open(&folder)?.sync_all()
+    };
+    write().map_err(|error| unwritten(&path, &error))
+}
+
+/// This also rejects a symlink, whose mode is world-writable.
+fn own_file(path: &Path) -> io::Result<fs::Metadata> {
+    let about = path.symlink_metadata()?;
+    if about.uid() != geteuid().as_raw() || about.mode() & 0o022 != 0 {
+        return Err(io::Error::other("other users can write to it"));
+    }
+    Ok(about)
 }
 
 fn unwritten(path: &Path, error: &io::Error) -> Finding {

@@ -1,5 +1,6 @@
 //! The records that etcdplan keeps in the cluster, below `etcdplan/`. The lock is apart, in `etcd/lock.rs`.
 
+pub(crate) mod deferred;
 pub(crate) mod installs;
 pub(crate) mod last_apply;
 pub(crate) mod out_of_service;

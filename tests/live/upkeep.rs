@@ -227,7 +227,11 @@ async fn a_rolling_restart_goes_on_when_the_database_becomes_full() {
     }
     let apply = apply.wait_with_output().unwrap();
     let told = String::from_utf8(apply.stderr).unwrap();
-    assert!(apply.status.success() && told.contains("the cluster did not record"), "{told}");
+    assert_eq!(apply.status.code(), Some(3), "{told}");
+    assert!(
+        told.contains("only this machine has the record") && told.contains("[4/4] restart"),
+        "{told}"
+    );
 }
 
 #[tokio::test]

@@ -45,6 +45,8 @@ pub struct World {
     usual_minor: u16,
     /// The members that the load balancer sends no client to.
     pub drained: BTreeSet<Name>,
+    /// The records that wait on the operator's machine.
+    pub deferred: BTreeMap<ClusterId, String>,
     pub backups: Vec<(String, Rc<Replica>)>,
     /// How many acknowledged writes the cluster must have.
     pub acknowledged: u64,

@@ -40,7 +40,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     pub(super) async fn record_in_service(&mut self, member: MemberId) {
         self.chores.hooks.out_of_service.remove(&member);
-        out_of_service::delete(&*self.etcd, member).await;
+        out_of_service::delete(&*self.etcd, &self.progress.seen, member).await;
     }
 
     /// However a run ends, it leaves no member out of service that could serve, and names what is left to do.
@@ -94,19 +94,22 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     /// An alarm prevents the record, and must not prevent its own remedy.
-    pub(super) async fn record_out_of_service(&mut self, member: &LiveMember) {
+    pub(super) async fn record_out_of_service(
+        &mut self,
+        member: &LiveMember,
+    ) -> Result<(), Finding> {
         self.chores.hooks.out_of_service.insert(member.id);
         self.chores.hooks.called.remove(&(Hook::AfterStart, member.id));
         // Without a leader, the write would fail.
         if self.progress.seen.leader.is_none() {
-            return;
+            return out_of_service::defer(&*self.etcd, &self.progress.seen, member.id);
         }
-        if let Err(why) = out_of_service::write(&*self.etcd, member.id).await {
-            let line = format!(
-                "if this run is killed, run `afterStart` for {member} by hand: it is not recorded ({why})"
-            );
-            self.operator.show(Event::Output(&line.into()));
-        }
+        let Err(why) = out_of_service::write(&*self.etcd, member.id).await else { return Ok(()) };
+        out_of_service::defer(&*self.etcd, &self.progress.seen, member.id)?;
+        self.tell(
+            &format!("only this machine has recorded that `afterStart` is due for {member}: {why}")
+                .into(),
+        )
     }
 
     /// Runs a hook. It counts as called even if it fails.

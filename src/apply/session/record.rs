@@ -1,15 +1,20 @@
 //! When a run reads and writes the cluster's record of the last apply.
 
+use std::mem;
+
 use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
+use crate::apply::session::lock::RunLock;
 use crate::apply::session::settings::SettingsState;
-use crate::backend::keys::last_apply::{self, ApplyState};
+use crate::backend::keys::deferred;
+use crate::backend::keys::last_apply::{self, ApplyState, Written};
 use crate::backend::keys::{installs, out_of_service};
 use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Finding, code};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
+use crate::etcd::lock::key_unavailable;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::scope::Scope;
 use crate::plan::purpose::Purpose;
@@ -22,6 +27,8 @@ pub(super) struct RecordState {
     /// The interrupted changes of which this plan is the rest.
     continued: Vec<Scope>,
     pub settings: SettingsState,
+    /// Whether the operator was told that the record waits on this machine.
+    was_deferred: bool,
 }
 
 /// What that record says about this run's change.
@@ -156,8 +163,21 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
+    /// Gives the cluster the records that have waited on this machine.
+    pub(super) async fn flush_deferred(&mut self) {
+        let may_write = !matches!(self.lock, RunLock::Wanted { .. }) && !self.lock.may_be_lost();
+        if may_write
+            && self.progress.seen.leader.is_some()
+            && let Err(why) =
+                deferred::flush(&*self.etcd, &self.progress.seen).await.map_err(key_unavailable)
+            && why.code != code::ALARM_BLOCKS_WRITE
+        {
+            self.say_unrecorded("what has waited on this machine", &why);
+        }
+    }
+
     async fn write_record(&mut self, state: ApplyState<'_>) -> Result<(), Finding> {
-        last_apply::write(
+        let written = last_apply::write(
             &*self.etcd,
             &self.etcd.holder(),
             &self.plan.plan_id,
@@ -166,6 +186,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             &self.record.settings.current,
         )
         .await?;
+        if written == Written::Deferred && !mem::replace(&mut self.record.was_deferred, true) {
+            let line = "until the alarm is gone, only this machine has the record of this apply";
+            self.operator.show(Event::Output(&line.into()));
+        }
         self.record.settings.stored = self.record.settings.current.clone();
         Ok(())
     }

@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::backend::keys::deferred::{self, Deferred};
 use crate::backend::{Etcd, Keys};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::json;
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::{LastApply, Observation};
@@ -50,6 +51,14 @@ pub(crate) enum ApplyState<'a> {
     Finished,
 }
 
+/// Where a record has been written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Written {
+    InCluster,
+    /// An alarm blocks writes, so the record waits on this machine.
+    Deferred,
+}
+
 /// Writes the record, and overwrites any earlier one.
 pub(crate) async fn write(
     etcd: &impl Etcd,
@@ -58,7 +67,7 @@ pub(crate) async fn write(
     seen: &Observation,
     state: ApplyState<'_>,
     settings: &GivenSettings,
-) -> Result<(), Finding> {
+) -> Result<Written, Finding> {
     let (finished, intent) = match state {
         ApplyState::Begun(intent) => (false, intent),
         ApplyState::Finished => (true, None),
@@ -71,7 +80,35 @@ pub(crate) async fn write(
         (!members.0.is_empty()).then_some(Settings { cluster: seen.cluster_id, members });
     // Serializing strings and numbers cannot fail.
     let record = serde_json::to_string(&Record { apply, intent, settings }).unwrap_or_default();
-    etcd.write_key(LAST_APPLY_KEY, &record).await.map_err(key_unavailable)
+    let Err(failure) = etcd.write_key(LAST_APPLY_KEY, &record).await.map_err(key_unavailable)
+    else {
+        deferred::remove(etcd, seen, LAST_APPLY_KEY);
+        return Ok(Written::InCluster);
+    };
+    // A reboot must not be repeated from any machine, so only the cluster's own record will do.
+    let has_reboots = intent.is_some_and(|intent| !intent.reboots.0.is_empty());
+    if failure.code == code::ALARM_BLOCKS_WRITE
+        && !has_reboots
+        && let Ok(present) = in_cluster(etcd, seen).await
+    {
+        deferred::add(etcd, seen, LAST_APPLY_KEY, record, present.as_deref())?;
+        return Ok(Written::Deferred);
+    }
+    Err(failure)
+}
+
+/// The newest record, which may still wait on this machine. The error is etcd's message.
+async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Vec<u8>>, String> {
+    let present = in_cluster(etcd, seen).await?;
+    Ok(Deferred::load(etcd, seen)
+        .value(LAST_APPLY_KEY, present.as_deref())
+        .map(Vec::from)
+        .or(present))
+}
+
+async fn in_cluster(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Vec<u8>>, String> {
+    let mut found = etcd.read_keys(Keys::One(LAST_APPLY_KEY), seen.standing().has_quorum()).await?;
+    Ok(found.remove(LAST_APPLY_KEY))
 }
 
 /// The intent of the unfinished apply that an observation has found. An intent in an unknown format is ignored.
@@ -80,7 +117,11 @@ pub(crate) async fn intent(
     seen: &Observation,
 ) -> Result<Option<Intent>, Finding> {
     if seen.last_apply.as_ref().is_none_or(|last| last.finished) {
-        return Ok(None);
+        if !Deferred::load(etcd, seen).has(LAST_APPLY_KEY) {
+            return Ok(None);
+        }
+        // The CORRUPT alarm also blocks reads, and must not block its own remedy.
+        return Ok(read_intent(etcd, seen).await.unwrap_or_default());
     }
     read_intent(etcd, seen).await
 }
@@ -92,13 +133,12 @@ pub(crate) async fn reboots(etcd: &impl Etcd, seen: &Observation) -> Result<Rebo
 }
 
 async fn read_intent(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Intent>, Finding> {
-    let found = etcd.read_keys(Keys::One(LAST_APPLY_KEY), seen.standing().has_quorum()).await;
-    let found = found.map_err(|message| {
+    let found = read(etcd, seen).await.map_err(|message| {
         Finding::not_yet("E0443", "cannot read the record of the unfinished apply")
             .detail(message)
             .help("run the same command again")
     })?;
-    let record = found.values().find_map(|value| serde_json::from_slice::<IntentPart>(value).ok());
+    let record = found.and_then(|value| serde_json::from_slice::<IntentPart>(&value).ok());
     // A restored cluster still has the record of the cluster that was backed up, so compare the cluster ids.
     Ok(record
         .and_then(|record| record.intent)
@@ -114,13 +154,12 @@ pub(crate) async fn settings(
     if seen.leader.is_none() && seen.last_apply.is_none() {
         return Ok(GivenSettings::default());
     }
-    let found = match etcd.read_keys(Keys::One(LAST_APPLY_KEY), seen.standing().has_quorum()).await
-    {
+    let found = match read(etcd, seen).await {
         Ok(found) => found,
         Err(why) if is_auth_error(&why) => return Err(UnreadKeys::Denied(why.into())),
         Err(why) => return Err(UnreadKeys::Failed(why.into())),
     };
-    let Some(value) = found.get(LAST_APPLY_KEY) else { return Ok(GivenSettings::default()) };
+    let Some(value) = &found else { return Ok(GivenSettings::default()) };
     let SettingsPart { settings } = json::read(&String::from_utf8_lossy(value)).map_err(|why| {
         UnreadKeys::Failed(format!("`{LAST_APPLY_KEY}` is damaged: {why}").into())
     })?;

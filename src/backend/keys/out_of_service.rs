@@ -4,7 +4,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::backend::keys::deferred::{self, Deferred};
 use crate::backend::{Etcd, Keys};
+use crate::base::finding::Finding;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 
@@ -14,7 +16,8 @@ const PREFIX: &str = "etcdplan/out-of-service/";
 /// An alarm or missing rights may hide the keys. That must not block a repair, and a later apply still finds them.
 pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> BTreeSet<MemberId> {
     let found = etcd.read_keys(Keys::Below(PREFIX), seen.standing().has_quorum()).await;
-    let keys = found.unwrap_or_default().into_keys();
+    let (found, waiting) = (found.unwrap_or_default(), Deferred::load(etcd, seen));
+    let keys = found.keys().map(String::as_str).chain(waiting.keys());
     keys.filter_map(|key| key.strip_prefix(PREFIX)?.parse().ok()).collect()
 }
 
@@ -23,7 +26,14 @@ pub(crate) async fn write(etcd: &impl Etcd, member: MemberId) -> Result<(), Stri
     etcd.write_key(&format!("{PREFIX}{member}"), &etcd.holder()).await
 }
 
+/// Keeps the record on this machine, because the cluster has not taken it.
+pub(crate) fn defer(etcd: &impl Etcd, seen: &Observation, member: MemberId) -> Result<(), Finding> {
+    deferred::add(etcd, seen, &format!("{PREFIX}{member}"), etcd.holder(), None)
+}
+
 /// If this fails, the next apply runs the hook once more, which hooks must allow.
-pub(crate) async fn delete(etcd: &impl Etcd, member: MemberId) {
-    let _ = etcd.delete_key(&format!("{PREFIX}{member}")).await;
+pub(crate) async fn delete(etcd: &impl Etcd, seen: &Observation, member: MemberId) {
+    let key = format!("{PREFIX}{member}");
+    deferred::remove(etcd, seen, &key);
+    let _ = etcd.delete_key(&key).await;
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::backend::{Call, Clock, Etcd, Keys, Lease};
+use crate::backend::{Call, Clock, Etcd, Keys, Lease, journal};
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
@@ -198,6 +198,14 @@ impl Etcd for Cluster {
 
     async fn delete_key(&self, key: &str) -> Result<(), String> {
         self.delete_key(key).await
+    }
+
+    fn read_deferred(&self, cluster: ClusterId) -> Option<String> {
+        journal::read_deferred(cluster)
+    }
+
+    fn write_deferred(&self, cluster: ClusterId, text: Option<&str>) -> Result<(), Finding> {
+        journal::write_deferred(cluster, text)
     }
 
     fn holder(&self) -> String {

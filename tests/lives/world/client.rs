@@ -348,6 +348,18 @@ impl Etcd for Client {
         self.change_key(key, None).await
     }
 
+    fn read_deferred(&self, cluster: ClusterId) -> Option<String> {
+        self.world(|world| world.deferred.get(&cluster).cloned())
+    }
+
+    fn write_deferred(&self, cluster: ClusterId, text: Option<&str>) -> Result<(), Finding> {
+        self.scene.with(|state| match text {
+            Some(text) => state.world.deferred.insert(cluster, text.to_owned()),
+            None => state.world.deferred.remove(&cluster),
+        });
+        Ok(())
+    }
+
     fn holder(&self) -> String {
         "ops".to_owned()
     }

@@ -1,0 +1,92 @@
+//! The records that the cluster could not take, as during an alarm. They wait beside this machine's journals, count as
+//! written for every command here, and go into the cluster once it takes writes again.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::backend::{Etcd, Keys};
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::base::text::sha256;
+use crate::cluster::observation::Observation;
+
+/// The waiting writes of one cluster, by key.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Deferred(BTreeMap<String, Write>);
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Write {
+    value: String,
+    /// The digest of the value that the key had. Once it has another one, a later run has made this write outdated.
+    replaces: Option<String>,
+    /// A cluster that is created again may get the same id, but its log begins anew.
+    raft_index: Option<u64>,
+}
+
+impl Deferred {
+    pub(crate) fn load(etcd: &impl Etcd, seen: &Observation) -> Self {
+        let text = etcd.read_deferred(seen.cluster_id);
+        let mut all: Self = text.and_then(|text| json::read(&text).ok()).unwrap_or_default();
+        all.0.retain(|_, write| seen.leader.is_none() || write.raft_index <= seen.raft_index);
+        all
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.0.contains_key(key)
+    }
+
+    /// The value that waits for a key, unless the key's `present` value is newer.
+    pub(super) fn value(&self, key: &str, present: Option<&[u8]>) -> Option<&str> {
+        let write = self.0.get(key)?;
+        (write.replaces == present.map(sha256)).then_some(&write.value)
+    }
+
+    fn store(&self, etcd: &impl Etcd, seen: &Observation) -> Result<(), Finding> {
+        let text = (!self.0.is_empty()).then(|| json::write(self));
+        etcd.write_deferred(seen.cluster_id, text.as_deref())
+    }
+}
+
+/// Keeps a write for later. `present` is the value that the key has in the cluster.
+pub(super) fn add(
+    etcd: &impl Etcd,
+    seen: &Observation,
+    key: &str,
+    value: String,
+    present: Option<&[u8]>,
+) -> Result<(), Finding> {
+    let mut all = Deferred::load(etcd, seen);
+    all.0.insert(
+        key.to_owned(),
+        Write { value, replaces: present.map(sha256), raft_index: seen.raft_index },
+    );
+    all.store(etcd, seen)
+}
+
+/// If this fails, the write is outdated or makes a hook run once more, which hooks must allow.
+pub(super) fn remove(etcd: &impl Etcd, seen: &Observation, key: &str) {
+    let mut all = Deferred::load(etcd, seen);
+    if all.0.remove(key).is_some() {
+        let _ = all.store(etcd, seen);
+    }
+}
+
+/// Writes what waits into the cluster. What the cluster still does not take goes on waiting, and the error is etcd's
+/// message.
+pub(crate) async fn flush(etcd: &impl Etcd, seen: &Observation) -> Result<(), String> {
+    let all = Deferred::load(etcd, seen);
+    for key in all.keys() {
+        let present = etcd.read_keys(Keys::One(key), true).await?.remove(key);
+        if let Some(value) = all.value(key, present.as_deref()) {
+            etcd.write_key(key, value).await?;
+        }
+        remove(etcd, seen, key);
+    }
+    Ok(())
+}
