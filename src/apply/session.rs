@@ -3,6 +3,7 @@
 
 pub(crate) mod aftermath;
 mod chores;
+mod conversions;
 pub(super) mod deadline;
 mod evidence;
 mod foreign_cluster;
@@ -374,6 +375,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.read_intent(seen).await?;
         }
         if let Ok(seen) = &look {
+            self.chores.conversions.note(seen);
             self.history.members_at_start.get_or_insert_with(|| seen.members.clone());
             if seen.leader.is_some() {
                 let found = || seen.disturbances.keys().copied().collect();

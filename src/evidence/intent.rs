@@ -48,6 +48,9 @@ pub struct Intent {
     /// The members whose hash has matched another member's, so that their data may be wiped.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) hashed: BTreeSet<MemberId>,
+    /// The members that have converted their data for the enabled downgrade.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) converted: BTreeSet<MemberId>,
     /// With `policy.syncSettings`: the recorded settings then.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) settings: GivenSettings,

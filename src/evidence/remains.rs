@@ -20,6 +20,8 @@ pub struct Remains {
     pub(crate) v2_keys: Vec<V2KeysReport>,
     /// The highest revision that a member or a disk shows. Members are asked only if there is a backup.
     pub(crate) revision: Option<u64>,
+    /// Whether a member or a disk says that a downgrade is enabled.
+    pub(crate) is_downgrading: bool,
     /// What is known of the backup.
     pub backup: Option<BackupFacts>,
 }
@@ -33,6 +35,8 @@ pub struct BackupFacts {
     pub version: Option<Version>,
     /// The size of its file.
     pub size: Size,
+    /// Whether it was saved while a downgrade was enabled.
+    pub is_downgrading: bool,
 }
 
 impl Remains {

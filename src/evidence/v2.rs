@@ -42,6 +42,9 @@ pub struct Inspection {
     /// The members that the database lists, although raft has removed them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stale_members: Vec<MemberId>,
+    /// Whether the database says that a downgrade is enabled.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub is_downgrading: bool,
 }
 
 impl Inspection {
@@ -53,13 +56,16 @@ impl Inspection {
             v2_keys: V2Keys,
             revision: Option<u64>,
             stale_members: Vec<MemberId>,
+            is_downgrading: bool,
         }
-        let Fields { v2_keys, revision, stale_members } = json::read(text).unwrap_or_default();
+        let Fields { v2_keys, revision, stale_members, is_downgrading } =
+            json::read(text).unwrap_or_default();
         Ok(Disk::from_json(member, text)?.map(|disk| Self {
             disk,
             v2_keys,
             revision,
             stale_members,
+            is_downgrading,
         }))
     }
 }

@@ -187,6 +187,7 @@ impl Document {
             steps: self.steps.iter().map(|step| step.action.as_saved()).collect(),
             restarted,
             hashed: BTreeSet::new(),
+            converted: BTreeSet::new(),
             settings: self.settings_base().map(|base| base.given.clone()).unwrap_or_default(),
             with_new_settings: changing.filter_map(|step| step.member_id).collect(),
             scopes: Vec::new(),

@@ -35,7 +35,12 @@ pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
     let version = database.get(b"cluster", b"clusterVersion");
     let version = version.and_then(|text| String::from_utf8(text).ok()?.parse().ok());
     Ok(Contents {
-        facts: BackupFacts { revision: revision(&database), version, size },
+        facts: BackupFacts {
+            revision: revision(&database),
+            version,
+            size,
+            is_downgrading: is_downgrading(&database),
+        },
         // Each key is an `AlarmMember`.
         alarms: database.keys(b"alarm").iter().map(|alarm| number(alarm, 2)).collect(),
         has_authentication: database.get(b"auth", b"authEnabled").is_some_and(|value| value == [1]),
@@ -131,6 +136,13 @@ fn alarm(kind: u64) -> Option<Finding> {
         ),
         _ => None,
     }
+}
+
+/// Reads `DowngradeInfo`, which a restore keeps.
+pub(super) fn is_downgrading(database: &BoltDatabase) -> bool {
+    let stored = database.get(b"cluster", b"downgrade").unwrap_or_default();
+    let info: serde_json::Value = serde_json::from_slice(&stored).unwrap_or_default();
+    info.get("enabled") == Some(&true.into())
 }
 
 #[cfg(test)]

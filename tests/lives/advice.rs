@@ -14,7 +14,7 @@ apply";
 
 const UNCONVERTED: &str = "cluster m1 m2 m3 version=3.6 hooks=install
 file m1 m2 m3 version=3.5
-apply --downgrade --until 1
+apply --downgrade ! kill after call 1
 crash 2
 apply --restart m2";
 
@@ -31,7 +31,7 @@ const SITUATIONS: [(&str, &str, &str); 9] = [
         "file m1 m2 m3 m4 m5 m6 version=3.5\napply --restart m2",
     ),
     (FALLEN, "replace it first", "file m1 m2 m3 m4 m5 m6 version=3.5\napply --replace m2"),
-    (UNCONVERTED, "with the etcd that is installed there", "reboot 2\napply --restart m2"),
+    (UNCONVERTED, "on its host with etcd 3.6", "reboot 2\napply --restart m2"),
     (UNCONVERTED, "to call the downgrade off", "file m1 m2 m3 version=3.6\napply --restart m2"),
     (
         "cluster m1 m2 m3 version=3.6 hooks=install\nfill 1\nfile m1 m2 m3 version=3.7\napply",

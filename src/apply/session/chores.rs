@@ -6,6 +6,7 @@
 //!    └──────────────── do the chore <──────────────┘
 //! ```
 
+use crate::apply::session::conversions::Conversions;
 use crate::apply::session::evidence::{GatheredEvidence, StartQuestions};
 use crate::apply::session::hooks::HookState;
 use crate::apply::session::install::InstallState;
@@ -58,6 +59,7 @@ pub(super) struct ChoreState {
     pub allowed: Option<Action>,
     pub evidence: GatheredEvidence,
     pub prepared: Prepared,
+    pub conversions: Conversions,
     pub hooks: HookState,
     pub installs: InstallState,
     pub reboots: RebootState,
@@ -76,6 +78,7 @@ pub(super) fn next<'p>(
         Moment::forget_removed,
         Moment::return_to_service,
         // What the next action needs.
+        Moment::refuse_unconverted,
         Moment::pause,
         Moment::gather_evidence,
         Moment::prepare,
@@ -131,6 +134,16 @@ impl<'p> Moment<'_, 'p> {
                 && self.action.is_none_or(|next| next.member != self.plan.name(member))
         };
         self.progress.seen.members.iter().find(is_due).cloned().map(Chore::ReturnToService)
+    }
+
+    /// A run calls the hook `install` only after the conversion, so the record of that call is proof too.
+    fn refuse_unconverted(&self) -> Option<Chore<'p>> {
+        let (step, member) = self.step()?;
+        if self.state.installs.records.of(member).is_some() {
+            return None;
+        }
+        let version = step.op().started_version(self.plan.topology.cluster.version)?;
+        self.state.conversions.refusal(version, member, &self.progress.seen).map(Chore::Refuse)
     }
 
     fn pause(&self) -> Option<Chore<'p>> {

@@ -16,7 +16,7 @@ use crate::backend::{Backend, Hosts as _};
 use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
-use crate::cluster::observation::{Disturbance, LiveMember};
+use crate::cluster::observation::LiveMember;
 use crate::evidence::installs::{Install, Installs};
 use crate::plan::Step;
 use crate::plan::hooks::HookCall;
@@ -42,7 +42,6 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     ) -> Result<(), Finding> {
         self.chores.installs.called.insert(step.action.member.clone());
         let Some(job) = Job::for_step(self.plan, step, &self.progress.seen) else { return Ok(()) };
-        self.check_is_converted(version, member)?;
         self.record_install(version, member, &job).await?;
         let installed = match self.call_install(version, step, member, &job).await {
             Ok(()) => self.backend.hosts().check_installed(&job).await,
@@ -98,28 +97,6 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             let line = format!("{}: `etcdplan explain {}`", warning.message.as_str(), warning.code);
             self.operator.show(Event::Output(&line.into()));
         }
-    }
-
-    /// The cluster version drops once the members that answer have converted their data. That says nothing about a member
-    /// that was down meanwhile, unless an earlier run has seen it converted, and has therefore called the hook.
-    fn check_is_converted(&self, version: Version, member: &LiveMember) -> Result<(), Finding> {
-        let is_downgrade = self.progress.seen.disturbances.contains_key(&Disturbance::Downgrade)
-            && self
-                .progress
-                .seen
-                .members
-                .iter()
-                .filter_map(|other| other.version)
-                .any(|runs| version.is_minor_before(runs));
-        if !is_downgrade
-            || member.version.is_some()
-            || self.chores.installs.records.of(member).is_some()
-        {
-            return Ok(());
-        }
-        Err(Finding::refusal("E0215", format!("{member} is down, and may not have converted its data for etcd {version}"))
-            .help(format!("start {member} on its host with the etcd that is installed there, and run the same command again"))
-            .help(format!("to call the downgrade off: set `cluster.version` to the newer version, and pass `--restart {member}`")))
     }
 
     /// The version of a member that is down counts as unknown anyway, and an alarm must not block its repair.

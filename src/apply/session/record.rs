@@ -5,7 +5,6 @@ use std::mem;
 use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
-use crate::apply::session::lock::RunLock;
 use crate::apply::session::settings::SettingsState;
 use crate::backend::keys::deferred;
 use crate::backend::keys::last_apply::{self, ApplyState, Written};
@@ -68,6 +67,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.progress.inherit(earlier, seen);
             self.chores.prepared.hashed.clone_from(&earlier.hashed);
         }
+        self.chores.conversions.0.extend(earlier.iter().flat_map(|intent| &intent.converted));
         let scope = self.plan.scope();
         let begun = earlier.iter().flat_map(|intent| intent.continued_by(&scope));
         self.record.continued = begun.filter(|begun| **begun != scope).cloned().collect();
@@ -92,6 +92,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let hashed = self.chores.prepared.hashed.clone();
         let intent = Intent {
             hashed,
+            converted: self.chores.conversions.0.clone(),
             scopes: self.record.continued.iter().cloned().chain([self.plan.scope()]).collect(),
             reboots: self.chores.reboots.record.clone(),
             replace: self.flags.replace.clone(),
@@ -165,8 +166,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     /// Gives the cluster the records that have waited on this machine.
     pub(super) async fn flush_deferred(&mut self) {
-        let may_write = !matches!(self.lock, RunLock::Wanted { .. }) && !self.lock.may_be_lost();
-        if may_write
+        if self.lock.lets_write()
             && self.progress.seen.leader.is_some()
             && let Err(why) =
                 deferred::flush(&*self.etcd, &self.progress.seen).await.map_err(key_unavailable)

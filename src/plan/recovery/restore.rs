@@ -84,7 +84,8 @@ pub(super) fn propose(
     let start = Op::Start { at: &spec.place() };
     let begin = [restore, start.on(&seed.name)]
         .map(|action| Step::new(action, "it is the first member of the new cluster"));
-    let begin: Vec<_> = stops.chain(asides).chain(begin).collect();
+    let begin: Vec<_> =
+        stops.chain(asides).chain(begin).chain(end_of_downgrade(remains, &seed.name)).collect();
     let joins = joins(&wanted, spec, new_member, begin.len())?;
     let all = one_by_one(begin.into_iter().chain(joins));
 
@@ -105,6 +106,14 @@ pub(super) fn propose(
     warnings.push(warning);
     let purpose = if serving.is_some() { Purpose::RollBack } else { Purpose::Recovery };
     Ok(Proposal { purpose, steps: all, warnings })
+}
+
+/// The recovered data still has its downgrade enabled.
+fn end_of_downgrade(remains: &Remains, first: &Name) -> Option<Step> {
+    let is_enabled = remains.backup.map_or(remains.is_downgrading, |backup| backup.is_downgrading);
+    is_enabled.then(|| {
+        Step::new(Op::CancelDowngrade.on(first), "no member can join while a downgrade is enabled")
+    })
 }
 
 fn new_cluster(

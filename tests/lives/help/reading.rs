@@ -101,7 +101,8 @@ impl Life {
         if says(help, &["`cluster.version`", "one minor version at a time", "restore it with etcd"])
         {
             all.extend(
-                MINORS
+                self.versions_in(help)
+                    .into_iter()
                     .filter(|minor| *minor != file.minor)
                     .map(|minor| File { minor, ..file.clone() }),
             );
@@ -136,6 +137,19 @@ impl Life {
             all.push(File { quota: Some(bytes.div_ceil(1 << 24)), ..file.clone() });
         }
         all
+    }
+
+    /// The minor versions that a help names, or else those that the cluster has to do with.
+    fn versions_in(&self, help: &str) -> Vec<u16> {
+        let named: Vec<_> = MINORS.filter(|minor| help.contains(&format!(" 3.{minor}"))).collect();
+        let Some(replica) = self.world.newest().filter(|_| named.is_empty()) else { return named };
+        let is_in_use = |minor: &u16| {
+            *minor == replica.version
+                || replica.downgrade.is_some_and(|(to, _)| [to, to + 1].contains(minor))
+                || members(&self.world)
+                    .any(|(_, host)| host.process.iter().any(|process| process.minor == *minor))
+        };
+        MINORS.filter(is_in_use).collect()
     }
 
     /// The names after a flag. `NAME` stands for the members that are down.
@@ -190,7 +204,7 @@ fn chores(help: &str) -> Vec<Chore> {
         "bring back",
         "bring every member back",
         "start it",
-        "with the etcd that is installed",
+        "on its host with etcd",
         "where its data is",
     ];
     let clears = [

@@ -73,6 +73,7 @@ pub(super) fn named_remains(flags: &Flags, world: &World) -> Result<Remains, Fin
             revision: replica.revision(),
             version,
             size: Size(replica.in_use()),
+            is_downgrading: replica.downgrade.is_some(),
         });
     }
     Ok(remains)

@@ -71,7 +71,13 @@ impl World {
         let disk =
             Disk { member: data.member, cluster: replica.cluster, state, flaw: None, log, lists };
         let revision = Some(replica.revision());
-        Ok(Some(Inspection { disk, v2_keys: V2Keys::Absent, revision, stale_members: Vec::new() }))
+        Ok(Some(Inspection {
+            disk,
+            v2_keys: V2Keys::Absent,
+            revision,
+            stale_members: Vec::new(),
+            is_downgrading: replica.downgrade.is_some(),
+        }))
     }
 
     /// Stops and disables etcd, unless the host has the data of another member.

@@ -1,0 +1,57 @@
+//! Which members have converted their data for a downgrade.
+//!
+//! The cluster version drops once the members that answer have done so. That says nothing about a member that is down.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::Finding;
+use crate::base::version::Version;
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+
+/// The members that this run, or one that it continues, has seen with converted data.
+#[derive(Debug, Default)]
+pub(super) struct Conversions(pub BTreeSet<MemberId>);
+
+impl Conversions {
+    pub(super) fn note(&mut self, seen: &Observation) {
+        if seen.version.and_then(|cluster| downgraded_from(cluster, seen)).is_some() {
+            let answering = seen.members.iter().filter(|member| member.version.is_some());
+            self.0.extend(answering.map(|member| member.id));
+        } else if seen.leader.is_some() && !seen.disturbances.contains_key(&Disturbance::Downgrade)
+        {
+            self.0.clear();
+        }
+    }
+
+    /// Refuses to give the `older` etcd to a member whose data it may be unable to read.
+    pub(super) fn refusal(
+        &self,
+        older: Version,
+        member: &LiveMember,
+        seen: &Observation,
+    ) -> Option<Finding> {
+        let newer = downgraded_from(older, seen)?;
+        if member.version.is_some() || member.name.is_none() || self.0.contains(&member.id) {
+            return None;
+        }
+        let message =
+            format!("{member} is down, and may not have converted its data for etcd {older}");
+        let go_on =
+            format!("start {member} on its host with etcd {newer}, and run the same command again");
+        let call_off =
+            format!("set `cluster.version` to the newer version, and pass `--restart {member}`");
+        Some(
+            Finding::refusal("E0215", message)
+                .help(go_on)
+                .help(format!("to call the downgrade off: {call_off}")),
+        )
+    }
+}
+
+/// The newer version that some member still runs, if a downgrade to the `older` one is enabled.
+fn downgraded_from(older: Version, seen: &Observation) -> Option<Version> {
+    seen.disturbances.get(&Disturbance::Downgrade)?;
+    let newest = seen.members.iter().filter_map(|member| member.version).max()?;
+    older.is_minor_before(newest).then_some(newest)
+}
