@@ -33,7 +33,7 @@ pub(crate) mod progress;
 pub(crate) mod purpose;
 mod quotas;
 pub(crate) mod reboots;
-mod recovery;
+pub(crate) mod recovery;
 pub(crate) mod request;
 pub mod saved;
 mod stages;

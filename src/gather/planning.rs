@@ -8,9 +8,12 @@ use crate::base::json;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::recording::Recording;
+use crate::evidence::remains::Remains;
+use crate::gather::remains::survey;
 use crate::gather::{self, TopologyFile};
 use crate::plan::document::Document;
 use crate::plan::make::make;
+use crate::plan::recovery::stopped_members;
 use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::topology::Topology;
 
@@ -50,6 +53,22 @@ pub async fn plan_live(
             seen.evidence.remains.survey.disks = disks.disks();
             seen
         }
+        Err(why)
+            if is_silence(&why)
+                && stopped_members::asked_for(request, &Observation::default()).is_some() =>
+        {
+            let mut seen = without_answer(cluster);
+            add_remains(&mut seen, topology, cluster, hosts).await?;
+            // Without any data, the silence itself is the likelier problem.
+            if seen.evidence.remains.survey.disks().next().is_none() {
+                return Err([why, seen.evidence.checks].concat());
+            }
+            seen
+        }
+        Ok(mut seen) if stopped_members::asked_for(request, &seen.live).is_some() => {
+            add_remains(&mut seen, topology, cluster, hosts).await?;
+            seen
+        }
         seen => seen?,
     };
     if !flags.skips_hashes && change.is_some_and(|asked| needs_hashes(asked, &seen.live)) {
@@ -67,6 +86,19 @@ pub async fn plan_live(
     let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
     seen.evidence.checks.extend(findings.into_iter().chain([Finding::warning("W0510", message)]));
     Ok(make(topology, &seen, request))
+}
+
+/// Adds the evidence that `recover` gathers.
+async fn add_remains(
+    seen: &mut Recording,
+    topology: &Topology,
+    cluster: &impl Etcd,
+    hosts: &impl Hosts,
+) -> Result<(), Vec<Finding>> {
+    let warn = |unread| seen.evidence.checks.extend(unread);
+    seen.evidence.remains =
+        Box::pin(survey(topology, Remains::default(), [].into(), cluster, hosts, warn)).await?;
+    Ok(())
 }
 
 /// The refusal of a flag that needs the facts of the hosts.

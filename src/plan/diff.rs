@@ -205,7 +205,7 @@ impl ChangeKind {
 
 impl Requests {
     /// Refuses requested names that are not in the file.
-    fn unknown(&self, topology: &Topology) -> impl Iterator<Item = Finding> {
+    pub(super) fn unknown(&self, topology: &Topology) -> impl Iterator<Item = Finding> {
         let names = topology.members.iter().map(|member| &*member.name);
         let asked = self.restart.iter().chain(&self.replace);
         asked.filter(|name| topology.member(name).is_none()).map(move |name| {

@@ -13,6 +13,7 @@ use crate::plan::draft::{Draft, Proposal};
 use crate::plan::host_settings::recorded;
 use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::progress::resume::{self, Resumption};
+use crate::plan::recovery::{Means, stopped_members};
 use crate::plan::request::{Request, Task};
 use crate::plan::{
     bootstrap, change, destroy, divergence, failed_joins, hooks, installs, preflight, recovery,
@@ -24,9 +25,13 @@ use crate::topology::{Hook, Topology};
 pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Document {
     let sync = SettingsSync::new(topology, seen, request);
     let Resumption { mut draft, notice } =
-        resume::interrupted_or_new(seen, request, |seen, request| {
-            let mut draft = Draft::new(topology, &seen.live, request);
-            if let Err(refusals) = find_steps(&mut draft, seen, request, &sync) {
+        resume::interrupted_or_new(seen, request, |seen, adapted| {
+            let mut draft = Draft::new(topology, &seen.live, adapted);
+            let found = match stopped_members::asked_for(request, &seen.live) {
+                Some(asked) => stopped_members::plan(&mut draft, &seen.evidence.remains, asked),
+                None => find_steps(&mut draft, seen, adapted, &sync),
+            };
+            if let Err(refusals) = found {
                 draft.refuse(refusals);
             }
             draft
@@ -73,7 +78,9 @@ fn find_steps(
         Task::Upkeep(asked) => upkeep::propose(draft, &seen.evidence, asked)?,
         Task::Bootstrap => bootstrap::propose(draft)?,
         Task::Destroy => destroy::propose(draft, &seen.evidence.remains.survey.disks)?,
-        Task::Recover { in_place } => recovery::propose(draft, &seen.evidence.remains, *in_place)?,
+        Task::Recover { in_place } => {
+            recovery::propose(draft, &seen.evidence.remains, Means::Any { in_place: *in_place })?
+        }
     };
     target::check_changes(draft, &request.task)?;
     draft.follow(purpose, steps)?;

@@ -14,12 +14,15 @@ mod restart;
 mod restore;
 mod roll_back;
 mod roster;
+pub(crate) mod stopped_members;
 mod survivor;
 mod warnings;
 
+use std::collections::BTreeSet;
+
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
-use crate::cluster::member::MemberId;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::op::Op;
 use crate::cluster::survey::second_cluster;
 use crate::evidence::remains::Remains;
@@ -33,11 +36,20 @@ use roll_back::a_majority_is_out_of_reach;
 use roster::{Roster, RosterEntry, forget_other_clusters, identified};
 use warnings::who_was_a_member;
 
+/// How far a recovery may go.
+#[derive(Clone, Copy)]
+pub(super) enum Means<'a> {
+    /// `recover`, with or without `--in-place`.
+    Any { in_place: bool },
+    /// `--restart`, which only starts those of these members that are stopped.
+    Start(&'a BTreeSet<Name>),
+}
+
 /// Restarts the old cluster if enough of it is left, and restores a new one otherwise.
 pub(super) fn propose(
     draft: &mut Draft,
     remains: &Remains,
-    in_place: bool,
+    means: Means<'_>,
 ) -> Result<Proposal, Vec<Finding>> {
     let (topology, may_roll_back) = (&draft.topology.clone(), draft.limits.allow_outage);
     // The ids in the file are those of the lost cluster and its members.
@@ -59,9 +71,12 @@ pub(super) fn propose(
     let lost_unseen = roster.members.iter().filter(|entry| entry.is_given_up());
     draft.plan.confirm_lost = lost_unseen.map(|entry| entry.name.clone()).collect();
 
-    let mut proposal = match restart::quorum(&roster).filter(|_| survey.backup.is_none()) {
-        Some(members) => restart::propose(draft, &roster, &members)?,
-        None => restore::propose(draft, &roster, serving, remains, in_place)?,
+    let mut proposal = match means {
+        Means::Start(named) => stopped_members::propose(draft, &roster, named)?,
+        Means::Any { in_place } => match restart::quorum(&roster, |_| true) {
+            Some(members) if survey.backup.is_none() => restart::propose(draft, &roster, &members)?,
+            _ => restore::propose(draft, &roster, serving, remains, in_place)?,
+        },
     };
     proposal.warnings.extend(backup::check(&roster, remains, serving)?);
     proposal.warnings.extend(who_was_a_member(&roster));

@@ -12,7 +12,7 @@ use crate::report::notes;
 use crate::report::ranking::rank;
 use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
-use crate::report::{Report, code, counted};
+use crate::report::{Report, code};
 
 /// The report of a plan, whether it has changes, has none, or is refused.
 pub fn of_plan(plan: &Document) -> Report {
@@ -59,7 +59,9 @@ pub(super) const STATE: &str = "state";
 /// The last line of a plan that leaves the cluster without a quorum because it has nothing to do.
 pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
     let standing = plan.base.standing();
-    if !plan.applyable || !plan.steps.is_empty() || standing.has_quorum() {
+    // A healthy voter has served a linearizable read, which proves a quorum even if the others cannot be seen.
+    let serves = standing.has_quorum() || (standing.healthy > 0 && plan.base.leader.is_some());
+    if !plan.applyable || !plan.steps.is_empty() || serves {
         return None;
     }
     // A voter that cannot be reached from here may serve all the same.
@@ -108,21 +110,4 @@ pub(crate) fn headline(summary: Summary, applyable: bool) -> Text {
         return NO_CHANGES.into();
     }
     format!("Plan: {add} to add, {change} to change, {destroy} to destroy.").into()
-}
-
-/// The number of steps, and how many voters may fail while they run.
-pub(crate) fn outlook(summary: Summary) -> String {
-    let tolerance = match summary.min_can_lose {
-        ..0 => "For part of the plan, the cluster has no quorum.".to_owned(),
-        0 => "For part of the plan, one more failure stops the cluster.".to_owned(),
-        voters => format!("At every step, the cluster can lose {}.", counted(voters, "voter")),
-    };
-    format!("{} {tolerance}", step_count(summary))
-}
-
-pub(super) fn step_count(summary: Summary) -> String {
-    let Summary { steps, manual_steps, .. } = summary;
-    let by_hand =
-        if manual_steps > 0 { format!(", {manual_steps} by hand") } else { String::new() };
-    format!("{}{by_hand}.", counted(steps, "step"))
 }

@@ -108,7 +108,7 @@ fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
 
 fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
     // A member whose etcd does not start may be declared lost if the others have a quorum without it.
-    let is_needed = restart::quorum(roster).is_none();
+    let is_needed = restart::quorum(roster, |_| true).is_none();
     let has_data = |entry: &RosterEntry<'_>| is_needed && entry.data().is_some();
     let is_there =
         |entry: &&RosterEntry<'_>| entry.is_lost && (entry.health().may_run() || has_data(entry));

@@ -56,9 +56,16 @@ pub(super) fn propose(
 }
 
 /// The members that can run on their existing data, in start order; `None` if they would elect no leader.
-pub(super) fn quorum<'r>(roster: &'r Roster<'_>) -> Option<Vec<&'r RosterEntry<'r>>> {
+pub(super) fn quorum<'r>(
+    roster: &'r Roster<'_>,
+    may_take_part: impl Fn(&&RosterEntry<'_>) -> bool,
+) -> Option<Vec<&'r RosterEntry<'r>>> {
     let is_complete = |disk: &Disk| roster.survey.is_complete(&disk.log);
-    let disks = roster.members.iter().filter_map(|entry| Some((entry, entry.startable()?)));
+    let disks = roster
+        .members
+        .iter()
+        .filter(may_take_part)
+        .filter_map(|entry| Some((entry, entry.startable()?)));
     let mut disks: Vec<_> = disks.collect();
     let leaders = disks.iter().filter(|(entry, disk)| entry.votes() && is_complete(disk));
     let farthest = leaders.map(|(_, disk)| disk.log.end()).max()?;

@@ -17,6 +17,9 @@ pub(crate) fn check_disks(
     mut disks: BTreeMap<Name, Option<Disk>>,
 ) -> Result<(), Finding> {
     let (old, new) = (plan.base.cluster_id, plan.goal().id);
+    if old == new && was_made_without_disks(plan) {
+        return Ok(());
+    }
     // Data that an earlier recovery has renamed and kept says nothing about these clusters.
     for disk in disks.values_mut() {
         disk.take_if(|disk| disk.state == DiskState::PutAside && disk.cluster.is_other_than(old));
@@ -70,6 +73,14 @@ pub(crate) fn check_disks(
     let message = format!("`{name}` has data that this plan does not take into account");
     Err(Finding::refusal(code::STALE_PLAN, message)
         .help("plan the recovery again, with the same flags"))
+}
+
+/// `recover` starts only members that it has seen stopped. Any other start is from an ordinary change, which has no disks
+/// to compare. The checks of the hosts judge its data.
+fn was_made_without_disks(plan: &Document) -> bool {
+    let starts = plan.steps.iter().filter(|step| step.op().starts());
+    let mut members = starts.filter_map(|step| plan.base.member(step.member_id?));
+    members.any(|member| member.health != Health::Stopped)
 }
 
 /// The plan may continue the cluster that it has restored, but must not begin it again: a second restore would get

@@ -1,0 +1,106 @@
+//! `--restart` without a quorum: the recovery that only starts members, with all the checks of `recover`.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::{Finding, permit};
+use crate::cluster::member::{Health, Name};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+use crate::evidence::remains::Remains;
+use crate::plan::Step;
+use crate::plan::diff::Requests;
+use crate::plan::draft::{Draft, Proposal};
+use crate::plan::recovery::roster::{Roster, RosterEntry};
+use crate::plan::recovery::{self, Means, restart};
+use crate::plan::request::Request;
+
+const RECOVER: &str = "to see how else the cluster can come back: `etcdplan recover -f FILE`";
+
+/// The members named by `--restart`, if too few voters run for an ordinary restart. With `--allow-outage`, voters that may
+/// run are restarted as usual: that may be what lets them reach each other.
+pub(crate) fn asked_for<'r>(request: &'r Request, live: &Observation) -> Option<&'r Requests> {
+    let asked = request.change()?;
+    let runs = |voter: &&LiveMember| {
+        voter.health.may_run() && (request.allow_outage || voter.health != Health::Unknown)
+    };
+    let running = Standing { healthy: live.voters().filter(runs).count(), ..live.standing() };
+    let only_restarts =
+        !asked.members.restart.is_empty() && asked.members.replace.is_empty() && !asked.reboots;
+    (only_restarts && live.leader.is_none() && !running.has_quorum()).then_some(&asked.members)
+}
+
+/// Gives the draft its steps.
+pub(in crate::plan) fn plan(
+    draft: &mut Draft,
+    remains: &Remains,
+    asked: &Requests,
+) -> Result<(), Vec<Finding>> {
+    permit(asked.unknown(&draft.topology).collect())?;
+    if remains.survey.disks.is_empty() {
+        let message = "without a quorum, a member is started only after its disk was read";
+        let detail =
+            "no disk was read: that needs the driver `ssh` or `process`, or `driver.exec.check`";
+        return Err(Finding::refusal("E0478", message).detail(detail).help(RECOVER).into());
+    }
+    let with_way_out = |refusals: Vec<Finding>| {
+        Vec::from_iter(refusals.into_iter().map(|refusal| refusal.help(RECOVER)))
+    };
+    let proposal =
+        recovery::propose(draft, remains, Means::Start(&asked.restart)).map_err(with_way_out)?;
+    draft.follow(proposal.purpose, proposal.steps)?;
+    draft.add(proposal.warnings);
+    Ok(())
+}
+
+pub(super) fn propose(
+    draft: &mut Draft,
+    roster: &Roster<'_>,
+    named: &BTreeSet<Name>,
+) -> Result<Proposal, Vec<Finding>> {
+    let is_named = |entry: &&RosterEntry<'_>| named.contains(&entry.name);
+    let members = restart::quorum(roster, |entry| entry.runs() || is_named(entry))
+        .ok_or_else(|| too_few(roster))?;
+    let mut proposal = restart::propose(draft, roster, &members)?;
+    permit(proposal.steps.iter().filter_map(|step| goes_too_far(step, roster)).collect())?;
+
+    let running = roster.members.iter().filter(is_named).filter(|entry| entry.runs());
+    let notice = Finding::warning(
+        "W0478",
+        "there is no quorum, so this plan only starts members that are stopped",
+    )
+    .details(running.map(|entry| format!("{} runs, and is not restarted", entry.name)))
+    .help("for any other change, apply the file again once the cluster is back");
+    proposal.warnings.push(notice);
+    Ok(proposal)
+}
+
+fn too_few(roster: &Roster<'_>) -> Finding {
+    let refusal =
+        Finding::refusal("E0478", "starting these members would not bring the quorum back");
+    if restart::quorum(roster, |_| true).is_some() {
+        return refusal.help("start every member that is stopped: `--restart all`");
+    }
+    let unfit = roster.members.iter().filter(|entry| entry.votes() && entry.startable().is_none());
+    refusal.details(unfit.map(|entry| {
+        let why = if entry.is_seen() {
+            "cannot start on its data"
+        } else {
+            "has a disk that was not read"
+        };
+        format!("{} {why}", entry.name)
+    }))
+}
+
+/// A stop, and the start of an etcd that somebody has disabled, are decisions for `recover`.
+fn goes_too_far(step: &Step, roster: &Roster<'_>) -> Option<Finding> {
+    let member = &step.action.member;
+    if !step.op().starts() {
+        return Some(Finding::refusal("E0478", format!("{member} would have to be stopped first")));
+    }
+    let is_disabled = roster.topology.driver.capabilities().probes_hosts
+        && !roster.hosts.supervised.contains(member);
+    is_disabled.then(|| {
+        Finding::refusal("E0478", format!("etcd is disabled on the host of {member}"))
+            .detail("`--destroy`, a move or a recovery may have stopped it on purpose")
+    })
+}
