@@ -301,6 +301,9 @@ pub trait Hosts {
         plan: &Document,
     ) -> impl Future<Output = Result<Vec<Finding>, Vec<Finding>>>;
 
+    /// Whether that check has found no room to keep the data of this member beside that of its successor.
+    fn lacks_room_to_keep(&self, member: MemberId) -> bool;
+
     /// Checks the etcd that the hook `install` has provided for a job.
     fn check_installed(&self, job: &Job) -> impl Future<Output = Result<(), Finding>>;
 

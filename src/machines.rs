@@ -31,6 +31,7 @@ pub mod script;
 mod ssh;
 mod subprocess;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -39,6 +40,7 @@ use futures_util::future::join_all;
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
+use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 use crate::cluster::survey::HostStates;
 use crate::evidence::disks::DiskInspections;
@@ -73,6 +75,8 @@ pub struct Machines {
     folder: PathBuf,
     /// The values that plans withhold. A driver gets its jobs with these values, and its output is shown without.
     secrets: Secrets,
+    /// The members whose data must be deleted to make room for their successors, as the last check has found.
+    pub(crate) without_room: BTreeSet<MemberId>,
 }
 
 /// How a login to a host reaches the operator.
@@ -101,7 +105,12 @@ impl Machines {
             DriverKind::Process => HostDriver::Process(ProcessDriver::new(topology, folder)),
             DriverKind::Exec => HostDriver::Exec(ExecDriver::new(topology, folder)),
         };
-        Ok(Self { driver, folder: folder.to_owned(), secrets: Secrets::default() })
+        Ok(Self {
+            driver,
+            folder: folder.to_owned(),
+            secrets: Secrets::default(),
+            without_room: BTreeSet::new(),
+        })
     }
 
     /// Sets the values that plans withhold, so that each job gets them back.

@@ -42,6 +42,7 @@ pub(crate) mod target;
 pub(crate) mod upgrade;
 mod upkeep;
 mod warnings;
+pub(crate) mod wipes;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -25,6 +25,7 @@ use crate::plan::job::Job;
 use crate::plan::preflight::{emptiness, review};
 use crate::plan::purpose::Purpose;
 use crate::plan::upgrade;
+use crate::plan::wipes::CannotKeep;
 use crate::topology::Topology;
 
 impl Machines {
@@ -42,8 +43,32 @@ impl Machines {
             }
         };
         findings.extend(self.check_hooks(plan));
+        findings.extend(self.check_room_to_keep_data(plan));
         findings.extend(self.check_data_for_upgrade(plan).await);
         permit(findings)
+    }
+
+    /// Notes the data that would be renamed instead of wiped, but must make room.
+    fn check_room_to_keep_data(&mut self, plan: &Document) -> Vec<Finding> {
+        let mut warnings = Vec::new();
+        self.without_room.clear();
+        for job in Job::all(plan).iter().filter(|job| matches!(job.op(), Op::Wipe { .. })) {
+            let Some(member) =
+                job.live.as_ref().filter(|live| plan.renames_unseen_data_of(live.id))
+            else {
+                continue;
+            };
+            let lacks_room = match &self.driver {
+                HostDriver::Ssh(ssh) => ssh.last_facts().lacks_room_for_new_member(job),
+                HostDriver::Process(process) => process.lacks_room_for_new_member(job, &plan.base),
+                HostDriver::Manual(_) | HostDriver::Exec(_) => false,
+            };
+            if lacks_room {
+                self.without_room.insert(member.id);
+                warnings.push(CannotKeep::NoRoom.warning(member));
+            }
+        }
+        warnings
     }
 
     /// Checks what can be seen without a probe: data directories, and what this machine passes on to etcd.

@@ -142,12 +142,17 @@ impl ProcessDriver {
         if folder.join("data/restored").exists() {
             return Ok(());
         }
-        let Some(disk) = folder.ancestors().find_map(|folder| statvfs(folder).ok()) else {
-            return Ok(());
-        };
-        let (free, needed) =
-            (disk.f_bavail.saturating_mul(disk.f_frsize), backup.size.0 + WAL_SPACE / 2);
+        let Some(free) = free_bytes(&folder) else { return Ok(()) };
+        let needed = backup.size.0 + WAL_SPACE / 2;
         disks::check_room_for_restore(&job.place().host, &folder.to_string_lossy(), free, needed)
+    }
+
+    /// A new member has the leader's database twice until it has applied it, and two WAL segments.
+    pub(super) fn lacks_room_for_new_member(&self, job: &Job, live: &Observation) -> bool {
+        let largest =
+            live.voters().filter_map(|voter| Some(voter.db_size?.0)).max().unwrap_or_default();
+        free_bytes(&self.folders(job).current)
+            .is_some_and(|free| free < 2 * largest + WAL_SPACE / 2)
     }
 
     /// The version of the installed etcd, unless a wrapper hides it.
@@ -247,4 +252,10 @@ fn check_system(system: &str) -> Result<(), Finding> {
 fn folder_name(text: &str) -> String {
     let name = text.replace('/', "_");
     if name.starts_with('.') { format!("_{name}") } else { name }
+}
+
+/// The room on the disk that a folder is on, or would be on.
+fn free_bytes(folder: &Path) -> Option<u64> {
+    let disk = folder.ancestors().find_map(|folder| statvfs(folder).ok())?;
+    Some(disk.f_bavail.saturating_mul(disk.f_frsize))
 }

@@ -99,6 +99,11 @@ impl SshDriver {
         &self.gathered.hosts
     }
 
+    /// The facts that were last gathered.
+    pub(super) const fn last_facts(&self) -> &Hosts {
+        &self.gathered.hosts
+    }
+
     /// Sets the only changes of settings that a start may write.
     pub(super) fn approve(&mut self, settings: Vec<MemberChanges>) {
         self.approved = Some(settings);

@@ -113,6 +113,15 @@ impl Review {
 }
 
 impl Hosts {
+    /// Whether a new member would not fit beside what the job's host has now. It needs twice the room of a peer.
+    pub(crate) fn lacks_room_for_new_member(&self, job: &Job) -> bool {
+        let own = job.live.as_ref().map(|live| live.id);
+        let peers = self.0.iter().filter(|site| site.member_id.is_some() && site.member_id != own);
+        let largest = peers.filter_map(|site| Some(site.facts().ok()?.readiness.used_kib)).max();
+        let free = self.of_job(job).and_then(|site| site.facts().ok()?.readiness.free_kib);
+        free.zip(largest).is_some_and(|(free, largest)| free < 2 * largest)
+    }
+
     /// The site at which a job works. A member starts at the location in its entry, and stops at its current location.
     pub(crate) fn of_job(&self, job: &Job) -> Option<&Site> {
         let of_member = job.live.as_ref().and_then(|live| self.of_member(live.id));

@@ -2,13 +2,11 @@
 //!
 //! They are all derived from the plan itself, so `apply` shows those that a saved plan lacks.
 
-use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::url::Scheme;
 use crate::cluster::member::Health;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
-use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
 use crate::plan::host_names::listens_wider;
@@ -39,6 +37,7 @@ pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
         members.chain(plan.changes.iter().filter_map(|change| no_certificate(plan, change)));
     let members =
         members.chain(plan.changes.iter().filter_map(|change| listens_wider(plan, change)));
+    let members = members.chain(plan.warnings_of_wipes());
     let mut lasting = plan.base.clone();
     for step in &plan.steps {
         if let Op::Disarm { alarm } = step.op() {

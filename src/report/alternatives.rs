@@ -7,7 +7,6 @@ use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
-use crate::report::note::{Effect, Note};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Alternative {
@@ -19,15 +18,19 @@ pub(super) enum Alternative {
     UndoMove,
     /// `Prepared::keeps_data_of`
     RenameData,
+    /// `plan/wipes.rs`
+    RenameUnseenData,
 }
 
-/// A note for each alternative that the plan has, with its steps.
-pub(super) fn notes(plan: &Document) -> impl Iterator<Item = Note<'_>> {
-    use Alternative::{MoveLeader, MoveLeaderToTrusted, RenameData, UndoMove};
-    [MoveLeader, MoveLeaderToTrusted, UndoMove, RenameData].into_iter().map(|alternative| {
-        let steps = plan.steps.iter().filter(|step| of_step(plan, step) == Some(alternative));
-        Note::OfSteps(steps.collect(), Effect::Alternative(alternative))
-    })
+/// Each alternative, with the steps that have it.
+pub(super) fn of_plan(plan: &Document) -> impl Iterator<Item = (Alternative, Vec<&Step>)> {
+    use Alternative::{MoveLeader, MoveLeaderToTrusted, RenameData, RenameUnseenData, UndoMove};
+    [MoveLeader, MoveLeaderToTrusted, UndoMove, RenameData, RenameUnseenData].into_iter().map(
+        |alternative| {
+            let steps = plan.steps.iter().filter(|step| of_step(plan, step) == Some(alternative));
+            (alternative, steps.collect())
+        },
+    )
 }
 
 /// The same for one step, as the end of its title in a graph.
@@ -38,6 +41,9 @@ pub(super) fn suffix(plan: &Document, step: &Step) -> String {
 fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
     match step.op() {
         Op::MoveData { .. } => Some(Alternative::UndoMove),
+        Op::Wipe { .. } if plan.renames_unseen_data_of(step.member_id?) => {
+            Some(Alternative::RenameUnseenData)
+        }
         Op::Wipe { .. } => {
             plan.base.member(step.member_id?)?.health.may_run().then_some(Alternative::RenameData)
         }
@@ -73,6 +79,9 @@ impl Alternative {
             }
             Self::UndoMove => {
                 "starts the member on its old host, with its old peer URLs, if the copy fails"
+            }
+            Self::RenameUnseenData => {
+                "only renames the data, which cannot be compared, unless the host has no room to keep it"
             }
             Self::RenameData => "only renames the data if its hash could not be compared",
         }

@@ -11,7 +11,7 @@ use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cluster::action::{Action, HostTask};
-use crate::cluster::member::Health;
+use crate::cluster::member::{Health, MemberId};
 use crate::cluster::op::Op;
 use crate::plan::job::Job;
 
@@ -25,9 +25,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Finding::error("E0426", format!("{action} is not a host task of this plan"))
         })?;
         if let (Op::Wipe { at }, Some(live)) = (action.op(), &job.live)
-            && self.chores.prepared.keeps_data_of(self.plan, live.id)
+            && let Some(why) = self.reason_to_keep_data(live.id)
         {
-            let why = "gave no hash, so its data is renamed; `--no-verify` would wipe it";
             self.tell(&format!("{live} {why}").into())?;
             job.task = HostTask::PutAside { at: at.clone(), cluster: self.plan.base.cluster_id };
         }
@@ -64,6 +63,15 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             .detail("the cluster cannot show whether this step is done")
             .help(format!("run the script above on `{}`", script.host))
             .help("to confirm it and continue: run the same command again, on a terminal"))
+    }
+
+    fn reason_to_keep_data(&self, member: MemberId) -> Option<&'static str> {
+        if self.chores.prepared.keeps_data_of(self.plan, member) {
+            return Some("gave no hash, so its data is renamed; `--no-verify` would wipe it");
+        }
+        let is_kept = self.plan.renames_unseen_data_of(member)
+            && !self.backend.hosts().lacks_room_to_keep(member);
+        is_kept.then_some("did not answer, so its data is renamed instead of deleted")
     }
 
     /// A start counts only once its process is seen with the file's settings.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::backend::{Hosts, OnCopy, Say};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
+use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::given_settings::GivenSettings;
@@ -28,6 +29,10 @@ impl Hosts for Machines {
 
     async fn check(&mut self, plan: &Document) -> Result<Vec<Finding>, Vec<Finding>> {
         self.check_hosts(plan, plan.settings()).await
+    }
+
+    fn lacks_room_to_keep(&self, member: MemberId) -> bool {
+        self.without_room.contains(&member)
     }
 
     async fn check_installed(&self, job: &Job) -> Result<(), Finding> {

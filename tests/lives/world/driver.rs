@@ -11,7 +11,7 @@ use etcdplan::internal::{
     check_disks_are_empty, check_owner,
 };
 use etcdplan::machines::Script;
-use etcdplan::member::{ClusterId, Health, Name, Role};
+use etcdplan::member::{ClusterId, Health, MemberId, Name, Role};
 use etcdplan::observation::Observation;
 use etcdplan::survey::{Disk, DiskState, ListedMember, Log};
 use etcdplan::text::Text;
@@ -382,6 +382,10 @@ impl Hosts for Machines {
             }
         }
         permit(findings)
+    }
+
+    fn lacks_room_to_keep(&self, _: MemberId) -> bool {
+        false
     }
 
     async fn check_installed(&self, job: &Job) -> Result<(), Finding> {

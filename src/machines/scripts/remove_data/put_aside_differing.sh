@@ -11,7 +11,7 @@ else
   [ "$found" != unreadable ] || fail "$DATA_DIR has $(in_words "$found")" "check that the disk is readable"
   [ "$found" != foreign ] ||
     fail "$DATA_DIR has $(in_words "$found"); expected the data of $MEMBER" \
-      "set host.dataDir in the topology file to the member's data directory"
+      "correct host.dataDir or, if nobody needs that data, stop the etcd that uses it, and run: mv $DATA_DIR/member $DATA_DIR/member.old"
   keep_down
   # Move the log first: if this is interrupted, what remains does not count as any member's data.
   [ ! -e "$WAL_DIR" ] || mv -T "$WAL_DIR" "${WAL_DIR%/}.$SUFFIX"

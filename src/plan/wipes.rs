@@ -1,0 +1,55 @@
+//! What the step `wipe` does with the data of a member that does not answer.
+//!
+//! Such data cannot be compared, and a typo in the settings is enough to silence a member. So `apply` renames the data
+//! where it can, and warns before the confirmation where it cannot.
+
+use crate::base::finding::Finding;
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
+use crate::plan::Plan;
+
+/// Why data is deleted although it was not compared.
+#[derive(Clone, Copy, Debug, strum::Display)]
+pub(crate) enum CannotKeep {
+    #[strum(to_string = "`policy.wipeRemoved` asks for that")]
+    Policy,
+    #[strum(to_string = "`driver.exec` has no program `putAside` to rename it")]
+    NoProgram,
+    #[strum(to_string = "its host has no room for both the old data and the new")]
+    NoRoom,
+}
+
+impl CannotKeep {
+    pub(crate) fn warning(self, member: &LiveMember) -> Finding {
+        let message =
+            format!("{member} does not answer, so its data is deleted without a comparison");
+        Finding::warning("W0340", message).detail(self)
+    }
+}
+
+impl Plan {
+    /// Whether this member does not answer, and its data is renamed if its host has room for that.
+    pub(crate) fn renames_unseen_data_of(&self, member: MemberId) -> bool {
+        self.cannot_keep_data().is_none() && self.unseen_wipes().any(|wiped| wiped.id == member)
+    }
+
+    pub(super) fn warnings_of_wipes(&self) -> impl Iterator<Item = Finding> {
+        self.unseen_wipes().filter_map(|member| Some(self.cannot_keep_data()?.warning(member)))
+    }
+
+    fn unseen_wipes(&self) -> impl Iterator<Item = &LiveMember> {
+        let wipes = self.steps.iter().filter(|step| matches!(step.op(), Op::Wipe { .. }));
+        let members = wipes.filter_map(|step| self.base.member(step.member_id?));
+        // A member without a name has never served.
+        members.filter(|member| member.name.is_some() && !member.health.may_run())
+    }
+
+    fn cannot_keep_data(&self) -> Option<CannotKeep> {
+        if self.topology.policy.wipe_removed {
+            return Some(CannotKeep::Policy);
+        }
+        let exec = self.topology.driver.exec.as_ref()?;
+        exec.put_aside.is_none().then_some(CannotKeep::NoProgram)
+    }
+}
