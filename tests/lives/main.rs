@@ -23,6 +23,7 @@ mod guards;
 mod help;
 mod laws;
 mod operator;
+mod outages;
 mod real;
 mod reboots;
 mod scene;
