@@ -253,8 +253,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if let Err(failed) = Box::pin(self.end_hooks(failure)).await {
             end = Err(end.err().into_iter().flatten().chain([failed]).collect());
         }
-        if end.is_ok() {
-            self.wait_for_end_of_downgrade().await;
+        // An upgrade that began before the leader has ended the downgrade would leave it enabled.
+        if let Some(to) = self.plan.downgrade().filter(|_| end.is_ok()) {
+            self.wait_for_end_of_downgrade(to).await;
         }
         self.record_end(end.is_ok()).await;
         self.flush_deferred().await;
@@ -272,6 +273,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Chore::Pause(action) => return self.pause(action).await,
             Chore::GatherEvidence(questions) => self.gather_for_start(questions).await,
             Chore::Prepare(preparation) => self.prepare(&preparation).await?,
+            Chore::AwaitEndOfDowngrade(to) => self.wait_for_end_of_downgrade(to).await,
             Chore::Install(step, member, version) => self.install(step, &member, version).await?,
             Chore::Refuse(refusal) => return Err(refusal),
             Chore::RecordReboots => self.record_reboots().await?,

@@ -225,6 +225,29 @@ fn each_downgrade_is_called_off_and_then_finished() {
 
 #[test]
 #[ignore = "upgrades: needs 3.5 and 3.6"]
+fn a_cluster_that_is_lost_during_its_downgrade_is_recovered_with_3_5() {
+    let [new, old] = ["3.6.", "3.5."].map(Program::release);
+    let sandbox = Sandbox::up(&new, 69);
+    sandbox.etcdctl("3", 0, "put key value");
+    sandbox.choose(&old);
+    sandbox.apply("--downgrade --until 1", 0);
+    let script =
+        "cd sandbox/members; sleep 1; kill -KILL $(cat */*/etcd.pid); sleep 1; rm -r infra1 infra2";
+    assert!(
+        Command::new("sh")
+            .args(["-c", script])
+            .current_dir(&sandbox.desk.folder)
+            .status()
+            .unwrap()
+            .success()
+    );
+    sandbox.desk.run(&format!("recover -f {FILE} -o recovery.json"), 0);
+    sandbox.desk.run("apply recovery.json --yes", 0);
+    assert_eq!(sandbox.etcdctl("3", 2, "get key"), "key\nvalue\n");
+}
+
+#[test]
+#[ignore = "upgrades: needs 3.5 and 3.6"]
 fn v2_keys_are_refused_until_they_are_deleted() {
     let [old, new] = ["3.5.", "3.6."].map(Program::release);
     let sandbox = Sandbox::up(&old, 63);

@@ -40,6 +40,8 @@ pub(super) enum Chore<'p> {
     /// Gathers the evidence that a start is judged by.
     GatherEvidence(StartQuestions),
     Prepare(Preparation),
+    /// Waits until the leader has ended the downgrade to this version.
+    AwaitEndOfDowngrade(Version),
     /// Runs the hook `install`, and checks its result.
     Install(&'p Step, LiveMember, Version),
     /// Ends the run.
@@ -60,6 +62,7 @@ pub(super) struct ChoreState {
     pub evidence: GatheredEvidence,
     pub prepared: Prepared,
     pub conversions: Conversions,
+    pub has_awaited_downgrade: bool,
     pub hooks: HookState,
     pub installs: InstallState,
     pub reboots: RebootState,
@@ -80,6 +83,7 @@ pub(super) fn next<'p>(
         // What the next action needs.
         Moment::refuse_unconverted,
         Moment::pause,
+        Moment::await_end_of_downgrade,
         Moment::gather_evidence,
         Moment::prepare,
         Moment::install,
@@ -149,6 +153,17 @@ impl<'p> Moment<'_, 'p> {
     fn pause(&self) -> Option<Chore<'p>> {
         let action = self.action?;
         (self.state.allowed.as_ref() != Some(action)).then(|| Chore::Pause(action.clone()))
+    }
+
+    /// etcd 3.5 does not report a downgrade, so the step that cancels it seems done. Its leader ends it within seconds, but
+    /// never while a member has yet to start, and no member can start until then.
+    fn await_end_of_downgrade(&self) -> Option<Chore<'p>> {
+        let newest = self.progress.seen.members.iter().filter_map(|member| member.version).max()?;
+        let is_due = matches!(self.action?.op(), Op::AddLearner { .. })
+            && newest < Version::new(3, 6, 0)
+            && self.plan.controls_downgrade()
+            && !self.state.has_awaited_downgrade;
+        is_due.then_some(Chore::AwaitEndOfDowngrade(newest))
     }
 
     fn gather_evidence(&self) -> Option<Chore<'p>> {

@@ -7,6 +7,7 @@ use crate::apply::operator::Operator;
 use crate::apply::session::Session;
 use crate::backend::{Backend, Call, Clock as _, Etcd as _};
 use crate::base::finding::Finding;
+use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::etcd::with_warning;
 use crate::plan::progress::stale::health::check_survived;
@@ -64,11 +65,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    /// An upgrade that began before the leader has ended the downgrade would leave it enabled.
-    pub(super) async fn wait_for_end_of_downgrade(&mut self) {
-        if let Some(to) = self.plan.downgrade()
-            && !self.etcd.wait_for_end_of_downgrade(to).await
-        {
+    pub(super) async fn wait_for_end_of_downgrade(&mut self, to: Version) {
+        self.chores.has_awaited_downgrade = true;
+        if !self.etcd.wait_for_end_of_downgrade(to).await {
             let line = "the downgrade is still enabled: the leader ends it once every member runs the older etcd";
             self.operator.show(Event::Output(&line.into()));
         }
