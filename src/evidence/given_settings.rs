@@ -84,6 +84,15 @@ impl GivenSettings {
         self.0.entry(id).or_default().extend(values);
     }
 
+    /// Marks each setting as unknown for which the other record has a different value.
+    pub(crate) fn forget_what_differs(&mut self, other: &Self) {
+        for (id, own) in &mut self.0 {
+            for (key, value) in other.0.get(id).into_iter().flatten() {
+                own.entry(key.clone()).or_default().take_if(|own| Some(&*own) != value.as_ref());
+            }
+        }
+    }
+
     /// Whether this record has each value of the other one.
     pub(crate) fn includes(&self, other: &Self) -> bool {
         other.0.iter().all(|(id, values)| {

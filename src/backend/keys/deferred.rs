@@ -10,6 +10,7 @@ use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::text::sha256;
 use crate::cluster::observation::Observation;
+use crate::evidence::intent::LAST_APPLY_KEY;
 
 /// The waiting writes of one cluster, by key.
 #[derive(Default, Serialize, Deserialize)]
@@ -45,6 +46,11 @@ impl Deferred {
     pub(super) fn value(&self, key: &str, present: Option<&[u8]>) -> Option<&str> {
         let write = self.0.get(key)?;
         (write.replaces == present.map(sha256)).then_some(&write.value)
+    }
+
+    /// The value that has waited for a key, even if it is outdated.
+    pub(super) fn last_value(&self, key: &str) -> Option<&str> {
+        Some(&self.0.get(key)?.value)
     }
 
     fn store(&self, etcd: &impl Etcd, seen: &Observation) -> Result<(), Finding> {
@@ -85,6 +91,9 @@ pub(crate) async fn flush(etcd: &impl Etcd, seen: &Observation) -> Result<(), St
         let present = etcd.read_keys(Keys::One(key), true).await?.remove(key);
         if let Some(value) = all.value(key, present.as_deref()) {
             etcd.write_key(key, value).await?;
+        } else if key == LAST_APPLY_KEY {
+            // It still shows which settings the newer record may have wrong, until this machine writes the next one.
+            continue;
         }
         remove(etcd, seen, key);
     }

@@ -165,7 +165,14 @@ pub(crate) async fn settings(
     })?;
     let settings =
         settings.filter(|settings| settings.cluster == seen.cluster_id && !has_new_log(seen));
-    Ok(settings.map(|settings| settings.members).unwrap_or_default())
+    let mut members = settings.map(|settings| settings.members).unwrap_or_default();
+    // A run on another machine has not known of the starts whose record waits here.
+    if let Some(waiting) = Deferred::load(etcd, seen).last_value(LAST_APPLY_KEY)
+        && let Ok(SettingsPart { settings: Some(waiting) }) = json::read(waiting)
+    {
+        members.forget_what_differs(&waiting.members);
+    }
+    Ok(members)
 }
 
 /// A restore by hand can bring back the old ids, but its raft log begins anew.
