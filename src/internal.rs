@@ -54,7 +54,7 @@ pub use crate::evidence::given_settings::GivenSettings;
 pub use crate::evidence::hosts::Hosts as HostFacts;
 pub use crate::evidence::reboots::BootId;
 pub use crate::evidence::remains::BackupFacts;
-pub use crate::evidence::v2::{Inspection, V2Keys, V2KeysReport};
+pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};
 pub use crate::gather::status::status_findings;
 pub use crate::machines::disks::{Inspected, check_before_start, check_owner};
 pub use crate::plan::preflight::emptiness::of_disks as check_disks_are_empty;

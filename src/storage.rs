@@ -125,7 +125,7 @@ impl Directories {
             database.as_ref().filter(|database| state == DiskState::Runs || database.is_whole());
         let flaw = self.flaw(begin, &wal, whole).filter(is_seen);
         let revision = whole.map(backup_contents::revision);
-        let is_downgrading = whole.is_some_and(backup_contents::is_downgrading);
+        let in_database = whole.map(backup_contents::state).unwrap_or_default();
         let v2_keys = v2_keys(begin, v2_names, &wal, flaw);
         let (member, cluster) = wal.owner.unwrap_or_default();
         let disk = Disk { member, cluster, state, flaw, ..Disk::default() };
@@ -140,8 +140,8 @@ impl Directories {
                 disk,
                 v2_keys,
                 revision,
-                is_downgrading,
                 stale_members: Vec::new(),
+                database: in_database,
             }));
         }
         // The WAL's commit index can lag. Every entry applied to the database is committed too.
@@ -156,7 +156,7 @@ impl Directories {
         let is_stale = |id: &MemberId| disk.lists.iter().flatten().all(|listed| listed.id != *id);
         let stale_members =
             members_in_database.iter().map(|member| member.id).filter(is_stale).collect();
-        Ok(Some(Inspection { disk, v2_keys, revision, is_downgrading, stale_members }))
+        Ok(Some(Inspection { disk, v2_keys, revision, stale_members, database: in_database }))
     }
 
     /// The index and content of the newest readable snapshot that the log refers to. Older entries may be

@@ -1,11 +1,15 @@
 //! What is left of a lost cluster: all the evidence that a recovery is planned from.
 
+use std::collections::BTreeMap;
+
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::version::Version;
+use crate::cluster::member::Name;
+use crate::cluster::observation::Disturbance;
 use crate::cluster::survey::{HostStates, Survey};
 use crate::evidence::silence::Silence;
-use crate::evidence::v2::V2KeysReport;
+use crate::evidence::v2::{StoredState, V2KeysReport};
 
 /// The survey of members and disks, with what the released [`Survey`] has no field for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,8 +24,8 @@ pub struct Remains {
     pub(crate) v2_keys: Vec<V2KeysReport>,
     /// The highest revision that a member or a disk shows. Members are asked only if there is a backup.
     pub(crate) revision: Option<u64>,
-    /// Whether a member or a disk says that a downgrade is enabled.
-    pub(crate) is_downgrading: bool,
+    /// What the database on each disk says.
+    pub(crate) databases: BTreeMap<Name, StoredState>,
     /// What is known of the backup.
     pub backup: Option<BackupFacts>,
 }
@@ -40,6 +44,19 @@ pub struct BackupFacts {
 }
 
 impl Remains {
+    /// Whether a downgrade is enabled in the data that a recovery would use.
+    pub(crate) fn is_downgrading(&self) -> bool {
+        if let Some(backup) = self.backup {
+            return backup.is_downgrading;
+        }
+        self.databases.values().any(|database| database.is_downgrading)
+            || self
+                .survey
+                .live
+                .iter()
+                .any(|live| live.disturbances.contains_key(&Disturbance::Downgrade))
+    }
+
     pub(crate) fn revisions(&self) -> Option<Revisions> {
         Some(Revisions { live: self.revision?, backup: self.backup?.revision })
     }

@@ -4,6 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::version::Version;
@@ -42,7 +43,25 @@ pub struct Inspection {
     /// The members that the database lists, although raft has removed them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stale_members: Vec<MemberId>,
-    /// Whether the database says that a downgrade is enabled.
+    /// What its database says about the cluster.
+    #[serde(flatten)]
+    pub database: StoredState,
+}
+
+/// What a database says about its cluster. All is absent if the database cannot be read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct StoredState {
+    /// The cluster version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_version: Option<Version>,
+    /// The size that etcd compares with its quota.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub db_size: Option<Size>,
+    /// Whether an alarm is active.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub has_alarm: bool,
+    /// Whether a downgrade is enabled.
     #[serde(skip_serializing_if = "json::is_default")]
     pub is_downgrading: bool,
 }
@@ -56,16 +75,15 @@ impl Inspection {
             v2_keys: V2Keys,
             revision: Option<u64>,
             stale_members: Vec<MemberId>,
-            is_downgrading: bool,
         }
-        let Fields { v2_keys, revision, stale_members, is_downgrading } =
-            json::read(text).unwrap_or_default();
+        let database = json::read(text).unwrap_or_default();
+        let Fields { v2_keys, revision, stale_members } = json::read(text).unwrap_or_default();
         Ok(Disk::from_json(member, text)?.map(|disk| Self {
             disk,
             v2_keys,
             revision,
             stale_members,
-            is_downgrading,
+            database,
         }))
     }
 }

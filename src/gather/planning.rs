@@ -69,6 +69,10 @@ pub async fn plan_live(
             add_remains(&mut seen, topology, cluster, hosts).await?;
             seen
         }
+        Err(why) if is_silence(&why) && change.is_some() && topology.driver.reads_disks() => {
+            let help = "if its members are only stopped, start them first: `etcdplan apply -f FILE --restart all`";
+            return Err(why.into_iter().map(|silence| silence.help(help)).collect());
+        }
         seen => seen?,
     };
     if !flags.skips_hashes && change.is_some_and(|asked| needs_hashes(asked, &seen.live)) {

@@ -9,7 +9,7 @@ use crate::backend::{Etcd, Hosts};
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::url::Url;
 use crate::cluster::member::Name;
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{DiskState, Survey};
 use crate::etcd::backup_source;
@@ -48,12 +48,12 @@ pub async fn survey(
 /// Returns the highest revision on any disk.
 fn add_disks(remains: &mut Remains, disks: DiskInspections) -> Option<u64> {
     let revision = disks.inspections.values().flatten().filter_map(|found| found.revision).max();
-    remains.is_downgrading = disks.inspections.values().flatten().any(|found| found.is_downgrading);
     for (member, found) in disks.inspections {
         let name = format!("the disk of `{member}`");
         remains
             .v2_keys
             .extend(found.as_ref().map(|found| V2KeysReport { name, keys: found.v2_keys }));
+        remains.databases.extend(found.as_ref().map(|found| (member.clone(), found.database)));
         remains.survey.disks.insert(member, found.map(|found| found.disk));
     }
     remains.hosts = disks.hosts;
@@ -88,7 +88,6 @@ async fn add_members(
         Err(findings) if findings.iter().all(is_silence) => return Ok(None),
         Err(findings) => return Err(findings),
     };
-    remains.is_downgrading |= live.disturbances.contains_key(&Disturbance::Downgrade);
     remains.silence = cluster.silence();
     remains.v2_keys.extend(cluster.v2_keys(&live).await);
     let revision =

@@ -95,7 +95,9 @@ fn steps_of_members(
     let mut steps = graph::explain(graph, order, draft);
 
     if asked.reboots {
-        steps.iter_mut().for_each(|step| step.action.turn_into_reboot());
+        for step in &mut steps {
+            step.action.turn_into_reboot();
+        }
     }
     divergence::back_up_trusted(&mut steps, &evidence.trust);
     Ok(steps)

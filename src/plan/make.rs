@@ -13,6 +13,7 @@ use crate::plan::draft::{Draft, Proposal};
 use crate::plan::host_settings::recorded;
 use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::progress::resume::{self, Resumption};
+use crate::plan::purpose::Purpose;
 use crate::plan::recovery::{Means, stopped_members};
 use crate::plan::request::{Request, Task};
 use crate::plan::{
@@ -40,7 +41,10 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
     failed_joins::require_removal(&mut draft, request);
     hooks::require(&mut draft, &request.hooks, &seen.evidence);
     installs::require(&mut draft, &seen.evidence.installs);
-    draft.add(notice);
+    // An unfinished apply cannot be finished before the quorum is back.
+    if draft.purpose() != Purpose::Recovery {
+        draft.add(notice);
+    }
     draft.add(recorded::left_out(&draft));
     // With `policy.syncSettings`, a refusal has said so.
     if !request.syncs_settings || request.change().is_none() {

@@ -24,7 +24,7 @@ pub(super) fn too_small(plan: &Document, change: &Change) -> Option<Finding> {
     let enough = others.filter(|others| *others >= size).unwrap_or(Size(4 * size.0)).0;
     let message = format!("{} would have a quota of {quota} for its database", entry.name);
     let is_default = entry.host.env.get(QUOTA).is_none_or(String::is_empty);
-    let finding = Finding::refusal("E0343", message)
+    let finding = Finding::refusal(code::QUOTA_TOO_SMALL, message)
         .details(is_default.then_some("that is etcd's default, because the file sets no quota"))
         .detail(format!("the database has {size}, and all members should have the same quota"))
         .help(format!("write `{QUOTA}: \"{enough}\"` into `host.env`"));

@@ -72,7 +72,7 @@ pub(super) fn propose(
     draft.plan.confirm_lost = lost_unseen.map(|entry| entry.name.clone()).collect();
 
     let mut proposal = match means {
-        Means::Start(named) => stopped_members::propose(draft, &roster, named)?,
+        Means::Start(named) => stopped_members::propose(draft, &roster, remains, named)?,
         Means::Any { in_place } => match restart::quorum(&roster, |_| true) {
             Some(members) if survey.backup.is_none() => restart::propose(draft, &roster, &members)?,
             _ => restore::propose(draft, &roster, serving, remains, in_place)?,
@@ -80,6 +80,7 @@ pub(super) fn propose(
     };
     proposal.warnings.extend(backup::check(&roster, remains, serving)?);
     proposal.warnings.extend(who_was_a_member(&roster));
+    proposal.warnings.extend(warnings::other_version(topology, remains));
     draft.silence = remains.silence.clone();
     Ok(proposal)
 }

@@ -10,6 +10,7 @@ use super::unpacked_backup::UnpackedBackup;
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::evidence::remains::BackupFacts;
+use crate::evidence::v2::StoredState;
 
 /// The state that a restore brings back.
 #[derive(Debug)]
@@ -32,15 +33,9 @@ pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
     let file = UnpackedBackup::open(path)?;
     let database = BoltDatabase::open(file.path()).map_err(|error| broken(path, error))?;
     let size = Size(file.path().metadata().map_err(|error| broken(path, error))?.len());
-    let version = database.get(b"cluster", b"clusterVersion");
-    let version = version.and_then(|text| String::from_utf8(text).ok()?.parse().ok());
+    let StoredState { cluster_version: version, is_downgrading, .. } = state(&database);
     Ok(Contents {
-        facts: BackupFacts {
-            revision: revision(&database),
-            version,
-            size,
-            is_downgrading: is_downgrading(&database),
-        },
+        facts: BackupFacts { revision: revision(&database), version, size, is_downgrading },
         // Each key is an `AlarmMember`.
         alarms: database.keys(b"alarm").iter().map(|alarm| number(alarm, 2)).collect(),
         has_authentication: database.get(b"auth", b"authEnabled").is_some_and(|value| value == [1]),
@@ -138,11 +133,17 @@ fn alarm(kind: u64) -> Option<Finding> {
     }
 }
 
-/// Reads `DowngradeInfo`, which a restore keeps.
-pub(super) fn is_downgrading(database: &BoltDatabase) -> bool {
-    let stored = database.get(b"cluster", b"downgrade").unwrap_or_default();
-    let info: serde_json::Value = serde_json::from_slice(&stored).unwrap_or_default();
-    info.get("enabled") == Some(&true.into())
+pub(super) fn state(database: &BoltDatabase) -> StoredState {
+    let version = database.get(b"cluster", b"clusterVersion");
+    // etcd's `DowngradeInfo`, which a restore keeps.
+    let downgrade = database.get(b"cluster", b"downgrade").unwrap_or_default();
+    let downgrade: serde_json::Value = serde_json::from_slice(&downgrade).unwrap_or_default();
+    StoredState {
+        cluster_version: version.and_then(|text| String::from_utf8(text).ok()?.parse().ok()),
+        db_size: Some(Size(database.size())),
+        has_alarm: !database.keys(b"alarm").is_empty(),
+        is_downgrading: downgrade.get("enabled") == Some(&true.into()),
+    }
 }
 
 #[cfg(test)]

@@ -132,6 +132,10 @@ impl Driver {
         self.exec.as_ref().is_some_and(|exec| exec.check.is_some())
     }
 
+    pub(crate) fn reads_disks(&self) -> bool {
+        matches!(self.kind, DriverKind::Ssh | DriverKind::Process) || self.has_check()
+    }
+
     /// The operator's program for a task, if there is one.
     pub fn program(&self, task: &HostTask) -> Option<&[String]> {
         let exec = self.exec.as_ref()?;

@@ -128,11 +128,11 @@ fn change_ids_stay() {
 }
 
 #[test]
-fn a_change_of_a_recorded_value_is_planned_as_it_was() {
+fn a_change_of_a_recorded_value_has_a_new_id() {
     for name in CHANGE_A_RECORDED_VALUE {
         let (today, saved) = (plan_today(&requests()[name]), saved_plan(name));
         assert_eq!(today["requires"], saved["requires"], "{name}");
-        assert_eq!(today["changeID"], saved["changeID"], "{name}");
+        assert_ne!(today["changeID"], saved["changeID"], "{name}");
     }
 }
 

@@ -106,6 +106,18 @@ fn alternatives_to_steps_are_announced_only_where_they_can_occur() {
 }
 
 #[test]
+fn a_cluster_that_serves_reads_is_not_called_down() {
+    let live = "voters=(m1* m2% m3%)".parse().unwrap();
+    let plan = etcdplan::plan::build(
+        &"m1 m2 m3".parse().unwrap(),
+        &live,
+        &etcdplan::plan::PlanOptions::default(),
+    );
+    let text = etcdplan::report::markdown(&etcdplan::report::report(&plan));
+    assert!(text.contains("from here") && !text.contains("no quorum"), "{text}");
+}
+
+#[test]
 fn no_changes_without_a_quorum_ends_with_the_outage() {
     for (live, words) in [
         ("voters=(m1^ m2! m3!)", "The cluster is down"),

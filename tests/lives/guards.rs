@@ -33,7 +33,7 @@ fn a_dead_member_gets_no_older_etcd_until_its_data_is_known_to_be_converted() {
     let printed = last_output(
         "cluster m1 m2 m3 version=3.6 driver=process hooks=install\n\
          file m1 m2 m3 version=3.5\n\
-         apply --downgrade --until 1\n\
+         apply --downgrade ! kill after call 1\n\
          crash 1\n\
          apply --downgrade --restart m1",
     );

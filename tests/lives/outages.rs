@@ -74,7 +74,7 @@ fn a_hook_that_fails_during_an_alarm_is_run_again() {
 fn settings_that_change_during_an_alarm_are_recorded_after_it() {
     let story = "cluster m1 m2 m3 policy=syncSettings\napply\nfill 1\nfile m1 m2 m3 quota=2\napply";
     let life = ends(&format!("{story}\napply --free-space"), Exit::Done, "only this machine");
-    assert_eq!(Vec::from_iter(life.world.recorded_quotas().into_values()), [2 << 24; 3]);
+    assert_eq!(life.world.recorded_quotas().into_values().collect::<Vec<_>>(), [2 << 24; 3]);
 }
 
 #[test]
@@ -99,4 +99,43 @@ fn the_data_of_a_dead_member_is_deleted_only_on_request() {
     let story = "crash 2\napply --replace m2";
     ends(&format!("cluster m1 m2 m3\n{story}"), Exit::Done, "renamed instead of deleted");
     ends(&format!("cluster m1 m2 m3 policy=wipeRemoved\n{story}"), Exit::Done, "W0340");
+}
+
+#[test]
+fn a_start_without_a_quorum_is_judged_by_the_disks() {
+    let down = "crash 1\ncrash 2\ncrash 3";
+    ends(
+        &format!(
+            "cluster m1 m2 m3 quota=256\n{down}\nfile m1 m2 m3 quota=none\napply --restart all"
+        ),
+        Exit::Refused,
+        "E0343",
+    );
+    ends(&format!("cluster m1 m2 m3\nfill 1\n{down}\napply --restart all"), Exit::Done, "E0330");
+    ends(
+        &format!("cluster m1 m2 m3\n{down}\noff 3\napply --restart all"),
+        Exit::Done,
+        "m3 has a disk that was not read, and stays down",
+    );
+    ends(
+        &format!(
+            "cluster m1 m2 m3 version=3.5\n{down}\nfile m1 m2 m3 version=3.6\napply --restart all"
+        ),
+        Exit::Done,
+        "W0497",
+    );
+}
+
+#[test]
+fn a_record_from_another_machine_does_not_hide_deferred_settings() {
+    let start = "cluster m1 m2 m3 policy=syncSettings\napply\nfill 1\nfile m1 m2 m3 quota=2\napply";
+    let mut life = ends(start, Exit::Done, "only this machine");
+    let rest: Story =
+        "cluster m1\napply --free-space\nfile m1 m2 m3 quota=1\napply".parse().unwrap();
+    let on_first_machine = std::mem::take(&mut life.world.deferred);
+    life.live(&rest.lines[0]);
+    life.world.deferred = on_first_machine;
+    rest.lines[1..].iter().for_each(|line| life.live(line));
+    let running = life.world.hosts.values().filter_map(|host| host.process.as_ref());
+    assert_eq!(running.map(|process| process.settings.quota).collect::<Vec<_>>(), [1 << 24; 3]);
 }

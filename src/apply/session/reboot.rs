@@ -58,7 +58,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             match reboot {
                 Reboot::Due => {}
                 Reboot::Requested { .. } => {
-                    drop(self.chores.reboots.record.0.insert(member, reboot))
+                    self.chores.reboots.record.0.insert(member, reboot);
                 }
                 Reboot::Done => self.note_boot(member),
             }

@@ -5,6 +5,7 @@ pub(crate) const USAGE: &str = "E0001";
 /// A question needs an answer, but there is nobody to ask.
 pub(crate) const CANNOT_ASK: &str = "E0005";
 /// No member answers, and nothing shows that a voter runs.
+pub(crate) const QUOTA_TOO_SMALL: &str = "E0343";
 pub(crate) const NO_ANSWER: &str = "E0402";
 /// etcd rejects the password.
 pub(crate) const WRONG_PASSWORD: &str = "E0406";

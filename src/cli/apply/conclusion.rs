@@ -31,7 +31,7 @@ pub(super) fn conclude(
             }
             if ending.has_acted {
                 console.report(ending.aftermath.warning.as_slice());
-                say_how_to_continue(plan, progress, ending.aftermath.standing, console);
+                say_how_to_continue(plan, progress, ending.aftermath.standing, args, console);
             } else {
                 console.note("Nothing was changed.");
             }
@@ -104,6 +104,7 @@ fn say_how_to_continue(
     plan: &Document,
     progress: &ProgressView,
     standing: Option<Standing>,
+    args: &Apply,
     console: Console,
 ) {
     let (done, all) = (progress.done, progress.steps.len());
@@ -113,9 +114,7 @@ fn say_how_to_continue(
     for (number, step) in (1..).zip(&progress.steps).skip(done) {
         console.note(format!("   {number:>2}  {step}"));
     }
-    let left_out: &[_] =
-        if plan.still_needs_replace(done) { &["until"] } else { &["until", "replace"] };
-    console.note(format!("To continue: `{}`", command_line(&["apply"], left_out)));
+    console.note(format!("To continue: `{}`", next_command(plan, done, args)));
     // A recovery that restarts members may be able to leave one out. A restored cluster starts with only one.
     let restarts_members = plan.is_recovery() && plan.goal().id == plan.base.cluster_id;
     let next = plan.steps.get(done).filter(|step| restarts_members && step.op().starts());
@@ -127,6 +126,18 @@ fn say_how_to_continue(
             "If etcd does not start on its data, recover without that member: `{recover}`"
         ));
     }
+}
+
+fn next_command(plan: &Document, done: usize, args: &Apply) -> String {
+    // Once the quorum is back, `--restart` would restart the members that this run has started.
+    if plan.is_recovery() && !args.requests.restart.is_empty() {
+        let left = plan.steps.iter().skip(done).flat_map(|step| ["--restart", &step.action.member]);
+        let command = command_line(&["apply"], &["until", "restart"]);
+        return format!("{command} {}", shell_words::join(left)).trim_end().to_owned();
+    }
+    let left_out: &[_] =
+        if plan.still_needs_replace(done) { &["until"] } else { &["until", "replace"] };
+    command_line(&["apply"], left_out)
 }
 
 /// Warns that the lost members must be assumed to still have the old cluster's data and settings.

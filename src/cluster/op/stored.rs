@@ -64,12 +64,8 @@ impl Action {
 
     /// The action as it reads in JSON, where a reboot is a restart.
     pub(crate) fn as_saved(&self) -> Self {
-        match self.op() {
-            Op::Reboot { at, version } => {
-                Op::Restart { at: &at.decode(), version }.on(&self.member)
-            }
-            _ => self.clone(),
-        }
+        let Op::Reboot { at, version } = self.op() else { return self.clone() };
+        Op::Restart { at: &at.decode(), version }.on(&self.member)
     }
 
     /// Turns a restart into a reboot, and leaves any other action as it is.
@@ -406,13 +402,9 @@ impl From<Upkeep> for &'static str {
 
 impl Serialize for Upkeep {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match Maintenance::read(self) {
-            Maintenance::Reboot { at, version } => {
-                HostTask::Restart { at: EncodedLocation(at).decode(), version }
-                    .serialize(serializer)
-            }
-            work => work.serialize(serializer),
-        }
+        let work = Maintenance::read(self);
+        let Maintenance::Reboot { at, version } = work else { return work.serialize(serializer) };
+        HostTask::Restart { at: EncodedLocation(at).decode(), version }.serialize(serializer)
     }
 }
 

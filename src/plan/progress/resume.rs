@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
@@ -13,6 +13,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::recording::Recording;
+use crate::plan::Step;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
@@ -21,7 +22,6 @@ use crate::plan::progress::interrupted_move::is_between_hosts;
 use crate::plan::progress::repeated_replace::{has_failed, without_effect};
 use crate::plan::progress::stale::health::matches_file;
 use crate::plan::request::{Request, Task};
-use crate::plan::{Plan, Step};
 
 /// The draft with which planning continues.
 pub(crate) struct Resumption {
@@ -79,6 +79,15 @@ fn choose(
     // A new plan shows the cluster as it is now, so it is preferred. But it would take `--replace` to mean the new
     // member, and would not know the old host of a member that is being moved.
     let is_moving = is_between_hosts(&interrupted.plan, interrupted.done);
+    // The interrupted plan has judged the quotas by the sizes that the databases had then.
+    if !is_moving
+        && fresh
+            .findings
+            .iter()
+            .any(|found| found.code == code::QUOTA_TOO_SMALL && found.severity == Severity::Refusal)
+    {
+        return instead(fresh);
+    }
     if !is_moving && (replace.is_empty() || interrupted.done == 0) {
         if !fresh.is_refused() && work(&fresh.steps).eq(work(interrupted.rest())) {
             return Resumption { draft: fresh, notice: None };
@@ -218,14 +227,24 @@ fn work_left(plan: &Document, intent: &Intent, now: &Observation) -> Option<Find
 
 /// After an edit of the file: whether a step that is done has started a member with other settings. The rest of the plan
 /// would leave it so. A restart is for settings that no member shows.
-fn has_started_otherwise(plan: &Plan, done: usize, now: &Observation) -> bool {
+fn has_started_otherwise(plan: &Document, done: usize, now: &Recording) -> bool {
     let started = plan.steps.iter().take(done).filter(|step| step.op().starts());
     if started.clone().any(|step| step.op().restarts()) {
         return true;
     }
     started.filter_map(|step| plan.topology.member(&step.action.member)).any(|entry| {
-        let mut members = now.members.iter().filter(|member| plan.name(member) == entry.name);
-        members.any(|member| member.name.is_some() && !matches_file(member, entry, &plan.topology))
+        let has_other_settings = |member: &LiveMember| {
+            plan.settings_base().is_some()
+                && !now.evidence.settings.changes(Some(member.id), entry).is_empty()
+        };
+        let mut members = now
+            .live
+            .members
+            .iter()
+            .filter(|member| member.name.is_some() && plan.name(member) == entry.name);
+        members.any(|member| {
+            !matches_file(member, entry, &plan.topology) || has_other_settings(member)
+        })
     })
 }
 
@@ -271,7 +290,7 @@ impl Interrupted {
         let cluster = progress.observe(Ok(now.live.clone())).ok()?;
         let done = plan.position(&cluster)?;
         let is_outdated = again.topology_digest != intent.topology_digest
-            && has_started_otherwise(&plan, done, &now.live);
+            && has_started_otherwise(&plan, done, now);
         (!is_outdated).then_some(Self { plan, cluster, done })
     }
 

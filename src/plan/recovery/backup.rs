@@ -2,7 +2,7 @@
 //! the old cluster still serves.
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, Severity, permit};
+use crate::base::finding::{Finding, Severity, code, permit};
 use crate::cluster::observation::Observation;
 use crate::cluster::survey::ListedMember;
 use crate::evidence::databases::{QUOTA, quota_setting};
@@ -83,7 +83,7 @@ fn exceeds_quota(topology: &Topology, live: Option<&Observation>, size: Size) ->
     });
     let quota = quotas.min().filter(|quota| *quota < size)?;
     Finding::refusal(
-        "E0343",
+        code::QUOTA_TOO_SMALL,
         format!("the size of the backup is {size}, but a member would have a quota of {quota}"),
     )
     .detail("the restored cluster would refuse writes")

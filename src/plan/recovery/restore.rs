@@ -110,8 +110,7 @@ pub(super) fn propose(
 
 /// The recovered data still has its downgrade enabled.
 fn end_of_downgrade(remains: &Remains, first: &Name) -> Option<Step> {
-    let is_enabled = remains.backup.map_or(remains.is_downgrading, |backup| backup.is_downgrading);
-    is_enabled.then(|| {
+    remains.is_downgrading().then(|| {
         Step::new(Op::CancelDowngrade.on(first), "no member can join while a downgrade is enabled")
     })
 }

@@ -43,7 +43,7 @@ pub(in crate::plan) fn plan(
         return Err(Finding::refusal("E0478", message).detail(detail).help(RECOVER).into());
     }
     let with_way_out = |refusals: Vec<Finding>| {
-        Vec::from_iter(refusals.into_iter().map(|refusal| refusal.help(RECOVER)))
+        refusals.into_iter().map(|refusal| refusal.help(RECOVER)).collect::<Vec<_>>()
     };
     let proposal =
         recovery::propose(draft, remains, Means::Start(&asked.restart)).map_err(with_way_out)?;
@@ -55,6 +55,7 @@ pub(in crate::plan) fn plan(
 pub(super) fn propose(
     draft: &mut Draft,
     roster: &Roster<'_>,
+    remains: &Remains,
     named: &BTreeSet<Name>,
 ) -> Result<Proposal, Vec<Finding>> {
     let is_named = |entry: &&RosterEntry<'_>| named.contains(&entry.name);
@@ -63,12 +64,19 @@ pub(super) fn propose(
     let mut proposal = restart::propose(draft, roster, &members)?;
     permit(proposal.steps.iter().filter_map(|step| goes_too_far(step, roster)).collect())?;
 
-    let running = roster.members.iter().filter(is_named).filter(|entry| entry.runs());
+    add_sizes(&mut draft.plan.base, roster, remains);
+
+    let left_alone = roster.members.iter().filter(is_named).filter_map(|entry| {
+        if entry.runs() {
+            return Some(format!("{} runs, and is not restarted", entry.name));
+        }
+        Some(format!("{}, and stays down", why_unfit(entry)?))
+    });
     let notice = Finding::warning(
         "W0478",
         "there is no quorum, so this plan only starts members that are stopped",
     )
-    .details(running.map(|entry| format!("{} runs, and is not restarted", entry.name)))
+    .details(left_alone)
     .help("for any other change, apply the file again once the cluster is back");
     proposal.warnings.push(notice);
     Ok(proposal)
@@ -80,15 +88,31 @@ fn too_few(roster: &Roster<'_>) -> Finding {
     if restart::quorum(roster, |_| true).is_some() {
         return refusal.help("start every member that is stopped: `--restart all`");
     }
-    let unfit = roster.members.iter().filter(|entry| entry.votes() && entry.startable().is_none());
-    refusal.details(unfit.map(|entry| {
-        let why = if entry.is_seen() {
-            "cannot start on its data"
-        } else {
-            "has a disk that was not read"
-        };
-        format!("{} {why}", entry.name)
-    }))
+    refusal.details(roster.members.iter().filter(|entry| entry.votes()).filter_map(why_unfit))
+}
+
+fn why_unfit(entry: &RosterEntry<'_>) -> Option<String> {
+    let why = match entry.data() {
+        _ if entry.startable().is_some() => return None,
+        Some(_) => "cannot start on its data",
+        None if entry.is_seen() => "has no data of its own",
+        None => "has a disk that was not read",
+    };
+    Some(format!("{} {why}", entry.name))
+}
+
+/// The sizes are what the quotas are judged by. With an alarm, writes are blocked whatever the quota is.
+fn add_sizes(base: &mut Observation, roster: &Roster<'_>, remains: &Remains) {
+    if remains.databases.values().any(|database| database.has_alarm) {
+        return;
+    }
+    for member in &mut base.members {
+        let entry = roster
+            .members
+            .iter()
+            .find(|entry| entry.data().is_some_and(|disk| disk.member == member.id));
+        member.db_size = entry.and_then(|entry| remains.databases.get(&entry.name)?.db_size);
+    }
 }
 
 /// A stop, and the start of an etcd that somebody has disabled, are decisions for `recover`.

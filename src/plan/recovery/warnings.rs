@@ -1,10 +1,13 @@
 //! Warnings to read before approving a recovery: what may be lost, and which members are left out.
 
 use crate::base::finding::Finding;
+use crate::base::version::Version;
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Backup, DiskState, Flaw};
+use crate::evidence::remains::Remains;
 use crate::evidence::v2::{self, V2KeysReport};
 use crate::plan::recovery::roster::{Roster, RosterEntry};
+use crate::topology::Topology;
 
 /// Every acknowledged write is in the logs of a quorum. With fewer logs, some writes may be missing.
 pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
@@ -143,4 +146,20 @@ pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
             .into()
     };
     roster.members.iter().filter_map(finding).collect()
+}
+
+/// A start runs the etcd that is installed, and the checks of an upgrade need a quorum.
+pub(super) fn other_version(topology: &Topology, remains: &Remains) -> Option<Finding> {
+    let on_disks = remains.databases.values().filter_map(|database| database.cluster_version).max();
+    // A new cluster has the version 3.0 for a few seconds.
+    let written = on_disks.filter(|written| written.minor > 0 && remains.backup.is_none())?;
+    let wanted = topology
+        .cluster
+        .version
+        .filter(|wanted| written.is_minor_before(*wanted) && !remains.is_downgrading())?;
+    let Version { major, minor, .. } = written;
+    Finding::warning("W0497", format!("the data is that of etcd {major}.{minor}, but the file says {wanted}"))
+.detail(format!("if all members start with {wanted}, the cluster is upgraded without the checks of an upgrade"))
+.help(format!("to upgrade later, install etcd {major}.{minor} and write its version into the file"))
+.into()
 }

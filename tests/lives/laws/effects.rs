@@ -27,6 +27,8 @@ impl Judge {
         };
         if let Effect::Job(job) = effect {
             self.note_start(job, world);
+        } else if let Effect::Reboot(job) = effect {
+            self.check_reboot_is_recorded(job, world);
         }
         self.as_last_seen(world, |judge, world| judge.check_effect(effect, plan, world, site));
     }

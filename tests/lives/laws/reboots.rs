@@ -7,12 +7,23 @@ use crate::laws::{Judge, Law};
 use crate::world::{World, host_number};
 
 impl Judge {
+    pub(super) fn check_reboot_is_recorded(&mut self, job: &Job, world: &World) {
+        let id = job.live.as_ref().unwrap().id.to_string();
+        let record = world.newest().and_then(|replica| replica.keys.get(LAST_APPLY_KEY));
+        let record: Value =
+            record.map(|text| serde_json::from_str(text).unwrap()).unwrap_or_default();
+        self.require(
+            record["intent"]["reboots"][id]["requested"].is_object(),
+            Law::UnknownIsNotGood,
+            "a reboot is not recorded",
+        );
+    }
+
     pub(super) fn before_reboot(&mut self, job: &Job, world: &World) {
         let Some(replica) = world.leading() else { return };
         let (id, host) =
             (job.live.as_ref().unwrap().id, &world.hosts[&host_number(&job.place().host)]);
-        let is_recorded = record(world)[id.to_string()]["requested"].is_object();
-        self.require(is_recorded, Law::UnknownIsNotGood, "a reboot is not recorded");
+
         self.rebooted.retain(|(_, generation)| *generation == replica.generation);
         let is_first =
             self.rebooted.insert((id, replica.generation)) || host.goes_down_at.is_some();
@@ -44,8 +55,4 @@ impl Judge {
             self.rebooted.clear();
         }
     }
-}
-
-fn record(world: &World) -> Value {
-    world.last_apply().unwrap_or_default()["intent"]["reboots"].clone()
 }

@@ -4,11 +4,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use etcdplan::action::{HostTask, Origin};
+use etcdplan::amount::Size;
 use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
     BootId, DiskInspections, Document, GivenSettings, Hook, HookCall, HostFacts, Hosts, Inspected,
-    Inspection, Job, JobKind, OnCopy, Purpose, Recording, Say, V2Keys, check_before_start,
-    check_disks_are_empty, check_owner,
+    Inspection, Job, JobKind, OnCopy, Purpose, Recording, Say, StoredState, V2Keys,
+    check_before_start, check_disks_are_empty, check_owner,
 };
 use etcdplan::machines::Script;
 use etcdplan::member::{ClusterId, Health, MemberId, Name, Role};
@@ -76,7 +77,12 @@ impl World {
             v2_keys: V2Keys::Absent,
             revision,
             stale_members: Vec::new(),
-            is_downgrading: replica.downgrade.is_some(),
+            database: StoredState {
+                cluster_version: format!("3.{}.0", replica.version).parse().ok(),
+                db_size: Some(Size(data.file_size)),
+                has_alarm: replica.has_alarm,
+                is_downgrading: replica.downgrade.is_some(),
+            },
         }))
     }
 
