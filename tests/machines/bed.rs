@@ -99,6 +99,11 @@ pub(crate) fn cut(i: usize) {
     hosts(&["off", &i.to_string()]);
 }
 
+/// Moves a host and this folder onto two drives. From then on, [`cut`] loses all that was not synced.
+pub(crate) fn give_drives(i: usize, folder: &str) {
+    hosts(&["drives", &i.to_string(), folder]);
+}
+
 /// Powers a host on and waits until it accepts ssh logins.
 pub(crate) fn power_on(i: usize) {
     hosts(&["on", &i.to_string()]);

@@ -24,6 +24,7 @@ mod containers;
 mod copies;
 mod cuts;
 mod downgrades;
+mod durability;
 mod engine;
 mod hard_recoveries;
 mod hardened;
@@ -34,6 +35,7 @@ mod lifecycle;
 mod logins;
 mod moves;
 mod operator;
+mod outages;
 mod pace;
 mod pods;
 mod power_cuts;
@@ -97,6 +99,12 @@ const STORIES: &[Story] = &[
         by_name: &[CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
     },
     Story { name: "power-cuts", run: power_cuts::story, by_default: &[DEBIAN], by_name: &[] },
+    Story {
+        name: "durability",
+        run: durability::story,
+        by_default: &[DEBIAN],
+        by_name: &[STATIC_PODS, COMPOSE],
+    },
     Story { name: "jump-host", run: tunnels::story, by_default: &[KUBESPRAY], by_name: &[DEBIAN] },
     Story { name: "ssh-faults", run: tunnels::faults, by_default: &[], by_name: &[DEBIAN] },
     Story {
@@ -167,6 +175,7 @@ const STORIES: &[Story] = &[
         by_default: &[],
         by_name: &[DEBIAN, STATIC_PODS],
     },
+    Story { name: "outages", run: outages::story, by_default: &[], by_name: &[DEBIAN] },
     Story { name: "claims", run: claims::run, by_default: &[], by_name: &[DEBIAN] },
     Story {
         name: "two-starts",

@@ -12,6 +12,9 @@ use crate::config::{ComposeProject, Engine, Mount};
 pub(crate) struct Container {
     pub engine: Engine,
     pub is_engine_up: bool,
+    /// The folder in which the engine keeps its containers.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub store: Option<String>,
     /// The ids of the member's containers that exist, and the name of its next one if that is known.
     pub names: Vec<String>,
     /// Folders of the host, and named volumes.

@@ -174,7 +174,7 @@ impl Recipe {
         let recipe = Self {
             verb: "stop",
             main: file!("move_data/keep_source_down"),
-            parts: vec![Part::MemberData],
+            parts: vec![Part::MemberData, Part::LockHost],
         };
         recipe.with_parts_by_hand(SupervisorUse::KeepsDown, host)
     }

@@ -99,6 +99,7 @@ fn of_container(container: &Container, maker: &ContainerMaker) -> Variables {
         ("UNIT", unit.to_owned()),
         ("IS_QUADLET", yes_or_no(matches!(maker, ContainerMaker::Quadlet(_)))),
         ("ENGINE", container.engine.to_string()),
+        ("STORE", container.store.clone().unwrap_or_default()),
         ("CONTAINERS", container.names.join(" ")),
         ("CONTAINER_USER", container.user.clone().unwrap_or_default()),
         // Quoted twice, because the script parses them again.

@@ -20,6 +20,7 @@ engines() {
       done
     fi
     [ $ENGINE != docker ] || compose_files
+    printf 'store %s\n' "$("${ENGINE}_root")"
   done
 }
 
@@ -36,6 +37,10 @@ docker_root() {
     sed -n 's/.*"data-root" *: *"\([^"]*\)".*/\1/p' /etc/docker/daemon.json
     echo /var/lib/docker
   } | head -n 1
+}
+
+podman_root() {
+  { sed -n 's/^ *graphroot *= *"\([^"]*\)".*/\1/p' /etc/containers/storage.conf; echo /var/lib/containers/storage; } | head -n 1
 }
 
 # volume ENGINE NAME: what the engine says, or else the folder that a plain volume has or will get.

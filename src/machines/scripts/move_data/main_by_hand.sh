@@ -45,7 +45,7 @@ make_log_parent
 [ -z "$WAL_DIR" ] || mv -T "$partial/member/wal" "$WAL_DIR"
 mv "$partial/member" "$DATA_DIR/member"
 rmdir "$partial"
-sync
+sync -f "$DATA_DIR" ${WAL_DIR:+"$WAL_DIR"}
 
 # Rename the old data, so that etcd cannot start on both copies.
-there "mv -T --backup=numbered $FROM_DIR/member $FROM_DIR/member.moved-away"
+there "mv -T --backup=numbered $FROM_DIR/member $FROM_DIR/member.moved-away && sync $FROM_DIR"

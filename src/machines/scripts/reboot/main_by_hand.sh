@@ -12,4 +12,6 @@ fi
 for service in $needed; do
   starts_at_boot "$service" || fail "$service does not start at boot" "run: systemctl enable $service"
 done
+# The shutdown writes everything to the disks.
+trap - EXIT
 systemctl reboot

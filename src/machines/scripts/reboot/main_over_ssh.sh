@@ -5,6 +5,8 @@ if [ "$now" != "${BOOT:-$now}" ] || is_shutting_down; then return; fi
 may_start
 running=$(processes)
 trap '' HUP PIPE TERM
+# The shutdown writes everything to the disks.
+trap - EXIT
 systemctl reboot
 # A pod may outlive the network. Its clients would then wait on connections that nobody closes. During an
 # inhibitor's delay, the kubelet ends its pods itself.

@@ -25,4 +25,3 @@ touch -c "${WAL_DIR:-$DATA_DIR/member/wal}"
 [ ! -e "${WAL_DIR:-/none}" ] || mv -T "$WAL_DIR" "$WAL_DIR.$CLUSTER"
 # The directory itself may be a mount point.
 [ ! -e "$DATA_DIR/member" ] || mv "$DATA_DIR/member" "$DATA_DIR/member.$CLUSTER"
-sync "$DATA_DIR"

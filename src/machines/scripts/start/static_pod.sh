@@ -29,7 +29,7 @@ start_pod() {
 put_back() {
   while [ "$(stat -c %Z "$(parked "$MANIFEST")")" -gt $(($(date +%s) - 4)) ] && [ "$IS_FIRST_POD" = no ]; do sleep 0.2; done
   mv -T "$(parked "$MANIFEST")" "$MANIFEST"
-  sync "$(dirname "$MANIFEST")"
+  flush "$MANIFEST"
 }
 
 # Whether a new etcd opens its log within so many seconds, and before four containers have failed.

@@ -48,6 +48,8 @@ enable_unit() {
   *) systemctl enable --quiet --no-reload "$(property Id)" ;;
   esac
   systemctl daemon-reload
+  # Once etcd runs, the step counts as done, even if this script is cut off.
+  persist
 }
 
 give_data_to_unit() {

@@ -75,6 +75,7 @@ $missing" "add them to one of $file" ;; esac
     { print }
     END { for (i = 1; i <= count; i++) if (!written[order[i]]) print lines[order[i]] }
   ' - "$file.old" >"$file.new"
-  sync "$file.new"
+  flush "$file.new" "$file.old"
   mv "$file.new" "$file"
+  flush "$file"
 }

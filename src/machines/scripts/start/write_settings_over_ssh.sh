@@ -29,9 +29,9 @@ write_file() {
   fi
   printf %s "$6" | base64 -d >"$hidden.new"
   [ "$(digest "$hidden.new")" = "$3" ] || fail "cannot write $hidden.new" "make room there"
-  sync "$hidden.new"
+  flush "$hidden.new" "$hidden.old"
   mv -f "$hidden.new" "$file"
-  sync "$folder"
+  flush "$file"
   last_written=$1
 }
 

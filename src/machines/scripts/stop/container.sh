@@ -46,10 +46,11 @@ disable_container() {
     # With --rm, it may have gone meanwhile.
     engine stop -t 30 "$id" >/dev/null || [ -z "$(restart_policy "$id")" ]
   done
+  persist_containers
 }
 
 note_policy() {
   mkdir -p $POLICIES
   echo "$2" >"$POLICIES/$1"
-  sync "$POLICIES/$1" $POLICIES
+  flush "$POLICIES/$1"
 }

@@ -18,7 +18,7 @@ if [ "$IS_DISABLED" = no ]; then
     trap withdraw EXIT
   fi
   disable_supervisor
-  trap - EXIT
+  trap persist EXIT
   if [ -z "$doubt" ]; then note=$CONFIRMED; else note=$DOUBTED; fi
   # A full or broken disk must not keep etcd running.
   [ ! -e "$DATA_DIR/member" ] || printf %s "$doubt" >"$DATA_DIR/$note" || echo "cannot write $DATA_DIR/$note"

@@ -5,7 +5,7 @@ parked() {
 
 park() {
   mv -T --backup=numbered "$1" "$(parked "$1")"
-  sync "$(dirname "$1")"
+  flush "$1"
 }
 
 pod_doubts() {

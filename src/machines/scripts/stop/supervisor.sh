@@ -56,4 +56,6 @@ keep_down() {
   mkdir -p "$DATA_DIR/member"
   supervisor_is_known
   disable_supervisor
+  # The data may be on another disk, and must not be gone before this has reached its own.
+  persist
 }

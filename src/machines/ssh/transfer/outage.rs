@@ -24,7 +24,8 @@ sync "${FILE%/*}""#;
 
 const READ: &str = r#"[ ! -e "$FILE" ] || { cat "$FILE" && echo; }"#;
 
-const REMOVE: &str = r#"rm -f "$FILE"; rmdir "${FILE%/*}" 2>/dev/null || true"#;
+const REMOVE: &str =
+    r#"rm -f "$FILE"; { sync "${FILE%/*}" && rmdir "${FILE%/*}"; } 2>/dev/null || true"#;
 
 impl SshDriver {
     pub(in crate::machines) async fn record_outage(&self, last: &Recording) -> Result<(), Finding> {

@@ -13,6 +13,8 @@ use crate::machines::ssh::probe::session::Answer;
 pub(in crate::machines::ssh::probe) struct Engines {
     /// The engines that are installed, and whether each answers.
     pub is_up: BTreeMap<Engine, bool>,
+    /// The folder in which each keeps its containers.
+    pub stores: BTreeMap<Engine, String>,
     /// The containers that may run a member. Those of the kubelet are left to their manifests.
     pub containers: Vec<RawContainer>,
     /// The folders with a compose file that mentions etcd.
@@ -47,6 +49,7 @@ impl Engines {
                 continue;
             };
             engines.is_up.insert(engine, record.get("up").is_some());
+            engines.stores.extend(record.get("store").map(|store| (engine, store.to_owned())));
             let all = record.all("container").filter_map(|json| serde_json::from_str(json).ok());
             let is_member = |container: &RawContainer| {
                 let holds_database = processes.iter().any(|process| container.has(process));

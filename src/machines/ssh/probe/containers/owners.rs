@@ -132,6 +132,7 @@ impl Engines {
         let facts = Container {
             engine: spec.engine,
             is_engine_up: self.is_up.get(&spec.engine) == Some(&true),
+            store: self.stores.get(&spec.engine).cloned(),
             names: names.filter(is_valid).collect(),
             mounts,
             unreliable: unreliable.into_iter().collect(),
