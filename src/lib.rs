@@ -82,8 +82,8 @@
 //! | `diagnosis/` | the verdicts of `doctor` |
 //! | `safety/` | every rule about one step |
 //! | `evidence/` | what was seen besides the member list |
-//! | `config/` | etcd's configuration on a host: units, pods, containers and files |
 //! | `topology/` | the topology file |
+//! | `config/` | etcd's configuration on a host: units, pods, containers and files |
 //! | `cluster/` | members, steps, observations, and the model of a cluster |
 //! | `base/` | findings and their codes, exit codes, URLs, versions, amounts and text |
 //!
@@ -123,7 +123,7 @@
 //! | recovery | What keeps a recovery from being planned? | `plan/recovery/blockers.rs` |
 //! | | Which survivor does it pick? | `plan/recovery/survivor.rs` |
 //! | | What does `--restart` do without a quorum? | `plan/recovery/stopped_members.rs` |
-//! | hosts | What is checked before the first step? | `plan/preflight/checks/` |
+//! | hosts | Will etcd run on this host? | `plan/obstacles.rs` |
 //! | | How does a new host inherit settings? | `plan/host_settings/inheritance.rs` |
 //! | | What does a member listen on? | `plan/host_settings/listeners.rs`, `plan/host_names.rs` |
 //! | | How does it log in, and become root? | `machines/ssh/login.rs` |
@@ -160,7 +160,7 @@
 //! | a kind of plan | `Task` in `plan/request.rs`, a planner in `plan/`, and `Purpose` in `plan/purpose.rs`, and its row in the matrix of laws |
 //! | a driver | `DriverKind` and its capabilities in `topology/driver.rs`, and a module in `machines/` |
 //! | a place that settings are stored in | a reader and an editor in `config/` |
-//! | a check of a host | one function in `plan/preflight/checks/`; its evidence in `machines/ssh/probe/` |
+//! | a check of a host | one function in `plan/obstacles/`; its evidence in `machines/ssh/probe/` |
 //! | something that a member reports | `cluster/observation.rs`, and `etcd/interpret.rs` |
 //! | an error code | the place that decides, and a section in `base/errors.md` |
 

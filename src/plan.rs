@@ -25,6 +25,7 @@ mod joins;
 mod judge_steps;
 pub(crate) mod make;
 mod new_cluster;
+pub(crate) mod obstacles;
 pub mod order;
 pub(crate) mod preflight;
 pub(crate) mod preparation;

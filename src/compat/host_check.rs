@@ -11,7 +11,7 @@ use crate::compat::host_check::facts::{Check, Facts};
 use crate::compat::job::Job;
 use crate::config::{Key, Values};
 use crate::evidence::hosts::HostFacts;
-use crate::plan::preflight::checks::Start;
+use crate::plan::obstacles::{Occasion, Start};
 use crate::plan::{Plan, Step};
 
 /// What was found on the hosts of the members.
@@ -35,6 +35,7 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
     let values: Values =
         settings.map(|(name, value)| (Key::from_variable(name), value.clone())).collect();
     let start = Start {
+        occasion: Occasion::AsPlanned,
         awaits_install: false,
         topology: &plan.topology,
         members: &plan.base.members,

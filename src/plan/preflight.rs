@@ -4,7 +4,6 @@
 //! A learner that is added but cannot start blocks the next change. So all problems are found before the first
 //! step, and reported together.
 
-pub(crate) mod checks;
 pub(crate) mod emptiness;
 mod moves;
 mod peers;
@@ -29,7 +28,7 @@ use crate::plan::draft::Draft;
 use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::host_settings::{SettingsSource, StartSettings};
 use crate::plan::job::Job;
-use crate::plan::preflight::checks::Start;
+use crate::plan::obstacles::{self, Cause, Occasion, Start, obstacles};
 use crate::plan::progress::stale::disks::another_recovery;
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::purpose::Purpose;
@@ -57,9 +56,9 @@ pub(super) fn check_hosts(draft: &mut Draft, seen: &Recording, sync: &SettingsSy
 /// Reviews the remaining steps of a plan. If `approved` is set, exactly those settings must be sufficient.
 pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberChanges]>) -> Review {
     let reviewer = Reviewer { plan, hosts, jobs: moves::jobs(plan) };
-    let obstacles = reviewer.of_new_cluster();
-    if !obstacles.is_empty() {
-        return Review { findings: obstacles, settings: Vec::new() };
+    let findings = reviewer.of_new_cluster();
+    if !findings.is_empty() {
+        return Review { findings, settings: Vec::new() };
     }
     let mut review = Review { findings: reviewer.of_members(), settings: Vec::new() };
     review.findings.extend(reviewer.of_stops());
@@ -106,7 +105,7 @@ impl Review {
     pub(crate) fn with_diffs(&self) -> Vec<Finding> {
         let diffs = self.settings.iter().flat_map(|MemberChanges { host, changes, .. }| {
             let files = SettingChange::by_file(changes).into_iter();
-            files.map(|(file, changes)| checks::changes_warning(host, file, &changes))
+            files.map(|(file, changes)| obstacles::changes_warning(host, file, &changes))
         });
         self.findings.iter().cloned().chain(diffs).collect()
     }
@@ -167,7 +166,7 @@ impl Reviewer<'_> {
                 Err(why) => findings.push(unchecked(why)),
                 Ok(facts) => {
                     let is_started = jobs().any(Job::starts);
-                    let forced = checks::forced(&site.host, &live.to_string(), facts)
+                    let forced = obstacles::forced(&site.host, &live.to_string(), facts)
                         .filter(|_| !is_started);
                     findings.extend(forced.map(|finding| as_warning("W0513", finding)));
                     if jobs().next().is_none() && site.entry.is_some() && live.health.may_run() {
@@ -192,6 +191,7 @@ impl Reviewer<'_> {
             &Job { live: Some(live.clone()), cluster, ..Job::start(live.to_string().into(), at) };
         let values = &facts.settings().unwrap_or_default();
         let start = Start {
+            occasion: Occasion::AsItIs,
             topology: &self.plan.topology,
             members: &[],
             job,
@@ -201,7 +201,11 @@ impl Reviewer<'_> {
             peers: &[],
             awaits_install: false,
         };
-        start.check_return().into_iter().map(|finding| as_warning("W0520", finding)).collect()
+        let found = obstacles(&start).into_iter().filter(|obstacle| {
+            obstacle.is_certain()
+                && matches!(obstacle.cause, Cause::Supervisor | Cause::Data | Cause::Certificates)
+        });
+        found.map(|obstacle| as_warning("W0520", obstacle.finding)).collect()
     }
 
     fn of_drift(&self, site: &Site, facts: &HostFacts, is_started: bool) -> Vec<Finding> {
@@ -262,8 +266,8 @@ impl Reviewer<'_> {
         };
         let findings = last.flat_map(|job| match self.facts(job) {
             Ok(facts) => [
-                checks::stays_down(job, facts, self.plan.purpose()),
-                checks::compose_would_start(job, facts).filter(|_| !comes_back(job)),
+                obstacles::stays_down(job, facts, self.plan.purpose()),
+                obstacles::compose_would_start(job, facts).filter(|_| !comes_back(job)),
             ],
             Err(why) => [Some(unchecked(&why)), None],
         });
@@ -312,6 +316,7 @@ impl Reviewer<'_> {
         let peers: Vec<_> = sites.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect();
         let (topology, members) = (&plan.topology, &plan.base.members);
         let start = Start {
+            occasion: if plan.reboots_hosts() { Occasion::AfterBoot } else { Occasion::AsPlanned },
             topology,
             members,
             job,
@@ -321,10 +326,11 @@ impl Reviewer<'_> {
             peers: &peers,
             awaits_install: plan.awaits_install(job),
         };
-        findings.extend(start.check());
-        findings.extend(self.facts(job).ok().and_then(|now| checks::would_not_join(&start, now)));
-        findings.extend(checks::peers_accept(&start, &self.peers_at(job)));
-        findings.extend(model.and_then(|model| checks::unlike_its_peer(&start, &model)));
+        findings.extend(obstacles(&start).into_iter().map(|obstacle| obstacle.finding));
+        findings
+            .extend(self.facts(job).ok().and_then(|now| obstacles::would_not_join(&start, now)));
+        findings.extend(obstacles::peers_accept(&start, &self.peers_at(job)));
+        findings.extend(model.and_then(|model| obstacles::unlike_its_peer(&start, &model)));
         changes
     }
 

@@ -25,7 +25,7 @@ use crate::evidence::reboots::{BootId, Reboot, Reboots};
 use crate::machines::Script;
 use crate::plan::Step;
 use crate::plan::job::Job;
-use crate::plan::preflight::reboots::would_change_version;
+use crate::plan::obstacles::would_change_version;
 use crate::plan::reboots::{no_start_time, with_repairs};
 
 /// The pause after a failed login to a host that is booting. A firewall may ban an address that tries too often.

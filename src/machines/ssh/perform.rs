@@ -14,7 +14,7 @@ use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::probe::Probed;
 use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
-use crate::plan::preflight::checks::Start;
+use crate::plan::obstacles::{Obstacle, Occasion, Start, obstacles};
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::topology::{DataPolicy, MemberSpec, SettingsPolicy};
 
@@ -169,6 +169,7 @@ impl SshDriver {
         };
         let values = &wanted.effective(facts);
         let start = Start {
+            occasion: Occasion::AsPlanned,
             topology: &self.topology,
             members: &[],
             job,
@@ -179,10 +180,8 @@ impl SshDriver {
             awaits_install: false,
         };
         // The warnings were shown before the first step.
-        if let Some(obstacle) =
-            start.check().into_iter().find(|finding| finding.severity > Severity::Warning)
-        {
-            return Err(Finding { severity: Severity::Error, ..obstacle });
+        if let Some(obstacle) = obstacles(&start).into_iter().find(Obstacle::is_certain) {
+            return Err(Finding { severity: Severity::Error, ..obstacle.finding });
         }
         if let Some(stored) = facts
             .stored

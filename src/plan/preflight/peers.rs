@@ -3,7 +3,7 @@
 use super::Reviewer;
 use crate::plan::host_settings::StartSettings;
 use crate::plan::job::Job;
-use crate::plan::preflight::checks::Peer;
+use crate::plan::obstacles::Peer;
 use crate::plan::purpose::Purpose;
 
 impl Reviewer<'_> {

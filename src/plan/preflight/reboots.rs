@@ -1,28 +1,16 @@
-//! Whether a member comes back as it is after a reboot, and what else goes down with its host.
+//! What else goes down with the host of a member.
 
 use crate::base::finding::{Finding, code};
-use crate::base::url::Url;
-use crate::base::version::Version;
-use crate::config::Key;
-use crate::evidence::hosts::{
-    HostFacts, Kubelet, ManifestState, SettingChange, Standalone, Supervisor, covers, image_version,
-};
-use crate::plan::host_settings::{StartSettings, urls};
+use crate::evidence::hosts::HostFacts;
 use crate::plan::job::Job;
 use crate::plan::preflight::Reviewer;
 use crate::plan::reboots::shared_host;
 
 impl Reviewer<'_> {
-    /// The findings besides those of any restart.
     pub(super) fn of_reboot(&self, job: &Job, facts: &HostFacts) -> Vec<Finding> {
         let host = &job.place().host;
         let found = [
             facts.boot.runs_etcdplan.then(|| own_host(job)),
-            would_not_start(job, facts),
-            would_lose_data(job, facts),
-            image(facts).and_then(|next| would_change_version(job, next)),
-            would_change_settings(job, facts),
-            would_stop_listening(job, facts),
             self.other_member(job, facts).or_else(|| other_etcd(host, facts)),
             self.jump_host(host, facts),
         ];
@@ -64,113 +52,6 @@ pub(crate) fn own_host(job: &Job) -> Finding {
             "the reboot would end this run, and nothing would see whether the member comes back",
         )
         .help("run etcdplan on another machine, or name only the other members in `--reboot`")
-}
-
-fn refusal(job: &Job, problem: &str) -> Finding {
-    let (host, member) = (&job.place().host, &job.member);
-    Finding::refusal("E0563", format!("`{host}`: after a reboot, {member} {problem}"))
-}
-
-fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
-    let refusal = refusal(job, "would not start");
-    if let Supervisor::Kubelet(Kubelet { manifest, state, .. }) = &facts.supervisor
-        && *state != ManifestState::Active
-    {
-        return Some(refusal.detail(format!("`{manifest}` is missing")));
-    }
-    if let Supervisor::Engine(Standalone { name, starts_at_boot, .. }) = &facts.supervisor {
-        if !starts_at_boot {
-            return Some(
-                refusal.detail(format!("the restart policy of `{name}` does not start it at boot")),
-            );
-        }
-        // The engine starts the existing container, whatever its file says by now.
-        let forced = Key::named("ETCD_FORCE_NEW_CLUSTER");
-        if facts
-            .running()
-            .and_then(|running| running.get(&forced))
-            .is_some_and(|value| !forced.is_same(Some(value), Some("false")))
-        {
-            return Some(refusal.detail(format!(
-                "`{name}` was made with force-new-cluster, and would begin a separate cluster"
-            )));
-        }
-    }
-    let units = &facts.boot.disabled_units;
-    (!units.is_empty()).then(|| {
-        refusal
-            .details(units.iter().map(|unit| format!("`{unit}` does not start at boot")))
-            .help(format!("on that host: `systemctl enable {}`", shell_words::join(units)))
-    })
-}
-
-/// ZFS and the host of a container mount without systemd, so a mount that is not listed may be in order.
-fn would_lose_data(job: &Job, facts: &HostFacts) -> Option<Finding> {
-    if let Some(mount) = &facts.boot.volatile_mount {
-        let detail = format!("`{mount}` is a file system in memory");
-        return Some(refusal(job, "would have lost its data").detail(detail));
-    }
-    let (host, mount) = (&job.place().host, facts.boot.unlisted_mount.as_ref()?);
-    Finding::warning("W0563", format!("`{host}`: `{mount}` may not be mounted after a reboot"))
-        .detail(format!("it has data of {}, and is neither in `/etc/fstab` nor a unit", job.member))
-        .into()
-}
-
-/// The version of a unit's program is checked as for a restart.
-fn image(facts: &HostFacts) -> Option<Version> {
-    image_version(facts.stored.as_ref()?.get(&Key::IMAGE)?)
-}
-
-pub(crate) fn would_change_version(job: &Job, next: Version) -> Option<Finding> {
-    let planned = job.op().started_version(None).filter(|planned| *planned != next)?;
-    refusal(job, &format!("would run etcd {next} instead of {planned}"))
-        .help(format!("install etcd {planned} there"))
-        .help(format!("to plan that upgrade: `cluster.version: \"{next}\"`"))
-        .into()
-}
-
-/// Finds the stored settings that a restart would correct. Those that the member already runs with change nothing.
-fn would_change_settings(job: &Job, facts: &HostFacts) -> Option<Finding> {
-    let mut corrections = StartSettings::new(job, facts, None).changes(facts);
-    corrections.retain(|SettingChange { key, from, .. }| {
-        let running = facts.running().map(|running| running.get(key).map(String::as_str));
-        running.is_none_or(|now| !key.is_same(now, from.as_deref()))
-    });
-    let lines = SettingChange::by_file(&corrections).into_iter().flat_map(|(file, changes)| {
-        let diff = changes.into_iter().flat_map(SettingChange::diff);
-        [format!("`{file}` needs these changes:")].into_iter().chain(diff)
-    });
-    (!corrections.is_empty()).then(|| {
-        refusal(job, "would not have the settings of the file")
-            .details(lines)
-            .help("make these changes on that host, and run the same command again")
-    })
-}
-
-/// A restart keeps the host's listeners, so it would not correct these. The running ones are unknown once a
-/// configuration file has changed. The file's are then used, of which only the scheme and the port are certain.
-fn would_stop_listening(job: &Job, facts: &HostFacts) -> Option<Finding> {
-    let (stored, host) = (facts.stored.as_ref()?.values(), &job.entry.as_ref()?.host);
-    let sides = [
-        (Key::named("ETCD_LISTEN_PEER_URLS"), &host.listen_peer_urls),
-        (Key::named("ETCD_LISTEN_CLIENT_URLS"), &host.listen_client_urls),
-    ];
-    sides.into_iter().find_map(|(key, in_file)| {
-        let (next, now) = (urls(&stored, &key), facts.running().map(|now| urls(now, &key)));
-        let replaces = |next: &Url, old: &Url| match now {
-            Some(_) => covers(next, old),
-            None => {
-                (next.scheme(), next.port()) == (old.scheme(), old.port())
-                    && (old.is_localhost() || !next.is_localhost())
-            }
-        };
-        let mut needed = now.as_ref().unwrap_or(in_file).iter();
-        let lost = needed.find(|old| !next.iter().any(|next| replaces(next, old)))?;
-        refusal(job, &format!("would not listen on `{lost}`"))
-            .detail(format!("`{key}` needs that URL, and has `{next}`"))
-            .help("make these changes on that host, and run the same command again")
-            .into()
-    })
 }
 
 fn other_etcd(host: &str, facts: &HostFacts) -> Option<Finding> {

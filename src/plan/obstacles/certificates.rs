@@ -7,7 +7,7 @@ use crate::base::url::{Scheme, Url, Urls};
 use crate::config::{Credential, Key};
 use crate::evidence::hosts::{Certificate, FileState, KeyPair};
 use crate::plan::host_settings::{files, key_pairs, names_a_file, urls};
-use crate::plan::preflight::checks::Start;
+use crate::plan::obstacles::Start;
 
 const PEER: &str = "ETCD_PEER_CERT_FILE";
 const SERVER: &str = "ETCD_CERT_FILE";

@@ -10,7 +10,7 @@ use crate::config::{Key, Values};
 use crate::evidence::certificates::AFTER_THE_CA;
 use crate::evidence::hosts::{Certificate, FileState, HostFacts};
 use crate::plan::host_settings::urls;
-use crate::plan::preflight::checks::Start;
+use crate::plan::obstacles::Start;
 
 const CA: &str = "ETCD_PEER_TRUSTED_CA_FILE";
 const CERTIFICATE: &str = "ETCD_PEER_CERT_FILE";

@@ -4,7 +4,7 @@ use crate::base::finding::Finding;
 use crate::config::Key;
 use crate::evidence::hosts::{HostFacts, SettingChange};
 use crate::plan::host_settings::{CLUSTER_STATE, LISTENERS, SettingsSource};
-use crate::plan::preflight::checks::Start;
+use crate::plan::obstacles::{Occasion, Start};
 use crate::topology::SettingsPolicy;
 
 /// Together with `initial-cluster`, each of these makes etcd exit: "multiple discovery or bootstrap flags are
@@ -17,7 +17,7 @@ const DISCOVERY: [&str; 4] =
 pub(super) fn are_understood(start: &Start<'_>) -> Vec<Finding> {
     let Some(why) = &start.facts.not_understood else { return Vec::new() };
     let (host, member) = (start.host(), &start.job.member);
-    if start.topology.host.settings == SettingsPolicy::Write {
+    if start.topology.host.settings == SettingsPolicy::Write && start.occasion != Occasion::AsItIs {
         return Finding::refusal(
             "E0516",
             format!("`{host}`: cannot read the settings of {member}"),

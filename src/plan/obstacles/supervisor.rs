@@ -5,7 +5,7 @@ use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts, Kubelet, Starter, Supervisor, Unit};
 use crate::plan::job::Job;
-use crate::plan::preflight::checks::{Start, container};
+use crate::plan::obstacles::{Start, container};
 use crate::plan::purpose::Purpose;
 
 pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {

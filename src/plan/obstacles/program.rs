@@ -6,7 +6,7 @@ use crate::cluster::op::Op;
 use crate::config::{Key, Removed};
 use crate::evidence::hosts::{Readiness, Unit, image_version};
 use crate::plan::host_settings::{is_flag, is_same_image};
-use crate::plan::preflight::checks::Start;
+use crate::plan::obstacles::Start;
 use crate::safety::known_bugs_of_target;
 
 /// The image must already be on the host: the kubelet or a unit stops the old etcd before it finds out that it cannot

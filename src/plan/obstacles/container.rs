@@ -5,7 +5,7 @@ use crate::config::{Key, Syntax};
 use crate::evidence::hosts::{Compose, HostFacts, Standalone, Supervisor, Unsupported};
 use crate::plan::host_settings::{data_dir, wal_dir};
 use crate::plan::job::Job;
-use crate::plan::preflight::checks::Start;
+use crate::plan::obstacles::Start;
 
 const ELSEWHERE_HELP: &str = "set etcd up in another way on a spare host, and replace this member with that host in the file";
 const EXEC_HELP: &str = "start etcd with your own programs: `driver: { kind: exec }`";

@@ -1,0 +1,187 @@
+//! The one answer to "will etcd run on this host?". Each cause of failure has one function, which reads only facts.
+//!
+//! The caller decides what an obstacle means: `preflight.rs` refuses a plan for a certain one, and warns of the others.
+
+mod boot;
+mod certificates;
+mod container;
+mod data;
+mod network;
+mod program;
+mod settings;
+mod supervisor;
+mod trust;
+
+use std::fmt::Display;
+
+use crate::base::finding::{Finding, Severity};
+use crate::cluster::observation::LiveMember;
+use crate::config::Values;
+use crate::evidence::hosts::{HostFacts, Readiness, SettingChange};
+use crate::plan::job::Job;
+use crate::topology::Topology;
+
+pub(crate) use boot::would_change_version;
+pub(crate) use container::compose_would_start;
+pub(crate) use settings::{changes_warning, forced, unlike_its_peer, would_not_join};
+pub(crate) use supervisor::stays_down;
+pub(crate) use trust::{Peer, peers_accept};
+
+/// A start or restart to check, with its host in the state that the earlier steps leave behind.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Start<'a> {
+    pub occasion: Occasion,
+    pub topology: &'a Topology,
+    /// The members that the cluster lists.
+    pub members: &'a [LiveMember],
+    pub job: &'a Job,
+    pub facts: &'a HostFacts,
+    /// All settings that etcd will start with.
+    pub values: &'a Values,
+    /// The changes that are written to the host before the start.
+    pub changes: &'a [SettingChange],
+    /// What was found on the hosts of the live members.
+    pub peers: &'a [&'a Readiness],
+    /// The hook `install` has yet to provide the etcd that starts. That etcd is checked afterwards.
+    pub awaits_install: bool,
+}
+
+/// Which start is judged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    /// The supervisor starts etcd by itself, as after a crash.
+    AsItIs,
+    /// A step writes its changes, and starts etcd.
+    AsPlanned,
+    /// The host boots.
+    AfterBoot,
+}
+
+/// What an obstacle is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Supervisor,
+    Settings,
+    Program,
+    Rights,
+    Disk,
+    Data,
+    Certificates,
+    Network,
+    MissingFacts,
+}
+
+/// Something that stands in the way of a start.
+#[derive(Clone, Debug)]
+pub(crate) struct Obstacle {
+    pub cause: Cause,
+    /// Its details are the evidence, and its help is the remedy.
+    pub finding: Finding,
+}
+
+impl Obstacle {
+    pub(crate) fn is_certain(&self) -> bool {
+        self.finding.severity > Severity::Warning
+    }
+}
+
+type Check = (Cause, fn(&Start<'_>) -> Vec<Finding>);
+
+/// If one of these checks fails, the others are skipped: they would only report the same cause in other words.
+const PREREQUISITES: &[Check] =
+    &[(Cause::Supervisor, supervisor::can_start), (Cause::Settings, settings::are_understood)];
+
+const BOOT: &[Check] = &[
+    (Cause::Supervisor, boot::starts_etcd),
+    (Cause::Disk, boot::keeps_data),
+    (Cause::Program, boot::keeps_version),
+    (Cause::Settings, boot::keeps_settings),
+];
+
+const INSTALLATION: &[Check] = &[
+    (Cause::Supervisor, container::has_no_second_owner),
+    (Cause::Settings, container::has_a_file),
+    (Cause::Network, network::is_reachable_in_container),
+    (Cause::Settings, settings::allow_a_start),
+    (Cause::Settings, settings::timers_fit),
+    (Cause::Settings, settings::may_be_written),
+    (Cause::Settings, data::directory_matches_settings),
+    (Cause::Data, data::belongs_to_member),
+    (Cause::Rights, data::is_accessible),
+    (Cause::Rights, data::is_writable_for_unit),
+    (Cause::Program, program::image_is_present),
+    (Cause::Settings, program::accepts_flags),
+    (Cause::Settings, program::has_no_removed_settings),
+    (Cause::Certificates, certificates::are_configured),
+    (Cause::Certificates, certificates::are_mounted),
+    (Cause::Network, network::can_listen),
+    (Cause::Network, network::listens_no_wider),
+    (Cause::Network, network::serves_kubelet_probes),
+];
+
+/// These checks do not depend on the supervisor.
+const READINESS: &[Check] = &[
+    (Cause::Program, program::runs),
+    (Cause::Program, program::version_fits),
+    (Cause::Disk, data::has_room),
+    (Cause::Settings, data::fits_quota),
+    (Cause::Certificates, certificates::are_readable),
+    (Cause::Certificates, certificates::match_their_keys),
+    (Cause::Certificates, certificates::are_valid),
+    (Cause::Network, network::members_reach_each_other),
+    (Cause::MissingFacts, warn_about_skipped_checks),
+];
+
+/// All that stands in the way of a start.
+pub(crate) fn obstacles(start: &Start<'_>) -> Vec<Obstacle> {
+    let of_boot = if start.occasion == Occasion::AfterBoot { start.run(BOOT) } else { Vec::new() };
+    let mut found = match container::obstacle_to_start(start) {
+        Some(finding) => vec![Obstacle { cause: Cause::Supervisor, finding }],
+        None => start.run(PREREQUISITES),
+    };
+    if !found.iter().any(Obstacle::is_certain) {
+        found.extend(start.run(INSTALLATION));
+        found.extend(start.run(READINESS));
+    }
+    [of_boot, found].concat()
+}
+
+impl Start<'_> {
+    /// For the released `machines::preflight`, whose callers supply no other facts.
+    pub(crate) fn check_readiness(&self) -> impl Iterator<Item = Finding> {
+        self.run(READINESS).into_iter().map(|obstacle| obstacle.finding)
+    }
+
+    fn run(&self, checks: &[Check]) -> Vec<Obstacle> {
+        let run = |&(cause, check): &Check| {
+            check(self).into_iter().map(move |finding| Obstacle { cause, finding })
+        };
+        checks.iter().flat_map(run).collect()
+    }
+
+    fn host(&self) -> &str {
+        &self.job.place().host
+    }
+
+    fn refusal(&self, problem: impl Display) -> Finding {
+        Finding::refusal("E0512", format!("`{}`: {problem}", self.host()))
+    }
+
+    fn get(&self, setting: &str) -> Option<&str> {
+        self.values.get(setting).map(String::as_str)
+    }
+}
+
+/// Warns about missing facts. A check passes when its facts are missing, so the operator must be told.
+fn warn_about_skipped_checks(start: &Start<'_>) -> Vec<Finding> {
+    let mut gaps = program::gaps(start);
+    gaps.extend(certificates::gaps(start));
+    gaps.extend(network::gaps(start));
+    if start.job.is_new() && start.peers.is_empty() {
+        gaps.push("version, free space and settings: no existing member's host was available for comparison".into());
+    } else if start.job.is_new() && start.facts.readiness.free_kib.is_none() {
+        gaps.push("free space: `df` failed".into());
+    }
+    let message = format!("not everything was checked on `{}`", start.host());
+    Vec::from_iter((!gaps.is_empty()).then(|| Finding::warning("W0514", message).details(gaps)))
+}
