@@ -5,6 +5,7 @@ mod boot;
 mod certificate;
 mod changes;
 mod container;
+mod disks;
 mod drift;
 mod facts;
 mod readiness;
@@ -21,6 +22,7 @@ pub(crate) use boot::BootFacts;
 pub(crate) use certificate::Certificate;
 pub(crate) use changes::{MemberChanges, SettingChange};
 pub(crate) use container::{Compose, Container, Standalone, Unsupported};
+pub(crate) use disks::{AtBoot, FileSystem, ListedMount};
 pub(crate) use drift::{Drift, covers, has_other_scheme, variables};
 pub(crate) use facts::{
     DataDirectory, DataState, HostFacts, HostIdentity, LackingTools, Owner, RunningEtcd,

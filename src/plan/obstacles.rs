@@ -6,6 +6,7 @@ mod boot;
 mod certificates;
 mod container;
 mod data;
+mod disks;
 mod network;
 mod program;
 mod settings;
@@ -23,6 +24,7 @@ use crate::topology::Topology;
 
 pub(crate) use boot::would_change_version;
 pub(crate) use container::compose_would_start;
+pub(crate) use disks::block_stop;
 pub(crate) use settings::{changes_warning, forced, unlike_its_peer, would_not_join};
 pub(crate) use supervisor::stays_down;
 pub(crate) use trust::{Peer, peers_accept};
@@ -93,7 +95,6 @@ const PREREQUISITES: &[Check] =
 
 const BOOT: &[Check] = &[
     (Cause::Supervisor, boot::starts_etcd),
-    (Cause::Disk, boot::keeps_data),
     (Cause::Program, boot::keeps_version),
     (Cause::Settings, boot::keeps_settings),
 ];
@@ -106,6 +107,8 @@ const INSTALLATION: &[Check] = &[
     (Cause::Settings, settings::timers_fit),
     (Cause::Settings, settings::may_be_written),
     (Cause::Settings, data::directory_matches_settings),
+    (Cause::Disk, disks::survive_a_boot),
+    (Cause::Disk, disks::take_writes),
     (Cause::Data, data::belongs_to_member),
     (Cause::Rights, data::is_accessible),
     (Cause::Rights, data::is_writable_for_unit),
@@ -123,7 +126,7 @@ const INSTALLATION: &[Check] = &[
 const READINESS: &[Check] = &[
     (Cause::Program, program::runs),
     (Cause::Program, program::version_fits),
-    (Cause::Disk, data::has_room),
+    (Cause::Disk, disks::has_room),
     (Cause::Settings, data::fits_quota),
     (Cause::Certificates, certificates::are_readable),
     (Cause::Certificates, certificates::match_their_keys),
@@ -180,7 +183,7 @@ fn warn_about_skipped_checks(start: &Start<'_>) -> Vec<Finding> {
     if start.job.is_new() && start.peers.is_empty() {
         gaps.push("version, free space and settings: no existing member's host was available for comparison".into());
     } else if start.job.is_new() && start.facts.readiness.free_kib.is_none() {
-        gaps.push("free space: `df` failed".into());
+        gaps.push("free space: the file system does not show it".into());
     }
     let message = format!("not everything was checked on `{}`", start.host());
     Vec::from_iter((!gaps.is_empty()).then(|| Finding::warning("W0514", message).details(gaps)))

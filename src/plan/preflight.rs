@@ -266,12 +266,27 @@ impl Reviewer<'_> {
         };
         let findings = last.flat_map(|job| match self.facts(job) {
             Ok(facts) => [
-                obstacles::stays_down(job, facts, self.plan.purpose()),
+                self.of_broken_disk(job, facts, comes_back(job))
+                    .or_else(|| obstacles::stays_down(job, facts, self.plan.purpose())),
                 obstacles::compose_would_start(job, facts).filter(|_| !comes_back(job)),
             ],
             Err(why) => [Some(unchecked(&why)), None],
         });
         findings.flatten().collect()
+    }
+
+    /// The broken disk of a member that only leaves may be the very reason for the plan.
+    fn of_broken_disk(&self, job: &Job, facts: &HostFacts, comes_back: bool) -> Option<Finding> {
+        let blocked = obstacles::block_stop(job, facts)?;
+        let moves = matches!(job.op(), Op::MoveData { .. });
+        if comes_back || moves || self.plan.purpose() != Purpose::Change {
+            return Some(blocked);
+        }
+        let help = format!(
+            "the member leaves anyway; before that host boots again, disable its etcd, and delete `{}/member`",
+            facts.data.path
+        );
+        Some(as_warning("W0512", blocked).help(help))
     }
 
     fn of_start(
@@ -374,6 +389,8 @@ fn as_warning(code: &'static str, finding: Finding) -> Finding {
 
 #[cfg(test)]
 mod container_tests;
+#[cfg(test)]
+mod disk_tests;
 #[cfg(test)]
 mod fixture;
 #[cfg(test)]

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::json::is_default;
+use crate::evidence::hosts::disks::ListedMount;
 
 /// What matters only to a reboot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -18,6 +19,9 @@ pub(crate) struct BootFacts {
     /// The same, if neither `/etc/fstab` nor a unit mounts it.
     #[serde(skip_serializing_if = "is_default")]
     pub unlisted_mount: Option<String>,
+    /// The mounts that decide where the data and the WAL are after a boot.
+    #[serde(skip_serializing_if = "is_default")]
+    pub mounts: Vec<ListedMount>,
     /// The data directories of the other etcd servers that run on the host.
     #[serde(skip_serializing_if = "is_default")]
     pub other_etcds: Vec<String>,

@@ -185,15 +185,15 @@ impl HostFacts {
             return after;
         }
         let is_same_data = self.data.real_path == target.data.real_path;
+        if matches!(op, Op::Wipe { .. }) {
+            after.gain_room_of(target);
+        }
         match op {
             Op::PutAside { cluster, .. }
                 if self.data.owner.is_some_and(|owner| owner.cluster != cluster) => {}
             Op::Stop { .. } => after.stop(target, is_same_data),
             Op::Wipe { .. } | Op::PutAside { .. } if is_same_data => {
-                if matches!(op, Op::Wipe { .. }) {
-                    after.readiness.free_kib =
-                        after.readiness.free_kib.map(|free| free + after.readiness.used_kib);
-                }
+                after.readiness.wal_kib = 0;
                 (after.data.state, after.data.owner) = (DataState::Empty, None);
                 (after.readiness.used_kib, after.readiness.foreign_file) = (0, None);
             }
@@ -207,6 +207,29 @@ impl HostFacts {
             _ => {}
         }
         after
+    }
+
+    /// Adds the room that the data and the WAL of `wiped` have taken to each path on the same file system.
+    fn gain_room_of(&mut self, wiped: &Self) {
+        let Readiness { used_kib, wal_kib, ref file_systems, .. } = wiped.readiness;
+        let wal = wiped.data.wal_dir.iter().map(|wal| (wal, wal_kib));
+        for (path, freed) in wal.chain([(&wiped.data.path, used_kib.saturating_sub(wal_kib))]) {
+            let device = file_systems.get(path).map(|disk| disk.device);
+            // Earlier recordings have no file systems.
+            let mut has_data = *path == self.data.path;
+            for (own, disk) in self
+                .readiness
+                .file_systems
+                .iter_mut()
+                .filter(|(_, disk)| Some(disk.device) == device)
+            {
+                disk.free_kib = disk.free_kib.map(|free| free + freed);
+                has_data |= *own == self.data.path;
+            }
+            if has_data {
+                self.readiness.free_kib = self.readiness.free_kib.map(|free| free + freed);
+            }
+        }
     }
 
     fn stop(&mut self, target: &Self, is_same_data: bool) {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::json::is_default;
 use crate::base::version::Version;
 use crate::evidence::hosts::Certificate;
+use crate::evidence::hosts::disks::FileSystem;
 
 /// What was found for the settings that etcd will start with. An absent value is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -52,6 +53,12 @@ pub(crate) struct Readiness {
     /// The free space on the disk of the data.
     #[serde(rename = "freeKiB")]
     pub free_kib: Option<u64>,
+    /// How much of the data is in a separate WAL directory.
+    #[serde(rename = "walKiB", skip_serializing_if = "is_default")]
+    pub wal_kib: u64,
+    /// The file system of each path that a step may write to.
+    #[serde(skip_serializing_if = "is_default")]
+    pub file_systems: BTreeMap<String, FileSystem>,
     /// A file of the data that does not belong to the unit's user.
     #[serde(skip_serializing_if = "is_default")]
     pub foreign_file: Option<String>,

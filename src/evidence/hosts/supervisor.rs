@@ -121,6 +121,29 @@ impl Supervisor {
         }
     }
 
+    /// Where it records whether etcd starts at boot.
+    pub(crate) fn boot_record(&self) -> Option<&str> {
+        match self {
+            Self::Unit(_) => Some("/etc/systemd/system"),
+            Self::Kubelet(kubelet) => Some(&kubelet.manifest),
+            Self::Engine(standalone) => standalone.container.store.as_deref(),
+            Self::Unknown => None,
+        }
+    }
+
+    /// The folders that it writes to at each start.
+    pub(crate) fn work_folders(&self) -> Vec<&str> {
+        let own: &[&str] = match self {
+            Self::Unit(_) => &["/run/systemd/system"],
+            Self::Kubelet(kubelet) => &["/var/log/pods", &kubelet.manifest],
+            Self::Engine(_) | Self::Unknown => &[],
+        };
+        own.iter()
+            .copied()
+            .chain(self.container().and_then(|container| container.store.as_deref()))
+            .collect()
+    }
+
     /// The volumes of its pod or container. `None`: etcd has the paths of the host.
     pub(crate) fn mounts(&self) -> Option<&[Mount]> {
         if let Self::Kubelet(kubelet) = self {

@@ -44,6 +44,7 @@ pub(super) enum Part {
     StopContainer,
     StartContainer,
     ProbeContainers,
+    ProbeDisks,
     Probe,
     FindTools,
     Transfer,
@@ -60,11 +61,12 @@ pub(super) enum Part {
     FindDataDirAndUnit,
 }
 
-pub(super) const PROBE: [Part; 13] = [
+pub(super) const PROBE: [Part; 14] = [
     Part::Engine,
     Part::StopPod,
     Part::StopContainer,
     Part::ProbeContainers,
+    Part::ProbeDisks,
     Part::Boot,
     Part::ExtendPath,
     Part::MemberData,
@@ -317,6 +319,7 @@ impl Part {
             Self::StopContainer => file!("stop/container"),
             Self::StartContainer => file!("start/container"),
             Self::ProbeContainers => file!("discover/containers"),
+            Self::ProbeDisks => file!("discover/disks"),
             Self::Probe => file!("discover/probe_over_ssh"),
             Self::FindTools => file!("recover/find_tools"),
             Self::Transfer => file!("move_data/transfer_over_ssh"),

@@ -10,6 +10,7 @@
 mod boot;
 mod containers;
 mod credentials;
+mod disks;
 mod facts;
 mod find_member;
 mod first_pod;

@@ -1,6 +1,6 @@
 //! Whether a member comes back as it is after a boot.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::base::version::Version;
 use crate::config::Key;
@@ -10,14 +10,9 @@ use crate::evidence::hosts::{
 use crate::plan::host_settings::{StartSettings, urls};
 use crate::plan::job::Job;
 use crate::plan::obstacles::Start;
-use crate::plan::reboots::shared_host;
 
 pub(super) fn starts_etcd(start: &Start<'_>) -> Vec<Finding> {
     Vec::from_iter(would_not_start(start.job, start.facts))
-}
-
-pub(super) fn keeps_data(start: &Start<'_>) -> Vec<Finding> {
-    Vec::from_iter(would_lose_data(start.job, start.facts))
 }
 
 pub(super) fn keeps_version(start: &Start<'_>) -> Vec<Finding> {
@@ -28,7 +23,7 @@ pub(super) fn keeps_settings(&Start { job, facts, .. }: &Start<'_>) -> Vec<Findi
     would_change_settings(job, facts).into_iter().chain(would_stop_listening(job, facts)).collect()
 }
 
-fn refusal(job: &Job, problem: &str) -> Finding {
+pub(super) fn refusal(job: &Job, problem: &str) -> Finding {
     let (host, member) = (&job.place().host, &job.member);
     Finding::refusal("E0563", format!("`{host}`: after a reboot, {member} {problem}"))
 }
@@ -64,18 +59,6 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
             .details(units.iter().map(|unit| format!("`{unit}` does not start at boot")))
             .help(format!("on that host: `systemctl enable {}`", shell_words::join(units)))
     })
-}
-
-/// ZFS and the host of a container mount without systemd, so a mount that is not listed may be in order.
-fn would_lose_data(job: &Job, facts: &HostFacts) -> Option<Finding> {
-    if let Some(mount) = &facts.boot.volatile_mount {
-        let detail = format!("`{mount}` is a file system in memory");
-        return Some(refusal(job, "would have lost its data").detail(detail));
-    }
-    let (host, mount) = (&job.place().host, facts.boot.unlisted_mount.as_ref()?);
-    Finding::warning("W0563", format!("`{host}`: `{mount}` may not be mounted after a reboot"))
-        .detail(format!("it has data of {}, and is neither in `/etc/fstab` nor a unit", job.member))
-        .into()
 }
 
 /// The version of a unit's program is checked as for a restart.

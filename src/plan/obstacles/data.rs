@@ -192,21 +192,6 @@ pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
     [[&*data.path, &*data.real_path]].into_iter().chain(log).filter_map(problem).collect()
 }
 
-/// The leader sends its whole database, which takes extra space until the member has applied it.
-pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
-    let readiness = &start.facts.readiness;
-    let largest = start.peers.iter().map(|peer| peer.used_kib).max().unwrap_or_default();
-    // A member that has run before has preallocated its next WAL segment. It still needs a little room, because
-    // nothing starts on a full disk.
-    let needed =
-        if start.job.is_new() { (2 * largest).saturating_sub(readiness.used_kib) } else { 1024 };
-    let Some(free) = readiness.free_kib.filter(|free| *free < needed) else { return Vec::new() };
-    start
-        .refusal(format!("{} MiB are free, {} are needed", free / 1024, needed / 1024))
-        .help("make room for etcd's data, or mount a larger disk")
-        .into()
-}
-
 /// A member whose quota is below the size of the database raises the NOSPACE alarm for the whole cluster. The plan
 /// itself checks a quota that the file sets.
 pub(super) fn fits_quota(start: &Start<'_>) -> Vec<Finding> {

@@ -155,9 +155,7 @@ links() {
 
 # space DATA-DIR WAL-DIR
 space() {
-  disk=$(existing "$1")
-  df -P -k "$disk" | sed -n '2s/^/df /p'
-  [ ! -e "$1/member" ] || du -H -s -k "$1/member" ${2:+"$2"} | sed 's/^/du /'
+  [ ! -e "$1/member" ] || du -H -s -k "$1/member" ${2:+"$2"} | sed '2{h; s/^/wal /p; g}; s/^/du /'
   [ ! -e "$1/member.partial" ] || du -s -k "$1/member.partial" | sed 's/^/du /'
   for folder in "${1%/}" ${2:+"${2%/}"}; do
     [ -e "${folder%/*}/" ] || [ "${folder%/*}" = "${1%/}" ] || printf 'missing %s\n' "${folder%/*}"
@@ -318,16 +316,6 @@ current_boot() {
 
 disabled_units() {
   for unit; do starts_at_boot "$unit" || printf 'disabled %s\n' "$unit"; done
-}
-
-# The file systems of these folders that the next boot may not have.
-mounts() {
-  for folder; do
-    point=$(findmnt -n -f -o TARGET -T "$folder") || continue
-    case $(stat -f -c %T "$folder") in tmpfs | ramfs) printf 'volatile %s\n' "$point" ;; esac
-    [ "$point" = / ] || findmnt --fstab "$point" >/dev/null ||
-      systemctl show --property FragmentPath -- "$point" | grep -q =/ || printf 'unlisted %s\n' "$point"
-  done
 }
 
 # Where this login has arrived, and from where. sudo does not pass sshd's variables on, but still has them.

@@ -7,6 +7,7 @@ use crate::config::Engine;
 use crate::evidence::hosts::{BootFacts, HostFacts, Supervisor};
 use crate::evidence::reboots::BootId;
 use crate::machines::ssh::client::SshClient;
+use crate::machines::ssh::probe::disks::listed_mount;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::parse::RawProcess;
 use crate::machines::ssh::probe::session::{Answer, Session, question};
@@ -51,6 +52,7 @@ impl Inventory<'_> {
             disabled_units: answer.all("disabled").map(str::to_owned).collect(),
             volatile_mount: get("volatile"),
             unlisted_mount: get("unlisted"),
+            mounts: answer.records("point").iter().filter_map(listed_mount).collect(),
             other_etcds: others.map(|process| process.data_dir.clone()).collect(),
             runs_etcdplan: answer.get("boot").is_some_and(is_this_boot),
             login_from: get("from"),

@@ -10,6 +10,7 @@ use crate::evidence::hosts::{
 };
 use crate::evidence::secret;
 use crate::machines::script::guard_variables;
+use crate::machines::ssh::probe::disks;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::session::{Answer, question};
@@ -21,6 +22,7 @@ use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_p
 enum Topic {
     Account,
     Space,
+    FileSystems,
     Version,
     Images,
     Validation,
@@ -85,7 +87,13 @@ impl Inventory<'_> {
             .flat_map(|key| urls(&values, key).to_vec())
             .map(|url| url.port())
             .collect();
-        let number = |line: &str, column| line.split_whitespace().nth(column)?.parse::<u64>().ok();
+        let kib = |name| {
+            space
+                .all(name)
+                .filter_map(|line| line.split_whitespace().next()?.parse::<u64>().ok())
+                .sum()
+        };
+        let file_systems = disks::file_systems(answer(Topic::FileSystems));
         facts.readiness = Readiness {
             time: self.time,
             version: installed(version, values.get(&Key::IMAGE).filter(|_| tried_image.is_none())),
@@ -103,8 +111,10 @@ impl Inventory<'_> {
             has_made_up_user: account.get("made-up").is_some(),
             links: answer(Topic::Links).records("path").iter().filter_map(link).collect(),
             lacks_account: account.get("missing").is_some(),
-            used_kib: space.all("du").filter_map(|line| number(line, 0)).sum(),
-            free_kib: space.get("df").and_then(|line| number(line, 3)),
+            used_kib: kib("du"),
+            wal_kib: kib("wal"),
+            free_kib: file_systems.get(&facts.data.path).and_then(|disk| disk.free_kib),
+            file_systems,
             foreign_file: space.get("foreign").map(str::to_owned),
             missing_folder: space.get("missing").map(str::to_owned),
             closed_folder: space.get("closed").map(str::to_owned),
@@ -180,6 +190,7 @@ fn questions(
             Topic::Space,
             Some(question("space", [&data.path, data.wal_dir.as_deref().unwrap_or_default()])),
         ),
+        (Topic::FileSystems, Some(disks::of_written_paths(facts))),
         (Topic::Reach, Some(question("reach", peers))),
         (Topic::Doubt, Some(format!("({}\ndoubt)", guard_variables(facts)))),
         (Topic::Mentions, mentions(own)),

@@ -1,0 +1,51 @@
+//! The file systems that steps write to, now and after the next boot.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The file system that a path is on, or would be made on.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct FileSystem {
+    pub mount_point: String,
+    /// Paths with the same number share their room.
+    pub device: u64,
+    /// The room for any user, which is 0 if no inode is left. Absent if the file system has no size.
+    #[serde(rename = "freeKiB")]
+    pub free_kib: Option<u64>,
+    /// The room that root has besides.
+    #[serde(rename = "reservedKiB")]
+    pub reserved_kib: u64,
+    /// Whether even root cannot write there.
+    pub is_read_only: bool,
+}
+
+/// A line of `/etc/fstab` or a mount unit, for the data, the WAL or a folder above them.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ListedMount {
+    pub point: String,
+    pub file: String,
+    /// The disk, as that file names it.
+    pub source: String,
+    /// Whether anything is mounted there now.
+    pub is_mounted: bool,
+    pub at_boot: AtBoot,
+}
+
+/// What the next boot does with a listed mount.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema, strum::EnumString,
+)]
+#[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
+pub(crate) enum AtBoot {
+    /// It mounts the disk, as far as the host shows.
+    Mounts,
+    /// It mounts another disk than the one that is there now.
+    Other,
+    /// The host has no such disk.
+    Missing,
+    /// The line has `noauto`, or the unit is not enabled.
+    Manual,
+}

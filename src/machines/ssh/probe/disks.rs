@@ -1,0 +1,61 @@
+//! Asks a host about the file systems that steps write to.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::evidence::hosts::{FileSystem, HostFacts, ListedMount};
+use crate::machines::ssh::probe::session::{Answer, question};
+
+/// ext4 counts up to this much as free, but keeps it even from root.
+const WITHHELD_KIB: u64 = 16 << 10;
+
+/// The plan is not known yet, so this asks about every file that a setting could be written to.
+pub(super) fn of_written_paths(facts: &HostFacts) -> String {
+    let places = facts.stored.iter().flat_map(|stored| {
+        stored
+            .settings
+            .values()
+            .map(|setting| &setting.place)
+            .chain(&stored.for_flags)
+            .chain([&stored.for_variables])
+    });
+    let paths = places
+        .map(|place| &place.file)
+        .chain([&facts.data.path])
+        .chain(&facts.data.wal_dir)
+        .map(String::as_str);
+    let paths = paths.chain(facts.supervisor.boot_record()).chain(facts.supervisor.work_folders());
+    question("file_systems", paths.filter(|path| path.starts_with('/')).collect::<BTreeSet<_>>())
+}
+
+pub(super) fn file_systems(answer: &Answer) -> BTreeMap<String, FileSystem> {
+    let read = |record: &Answer| {
+        let numbers: Vec<u64> =
+            record.get("room")?.split(' ').map_while(|word| word.parse().ok()).collect();
+        let [block, blocks, free, available, inodes, free_inodes] = numbers[..] else {
+            return None;
+        };
+        // btrfs has no fixed number of inodes.
+        let kib = |count: u64| {
+            if inodes > 0 && free_inodes == 0 { 0 } else { count.saturating_mul(block) / 1024 }
+        };
+        let found = FileSystem {
+            mount_point: record.get("point")?.to_owned(),
+            device: record.get("device")?.parse().ok()?,
+            free_kib: (blocks > 0).then(|| kib(available)),
+            reserved_kib: kib(free.saturating_sub(available)).saturating_sub(WITHHELD_KIB),
+            is_read_only: record.get("read-only").is_some(),
+        };
+        Some((record.get("path")?.to_owned(), found))
+    };
+    answer.records("path").iter().filter_map(read).collect()
+}
+
+pub(super) fn listed_mount(record: &Answer) -> Option<ListedMount> {
+    Some(ListedMount {
+        point: record.get("point")?.to_owned(),
+        file: record.get("file")?.to_owned(),
+        source: record.get("source")?.to_owned(),
+        is_mounted: record.get("mounted").is_some(),
+        at_boot: record.get("next")?.parse().ok()?,
+    })
+}

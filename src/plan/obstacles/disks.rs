@@ -1,0 +1,166 @@
+//! Whether the file systems take what a step writes, and whether the next boot mounts the same ones.
+
+use std::collections::BTreeMap;
+
+use crate::base::finding::Finding;
+use crate::evidence::hosts::{AtBoot, FileSystem, HostFacts, ListedMount};
+use crate::plan::job::Job;
+use crate::plan::obstacles::{Occasion, Start, boot};
+
+/// Enough for a few files of settings.
+const SMALL_KIB: u64 = 64;
+
+/// etcd reserves two WAL segments of 64 MB.
+const WAL_KIB: u64 = 125_000;
+
+/// The leader sends its whole database, which takes extra space until the member has applied it.
+pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
+    let readiness = &start.facts.readiness;
+    let largest = start.peers.iter().map(|peer| peer.used_kib).max().unwrap_or_default();
+    let data = &start.facts.data;
+    let disk = |path| readiness.file_systems.get(path);
+    let apart = data
+        .wal_dir
+        .as_ref()
+        .and_then(disk)
+        .filter(|wal| disk(&data.path).is_some_and(|own| own.device != wal.device));
+    let for_wal = if apart.is_none() { WAL_KIB } else { 0 };
+    // A member that has run before has preallocated its next WAL segment. It still needs a little room, because
+    // nothing starts on a full disk.
+    let needed = if start.job.is_new() {
+        (2 * largest).max(for_wal).saturating_sub(readiness.used_kib)
+    } else {
+        1024
+    };
+    let of_wal = apart
+        .filter(|_| arrives(start))
+        .map(|wal| (wal.free_kib, WAL_KIB.saturating_sub(readiness.wal_kib), " for the WAL"));
+    let findings = [(readiness.free_kib, needed, "")].into_iter().chain(of_wal).filter_map(
+        |(free, needed, purpose)| {
+            let free = free.filter(|free| *free < needed)?;
+            let problem =
+                format!("{} MiB are free{purpose}, {} are needed", free / 1024, needed / 1024);
+            Some(start.refusal(problem).help("make room for etcd's data, or mount a larger disk"))
+        },
+    );
+    findings.collect()
+}
+
+/// [`has_room`] judges the room for the data and the WAL. Each file system is reported once.
+pub(super) fn take_writes(start: &Start<'_>) -> Vec<Finding> {
+    let HostFacts { data, supervisor, readiness, boot, .. } = start.facts;
+    let enables = start.occasion == Occasion::AsPlanned
+        && (arrives(start) || !boot.disabled_units.is_empty());
+    let small = start
+        .changes
+        .iter()
+        .map(|change| change.place.file.as_str())
+        .chain(supervisor.boot_record().filter(|_| enables))
+        .chain(supervisor.work_folders());
+    let wal = data.wal_dir.as_deref().map(|wal| (wal, 0));
+    let mut found = BTreeMap::new();
+    for (path, needed) in
+        [(data.path.as_str(), 0)].into_iter().chain(wal).chain(small.map(|path| (path, SMALL_KIB)))
+    {
+        let Some(disk) = readiness.file_systems.get(path) else { continue };
+        let Some((evidence, remedy)) = fault(disk, needed) else { continue };
+        let refusal =
+            start.refusal(format!("the start of {} cannot write to `{path}`", start.job.member));
+        found.entry(disk.device).or_insert(refusal.detail(evidence).help(remedy));
+    }
+    found.into_values().collect()
+}
+
+/// What a job cannot write in order to keep its member down, or to take the data away. The caller decides whether a later
+/// step depends on that.
+pub(crate) fn block_stop(job: &Job, facts: &HostFacts) -> Option<Finding> {
+    // A link is deleted and a folder renamed even on a full disk, but an engine writes a file.
+    let needed = if facts.supervisor.container().is_some() { SMALL_KIB } else { 0 };
+    let record = facts.supervisor.boot_record().filter(|_| facts.supervisor.owns_data());
+    let data = [&facts.data.path]
+        .into_iter()
+        .chain(&facts.data.wal_dir)
+        .filter(|_| job.stop_before().is_some());
+    let mut paths = record
+        .map(|path| (path, needed, "be disabled"))
+        .into_iter()
+        .chain(data.map(|path| (path.as_str(), 0, "give up its data")));
+    paths.find_map(|(path, needed, work)| {
+        let (evidence, remedy) = fault(facts.readiness.file_systems.get(path)?, needed)?;
+        let message =
+            format!("`{}`: {} cannot {work} in `{path}`", job.origin().host, job.subject());
+        Some(Finding::refusal("E0514", message).detail(evidence).help(remedy))
+    })
+}
+
+/// The evidence and the remedy, if root cannot write this much.
+fn fault(disk: &FileSystem, needed_kib: u64) -> Option<(String, String)> {
+    let point = &disk.mount_point;
+    if disk.is_read_only {
+        let help = format!("make `{point}` writable; if it has had errors, repair it first");
+        return Some((format!("`{point}` is mounted read-only, or that path is immutable"), help));
+    }
+    let free = disk.free_kib?.saturating_add(disk.reserved_kib);
+    let help = format!("make room in `{point}`, which may lack blocks or inodes");
+    (free < needed_kib).then(|| {
+        (format!("`{point}` is full: {free} KiB are free, and {needed_kib} are needed"), help)
+    })
+}
+
+/// ZFS and the host of a container mount without systemd, so a mount that is not listed may be in order.
+pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
+    let (facts, member, boots) =
+        (&start.facts.boot, &start.job.member, start.occasion == Occasion::AfterBoot);
+    let finding = |is_certain: bool| {
+        if is_certain {
+            return boot::refusal(start.job, "would have lost its data");
+        }
+        Finding::warning(
+            "W0563",
+            format!("`{}`: the data of {member} may not be mounted after a reboot", start.host()),
+        )
+    };
+    let listed = facts.mounts.iter().filter_map(|mount| {
+        let ListedMount { point, file, source, is_mounted, at_boot } = mount;
+        let (evidence, is_certain) = match (is_mounted, at_boot) {
+            (true, AtBoot::Mounts) => return None,
+            (false, AtBoot::Mounts | AtBoot::Other) => (
+                "is not mounted, and the next boot hides what is there now",
+                boots || arrives(start),
+            ),
+            (true, AtBoot::Other) => {
+                ("has another disk mounted than the next boot mounts", boots || arrives(start))
+            }
+            (true, AtBoot::Missing) => {
+                ("cannot be mounted again, because the host has no such disk", boots)
+            }
+            (true, AtBoot::Manual) => {
+                ("was mounted by hand: it has `noauto`, or its unit is not enabled", boots)
+            }
+            (false, AtBoot::Missing | AtBoot::Manual) => ("is not mounted", false),
+        };
+        let finding = finding(is_certain)
+            .detail(format!("`{file}` has `{source}` for `{point}`"))
+            .detail(format!("`{point}` {evidence}"));
+        Some(if !is_mounted && start.facts.data.owner.is_none() {
+            finding.help(format!("mount it on that host: `mount {}`", shell_words::quote(point)))
+        } else {
+            finding
+                .help(format!("correct `{file}`, so that a boot mounts the disk that has the data"))
+        })
+    });
+    let volatile = facts
+        .volatile_mount
+        .iter()
+        .map(|point| finding(boots).detail(format!("`{point}` is a file system in memory")));
+    let unlisted = facts.unlisted_mount.iter().map(|point| {
+        finding(false).detail(format!("`{point}` is neither in `/etc/fstab` nor a mount unit"))
+    });
+    // A restart makes neither of these worse.
+    listed.chain(volatile.chain(unlisted).filter(|_| boots || arrives(start))).collect()
+}
+
+/// Whether the plan puts the member's data onto this host.
+fn arrives(start: &Start<'_>) -> bool {
+    start.job.is_new() || start.job.is_restored()
+}

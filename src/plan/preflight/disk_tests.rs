@@ -1,0 +1,65 @@
+//! Disks that are full, read-only or not mounted.
+
+use super::fixture::{Bed, FILE};
+use crate::evidence::hosts::{AtBoot, FileSystem, ListedMount};
+
+fn disk(bed: &mut Bed, host: usize, path: &str, free: u64, is_read_only: bool) {
+    let found = FileSystem {
+        mount_point: "/".into(),
+        device: 1,
+        free_kib: Some(free),
+        reserved_kib: 0,
+        is_read_only,
+    };
+    bed.host(host).readiness.file_systems.insert(path.into(), found);
+}
+
+#[test]
+fn only_the_disks_that_a_step_writes_to_count() {
+    for (free, is_read_only, words) in [(0, false, "is full"), (999, true, "read-only")] {
+        let mut bed = Bed::restart();
+        disk(&mut bed, 3, FILE, free, is_read_only);
+        disk(&mut bed, 3, "/etc/systemd/system", free, is_read_only);
+        assert_eq!(bed.findings(), "");
+        bed.topology.members[2].host.env.insert("ETCD_MAX_WALS".into(), "9".into());
+        assert!(bed.findings().contains(words), "{}", bed.findings());
+        disk(&mut bed, 3, FILE, 999, false);
+        assert_eq!(bed.findings(), "");
+    }
+}
+
+#[test]
+fn a_wipe_makes_room_only_on_its_own_disk() {
+    let mut bed = Bed::new("m1 m2 m3");
+    bed.requests.replace.insert("m3".into());
+    disk(&mut bed, 3, FILE, 0, false);
+    assert!(bed.findings().contains("is full"));
+    disk(&mut bed, 3, "/data/m3", 0, false);
+    assert_eq!(bed.findings(), "");
+}
+
+#[test]
+fn a_member_with_a_broken_disk_can_leave() {
+    let mut bed = Bed::replacement();
+    disk(&mut bed, 3, "/etc/systemd/system", 0, true);
+    assert_eq!(
+        bed.review().findings.iter().map(|finding| &*finding.code).collect::<Vec<_>>(),
+        ["W0512"]
+    );
+}
+
+#[test]
+fn a_member_joins_on_the_disk_of_the_next_boot() {
+    for (is_mounted, at_boot, code) in [
+        (false, AtBoot::Mounts, Some("E0563")),
+        (true, AtBoot::Other, Some("E0563")),
+        (true, AtBoot::Manual, Some("W0563")),
+        (false, AtBoot::Missing, Some("W0563")),
+        (true, AtBoot::Mounts, None),
+    ] {
+        let mut bed = Bed::replacement();
+        let [point, file, source] = ["/data", "/etc/fstab", "/dev/sdb"].map(str::to_owned);
+        bed.host(4).boot.mounts.push(ListedMount { point, file, source, is_mounted, at_boot });
+        assert_eq!(bed.review().findings.first().map(|finding| &*finding.code), code);
+    }
+}
