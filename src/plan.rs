@@ -20,6 +20,7 @@ pub(crate) mod hooks;
 mod host_names;
 pub(crate) mod host_settings;
 mod installs;
+mod invalid_settings;
 pub(crate) mod job;
 mod joins;
 mod judge_steps;

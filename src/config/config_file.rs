@@ -78,7 +78,8 @@ impl ConfigFile {
             let Some(node) = path.as_ref().and_then(|path| root.at(path)) else { continue };
             match value_of(node, key.flag_type()) {
                 Some(value) => self.add(key, value),
-                None if key.flag_type().is_none() => {}
+                // Only 3.4 reads `log-output`, which older files have as a string.
+                None if key.flag_type().is_none() || flag == "log-output" => {}
                 None => {
                     let name = path.unwrap_or_default().join(": ");
                     self.add_fault(format!("`{name}` must be {}", described(key.flag_type())));

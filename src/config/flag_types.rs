@@ -1,5 +1,7 @@
 //! The types of etcd's flags from 3.4 to 3.7, and how Go reads their values.
 
+use crate::base::version::Version;
+
 /// The type of a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FlagType {
@@ -106,6 +108,77 @@ impl FlagType {
     pub(super) fn needs_value(self) -> bool {
         matches!(self, Self::Boolean | Self::Number | Self::Duration)
     }
+}
+
+/// The numbers that may be negative.
+const SIGNED: [&str; 5] = [
+    "backend-batch-limit",
+    "compaction-batch-limit",
+    "distributed-tracing-sampling-rate",
+    "max-learners",
+    "quota-backend-bytes",
+];
+
+pub(super) fn names() -> impl Iterator<Item = &'static str> {
+    FLAGS.iter().flat_map(|(_, flags)| flags.split(' '))
+}
+
+fn is_url(text: &str) -> bool {
+    let has_port = |address: &str| {
+        address
+            .rsplit_once(':')
+            .is_some_and(|(_, port)| port.bytes().all(|digit| digit.is_ascii_digit()))
+    };
+    match text.trim().to_lowercase().split_once(':') {
+        Some(("http" | "https", address)) => has_port(address),
+        Some(("unix" | "unixs", _)) => true,
+        _ => false,
+    }
+}
+
+/// What a flag takes, if etcd exits on this value.
+pub(super) fn expected(flag: &str, value: &str, version: Option<Version>) -> Option<&'static str> {
+    let flag = flag.strip_prefix("experimental-").unwrap_or(flag);
+    let is_one_of = |words: &str, value: &str| words.split(' ').any(|word| word == value);
+    let (fits, expected) = match (FlagType::of_flag(flag)?, flag) {
+        (FlagType::Boolean, _) => (boolean(value).is_some(), "`true` or `false`"),
+        (FlagType::Number, _) if SIGNED.contains(&flag) => (
+            number(value).is_some_and(|number| i64::try_from(number).is_ok()),
+            "a whole number without a unit",
+        ),
+        (FlagType::Number, _) => (
+            number(value).is_some() && !value.starts_with(['-', '+']),
+            "a whole number without a sign or a unit",
+        ),
+        (FlagType::Duration, _) => {
+            (nanoseconds(value).is_some(), "a duration such as `500ms`, `30s` or `24h`")
+        }
+        (FlagType::Urls, _) => {
+            (value.split(',').all(is_url), "a list of URLs such as `http://127.0.0.1:2381`")
+        }
+        (_, "auto-compaction-mode") => {
+            (is_one_of("periodic revision", value), "`periodic` or `revision`")
+        }
+        (_, "auto-compaction-retention") => (
+            value.parse::<u64>().is_ok() || nanoseconds(value).is_some(),
+            "a whole number, or a duration such as `30m` or `24h`",
+        ),
+        (_, "tls-min-version" | "tls-max-version") => {
+            (is_one_of("TLS1.2 TLS1.3", value), "`TLS1.2` or `TLS1.3`")
+        }
+        (_, "log-format") => (is_one_of("json console", value), "`json` or `console`"),
+        (_, "log-level")
+            if value.eq_ignore_ascii_case("warning") && version >= Some(Version::new(3, 7, 0)) =>
+        {
+            return None;
+        }
+        (_, "log-level") => (
+            is_one_of("debug info warn error dpanic panic fatal", &value.to_lowercase()),
+            "`debug`, `info`, `warn`, `error`, `panic` or `fatal`",
+        ),
+        (FlagType::List | FlagType::Directory | FlagType::Text, _) => return None,
+    };
+    (!fits).then_some(expected)
 }
 
 /// Parses like Go's `strconv.ParseBool`.

@@ -7,6 +7,7 @@ use crate::cluster::observation::Observation;
 use crate::cluster::op::{Channel, Op};
 use crate::evidence::secret;
 use crate::plan::document::{Document, RebootMethod, Requirements};
+use crate::plan::invalid_settings;
 use crate::plan::purpose::Purpose;
 use crate::plan::request::{Request, Task};
 use crate::plan::{Plan, Step, quotas};
@@ -76,7 +77,9 @@ impl Draft {
         let floor = missed_floor(&self.first_stage(), self.goal(), &self.limits)
             .filter(|_| self.purpose() != Purpose::Upkeep);
         let quotas = self.changes.iter().filter_map(|change| quotas::too_small(self, change));
-        let warnings = permit(floor.into_iter().chain(quotas).collect())?;
+        let warnings = permit(
+            floor.into_iter().chain(quotas).chain(invalid_settings::refusals(self)).collect(),
+        )?;
         self.warn(warnings);
         Ok(())
     }

@@ -104,6 +104,7 @@ const INSTALLATION: &[Check] = &[
     (Cause::Settings, container::has_a_file),
     (Cause::Network, network::is_reachable_in_container),
     (Cause::Settings, settings::allow_a_start),
+    (Cause::Settings, settings::have_valid_values),
     (Cause::Settings, settings::timers_fit),
     (Cause::Settings, settings::may_be_written),
     (Cause::Settings, data::directory_matches_settings),

@@ -24,6 +24,7 @@ pub struct HostDefaults {
     /// Whether etcdplan writes etcd's settings, or only checks them.
     pub settings: SettingsPolicy,
     /// Extra environment variables for etcd.
+    #[schemars(extend("additionalProperties" = { "type": ["string", "number", "boolean"] }))]
     pub env: BTreeMap<String, String>,
     /// Values for the driver's programs: `ETCDPLAN_VAR_<NAME>`.
     pub vars: BTreeMap<String, String>,
@@ -89,6 +90,7 @@ pub struct Host {
     #[serde(rename = "listenClientURLs")]
     pub listen_client_urls: Urls,
     /// Extra environment variables for etcd.
+    #[schemars(extend("additionalProperties" = { "type": ["string", "number", "boolean"] }))]
     pub env: BTreeMap<String, String>,
     /// Values for the driver's programs: `ETCDPLAN_VAR_<NAME>`.
     pub vars: BTreeMap<String, String>,

@@ -1,5 +1,8 @@
 //! Turns the bytes of one file into YAML values with their positions.
 
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::base::finding::Finding;
@@ -107,7 +110,7 @@ fn lenient(text: &str) -> Option<Value> {
 
 fn values(text: &str, source: &SourceText, findings: &mut Findings) -> Option<Value> {
     match serde_yaml::from_str(text.trim_start_matches('\u{feff}')) {
-        Ok(values @ Value::Object(_)) => Some(values),
+        Ok(values @ Value::Object(_)) => Some(with_variables_as_written(values, text)),
         Ok(_) => {
             let help = "begin the file with `apiVersion: etcdplan/v1`, followed by `cluster` and `members`";
             findings.report("E0104", [""], "expected fields", help);
@@ -126,4 +129,33 @@ fn values(text: &str, source: &SourceText, findings: &mut Findings) -> Option<Va
             None
         }
     }
+}
+
+/// Turns each number and boolean in `host.env` into its text, so that `0x10` and `1.10` stay what they are.
+fn with_variables_as_written(mut values: Value, text: &str) -> Value {
+    /// The file, a member or a `host`. Where a string is expected, `serde_yaml` gives the text of any scalar.
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Part {
+        members: Vec<Self>,
+        host: Option<Box<Self>>,
+        env: Option<BTreeMap<String, Option<String>>>,
+    }
+
+    let file: Part = serde_yaml::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default();
+    let members = file
+        .members
+        .into_iter()
+        .enumerate()
+        .map(|(index, member)| (format!("/members/{index}"), member.host));
+    for (at, host) in members.chain([(String::new(), file.host)]) {
+        for (name, written) in host.and_then(|host| host.env).unwrap_or_default() {
+            let value =
+                values.pointer_mut(&format!("{at}/host/env")).and_then(|env| env.get_mut(&name));
+            if let Some(value @ (Value::Bool(_) | Value::Number(_))) = value {
+                *value = written.into();
+            }
+        }
+    }
+    values
 }

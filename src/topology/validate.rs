@@ -10,6 +10,7 @@ use crate::base::version::Version;
 use crate::cluster::member::Role;
 use crate::cluster::observation::MEMBER_LIMIT;
 use crate::cluster::quorum::Standing;
+use crate::config::{Key, Mistake};
 use crate::topology::findings::Findings;
 use crate::topology::yaml_positions::escaped;
 use crate::topology::{DriverKind, MemberSpec, SshAccess, Topology, ZoneSpread, identity};
@@ -171,6 +172,18 @@ fn environment(at: &str, env: &BTreeMap<String, String>, file: &Topology, out: &
         let message = "etcd 3.6 has no v2 API, and does not start on data that contains v2 keys";
         let help = "check each data directory first: `etcdutl check v2store --data-dir DIR`";
         out.report("W0203", [&format!("{at}/env/ETCD_ENABLE_V2#")], message, help);
+    }
+    for (name, value) in
+        env.iter().filter(|(name, value)| !value.is_empty() && identity(name).is_none())
+    {
+        let (key, at) = (Key::from_variable(name), format!("{at}/env/{}", escaped(name)));
+        if let Some(Mistake { problem, remedy }) = Mistake::in_name(&key) {
+            out.report("W0206", [&format!("{at}#")], problem, remedy);
+        } else if let Some(Mistake { problem, remedy }) =
+            Mistake::in_value(&key, value, file.cluster.version)
+        {
+            out.report("W0207", [&at], problem, remedy);
+        }
     }
     for name in env.keys() {
         let help = match identity(name) {

@@ -1,8 +1,9 @@
 //! Whether a member's settings can be read and written, and whether etcd starts with them.
 
 use crate::base::finding::Finding;
-use crate::config::Key;
+use crate::config::{Key, Mistake, NotUnderstood, Syntax, Values};
 use crate::evidence::hosts::{HostFacts, SettingChange};
+use crate::evidence::secret;
 use crate::plan::host_settings::{CLUSTER_STATE, LISTENERS, SettingsSource};
 use crate::plan::obstacles::{Occasion, Start};
 use crate::topology::SettingsPolicy;
@@ -51,7 +52,13 @@ pub(crate) fn would_not_join(start: &Start<'_>, now: &HostFacts) -> Option<Findi
 }
 
 pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {
-    let faults = start.facts.faults.iter().map(|fault| {
+    // etcd has read its configuration file as it is now, whatever etcdplan makes of it.
+    let places = || start.facts.stored.iter().flat_map(|stored| &stored.for_flags);
+    let is_proven = |fault: &NotUnderstood| {
+        proven(start).is_some_and(|running| running.contains_key(&Key::CONFIG_FILE))
+            && places().any(|place| place.syntax == Syntax::ConfigFile && place.file == fault.file)
+    };
+    let faults = start.facts.faults.iter().filter(|fault| !is_proven(fault)).map(|fault| {
         start
             .refusal(format!("etcd does not start with `{}` as it is", fault.file))
             .detail(&fault.why)
@@ -69,6 +76,36 @@ pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {
         findings.push(start.refusal(problem).help(format!("delete it from `{file}`")));
     }
     findings
+}
+
+/// The settings of the running etcd, if the same version starts next.
+fn proven<'a>(start: &Start<'a>) -> Option<&'a Values> {
+    let runs = start.job.live.as_ref()?.version?;
+    let is_same = start.facts.readiness.version == Some(runs)
+        && start.job.op().started_version(None).is_none_or(|next| next == runs);
+    start.facts.running().filter(|_| is_same)
+}
+
+/// `etcd --version` reads no variable. A configuration file has faults of its own, and the plan judges `host.env`.
+pub(super) fn have_valid_values(start: &Start<'_>) -> Vec<Finding> {
+    let HostFacts { stored, readiness, .. } = start.facts;
+    let kept = stored.iter().flat_map(|stored| &stored.settings).filter(|(key, own)| {
+        start.values.get(*key) == Some(&own.value)
+            && proven(start).is_none_or(|running| running.get(*key) != Some(&own.value))
+            && own.place.syntax != Syntax::ConfigFile
+            && ![secret::WITHHELD, secret::OTHER].contains(&&*own.value)
+            && readiness.rejection.is_none()
+    });
+    let findings = kept.filter_map(|(key, own)| {
+        let Mistake { problem, remedy } = Mistake::in_value(key, &own.value, readiness.version)?;
+        Some(
+            start
+                .refusal(problem)
+                .detail(format!("`{}` has `{key}={}`", own.file, own.value))
+                .help(remedy),
+        )
+    });
+    findings.collect()
 }
 
 /// The probe with `etcd --version` validates each value separately. The heartbeat and the election timeout are

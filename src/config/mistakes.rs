@@ -1,0 +1,106 @@
+//! Settings that no supported etcd takes, and what was probably meant.
+
+use crate::base::amount::Size;
+use crate::base::spelling::nearest;
+use crate::base::version::Version;
+use crate::config::flag_types;
+use crate::config::removed_flags::{Removed, real_spelling};
+use crate::config::setting_name::Key;
+
+/// A wrong name or value. It never quotes the value.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Mistake {
+    pub problem: String,
+    pub remedy: String,
+}
+
+impl Mistake {
+    /// etcd ignores such a variable. One without `ETCD_` counts only if it spells a flag: it may be for Go or a wrapper.
+    pub(crate) fn in_name(key: &Key) -> Option<Self> {
+        let spelt = key.as_str().to_lowercase().replace('_', "-");
+        let spelt = spelt.trim_start_matches('-').trim_start_matches("etcd-");
+        let spells_flag = spelt.contains('-') && Key::from_flag(spelt).is_known();
+        if is_setting(key) || (key.flag().is_none() && !spells_flag) {
+            return None;
+        }
+        let plain = spelt.trim_start_matches("experimental-");
+        let longer = || flag_types::names().find(|flag| flag.starts_with(plain));
+        let remedy = match nearest(plain, flag_types::names()).or_else(longer) {
+            Some(meant) => {
+                format!(
+                    "did you mean `{}`?",
+                    Key::from_flag(&real_spelling(&spelt.replace(plain, meant)))
+                )
+            }
+            None => "delete it, unless a wrapper or a later etcd reads it".to_owned(),
+        };
+        Some(Self { problem: format!("etcd has no setting `{key}`"), remedy })
+    }
+
+    /// etcd exits on such a value, unless its `version` lacks the setting.
+    pub(crate) fn in_value(key: &Key, value: &str, version: Option<Version>) -> Option<Self> {
+        let is_ignored = value.is_empty()
+            || !is_setting(key)
+            || version.is_some_and(|version| Removed::find(key, value, version).is_some());
+        let expected =
+            flag_types::expected(&key.flag()?, value, version).filter(|_| !is_ignored)?;
+        let remedy = match value.parse().ok().filter(|_| key.as_str().ends_with("_BYTES")) {
+            Some(Size(bytes)) => format!("write the number of bytes: `{bytes}`"),
+            None => "correct it, because etcd does not start with that value".to_owned(),
+        };
+        Some(Self { problem: format!("`{key}` must be {expected}"), remedy })
+    }
+}
+
+fn is_setting(key: &Key) -> bool {
+    key.is_known() && key.flag().is_some_and(|flag| Key::from_flag(&real_spelling(&flag)) == *key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_name_gets_the_nearest_one() {
+        let remedy =
+            |name| Mistake::in_name(&Key::from_variable(name)).map(|mistake| mistake.remedy);
+        for name in [
+            "ETCD_SNAPSHOT_CUONT",
+            "ETCD_EXPERIMENTAL_SNAPSHOT_COUNT",
+            "snapshot-count",
+            "--snapshot-count",
+            "etcd_snapshot_count",
+            "ETCD_SNAPSHOT-COUNT",
+        ] {
+            assert_eq!(remedy(name).unwrap(), "did you mean `ETCD_SNAPSHOT_COUNT`?", "{name}");
+        }
+        for name in [
+            "ETCD_SNAPSHOT_COUNT",
+            "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK",
+            "GOMAXPROCS",
+            "DEBUG",
+            "ETCDCTL_API",
+            "ETCD_UNSUPPORTED_ARCH",
+        ] {
+            assert_eq!(remedy(name), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn values_are_read_as_go_reads_them() {
+        for (flag, right, wrong) in [
+            ("quota-backend-bytes", "-1", "8GB"),
+            ("snapshot-count", "0x10", "-1"),
+            ("pre-vote", "T", "yes"),
+            ("log-level", "warn", "warning"),
+            ("tls-min-version", "TLS1.2", "1.2"),
+            ("listen-metrics-urls", "unix://a", "http://10.0.0.1"),
+            ("grpc-keepalive-timeout", "1.5s", "20"),
+            ("auto-compaction-retention", "1", "1d"),
+            ("listen-metrics-urls", "http://[::1]:1", "0.0.0.0:2381"),
+        ] {
+            let is_wrong = |value| Mistake::in_value(&Key::from_flag(flag), value, None).is_some();
+            assert_eq!([right, "", wrong].map(is_wrong), [false, false, true], "{flag}");
+        }
+    }
+}
