@@ -15,6 +15,7 @@ pub(crate) mod installs;
 pub(crate) mod intent;
 pub(crate) mod keyspace;
 pub(crate) mod links;
+pub(crate) mod peer_certificates;
 pub(crate) mod reboots;
 pub(crate) mod recording;
 pub(crate) mod remains;

@@ -3,7 +3,6 @@
 //! The handshakes of an observation have already shown the certificates of the client URLs. Each peer URL gets
 //! a separate handshake, which ends as soon as the certificate has arrived.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,11 +20,12 @@ use super::timeouts;
 use super::tls::{HandshakeResult, PemFiles, UNSUPPORTED_KEY, parsed};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
-use crate::cluster::member::Name;
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::config::Key;
 use crate::evidence::certificates::{Certificates, Kind, NextStart, Validity};
-use crate::evidence::hosts::variables;
-use crate::topology::Topology;
+use crate::evidence::hosts::{Certificate, variables};
+use crate::evidence::peer_certificates::Lack;
+use crate::topology::{MemberSpec, Topology};
 
 /// The minimum and maximum time to wait for a port to accept a connection. A firewall often hides the peer
 /// ports.
@@ -59,7 +59,11 @@ impl Cluster {
             for (kind, url) in ports(member) {
                 match tls.handshakes.get(url) {
                     Some(HandshakeResult::Chain(chain)) => {
-                        found.add(kind, Some(member.id), url.as_str(), &parsed(&chain), &named);
+                        let chain = parsed(&chain);
+                        found.add(kind, Some(member.id), url.as_str(), &chain, &named);
+                        if let Some(shown) = chain.first().filter(|_| kind == Kind::Peer) {
+                            add_lacks(&mut found, member, shown, topology);
+                        }
                     }
                     Some(HandshakeResult::InternalError) if kind == Kind::Peer => {
                         found.unusable.insert(member.id, url.clone());
@@ -72,7 +76,12 @@ impl Cluster {
             }
         }
         found.add(Kind::Client, None, &path(self.settings.cert_file.as_ref()), &tls.own, &named);
-        found.at_next_start = topology.map(at_next_start).unwrap_or_default();
+        let local = topology.iter().filter(|file| file.driver.capabilities().runs_locally);
+        for entry in local.flat_map(|file| &file.members) {
+            add_next_start(&mut found, entry);
+        }
+        found.lacking.retain(|_, lacks| !lacks.is_empty());
+        found.lacking_next.retain(|_, lacks| !lacks.is_empty());
         found
     }
 
@@ -116,25 +125,54 @@ fn ports(member: &LiveMember) -> impl Iterator<Item = (Kind, &Url)> {
     clients.chain(member.peer_urls.iter().map(|url| (Kind::Peer, url)))
 }
 
+fn add_lacks(
+    found: &mut Certificates,
+    member: &LiveMember,
+    shown: &Certificate,
+    topology: Option<&Topology>,
+) {
+    let entry = topology.and_then(|file| file.member(member.name.as_ref()?));
+    let names =
+        |key| entry.and_then(|entry| entry.host.env.get(key)).is_some_and(|path| !path.is_empty());
+    let as_client = Some(shown).filter(|_| !names("ETCD_PEER_CLIENT_CERT_FILE"));
+    found.lacking.insert(member.id, Lack::all(&member.peer_urls, shown, as_client));
+    // A path in the file may lead to a corrected certificate, and no handshake shows a second one for connecting.
+    if let Some(entry) = entry.filter(|_| !names("ETCD_PEER_CERT_FILE")) {
+        found.lacking_next.insert(entry.name.clone(), Lack::all(&member.peer_urls, shown, None));
+    }
+}
+
 /// With the driver `process`, the files that `host.env` names are on this machine.
-fn at_next_start(topology: &Topology) -> BTreeMap<Name, NextStart> {
-    let local = topology.members.iter().filter(|_| topology.driver.capabilities().runs_locally);
-    let found = local.filter_map(|entry| {
-        let values = variables(entry);
-        let file = |key: &str| values.get(key).map(Path::new).filter(|path| path.is_absolute());
-        let (certificate, key) = (file("ETCD_PEER_CERT_FILE")?, file("ETCD_PEER_KEY_FILE")?);
-        let next = match PemFiles::default().identity(certificate, key) {
-            Ok(found) => {
-                let source = certificate.display().to_string();
-                NextStart::Certificate(Validity::new(parsed(&found.cert).first()?, &source))
-            }
-            // etcd supports more key types than etcdplan does.
-            Err(why) if why.code == UNSUPPORTED_KEY => return None,
-            Err(why) => NextStart::Unusable(why.message),
-        };
-        Some((entry.name.clone(), next))
-    });
-    found.collect()
+fn add_next_start(found: &mut Certificates, entry: &MemberSpec) -> Option<()> {
+    let values = variables(entry);
+    let get = |key: &str| values.get(key).filter(|value| !value.is_empty());
+    let file = |key: String| get(&key).map(Path::new).filter(|path| path.is_absolute());
+    let load = |of: &str| {
+        let loaded = PemFiles::default()
+            .identity(file(format!("{of}_CERT_FILE"))?, file(format!("{of}_KEY_FILE"))?);
+        loaded.map(|identity| parsed(&identity.cert).into_iter().next()).transpose()
+    };
+    let next = match load("ETCD_PEER")? {
+        Ok(shown) => {
+            let is_asked_for = get("ETCD_PEER_TRUSTED_CA_FILE").is_some()
+                || get("ETCD_PEER_CLIENT_CERT_AUTH").is_some_and(|value| Key::is_true(value));
+            let as_client = match get("ETCD_PEER_CLIENT_CERT_FILE") {
+                Some(_) => load("ETCD_PEER_CLIENT").and_then(Result::ok),
+                None => Some(shown.clone()),
+            };
+            let lacks =
+                Lack::all(&entry.peer_urls, &shown, as_client.as_ref().filter(|_| is_asked_for));
+            found
+                .lacking_next
+                .extend(entry.peer_urls.iter().any(is_https).then(|| (entry.name.clone(), lacks)));
+            NextStart::Certificate(Validity::new(&shown, get("ETCD_PEER_CERT_FILE")?))
+        }
+        // etcd supports more key types than etcdplan does.
+        Err(why) if why.code == UNSUPPORTED_KEY => return None,
+        Err(why) => NextStart::Unusable(why.message),
+    };
+    found.at_next_start.insert(entry.name.clone(), next);
+    Some(())
 }
 
 fn path(file: Option<&PathBuf>) -> String {

@@ -13,6 +13,7 @@ use crate::base::url::Url;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::Certificate;
+use crate::evidence::peer_certificates::Lack;
 
 const DAY: i64 = 24 * 60 * 60;
 
@@ -38,6 +39,12 @@ pub struct Certificates {
     /// The peer certificate that the topology file names for a member, if the file is on this machine.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) at_next_start: BTreeMap<Name, NextStart>,
+    /// What the peer certificate lacks that each member shows.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) lacking: BTreeMap<MemberId, BTreeSet<Lack>>,
+    /// What the certificates that a member will start with are certain to lack.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) lacking_next: BTreeMap<Name, BTreeSet<Lack>>,
 }
 
 /// What a member will find in the files that it starts with.
@@ -171,6 +178,7 @@ impl Certificates {
     /// Forgets what a member has shown to its peers.
     pub(crate) fn forget_peer(&mut self, id: MemberId) {
         self.unusable.remove(&id);
+        self.lacking.remove(&id);
         self.in_use.retain(|used| used.kind != Kind::Peer || used.member_id != Some(id));
     }
 
@@ -193,7 +201,32 @@ impl Certificates {
                 .help("check that its certificate and key are readable, and belong together");
             Some(finding)
         });
-        unusable.chain(groups.values().filter_map(|group| warning(group, live, now))).collect()
+        let unfit = [Lack::Name, Lack::ServerAuth, Lack::ClientAuth]
+            .into_iter()
+            .filter_map(|lack| self.warning_of(lack, live));
+        unusable
+            .chain(unfit)
+            .chain(groups.values().filter_map(|group| warning(group, live, now)))
+            .collect()
+    }
+
+    fn warning_of(&self, lack: Lack, live: &Observation) -> Option<Finding> {
+        let members = self.lacking.iter().filter(|(_, lacks)| lacks.contains(&lack));
+        let mut names: Vec<_> =
+            members.filter_map(|(id, _)| Some(live.member(*id)?.to_string())).collect();
+        names.sort();
+        let mut finding = Finding::warning(
+            "W0364",
+            format!("the peer certificate of {} {lack}", names.join(", ")),
+        )
+        .detail(
+            "open connections go on working, but a member that restarts may be unable to rejoin",
+        )
+        .help(lack.remedy());
+        if lack == Lack::ClientAuth {
+            finding = finding.help("if the members connect with a second certificate, name it in `host.env`: `ETCD_PEER_CLIENT_CERT_FILE`");
+        }
+        (!names.is_empty()).then_some(finding)
     }
 }
 

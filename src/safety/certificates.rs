@@ -12,6 +12,7 @@ use crate::base::amount::{date, seconds};
 use crate::base::finding::Finding;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::certificates::{AFTER_THE_CA, Certificates, NextStart, Validity};
+use crate::evidence::peer_certificates::Lack;
 use crate::safety::{Case, NamedEvidence, when};
 
 /// Refuses to start a running member again if it, or a member that it must connect to, has an invalid certificate.
@@ -31,6 +32,9 @@ pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
         && !probes_hosts
     {
         return Some(ca_has_expired(member, ca));
+    }
+    if let Some(refusal) = lacks_name_or_usage(case, member, &others) {
+        return Some(refusal);
     }
     let shown = |member: &LiveMember| fault_in_handshake(certificates, member, now);
     let own = match certificates.at_next_start.get(case.member) {
@@ -53,6 +57,29 @@ pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
     } else {
         Some(refusal(member, faults))
     }
+}
+
+/// A restart that may correct its member's own certificate is allowed while the others still wait for theirs.
+fn lacks_name_or_usage(
+    case: &Case<'_>,
+    member: &LiveMember,
+    others: &[&LiveMember],
+) -> Option<Finding> {
+    let Certificates { lacking, lacking_next, .. } = &case.evidence.certificates;
+    let own = lacking_next
+        .get(case.member)
+        .filter(|_| !case.evidence.probes_hosts && !others.is_empty() && case.op.restarts());
+    let (owner, lack) =
+        own.and_then(BTreeSet::first).map(|lack| (member, *lack)).or_else(|| {
+            when(!lacking.contains_key(&member.id))?;
+            let is_unreachable = |other: &&&LiveMember| {
+                lacking.get(&other.id).is_some_and(|lacks| lacks.contains(&Lack::Name))
+            };
+            Some((*others.iter().find(is_unreachable)?, Lack::Name))
+        })?;
+    let message =
+        format!("{member} would not be able to rejoin: the peer certificate of {owner} {lack}");
+    Some(Finding::refusal("E0360", message).help(lack.remedy()))
 }
 
 /// What is wrong with the certificate that a member shows to its peers.

@@ -23,6 +23,9 @@ pub(crate) struct Certificate {
     pub names: Vec<String>,
     /// Whether it is valid for client authentication.
     pub is_for_clients: bool,
+    /// Whether its extended key usage rules out a server.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lacks_server_auth: bool,
     /// Whom it was issued to.
     #[serde(default, skip_serializing_if = "is_default")]
     pub subject: Party,
@@ -96,6 +99,9 @@ impl Certificate {
             begins: certificate.validity().not_before.timestamp(),
             expires: certificate.validity().not_after.timestamp(),
             names: names.filter_map(name).collect(),
+            lacks_server_auth: usage
+                .as_ref()
+                .is_some_and(|usage| !usage.value.server_auth && !usage.value.any),
             is_for_clients: usage.is_none_or(|usage| usage.value.client_auth || usage.value.any),
             subject,
             issuer,

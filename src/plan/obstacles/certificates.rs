@@ -6,6 +6,7 @@ use crate::base::finding::{Finding, Severity};
 use crate::base::url::{Scheme, Url, Urls};
 use crate::config::{Credential, Key};
 use crate::evidence::hosts::{Certificate, FileState, KeyPair};
+use crate::evidence::peer_certificates::Lack;
 use crate::plan::host_settings::{files, key_pairs, names_a_file, urls};
 use crate::plan::obstacles::Start;
 
@@ -126,6 +127,8 @@ pub(super) fn are_valid(start: &Start<'_>) -> Vec<Finding> {
         }
     }));
     findings.extend(check_client_usage(start));
+    findings.extend(check_server_usage(start, PEER, &entry.peer_urls));
+    findings.extend(check_server_usage(start, SERVER, &entry.client_urls));
     let mut reported = BTreeSet::new();
     findings.retain(|finding| reported.insert(finding.message.clone()));
     findings
@@ -178,6 +181,15 @@ fn check_host_name(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Find
             .refusal(format!("the certificate `{path}` is not for `{host}`"))
             .detail(format!("it is for {}", certificate.names.join(", ")))
             .help(help)
+    })
+}
+
+fn check_server_usage(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Finding> {
+    let (path, certificate) = certificate(start, setting)?;
+    (certificate.lacks_server_auth && urls.iter().any(is_https)).then(|| {
+        start
+            .refusal(format!("the certificate `{path}` {}", Lack::ServerAuth))
+            .help(Lack::ServerAuth.remedy())
     })
 }
 

@@ -1,0 +1,64 @@
+//! Whether a peer certificate has the name and the usages that a new connection needs.
+
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::url::Urls;
+use crate::evidence::hosts::Certificate;
+
+/// What a peer certificate lacks.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+    strum::Display,
+)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Lack {
+    /// The host of the member's peer URL.
+    #[strum(to_string = "is not for the host of its peer URL")]
+    Name,
+    /// The usage with which the member accepts connections.
+    #[strum(to_string = "lacks the usage serverAuth")]
+    ServerAuth,
+    /// The usage with which it opens connections, unless it has a second certificate for that.
+    #[strum(to_string = "lacks the usage clientAuth")]
+    ClientAuth,
+}
+
+impl Lack {
+    /// `shown` is what the member shows at its peer URLs, and `as_client` what it shows when it connects, if that is known.
+    pub(crate) fn all(
+        urls: &Urls,
+        shown: &Certificate,
+        as_client: Option<&Certificate>,
+    ) -> BTreeSet<Self> {
+        let all = [
+            (Self::Name, !urls.iter().any(|url| shown.is_for(url.host()))),
+            (Self::ServerAuth, shown.lacks_server_auth),
+            (Self::ClientAuth, as_client.is_some_and(|client| !client.is_for_clients)),
+        ];
+        all.into_iter()
+            .filter(|(_, lacks)| *lacks && !shown.is_automatic())
+            .map(|(lack, _)| lack)
+            .collect()
+    }
+
+    pub(crate) const fn remedy(self) -> &'static str {
+        match self {
+            Self::Name => "issue a certificate with that host among its subject alternative names",
+            Self::ServerAuth | Self::ClientAuth => {
+                "issue a certificate for both serverAuth and clientAuth"
+            }
+        }
+    }
+}
