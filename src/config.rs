@@ -31,6 +31,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use compose::container::Surroundings;
 pub(crate) use compose::{ComposeProject, ComposeService};
 pub(crate) use container::existing::{ContainerCommand, is_etcd};
 pub(crate) use container::{ContainerSpec, Engine, Volume};

@@ -2,7 +2,7 @@
 
 mod attachment;
 mod command;
-mod container;
+pub(super) mod container;
 mod edit;
 pub(super) mod env_file;
 mod interpolation;
@@ -14,6 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use crate::config::compose::container::Surroundings;
 use crate::config::compose::interpolation::{Variables, escaped};
 use crate::config::compose::model::Model;
 use crate::config::compose::settings::Etcd;
@@ -54,6 +55,7 @@ pub(crate) struct ComposeService {
     pub name: String,
     /// It may be incomplete if `stored` is an error.
     pub container: ContainerSpec,
+    pub surroundings: Surroundings,
     pub stored: Result<Stored, NotUnderstood>,
     /// Why etcd would not start.
     pub faults: Vec<NotUnderstood>,
@@ -84,16 +86,26 @@ impl ComposeProject {
         Some(Self { name: name.trim_start_matches(['_', '-']).to_owned(), ..project })
     }
 
-    /// The services that run an etcd server. Fails if a file is missing or cannot be parsed.
-    pub(crate) fn services(&self, files: &Files) -> Result<Vec<ComposeService>, NotUnderstood> {
+    /// The services that run an etcd server, to judge by their files or because they are `known` to. Fails if a file is
+    /// missing or cannot be parsed.
+    pub(crate) fn services(
+        &self,
+        files: &Files,
+        known: &[String],
+    ) -> Result<Vec<ComposeService>, NotUnderstood> {
         let disk = DiskOverlay::new(files);
         let model = Model::read(self, &disk)?;
         let mut services = Vec::new();
-        for service in model.services.values().filter(|service| service.may_run_etcd()) {
+        for service in model
+            .services
+            .values()
+            .filter(|service| service.may_run_etcd() || known.contains(&service.name))
+        {
             let etcd = Etcd::read(&model, service, &disk);
             services.push(ComposeService {
                 name: service.name.clone(),
                 container: service.container(&model, &mut Vec::new()),
+                surroundings: service.surroundings(&model),
                 faults: etcd.as_ref().map(|etcd| etcd.faults.clone()).unwrap_or_default(),
                 stored: etcd.map(|etcd| etcd.stored),
             });

@@ -2,6 +2,8 @@
 
 pub(super) mod existing;
 
+use std::net::SocketAddr;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -48,6 +50,10 @@ pub(crate) struct ContainerSpec {
     pub entrypoint: Option<String>,
     /// The first word of the command that replaces the image's, unless that word is a flag.
     pub command: Option<String>,
+    /// `None`: the image decides.
+    pub working_dir: Option<String>,
+    /// The lines that are added to its `/etc/hosts`, as `NAME:ADDRESS` or `NAME=ADDRESS`.
+    pub extra_hosts: Vec<String>,
 }
 
 /// A volume that the engine keeps.
@@ -57,4 +63,22 @@ pub(crate) struct Volume {
     pub name: Option<String>,
     /// The path in the container.
     pub container: String,
+}
+
+impl ContainerSpec {
+    /// Where `HOST:PORT` leads from inside.
+    pub(crate) fn destination(&self, authority: &str) -> Option<String> {
+        let (host, port) = authority.rsplit_once(':')?;
+        let address = self
+            .extra_hosts
+            .iter()
+            .find_map(|line| line.strip_prefix(host)?.strip_prefix([':', '=']))?;
+        Some(
+            SocketAddr::new(
+                address.trim_matches(['[', ']', ' ']).parse().ok()?,
+                port.parse().ok()?,
+            )
+            .to_string(),
+        )
+    }
 }

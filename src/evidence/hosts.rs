@@ -21,7 +21,7 @@ use crate::cluster::member::{MemberId, Name};
 pub(crate) use boot::BootFacts;
 pub(crate) use certificate::Certificate;
 pub(crate) use changes::{MemberChanges, SettingChange};
-pub(crate) use container::{Compose, Container, Standalone, Unsupported};
+pub(crate) use container::{Compose, Container, Recreation, Standalone, Unsupported};
 pub(crate) use disks::{AtBoot, FileSystem, ListedMount};
 pub(crate) use drift::{Drift, covers, has_other_scheme, variables};
 pub(crate) use facts::{

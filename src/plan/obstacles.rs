@@ -102,6 +102,7 @@ const BOOT: &[Check] = &[
 const INSTALLATION: &[Check] = &[
     (Cause::Supervisor, container::has_no_second_owner),
     (Cause::Settings, container::has_a_file),
+    (Cause::Supervisor, container::can_be_made_again),
     (Cause::Network, network::is_reachable_in_container),
     (Cause::Settings, settings::allow_a_start),
     (Cause::Settings, settings::have_valid_values),

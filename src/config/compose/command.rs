@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::config::compose::model::Definition;
 use crate::config::compose::values::{items, text};
 use crate::config::disk_overlay::file_name;
-use crate::config::program_names::{Program, is_proxy};
+use crate::config::program_names::{Program, is_etcd_image, is_proxy};
 use crate::config::text::lines;
 
 /// A word of a command that is written as one string.
@@ -53,7 +53,7 @@ impl Definition {
         let image =
             self.get("image").as_str().and_then(|image| file_name(image).split([':', '@']).next());
         let name = image.filter(|name| !name.contains('$')).unwrap_or(&self.name);
-        Program::named(name.trim_end_matches("-amd64").trim_end_matches("-arm64")) == Program::Etcd
+        is_etcd_image(name)
     }
 }
 

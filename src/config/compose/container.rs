@@ -6,8 +6,17 @@ use serde_json::Value;
 
 use crate::config::compose::attachment::Attachment;
 use crate::config::compose::model::{Definition, Model};
-use crate::config::compose::values::{items, path_in, text, text_of};
+use crate::config::compose::values::{items, mapping, path_in, text, text_of};
 use crate::config::{ContainerSpec, Engine, Mount, Volume};
+
+/// What a service gives its container, and Docker can change while that container runs.
+#[derive(Clone, Debug)]
+pub(crate) struct Surroundings {
+    pub networks: Vec<String>,
+    pub restart_policy: String,
+    /// Whether its memory or its CPU is limited.
+    pub has_limits: bool,
+}
 
 impl Definition {
     /// A mount that is not understood is left out, and the reason is added to `unknown`.
@@ -28,6 +37,13 @@ impl Definition {
             published_ports: ports.iter().filter_map(published).flatten().collect(),
             entrypoint: self.words("entrypoint").into_iter().next(),
             command: self.words("command").into_iter().next().filter(|word| !word.starts_with('-')),
+            working_dir: text(self.get("working_dir")),
+            extra_hosts: mapping(self.get("extra_hosts"))
+                .into_iter()
+                .map(|(name, address)| {
+                    text(&address).map_or(name.clone(), |address| format!("{name}={address}"))
+                })
+                .collect(),
         };
         for field in ["volumes", "tmpfs", "secrets", "configs"] {
             for item in items(self.get(field)) {
@@ -35,6 +51,36 @@ impl Definition {
             }
         }
         container
+    }
+
+    pub(super) fn surroundings(&self, model: &Model) -> Surroundings {
+        let name = |key: String| {
+            engine_name(
+                &model.project.name,
+                key.clone(),
+                model.declared("networks", &key).unwrap_or(&Value::Null),
+            )
+        };
+        let deployed = self
+            .get("deploy")
+            .pointer("/restart_policy/condition")
+            .and_then(text)
+            .map(|condition| condition.replace("any", "always").replace("none", "no"));
+        let is_limit = |field: &String| {
+            field.starts_with("mem") || field.starts_with("cpu") || field == "deploy"
+        };
+        Surroundings {
+            networks: self
+                .names_in("networks")
+                .into_iter()
+                .map(name)
+                .chain(text(self.get("network_mode")))
+                .collect(),
+            restart_policy: deployed
+                .or(text(self.get("restart")))
+                .unwrap_or_else(|| "no".to_owned()),
+            has_limits: self.fields.keys().any(is_limit),
+        }
     }
 }
 
@@ -57,7 +103,7 @@ fn attach(
                 && declared.pointer("/driver_opts/type").is_none_or(|kind| kind != "tmpfs");
             (
                 text_of(declared, "file"),
-                is_lasting.then(|| volume_name(&model.project.name, source, declared)),
+                is_lasting.then(|| engine_name(&model.project.name, source, declared)),
             )
         }
         path => (path, None),
@@ -75,7 +121,7 @@ fn attach(
     Ok(())
 }
 
-fn volume_name(project: &str, key: String, declared: &Value) -> String {
+fn engine_name(project: &str, key: String, declared: &Value) -> String {
     let external = declared.get("external").filter(|value| text(value).as_deref() != Some("false"));
     text_of(declared, "name").unwrap_or_else(|| match external {
         Some(external) => text_of(external, "name").unwrap_or(key),

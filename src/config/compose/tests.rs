@@ -32,7 +32,7 @@ impl Host {
 
     pub(in crate::config) fn composed(&self) -> Result<Vec<ComposeService>, NotUnderstood> {
         let (project, files) = self.project();
-        project.services(&files)
+        project.services(&files, &[])
     }
 
     pub(in crate::config) fn write_compose(
@@ -49,7 +49,7 @@ impl Host {
     fn project(&self) -> (ComposeProject, Files) {
         let find = |files: &Files| ComposeProject::in_directory("/srv/kv", files);
         let (files, trips) =
-            self.fetch(|files| drop(find(files).map(|project| project.services(files))));
+            self.fetch(|files| drop(find(files).map(|project| project.services(files, &[]))));
         assert!(trips <= 2);
         (find(&files).unwrap(), files)
     }

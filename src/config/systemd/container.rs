@@ -61,6 +61,8 @@ impl Container {
             published_ports: run.values("publish").flat_map(|ports| host_ports(&ports)).collect(),
             entrypoint: run.entrypoint(),
             command: run.command.as_ref().map(Traced::text),
+            working_dir: run.last("workdir"),
+            extra_hosts: run.values("add-host").collect(),
         };
         mounts::add_all(run, directory, &mut spec)?;
         let mut container = Self {

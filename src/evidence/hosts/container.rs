@@ -1,5 +1,7 @@
 //! A member that runs under Docker or podman.
 
+use std::path::{Path, PathBuf};
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +27,12 @@ pub(crate) struct Container {
     /// `USER` or `USER:GROUP`, unless the image decides.
     #[serde(default, skip_serializing_if = "is_default")]
     pub user: Option<String>,
+    /// The folder inside from which relative paths start.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub working_dir: Option<String>,
+    /// The restart policy in its compose file.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub restart_policy: Option<String>,
     pub has_host_network: bool,
     /// The ports of the host that lead into a network of its own.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -54,6 +62,21 @@ pub(crate) struct Compose {
     pub service: String,
 }
 
+/// What happens if compose makes a member's container again.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Recreation {
+    /// Whether the file or its image has changed since the container was made, so that any start makes it again.
+    /// Some versions of compose also say so of an unchanged service with an `env_file`.
+    pub is_due: bool,
+    /// Compose 1 fails on an image of Docker 26 or later, after it has stopped the old container.
+    pub would_fail: bool,
+    /// What only the existing container has, in words.
+    pub losses: Vec<String>,
+    /// The files that were put into it.
+    pub files: Vec<String>,
+}
+
 /// A way to run a container that etcdplan refuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -71,14 +94,18 @@ pub(crate) enum Unsupported {
 impl Container {
     /// Where a path inside is on the host. `None`: it is in no volume that lasts.
     pub(crate) fn host_path(&self, path: &str) -> Option<String> {
+        let path = &Path::new(self.working_dir.as_deref().unwrap_or("/"))
+            .join(path)
+            .components()
+            .collect::<PathBuf>()
+            .display()
+            .to_string();
         Mount::on_host(&self.mounts, path).filter(|_| !self.is_unreliable(path))
     }
 
     /// The closest mount decides.
     pub(crate) fn is_unreliable(&self, path: &str) -> bool {
-        let depth = |folder: &String| {
-            std::path::Path::new(path).starts_with(folder).then_some(folder.len())
-        };
+        let depth = |folder: &String| Path::new(path).starts_with(folder).then_some(folder.len());
         self.unreliable.iter().filter_map(depth).max()
             > self.mounts.iter().filter_map(|mount| depth(&mount.container)).max()
     }

@@ -12,7 +12,9 @@ use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
 use crate::config::{NotUnderstood, Stored, Values};
-use crate::evidence::hosts::{BootFacts, Listener, Readiness, Starter, Supervisor, Unsupported};
+use crate::evidence::hosts::{
+    BootFacts, Listener, Readiness, Recreation, Starter, Supervisor, Unsupported,
+};
 
 /// What a probe found for one member on one host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -40,6 +42,11 @@ pub(crate) struct HostFacts {
     /// Why etcd would not start with the stored settings.
     #[serde(skip_serializing_if = "is_default")]
     pub faults: Vec<NotUnderstood>,
+    /// Why the settings of the topology file cannot be written.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unwritable: Option<NotUnderstood>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub recreation: Option<Recreation>,
     /// The file that sets `force-new-cluster`.
     #[serde(skip_serializing_if = "is_default")]
     pub forced_in: Option<String>,

@@ -101,6 +101,7 @@ fn of_container(container: &Container, maker: &ContainerMaker) -> Variables {
         ("ENGINE", container.engine.to_string()),
         ("STORE", container.store.clone().unwrap_or_default()),
         ("CONTAINERS", container.names.join(" ")),
+        ("POLICY", container.restart_policy.clone().unwrap_or_default()),
         ("CONTAINER_USER", container.user.clone().unwrap_or_default()),
         // Quoted twice, because the script parses them again.
         (

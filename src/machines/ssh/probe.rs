@@ -124,7 +124,9 @@ impl<'a> Probed<'a> {
     /// Adds the readiness of this host for a start with these settings. Peers are not contacted.
     pub(super) async fn add_readiness(&mut self, wanted: &StartSettings) -> Result<(), Finding> {
         let own = self.found.installation.as_ref();
-        self.inventory.add_readiness(&mut self.facts, own, wanted, &BTreeSet::new()).await
+        self.inventory
+            .add_readiness(&self.target, &mut self.facts, own, wanted, &BTreeSet::new())
+            .await
     }
 
     /// The end of etcd's log: from the file that its settings name, or else from its supervisor.
@@ -242,7 +244,13 @@ impl FirstRound<'_> {
             facts = HostFacts { defaults, ..inventory.facts(target, &found) };
         }
         inventory
-            .add_readiness(&mut facts, found.installation.as_ref(), &wanted, &self.peers_of(target))
+            .add_readiness(
+                target,
+                &mut facts,
+                found.installation.as_ref(),
+                &wanted,
+                &self.peers_of(target),
+            )
             .await?;
         Ok(facts)
     }
@@ -259,7 +267,9 @@ impl FirstRound<'_> {
             }
             Template::Compose(compose) => {
                 let has_engine = inventory.engines.is_up.contains_key(&peer.container()?.engine);
-                has_engine.then(|| Template::Compose(compose.renamed(&renaming)))
+                let others = self.inheritable.iter().filter(|((host, _), _)| host != model.host);
+                let others: Vec<_> = others.filter_map(|(_, other)| other.compose()).collect();
+                has_engine.then(|| Template::Compose(compose.renamed(&renaming, &others)))
             }
         }
     }

@@ -2,10 +2,10 @@
 
 use crate::base::finding::Finding;
 use crate::config::{Key, Syntax};
-use crate::evidence::hosts::{Compose, HostFacts, Standalone, Supervisor, Unsupported};
-use crate::plan::host_settings::{data_dir, wal_dir};
+use crate::evidence::hosts::{Compose, HostFacts, Recreation, Standalone, Supervisor, Unsupported};
+use crate::plan::host_settings::{data_dir, names_a_file, wal_dir};
 use crate::plan::job::Job;
-use crate::plan::obstacles::Start;
+use crate::plan::obstacles::{Occasion, Start};
 
 const ELSEWHERE_HELP: &str = "set etcd up in another way on a spare host, and replace this member with that host in the file";
 const EXEC_HELP: &str = "start etcd with your own programs: `driver: { kind: exec }`";
@@ -80,6 +80,47 @@ pub(super) fn has_a_file(start: &Start<'_>) -> Vec<Finding> {
         .help(ELSEWHERE_HELP)
         .help(EXEC_HELP)
         .into()
+}
+
+/// Compose keeps the container unless its file or its image has changed.
+pub(super) fn can_be_made_again(start: &Start<'_>) -> Vec<Finding> {
+    let edits = start.changes.iter().any(|change| change.place.syntax != Syntax::ConfigFile);
+    let due = start
+        .facts
+        .recreation
+        .as_ref()
+        .filter(|next| start.occasion == Occasion::AsPlanned && (next.is_due || edits));
+    let Some(Recreation { would_fail, losses, files, .. }) = due else { return Vec::new() };
+    if *would_fail {
+        return refusal(
+            start.job,
+            "needs a new container, which docker-compose 1 cannot make with this Docker",
+        )
+        .help("install version 2 of compose on that host")
+        .into();
+    }
+    let help = "to keep something, add it to the compose file";
+    if let Some((key, path)) =
+        start.values.iter().find(|(key, path)| names_a_file(key) && files.contains(path))
+    {
+        return refusal(
+            start.job,
+            &format!("needs a new container, which would lack `{path}`, its `{key}`"),
+        )
+        .help(help)
+        .into();
+    }
+    let lost = losses
+        .iter()
+        .cloned()
+        .chain((!files.is_empty()).then(|| format!("the files `{}`", files.join("`, `"))));
+    let message = format!(
+        "`{}`: a new container for {} would lack what was added to the old one",
+        start.host(),
+        start.job.member
+    );
+    let warning = Finding::warning("W0581", message).details(lost).help(help);
+    Vec::from_iter((!warning.details.is_empty()).then_some(warning))
 }
 
 /// A unit that runs `compose up` in the foreground may end with the old container, and take the other services with it.

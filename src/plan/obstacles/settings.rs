@@ -134,7 +134,20 @@ pub(crate) fn forced(host: &str, member: &str, facts: &HostFacts) -> Option<Find
 
 pub(super) fn may_be_written(start: &Start<'_>) -> Vec<Finding> {
     if start.topology.host.settings == SettingsPolicy::Write {
-        return Vec::new();
+        // A container without a file has a refusal of its own.
+        let writes = !start.changes.is_empty()
+            && start.changes.iter().all(|change| change.place.syntax != Syntax::Engine);
+        let Some(NotUnderstood { file, why }) = start.facts.unwritable.as_ref().filter(|_| writes)
+        else {
+            return Vec::new();
+        };
+        return Finding::refusal(
+            "E0516",
+            format!("`{}`: cannot write the settings of {}", start.host(), start.job.member),
+        )
+        .detail(format!("`{file}`: {why}"))
+        .help("manage the member's settings yourself, and set `host: { settings: check }`")
+        .into();
     }
     // A pod can start without the longer startup probe, so that change is not required.
     let needed = start.changes.iter().filter(|change| change.key != Key::STARTUP_FAILURES);

@@ -56,6 +56,8 @@ pub(in crate::config::systemd) fn container(
         published_ports: Vec::new(),
         entrypoint: Some("/usr/local/bin/etcd".to_owned()),
         command: None,
+        working_dir: None,
+        extra_hosts: Vec::new(),
     };
     mounts::add(&mut spec, &needed("ETCD_DATA_DIR")?, DATA_DIR, "/");
     mounts::add(&mut spec, &needed("ETCD_SSL_DIR")?, CERTIFICATES, "/");

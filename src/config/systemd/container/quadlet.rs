@@ -18,7 +18,8 @@ const FOLDERS: [&str; 4] = [
 ];
 
 /// The keys whose value becomes that of an option as it is.
-const OPTIONS: [(&str, &str); 14] = [
+const OPTIONS: [(&str, &str); 15] = [
+    ("AddHost", "add-host"),
     ("ContainerName", "name"),
     ("Entrypoint", "entrypoint"),
     ("GIDMap", "gidmap"),

@@ -80,17 +80,46 @@ version_in_image() {
   alone "$@" 2>&1 || alone
 }
 
-# compose_check [OPTION...]: whether compose is there, and accepts the project that the options name.
+# compose_check FILES SERVICE OPTION...: compose keeps a container whose label has this hash.
 compose_check() {
-  ENGINE=docker
-  if [ $# = 0 ]; then set -- version; else set -- "$@" config --quiet; fi
-  docker_compose "$@" >/dev/null || echo fails
+  ENGINE=docker named=$1 service=$2
+  shift 2
+  docker_compose "$@" config --quiet || printf 'rejected %s\n' "$named"
+  docker_compose "$@" config "--hash=$service" | sed 's/.* /hash /'
 }
 
-# quadlet_check UNIT: podman makes no unit of a file with an error.
+# compose_accepts FILE BASE64 OPTION...: whether compose would accept the project if that file had this text.
+compose_accepts() {
+  ENGINE=docker named=$1 text=$2 input=-
+  shift 2
+  ! is_compose_1 || input=/dev/stdin
+  for option; do
+    shift
+    case $option in
+    "--file=$named") option=--file=$input ;;
+    --project-directory=*) [ -d "${option#*=}" ] || option=--project-directory=/ ;;
+    esac
+    set -- "$@" "$option"
+  done
+  printf %s "$text" | base64 -d | docker_compose "$@" config --quiet || printf 'edit-rejected %s\n' "$named"
+}
+
+# compose_container ID IMAGE: the id of the file's image, and the files that only the container has.
+compose_container() {
+  ENGINE=docker
+  ask_engine image inspect --format 'image {{.Id}}' -- "$2"
+  ask_engine diff "$1" | head -n 1000
+  ! is_compose_1 || image docker "$2" | grep -q '"ContainerConfig"' || echo too-old
+}
+
+is_compose_1() {
+  command -v docker-compose >/dev/null && docker_compose version --short | grep -q '^1\.'
+}
+
+# quadlet_check FILE UNIT: podman makes no unit of a file with an error.
 quadlet_check() {
   generator=/usr/lib/systemd/system-generators/podman-system-generator
-  [ ! -x $generator ] || $generator --dryrun | grep -qxF -- "---$1---" || echo fails
+  [ ! -x $generator ] || $generator --dryrun | grep -qxF -- "---$2---" || printf 'no-unit %s\n' "$1"
 }
 
 # container_account UID: like `account`. The folders above a mount do not matter, and the groups are not known, so only

@@ -1,4 +1,4 @@
-# A unit or compose makes a new container. Without either, the existing one is started.
+# Without a unit or a compose file, there is only the existing container to start.
 start_container() {
   give_data_to_container
   since=$(date +%s)
@@ -7,7 +7,7 @@ start_container() {
     enable_unit
     request_start
   elif [ -n "$PROJECT_DIR" ]; then
-    recreate
+    compose_up
   else
     # If the power fails after this, the engine starts the member, which by now has all that it needs.
     restore_policy
@@ -16,6 +16,7 @@ start_container() {
   fi
   [ -n "$before" ] && [ "$HOW" = start ] || await_container
   restore_policy
+  persist_containers
 }
 
 # With root as its user, the owner does not matter.
@@ -41,19 +42,26 @@ enable_quadlet() {
   ln -sf "/run/systemd/generator/$UNIT" /etc/systemd/system/multi-user.target.wants
 }
 
-# Only a new container gets the settings and the restart policy of the file.
-recreate() {
+# Compose makes a new container only if the file or its image has changed.
+compose_up() {
   if [ -n "$before" ] && [ "$HOW" = start ] && [ "$(restart_policy "${CONTAINERS%% *}")" != no ]; then return; fi
   HOW=restart
   # An interrupted recreation leaves a second container, whose name would be in the way.
   [ "$(own_containers | wc -l)" -lt 2 ] || for id in $(own_containers); do
     [ "$(engine container inspect --format '{{.State.Status}}' "$id")" != created ] || engine rm "$id" >/dev/null
   done
-  set -- up --detach --no-deps --no-build --force-recreate
+  set -- up --no-deps --no-build
   # The first version of compose lacks the option, and pulls no image that is there.
   ! docker_compose up --help | grep -q -e --pull || set -- "$@" --pull never
+  old=$(own_containers)
+  # A stop has taken the restart policy away. Only a container with today's settings may get it back, and it must do so
+  # before it starts: from then on, the step counts as done.
+  if [ -z "$before" ]; then set -- "$@" --no-start; else set -- "$@" --detach; fi
   told=$(project "$@" -- "$SERVICE" 2>&1) || { printf '%s\n' "$told" | tail -n 3 >&2 && return 1; }
   CONTAINERS=$(project ps --all --quiet -- "$SERVICE" 2>/dev/null)
+  [ "$(restart_policy "$CONTAINERS")" != no ] || engine update --restart="$POLICY" "$CONTAINERS" >/dev/null
+  # This starts a stopped container too. A running one that was just made needs nothing more.
+  if [ -z "$before" ] || [ "$CONTAINERS" = "$old" ]; then engine restart "$CONTAINERS" >/dev/null; fi
 }
 
 # The project's `.env` may set that variable, which would remove the containers of other files.

@@ -1,12 +1,14 @@
 //! The containers of etcd on a host, under Docker or podman.
 
+mod consumer;
 mod engines;
 mod image;
 mod owners;
 mod template;
 
 use crate::config::{
-    ContainerCommand, ContainerSpec, FileEdit, Files, Mount, NotUnderstood, Stored, Write,
+    ContainerCommand, ContainerSpec, FileEdit, Files, Mount, NotUnderstood, Stored, Surroundings,
+    Write,
 };
 use crate::evidence::hosts::{Compose, Container, Standalone, Unsupported};
 use crate::machines::ssh::probe::parse::RawProcess;
@@ -39,7 +41,7 @@ pub(super) struct StandaloneInstallation {
 /// Where the settings are.
 #[derive(Clone)]
 enum Source {
-    Compose(Compose),
+    Compose(Compose, Surroundings),
     Engine(ContainerCommand),
 }
 
@@ -84,7 +86,7 @@ impl StandaloneInstallation {
     }
 
     pub(super) const fn compose(&self) -> Option<&Compose> {
-        if let Source::Compose(compose) = &self.source { Some(compose) } else { None }
+        if let Source::Compose(compose, _) = &self.source { Some(compose) } else { None }
     }
 
     pub(super) fn unsupported(&self) -> Option<Unsupported> {
@@ -96,7 +98,7 @@ impl StandaloneInstallation {
     /// Why the compose file that the container was made from is not used.
     pub(super) fn unread_file(&self, files: &Files) -> Option<NotUnderstood> {
         let Compose { project, service } = self.contained.existing.first()?.compose()?;
-        match project.services(files) {
+        match project.services(files, std::slice::from_ref(&service)) {
             Ok(all) => all.into_iter().find(|found| found.name == service)?.stored.err(),
             Err(why) => Some(why),
         }
@@ -108,7 +110,9 @@ impl StandaloneInstallation {
         writes: &[Write],
     ) -> Result<Vec<FileEdit>, NotUnderstood> {
         match &self.source {
-            Source::Compose(Compose { project, service }) => project.edit(service, files, writes),
+            Source::Compose(Compose { project, service }, _) => {
+                project.edit(service, files, writes)
+            }
             Source::Engine(command) => command.edit(&self.contained.facts.mounts, files, writes),
         }
     }

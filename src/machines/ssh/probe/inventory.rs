@@ -217,6 +217,9 @@ impl<'a> Inventory<'a> {
             let inherited: Vec<_> =
                 self.templates.iter().filter_map(Template::compose).cloned().collect();
             self.engines.add_to(&mut installations, &inherited, &self.files);
+            for own in &mut installations {
+                own.read_working_dir(&self.session).await?;
+            }
             self.installations = installations;
             let has_new_volumes = self.read_volumes().await?;
             let lacking = self.files.take_lacking();

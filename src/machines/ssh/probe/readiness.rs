@@ -14,6 +14,7 @@ use crate::machines::ssh::probe::disks;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::session::{Answer, question};
+use crate::machines::ssh::probe::target::Target;
 use crate::machines::ssh::probe::{boot, key_pair, parse};
 use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
 
@@ -42,6 +43,7 @@ impl Inventory<'_> {
     /// Completes the facts. `peers` has the `host:port` of each member to connect to.
     pub(super) async fn add_readiness(
         &self,
+        target: &Target,
         facts: &mut HostFacts,
         own: Option<&Installation>,
         wanted: &StartSettings,
@@ -49,7 +51,12 @@ impl Inventory<'_> {
     ) -> Result<(), Finding> {
         let values = wanted.effective(facts);
         let of_program = self.program_questions(facts, own, wanted).await?;
-        let (validation, invalid) = own.and_then(Installation::validation).unzip();
+        let edited = own.map_or(Ok(Vec::new()), |own| {
+            self.files_with(own, target, facts, &wanted.changes(facts))
+        });
+        let validation =
+            own.and_then(|own| own.consumer_question(edited.as_deref().unwrap_or_default()));
+        facts.unwritable = edited.err();
         let mut questions = questions(facts, own, peers);
         questions.extend(
             of_program.into_iter().chain(validation.map(|question| (Topic::Validation, question))),
@@ -78,7 +85,9 @@ impl Inventory<'_> {
         facts.doubt = Some(answer(Topic::Doubt).0.clone()).filter(|doubt| !doubt.is_empty());
         facts.forced_in =
             facts.forced_in.take().or_else(|| parse::forced_in(answer(Topic::Mentions)));
-        facts.faults.extend(invalid.filter(|_| answer(Topic::Validation).get("fails").is_some()));
+        if let Some(own) = own {
+            own.add_consumer_answer(facts, answer(Topic::Validation));
+        }
         let (account, space, version) =
             (answer(Topic::Account), answer(Topic::Space), answer(Topic::Version));
         let tried_image = facts.supervisor.container().and(values.get(&Key::IMAGE));
@@ -129,7 +138,7 @@ impl Inventory<'_> {
                 .filter(|listener| ports.contains(&Some(listener.port)))
                 .cloned()
                 .collect(),
-            reach: reached(answer(Topic::Reach), peers),
+            reach: reached(answer(Topic::Reach), peers, own),
         };
         Ok(())
     }
@@ -150,7 +159,7 @@ impl Inventory<'_> {
                 let image = container.image(&self.session, facts, name.as_deref()).await?;
                 if let Some(image) = &image {
                     image.judge_entry_point(facts);
-                    image.add_user(&mut facts.supervisor);
+                    image.add_defaults(&mut facts.supervisor);
                 }
                 let arguments = [container.facts.engine.to_string()]
                     .into_iter()
@@ -191,7 +200,7 @@ fn questions(
             Some(question("space", [&data.path, data.wal_dir.as_deref().unwrap_or_default()])),
         ),
         (Topic::FileSystems, Some(disks::of_written_paths(facts))),
-        (Topic::Reach, Some(question("reach", peers))),
+        (Topic::Reach, Some(question("reach", peers.iter().map(|peer| destination(own, peer))))),
         (Topic::Doubt, Some(format!("({}\ndoubt)", guard_variables(facts)))),
         (Topic::Mentions, mentions(own)),
         (
@@ -343,16 +352,31 @@ fn file(answer: &Answer, account: &Answer) -> Option<FileState> {
     })
 }
 
-pub(super) fn reached(answer: &Answer, peers: &BTreeSet<&str>) -> BTreeMap<String, Reach> {
+/// A container may have its own address for a name.
+fn destination(own: Option<&Installation>, peer: &str) -> String {
+    own.and_then(|own| own.contained()?.spec.destination(peer)).unwrap_or_else(|| peer.to_owned())
+}
+
+pub(super) fn reached(
+    answer: &Answer,
+    peers: &BTreeSet<&str>,
+    own: Option<&Installation>,
+) -> BTreeMap<String, Reach> {
+    // The engine's own DNS may know a name that the host does not.
+    let has_own_dns =
+        own.and_then(Installation::contained).is_some_and(|own| !own.spec.has_host_network);
+    let is_unresolved =
+        |words: &str| words.ends_with("not known") || words.ends_with("name resolution");
     let tried = peers.iter().filter(|_| answer.get("tried").is_some());
-    let results = tried.map(|peer| {
-        let how = match answer.get(peer) {
+    let results = tried.filter_map(|peer| {
+        let how = match answer.get(&destination(own, peer)) {
+            Some(words) if has_own_dns && is_unresolved(words) => return None,
             Some("connected") => Reach::Connected,
             Some(words) if words.ends_with("refused") => Reach::Refused,
             Some(words) => Reach::Failed(words.rsplit(": ").next().unwrap_or(words).to_lowercase()),
             None => Reach::Failed("timed out".to_owned()),
         };
-        ((*peer).to_owned(), how)
+        Some(((*peer).to_owned(), how))
     });
     results.collect()
 }

@@ -140,7 +140,7 @@ impl Probed<'_> {
         urls: &[&Url],
     ) -> Result<bool, Finding> {
         let peers = urls.iter().map(|url| url.authority()).collect();
-        let results = reached(&self.ask(question("reach", &peers)).await?, &peers);
+        let results = reached(&self.ask(question("reach", &peers)).await?, &peers, None);
         Ok(!results.is_empty() && results.values().all(|how| *how != Reach::Connected))
     }
 

@@ -1,10 +1,12 @@
 //! Computes the settings files that a start writes, from the approved changes and the current files.
 
 use crate::config::{FileEdit, Key, NotUnderstood, Stored, Write};
-use crate::evidence::hosts::{ManifestState, SettingChange, variables};
+use crate::evidence::hosts::{HostFacts, ManifestState, SettingChange, variables};
 use crate::evidence::secret;
 use crate::machines::script::FileWrite;
 use crate::machines::ssh::probe::installation::Installation;
+use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::target::Target;
 use crate::machines::ssh::probe::{Probed, kubelet, text};
 
 impl Probed<'_> {
@@ -14,7 +16,19 @@ impl Probed<'_> {
         changes: &[SettingChange],
     ) -> Result<Vec<FileWrite>, NotUnderstood> {
         let Some(own) = &self.found.installation else { return Ok(Vec::new()) };
-        let secrets = self.target.entry.as_ref().map(variables).unwrap_or_default();
+        self.inventory.files_with(own, &self.target, &self.facts, changes)
+    }
+}
+
+impl Inventory<'_> {
+    pub(super) fn files_with(
+        &self,
+        own: &Installation,
+        target: &Target,
+        facts: &HostFacts,
+        changes: &[SettingChange],
+    ) -> Result<Vec<FileWrite>, NotUnderstood> {
+        let secrets = target.entry.as_ref().map(variables).unwrap_or_default();
         let writes = changes.iter().map(|SettingChange { key, to, place, .. }| {
             let value = to
                 .as_ref()
@@ -25,23 +39,22 @@ impl Probed<'_> {
         if let Some(Ok(template)) = own.stored().filter(|_| own.is_absent()) {
             writes = in_template(writes, template);
         }
-        let inventory = &self.inventory;
         let mut edits = if writes.is_empty() {
             Vec::new()
         } else {
-            own.edit(&inventory.manager, &inventory.files, &writes)?
+            own.edit(&self.manager, &self.files, &writes)?
         };
         if let Installation::Container(own) = own {
             let assumed = own.compose().into_iter().flat_map(|compose| &compose.project.files);
-            for path in assumed.filter(|path| inventory.files.is_assumed(path)) {
-                let text = inventory.files.get(path).and_then(|file| file.text.clone());
+            for path in assumed.filter(|path| self.files.is_assumed(path)) {
+                let text = self.files.get(path).and_then(|file| file.text.clone());
                 let text = text.filter(|_| edits.iter().all(|edit| edit.path != *path));
                 edits.extend(text.map(|text| FileEdit { path: path.clone(), text }));
             }
         }
         let mut before: Vec<_> = edits
             .iter()
-            .map(|file| inventory.files.fetched(&file.path).and_then(|file| file.text.clone()))
+            .map(|file| self.files.fetched(&file.path).and_then(|file| file.text.clone()))
             .collect();
         if let Installation::Pod { manifest, text, state, .. } = own {
             if *state == ManifestState::Absent
@@ -63,7 +76,7 @@ impl Probed<'_> {
             changes.iter().any(|change| change.to.as_deref() == Some(secret::WITHHELD));
         let is_private = has_secret || own.is_absent() || matches!(own, Installation::Pod { .. });
         let configuration =
-            self.facts.stored.as_ref().filter(|stored| stored.get(&Key::CONFIG_FILE).is_some());
+            facts.stored.as_ref().filter(|stored| stored.get(&Key::CONFIG_FILE).is_some());
         let files = edits.into_iter().zip(before).map(|(FileEdit { path, text }, before)| {
             // systemd reads its files as root, but etcd reads its configuration file as the unit's user.
             let is_read_by_etcd = configuration
@@ -72,12 +85,8 @@ impl Probed<'_> {
                 before: before.map(|before| text::encode(&before)),
                 after: text::encode(&text),
                 mode: if is_private { "600" } else { "644" },
-                owner: if is_private && is_read_by_etcd {
-                    self.facts.supervisor.user()
-                } else {
-                    "root"
-                }
-                .to_owned(),
+                owner: if is_private && is_read_by_etcd { facts.supervisor.user() } else { "root" }
+                    .to_owned(),
                 path,
             }
         });

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::config::{ComposeProject, ContainerCommand, ContainerSpec, Engine, Mount, Volume};
+use crate::config::{
+    ComposeProject, ContainerCommand, ContainerSpec, Engine, Mount, Surroundings, Volume,
+};
 use crate::evidence::hosts::Compose;
 use crate::machines::ssh::probe::parse::{RawProcess, variables};
 use crate::machines::ssh::probe::session::Answer;
@@ -34,7 +36,7 @@ pub(in crate::machines::ssh::probe) struct RawContainer {
     pub is_removed_at_stop: bool,
     is_running: bool,
     pid: Option<u64>,
-    restart_policy: String,
+    pub surroundings: Surroundings,
     labels: Value,
 }
 
@@ -103,6 +105,8 @@ impl RawContainer {
                 .collect(),
             entrypoint: Some(program.clone()),
             command: None,
+            working_dir: text(json, "/Config/WorkingDir"),
+            extra_hosts: texts(json, "/HostConfig/ExtraHosts"),
         };
         let mut mounts = Vec::new();
         for mount in [items(json, "/Mounts"), items(json, "/MountPoints")].concat() {
@@ -139,8 +143,7 @@ impl RawContainer {
             is_removed_at_stop: is_set("/HostConfig/AutoRemove"),
             is_running: is_set("/State/Running"),
             pid: json.pointer("/State/Pid").and_then(Value::as_u64),
-            restart_policy: text(json, "/HostConfig/RestartPolicy/Name")
-                .unwrap_or_else(|| "no".to_owned()),
+            surroundings: surroundings(json),
             labels: json.pointer("/Config/Labels").cloned().unwrap_or_default(),
         })
     }
@@ -153,13 +156,13 @@ impl RawContainer {
 
     /// Whether it runs, or its engine may start it.
     pub(super) fn is_in_use(&self) -> bool {
-        self.is_running || self.restart_policy != "no"
+        self.is_running || self.surroundings.restart_policy != "no"
     }
 
     pub(super) fn starts_at_boot(&self) -> bool {
-        let is_kept_up =
-            self.spec.engine == Engine::Docker && self.restart_policy == "unless-stopped";
-        self.restart_policy == "always" || (is_kept_up && self.is_running)
+        let is_kept_up = self.spec.engine == Engine::Docker
+            && self.surroundings.restart_policy == "unless-stopped";
+        self.surroundings.restart_policy == "always" || (is_kept_up && self.is_running)
     }
 
     pub(super) fn label(&self, name: &str) -> Option<&str> {
@@ -183,6 +186,21 @@ impl RawContainer {
             env_files: paths("project.environment_file"),
         };
         Some(Compose { project, service: label("service")?.to_owned() })
+    }
+}
+
+fn surroundings(json: &Value) -> Surroundings {
+    let networks = json.pointer("/NetworkSettings/Networks").and_then(Value::as_object);
+    let is_set = |limit: &&str| {
+        json.pointer(&format!("/HostConfig/{limit}")).is_some_and(|value| value != 0 && value != "")
+    };
+    Surroundings {
+        networks: networks.into_iter().flat_map(|all| all.keys().cloned()).collect(),
+        restart_policy: text(json, "/HostConfig/RestartPolicy/Name")
+            .unwrap_or_else(|| "no".to_owned()),
+        has_limits: ["Memory", "NanoCpus", "CpuQuota", "CpuShares", "CpusetCpus"]
+            .iter()
+            .any(is_set),
     }
 }
 

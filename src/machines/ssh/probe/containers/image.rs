@@ -7,6 +7,7 @@ use super::engines::text;
 use crate::base::finding::Finding;
 use crate::config::{Key, NotUnderstood, is_etcd};
 use crate::evidence::hosts::{HostFacts, Standalone, Supervisor, Unit, Unsupported};
+use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::session::{Session, question};
 
 /// An image that the host has.
@@ -15,6 +16,7 @@ pub(in crate::machines::ssh::probe) struct Image {
     /// The program that the container would run.
     program: String,
     user: Option<String>,
+    working_dir: Option<String>,
 }
 
 impl Contained {
@@ -45,6 +47,7 @@ impl Contained {
             id,
             program,
             user: text(&json, "/Config/User"),
+            working_dir: self.spec.working_dir.clone().or(text(&json, "/Config/WorkingDir")),
         }))
     }
 
@@ -64,14 +67,15 @@ impl Contained {
 }
 
 impl Image {
-    /// The image's user runs etcd, unless the container names another.
-    pub(in crate::machines::ssh::probe) fn add_user(&self, supervisor: &mut Supervisor) {
-        let user = match supervisor {
-            Supervisor::Engine(Standalone { container, .. }) => &mut container.user,
-            Supervisor::Unit(Unit { container: Some(container), .. }) => &mut container.user,
+    /// The image decides the user and the working directory, unless the container names its own.
+    pub(in crate::machines::ssh::probe) fn add_defaults(&self, supervisor: &mut Supervisor) {
+        let container = match supervisor {
+            Supervisor::Engine(Standalone { container, .. }) => container,
+            Supervisor::Unit(Unit { container: Some(container), .. }) => container,
             _ => return,
         };
-        *user = user.take().or_else(|| self.user.clone());
+        container.user = container.user.take().or_else(|| self.user.clone());
+        container.working_dir.clone_from(&self.working_dir);
     }
 
     /// An entry point other than etcd may do anything with the settings, so they count as unknown. It is never run.
@@ -89,5 +93,32 @@ impl Image {
                 why: format!("the image runs `{}`, not etcd", self.program),
             });
         }
+    }
+}
+
+impl Installation {
+    /// Without a container, only the image shows where a relative data directory is.
+    pub(in crate::machines::ssh::probe) async fn read_working_dir(
+        &mut self,
+        session: &Session<'_>,
+    ) -> Result<(), Finding> {
+        let Some(Ok(stored)) = self.stored() else { return Ok(()) };
+        let is_relative = stored.get(&Key::DATA_DIR).is_none_or(|path| !path.starts_with('/'));
+        let Some(image) = stored.get(&Key::IMAGE).filter(|_| is_relative).map(str::to_owned) else {
+            return Ok(());
+        };
+        let container = match self {
+            Self::Container(own) => &mut own.contained.facts,
+            Self::Unit { container: Some(own), .. } => &mut own.facts,
+            _ => return Ok(()),
+        };
+        if container.working_dir.is_none() && container.is_engine_up {
+            let answer = session
+                .recall_one(&question("image", [container.engine.to_string(), image]))
+                .await?;
+            container.working_dir =
+                text(&serde_json::from_str(&answer.0).unwrap_or_default(), "/Config/WorkingDir");
+        }
+        Ok(())
     }
 }

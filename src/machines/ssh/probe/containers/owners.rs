@@ -5,12 +5,9 @@ use std::collections::BTreeSet;
 use super::engines::{Engines, RawContainer};
 use super::template::ComposeTemplate;
 use super::{Contained, Source, StandaloneInstallation};
-use crate::config::{
-    ComposeProject, ComposeService, ContainerSpec, Files, Mount, NotUnderstood, Service,
-};
+use crate::config::{ComposeProject, ComposeService, ContainerSpec, Files, Mount, Service};
 use crate::evidence::hosts::{Compose, Container};
 use crate::machines::ssh::probe::installation::Installation;
-use crate::machines::ssh::probe::session::question;
 
 impl Engines {
     /// Gives each unit its container, and adds the containers that no unit has. `inherited` has the projects of peers.
@@ -36,7 +33,14 @@ impl Engines {
         for project in self.projects(inherited, files) {
             let is_absent = project.files.iter().any(|file| files.is_assumed(file));
             // A new container from a file that is not understood might lose settings. The existing one is used instead.
-            let services = project.services(files).unwrap_or_default().into_iter();
+            let made = self.containers.iter().filter_map(RawContainer::compose);
+            let known = made
+                .chain(inherited.iter().map(ComposeTemplate::service))
+                .filter(|known| known.project.name == project.name);
+            let services = project
+                .services(files, &known.map(|known| known.service).collect::<Vec<_>>())
+                .unwrap_or_default()
+                .into_iter();
             for service in services.filter(|service| service.stored.is_ok()) {
                 let service = self.of_compose(&project, service, &mut unclaimed);
                 installations.push(Installation::Container(
@@ -91,17 +95,23 @@ impl Engines {
         service: ComposeService,
         unclaimed: &mut Vec<RawContainer>,
     ) -> StandaloneInstallation {
-        let ComposeService { name, container, stored, faults } = service;
+        let ComposeService { name, container, surroundings, stored, faults } = service;
         let is_own = |made: Compose| made.project.name == project.name && made.service == name;
         let own = unclaimed.extract_if(.., |existing| existing.compose().is_some_and(is_own));
+        // Compose finds its containers by their labels, and another container may have taken the name.
+        let mut contained =
+            self.contained(ContainerSpec { name: None, ..container }, own.collect());
+        contained.facts.restart_policy = Some(surroundings.restart_policy.clone());
         StandaloneInstallation {
             name: format!("service {name} in {}", project.directory),
-            // Compose finds its containers by their labels, and another container may have taken the name.
-            contained: self.contained(ContainerSpec { name: None, ..container }, own.collect()),
+            contained,
             stored,
             faults,
             is_absent: false,
-            source: Source::Compose(Compose { project: project.clone(), service: name }),
+            source: Source::Compose(
+                Compose { project: project.clone(), service: name },
+                surroundings,
+            ),
         }
     }
 
@@ -137,34 +147,15 @@ impl Engines {
             mounts,
             unreliable: unreliable.into_iter().collect(),
             user: spec.user.clone(),
+            working_dir: spec
+                .working_dir
+                .clone()
+                .or_else(|| existing.first()?.spec.working_dir.clone()),
+            restart_policy: None,
             has_host_network: spec.has_host_network,
             published_ports: spec.published_ports.clone(),
         };
         Contained { facts, spec, existing }
-    }
-}
-
-impl Installation {
-    /// The question that has compose or podman check a member's file, and the fault if that check fails.
-    pub(in crate::machines::ssh::probe) fn validation(&self) -> Option<(String, NotUnderstood)> {
-        let (question, file, why) = match self {
-            Self::Container(own) if own.contained.facts.is_engine_up => {
-                let project = &own.compose()?.project;
-                let options = if own.is_absent { Vec::new() } else { project.options() };
-                (
-                    question("compose_check", options),
-                    project.files.join(", "),
-                    "`docker compose config` fails, or compose is not installed",
-                )
-            }
-            Self::Unit { service: Some(service), .. } => (
-                question("quadlet_check", [self.name()]),
-                service.quadlet.clone()?,
-                "podman makes no unit of it; `podman-system-generator --dryrun` says why",
-            ),
-            _ => return None,
-        };
-        Some((question, NotUnderstood { file, why: why.to_owned() }))
     }
 }
 

@@ -5,10 +5,14 @@ use crate::config::{ComposeProject, File, Files};
 use crate::evidence::hosts::Compose;
 use crate::plan::host_settings::Renaming;
 
+/// The fields in which a peer's name or address means that peer on every host.
+const ABOUT_OTHERS: [&str; 4] = ["dns", "dns_search", "extra_hosts", "image"];
+
 /// A project of one file, with only the peer's service. It may hold secrets.
 #[derive(Clone)]
 pub(in crate::machines::ssh) struct ComposeTemplate {
     pub(super) project: ComposeProject,
+    service: String,
     text: String,
 }
 
@@ -23,26 +27,45 @@ impl ComposeTemplate {
             env_files: Vec::new(),
             ..project.clone()
         };
-        Some(Self { project: one_file, text: project.template(service, files).ok()? })
+        Some(Self {
+            project: one_file,
+            service: service.clone(),
+            text: project.template(service, files).ok()?,
+        })
     }
 
-    /// The same for another host.
-    pub(in crate::machines::ssh::probe) fn renamed(&self, renaming: &Renaming) -> Self {
-        let ComposeProject { name, directory, files, .. } = &self.project;
-        let line = |line: &str| {
-            if line.trim_start().starts_with("image:") {
-                line.to_owned()
-            } else {
-                renaming.apply(line)
+    pub(super) fn service(&self) -> Compose {
+        Compose { project: self.project.clone(), service: self.service.clone() }
+    }
+
+    /// The same for another host. What one of the `others` has too is not this peer's own, and stays as it is.
+    pub(in crate::machines::ssh::probe) fn renamed(
+        &self,
+        renaming: &Renaming,
+        others: &[&Self],
+    ) -> Self {
+        let own =
+            |text: &str, is_shared| if is_shared { text.to_owned() } else { renaming.apply(text) };
+        let mut field = "";
+        let lines = self.text.split_inclusive('\n').map(|line| {
+            // The fields of the service have an indent of four.
+            if !line.starts_with("     ") && !line.starts_with("    -") {
+                field = line.trim_start().split(':').next().unwrap_or_default();
             }
-        };
+            let has_line =
+                |other: &&Self| other.text.split_inclusive('\n').any(|theirs| theirs == line);
+            own(line, ABOUT_OTHERS.contains(&field) || others.iter().any(has_line))
+        });
+        let ComposeProject { name, directory, files, .. } = &self.project;
+        let is_shared = others.iter().any(|other| other.project == self.project);
         let project = ComposeProject {
-            name: renaming.apply(name),
-            directory: renaming.apply(directory),
-            files: files.iter().map(|file| renaming.apply(file)).collect(),
+            name: own(name, is_shared),
+            directory: own(directory, is_shared),
+            files: files.iter().map(|file| own(file, is_shared)).collect(),
             env_files: Vec::new(),
         };
-        Self { project, text: self.text.split_inclusive('\n').map(line).collect() }
+        let service = own(&self.service, others.iter().any(|other| other.service == self.service));
+        Self { project, service, text: lines.collect() }
     }
 
     /// Lets readers see the file as if it were there, unless the host has a compose file of its own in that place.

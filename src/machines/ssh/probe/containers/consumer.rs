@@ -1,0 +1,151 @@
+//! Asks the host's own compose or podman what it makes of a member's files.
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+
+use crate::config::{Key, NotUnderstood, Surroundings};
+use crate::evidence::hosts::{HostFacts, Recreation};
+use crate::machines::script::FileWrite;
+use crate::machines::ssh::probe::containers::engines::RawContainer;
+use crate::machines::ssh::probe::containers::{Source, StandaloneInstallation};
+use crate::machines::ssh::probe::installation::Installation;
+use crate::machines::ssh::probe::session::{Answer, question};
+
+impl Installation {
+    /// `edited` has the files that a start would write.
+    pub(in crate::machines::ssh::probe) fn consumer_question(
+        &self,
+        edited: &[FileWrite],
+    ) -> Option<String> {
+        match self {
+            Self::Container(own) if own.contained.facts.is_engine_up => {
+                own.compose_question(edited)
+            }
+            Self::Unit { service: Some(service), .. } => {
+                Some(question("quadlet_check", [service.quadlet.as_deref()?, self.name()]))
+            }
+            _ => None,
+        }
+    }
+
+    pub(in crate::machines::ssh::probe) fn add_consumer_answer(
+        &self,
+        facts: &mut HostFacts,
+        answer: &Answer,
+    ) {
+        let fault = |token, why: &str| {
+            answer
+                .get(token)
+                .map(|file| NotUnderstood { file: file.to_owned(), why: why.to_owned() })
+        };
+        facts.faults.extend(fault(
+            "no-unit",
+            "podman makes no unit of it; `podman-system-generator --dryrun` says why",
+        ));
+        // Compose's own message may quote a secret.
+        facts.faults.extend(fault(
+            "rejected",
+            "`docker compose config` fails, or compose is not installed",
+        ));
+        if facts.faults.is_empty() && facts.unwritable.is_none() {
+            facts.unwritable = fault(
+                "edit-rejected",
+                "with the new text, `docker compose config` fails, or compose is not installed",
+            );
+        }
+        if let Self::Container(own) = self {
+            facts.recreation = own.recreation(answer);
+        }
+    }
+}
+
+impl StandaloneInstallation {
+    fn compose_question(&self, edited: &[FileWrite]) -> Option<String> {
+        let (project, service) = self.compose().map(|own| (&own.project, &own.service))?;
+        let ask = |function, first: Vec<String>| {
+            question(function, first.into_iter().chain(project.options()))
+        };
+        let mut all = Vec::from_iter(
+            (!self.is_absent)
+                .then(|| ask("compose_check", vec![project.files.join(", "), service.clone()])),
+        );
+        for file in edited.iter().filter(|file| project.files.contains(&file.path)) {
+            all.push(ask(
+                "compose_accepts",
+                vec![file.path.clone(), BASE64_STANDARD.encode(&file.after)],
+            ));
+        }
+        if let Some(existing) = self.contained.existing.first() {
+            all.push(question(
+                "compose_container",
+                [&existing.id, self.stored.as_ref().ok()?.get(&Key::IMAGE)?],
+            ));
+        }
+        Some(all.join("\n"))
+    }
+
+    fn recreation(&self, answer: &Answer) -> Option<Recreation> {
+        let (Source::Compose(_, next), Some(existing)) =
+            (&self.source, self.contained.existing.first())
+        else {
+            return None;
+        };
+        let is_mount = |path: &&str| existing.mounts.iter().any(|mount| mount.container == *path);
+        let changed: Vec<_> = answer.all("A").chain(answer.all("C")).collect();
+        let is_folder = |path: &&str| {
+            changed
+                .iter()
+                .any(|other| other.strip_prefix(path).is_some_and(|rest| rest.starts_with('/')))
+        };
+        let mut files: Vec<_> = changed
+            .iter()
+            .copied()
+            .filter(|path| !is_mount(path) && !is_folder(path))
+            .map(str::to_owned)
+            .collect();
+        files.sort();
+        Some(Recreation {
+            is_due: answer.get("hash") != existing.label("com.docker.compose.config-hash")
+                || answer.get("image") != Some(&existing.image_id),
+            would_fail: answer.get("too-old").is_some(),
+            losses: self.losses(existing, next),
+            files,
+        })
+    }
+
+    fn losses(&self, existing: &RawContainer, next: &Surroundings) -> Vec<String> {
+        let (now, spec) = (&existing.surroundings, &self.contained.spec);
+        let networks = now.networks.iter().filter(|name| !next.networks.contains(name));
+        let mounts = existing
+            .spec
+            .mounts
+            .iter()
+            .filter(|mount| !spec.mounts.contains(mount))
+            .map(|mount| &mount.container);
+        let volumes = existing
+            .spec
+            .volumes
+            .iter()
+            .filter(|volume| volume.name.is_some() && !spec.volumes.contains(volume));
+        let ports = existing
+            .spec
+            .published_ports
+            .iter()
+            .filter(|port| !spec.published_ports.contains(port));
+        let loses_policy =
+            now.restart_policy != "no" && !next.restart_policy.starts_with(&now.restart_policy);
+        networks
+            .map(|name| format!("the network `{name}`"))
+            .chain(
+                mounts
+                    .chain(volumes.map(|volume| &volume.container))
+                    .map(|path| format!("its mount at `{path}`")),
+            )
+            .chain(ports.map(|port| format!("the port {port}")))
+            .chain(loses_policy.then(|| format!("the restart policy `{}`", now.restart_policy)))
+            .chain(
+                (now.has_limits && !next.has_limits)
+                    .then(|| "its limits of memory and CPU".to_owned()),
+            )
+            .collect()
+    }
+}
