@@ -58,3 +58,4 @@ pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};
 pub use crate::gather::status::status_findings;
 pub use crate::machines::disks::{Inspected, check_before_start, check_owner};
 pub use crate::plan::preflight::emptiness::of_disks as check_disks_are_empty;
+pub use crate::plan::preflight::review_findings;

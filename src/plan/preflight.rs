@@ -100,6 +100,11 @@ pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberCh
     review
 }
 
+/// The findings of a review, for the simulation.
+pub fn review_findings(plan: &Document, hosts: &Hosts) -> Vec<Finding> {
+    review(plan, hosts, None).findings
+}
+
 impl Review {
     /// The findings, and the diff of each file as a warning.
     pub(crate) fn with_diffs(&self) -> Vec<Finding> {
@@ -203,7 +208,10 @@ impl Reviewer<'_> {
         };
         let found = obstacles(&start).into_iter().filter(|obstacle| {
             obstacle.is_certain()
-                && matches!(obstacle.cause, Cause::Supervisor | Cause::Data | Cause::Certificates)
+                && matches!(
+                    obstacle.cause,
+                    Cause::Supervisor | Cause::Data | Cause::Disk | Cause::Certificates
+                )
         });
         found.map(|obstacle| as_warning("W0520", obstacle.finding)).collect()
     }

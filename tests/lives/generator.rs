@@ -5,8 +5,8 @@ use fastrand::Rng;
 use strum::{Display, EnumIter, IntoEnumIterator};
 
 use crate::story::{
-    Accident, Blow, Command, Driver, Entry, Fault, FaultKind, File, Flags, HookKind, Line, MINORS,
-    Mishap, Moment, Policy, Site, Story, Switch, Target,
+    Accident, Blow, Command, DEFECTS, Driver, Entry, Fault, FaultKind, File, Flags, HookKind, Line,
+    MINORS, Mishap, Moment, Policy, Site, Story, Switch, Target,
 };
 
 const MOST_COMMANDS: usize = 30;
@@ -108,6 +108,7 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
         bad_luck: pick(&mut rng, &[10, 30, 60]),
         // It draws no number either.
         reboots: site.driver == Driver::Exec && seed >= REAL_SEEDS && seed % 4 >= 2,
+        has_defects: seed >= REAL_SEEDS && seed % 7 >= 5,
         earlier_minor: file.minor,
         quotas,
         story: Story { file: file.clone(), site, lines: Vec::new() },
@@ -144,6 +145,8 @@ struct Operator {
     bad_luck: u8,
     /// Whether the errand `restart` reboots the hosts.
     reboots: bool,
+    /// Whether hosts get broken disks and bad settings.
+    has_defects: bool,
 }
 
 impl Operator {
@@ -279,7 +282,10 @@ impl Operator {
     fn fault(&mut self) -> Fault {
         let place = self.rng.usize(..self.file.members.len());
         // Few lives would get far if hosts vanished as often as they reboot.
-        let kind = match any(&mut self.rng) {
+        let is_defect = self.has_defects && self.rng.bool();
+        let kinds: Vec<_> =
+            FaultKind::iter().filter(|kind| DEFECTS.contains(kind) == is_defect).collect();
+        let kind = match pick(&mut self.rng, &kinds) {
             FaultKind::Vanish if self.chance(60) => FaultKind::Reboot,
             kind => kind,
         };

@@ -18,7 +18,7 @@ use etcdplan::survey::ListedMember;
 use strum::Display;
 
 use crate::coverage::Coverage;
-use crate::story::{Blow, Target};
+use crate::story::{Blow, Fault, Target};
 use crate::world::{Host, World};
 
 pub use exemptions::Exemption;
@@ -92,6 +92,8 @@ struct CommandRecord {
     started_before_blow: Option<MemberId>,
     /// Whether the alarm was active when the command began.
     had_alarm: bool,
+    /// The defects that the hosts had when the command began.
+    defects: Vec<Fault>,
     /// The members whose installed etcd has failed its check.
     rejected: BTreeSet<Name>,
     has_installed: bool,
@@ -124,7 +126,12 @@ impl Effect<'_> {
 impl Judge {
     pub fn begin_command(&mut self, world: &World) {
         let had_alarm = world.newest().is_some_and(|replica| replica.has_alarm);
-        self.command = CommandRecord { had_alarm, ..CommandRecord::default() };
+        let defects = world
+            .hosts
+            .iter()
+            .flat_map(|(&host, state)| state.defects.keys().map(move |&kind| Fault { kind, host }))
+            .collect();
+        self.command = CommandRecord { had_alarm, defects, ..CommandRecord::default() };
     }
 
     pub fn struck_by(&mut self, blow: Blow, world: &World) {

@@ -139,3 +139,18 @@ fn a_record_from_another_machine_does_not_hide_deferred_settings() {
     let running = life.world.hosts.values().filter_map(|host| host.process.as_ref());
     assert_eq!(running.map(|process| process.settings.quota).collect::<Vec<_>>(), [1 << 24; 3]);
 }
+
+#[test]
+fn a_defect_refuses_only_the_plans_that_it_would_fail() {
+    for (defect, words) in [
+        ("full-disk", "are free"),
+        ("read-only", "read-only"),
+        ("unmounted", "/etc/fstab"),
+        ("bad-setting", "10k"),
+    ] {
+        let start = format!("cluster m1 m2 m3\n{defect} 3");
+        ends(&format!("{start}\napply --replace m3"), Exit::Refused, words);
+        ends(&format!("{start}\napply --restart m2"), Exit::Done, "restart m2");
+        ends(&format!("{start}\nfile m1 m2 m4\napply"), Exit::Done, "remove m3");
+    }
+}

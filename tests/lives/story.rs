@@ -217,7 +217,18 @@ pub enum FaultKind {
     NoHash,
     /// The history fills the database.
     Fill,
+    /// The disk of the data has no room for a start.
+    FullDisk,
+    ReadOnly,
+    /// The next boot mounts an empty disk over the data.
+    Unmounted,
+    /// A stored variable has a value on which etcd exits.
+    BadSetting,
 }
+
+/// The faults that a running etcd does not notice, and that only the facts of its host show.
+pub const DEFECTS: [FaultKind; 4] =
+    [FaultKind::FullDisk, FaultKind::ReadOnly, FaultKind::Unmounted, FaultKind::BadSetting];
 
 impl Site {
     pub fn has(&self, hook: HookKind) -> bool {

@@ -4,6 +4,7 @@
 
 pub mod client;
 pub mod driver;
+mod facts;
 mod raft;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,6 +80,8 @@ pub struct Host {
     /// The only minor version that knows all of its flags.
     pub only_minor: Option<u16>,
     pub gives_no_hash: bool,
+    /// Each of its `DEFECTS`, with the number of boots before it.
+    pub defects: BTreeMap<FaultKind, u32>,
     pub starts_at_boot: bool,
     pub stored: Option<Settings>,
     pub process: Option<Process>,
@@ -227,6 +230,10 @@ impl World {
             }
             FaultKind::NoHash => host.gives_no_hash = true,
             FaultKind::Fill => self.fill(),
+            FaultKind::FullDisk
+            | FaultKind::ReadOnly
+            | FaultKind::Unmounted
+            | FaultKind::BadSetting => _ = host.defects.entry(kind).or_insert(host.boots),
         }
         self.settle();
     }
@@ -251,6 +258,7 @@ impl World {
         self.starts_slowly = false;
         for host in self.hosts.values_mut() {
             (host.only_minor, host.gives_no_hash) = (None, false);
+            host.defects.clear();
         }
         for host in self.hosts.keys().copied().collect::<Vec<_>>() {
             self.suffer(Fault { kind: FaultKind::On, host });
@@ -287,6 +295,13 @@ impl World {
         let host = self.host(number);
         let (settings, minor) = (host.stored.clone().ok_or("etcd is not set up")?, host.installed);
         host.check_starts()?;
+        if host
+            .defects
+            .iter()
+            .any(|(kind, boots)| *kind != FaultKind::Unmounted || *boots < host.boots)
+        {
+            return Err("its host has a defect");
+        }
         if host.data.is_none() {
             let data = self.first_data(&settings, minor)?;
             self.host(number).data = Some(data);

@@ -2,7 +2,8 @@
 
 use crate::laws::Exemption;
 use crate::laws::{Alternative, Effect, Judge, Law, members};
-use crate::story::{Driver, HookKind, Policy, Site};
+use crate::story::{Driver, FaultKind, HookKind, Policy, Site};
+use crate::world::driver::starts;
 use crate::world::{Host, World, host_number};
 use etcdplan::action::{Action, HostTask, Kind};
 use etcdplan::internal::{Document, Hook, HookCall, Job, Purpose, StepKind, report_of_plan};
@@ -79,6 +80,7 @@ impl Judge {
         {
             return;
         }
+        self.check_later_starts(step, plan);
         let is_rejected = self.command.rejected.contains(&action.member);
         self.require(
             !is_rejected,
@@ -97,6 +99,31 @@ impl Judge {
                 "a member is taken down without `beforeStop`",
             );
         }
+    }
+
+    /// No member is stopped or removed for a start that the facts have ruled out.
+    fn check_later_starts(&mut self, step: &Step, plan: &Document) {
+        if self.command.defects.is_empty() {
+            return;
+        }
+        let is_ruled_out = Job::all(plan)
+            .iter()
+            .filter(|job| job.step >= Some(step.id) && starts(job))
+            .any(|job| {
+                let mut own = self
+                    .command
+                    .defects
+                    .iter()
+                    .filter(|defect| defect.host == host_number(&job.place().host));
+                own.any(|defect| {
+                    defect.kind != FaultKind::Unmounted || job.is_new() || plan.reboots_hosts()
+                })
+            });
+        self.require(
+            !is_ruled_out,
+            Law::CheckBeforeYouStop,
+            "a member goes down for a start that its host rules out",
+        );
     }
 
     /// The older etcd cannot start after a downgrade is cancelled. A plan that removes a member only warns of that.

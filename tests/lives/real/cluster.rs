@@ -135,7 +135,11 @@ impl Cluster {
             FaultKind::Off => self.hosts.switch_off(host),
             FaultKind::Vanish => self.hosts.vanish(host),
             FaultKind::OddFlag => self.hosts.add_odd_flag(host),
-            FaultKind::NoHash => unreachable!("it is left out of the story"),
+            FaultKind::NoHash
+            | FaultKind::FullDisk
+            | FaultKind::ReadOnly
+            | FaultKind::Unmounted
+            | FaultKind::BadSetting => unreachable!("it is left out of the story"),
         }
     }
 

@@ -9,7 +9,7 @@ use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
     BootId, DiskInspections, Document, GivenSettings, Hook, HookCall, HostFacts, Hosts, Inspected,
     Inspection, Job, JobKind, OnCopy, Purpose, Recording, Say, StoredState, V2Keys,
-    check_before_start, check_disks_are_empty, check_owner,
+    check_before_start, check_disks_are_empty, check_owner, review_findings,
 };
 use etcdplan::machines::Script;
 use etcdplan::member::{ClusterId, Health, MemberId, Name, Role};
@@ -387,6 +387,12 @@ impl Hosts for Machines {
                 findings.extend(self.check_program(job).err());
             }
         }
+        // A review takes longer than the rest of a command, so sound worlds go without.
+        self.0.with(|state| {
+            if state.world.hosts.values().any(|host| !host.defects.is_empty()) {
+                findings.extend(review_findings(plan, &state.world.facts(plan)));
+            }
+        });
         permit(findings)
     }
 
