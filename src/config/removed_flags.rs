@@ -182,6 +182,18 @@ impl Removed {
     }
 }
 
+/// A known flag as some release spells it, which may be with or without the prefix `experimental-`.
+pub(super) fn real_spelling(flag: &str) -> String {
+    let plain = flag.trim_start_matches("experimental-");
+    let prefixed = format!("experimental-{plain}");
+    let needs_prefix = FEATURE_GATES.iter().any(|(old, _)| *old == plain)
+        || DROPPED.iter().any(|(_, flags)| lists(flags, &prefixed));
+    let takes_prefix = lists(ONCE_EXPERIMENTAL, plain)
+        || ADDED.iter().any(|(_, flags)| lists(flags, &prefixed))
+        || RENAMED.iter().any(|(old, _)| *old == prefixed);
+    if needs_prefix || (takes_prefix && flag != plain) { prefixed } else { plain.to_owned() }
+}
+
 /// The first releases that have a flag, if this version is too old for it.
 fn added_after(flag: &str, version: Version) -> Option<&'static [Version]> {
     let (added, _) = ADDED.iter().find(|(_, flags)| lists(flags, flag))?;

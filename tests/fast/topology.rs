@@ -149,3 +149,25 @@ fn schemas() {
         crate::compare(&file, &there, &text);
     }
 }
+
+#[test]
+fn unquoted_variables_are_taken_as_written() {
+    let file = include_str!("bad/W0207-wrong-type.yaml")
+        .replace("ETCD_QUOTA_BACKEND_BYTES: 8GB", "A: &a 0x10, B: 1.10, C: True, D: 1e3, E: *a");
+    let env = load("file.yaml", file.as_bytes()).unwrap().topology.host.env;
+    assert_eq!(env.into_values().collect::<Vec<_>>(), ["0x10", "1.10", "True", "1e3", "0x10"]);
+}
+
+#[test]
+fn a_wrong_value_refuses_only_a_plan_that_starts_a_member() {
+    let live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+    for (members, is_refused) in [("m1 m2 m3", false), ("m1 m2 m4", true)] {
+        let mut file: etcdplan::topology::Topology = members.parse().unwrap();
+        file.members[2].host.env.insert("ETCD_QUOTA_BACKEND_BYTES".into(), "8GB".into());
+        let plan = build(&file, &live, &PlanOptions::default());
+        assert_eq!(
+            (plan.applyable, plan.findings.iter().any(|found| found.code == "E0528")),
+            (!is_refused, is_refused)
+        );
+    }
+}

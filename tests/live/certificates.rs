@@ -312,3 +312,24 @@ fn a_peer_port_that_shows_nothing_is_said() {
     let told = stage.run("plan -f test.yaml --restart m1 --allow-outage", 0);
     assert_has(&told, &["the peer certificates were not checked", &url]);
 }
+
+#[test]
+#[ignore = "long"]
+fn a_renewal_without_a_name_or_usage_is_found_before_a_restart() {
+    let (stage, pki) = cluster(&Program::all().pop().unwrap());
+    let (status, restart) = ("status -f test.yaml", "apply -f test.yaml --yes --restart m3");
+    let only =
+        |usage| format!("subjectAltName=IP:{}\nextendedKeyUsage={usage}", stage.servers.address(3));
+    for (extensions, words) in [
+        ("subjectAltName=IP:127.0.0.1".to_owned(), "m3 is not for the host"),
+        (only("clientAuth"), "m3 lacks the usage serverAuth"),
+        (only("serverAuth"), "m3 lacks the usage clientAuth"),
+    ] {
+        pki.issue("peer3", Order::signed("m3", "ca", &extensions));
+        assert_has(&stage.run(status, 0), &["W0364", words]);
+        assert_has(&stage.run(restart, 3), &["E0360", words]);
+    }
+    pki.run(r"sed -i '/PEER_.*peer3/{p; s/PEER_/PEER_CLIENT_/; s/peer3\./m3./}' ../test.yaml");
+    assert!(!stage.run(status, 0).contains("W0364"));
+    stage.run("plan -f test.yaml --restart m3", 0);
+}

@@ -212,6 +212,14 @@ fn a_member_is_removed(layout: &Layout) {
 /// What people do around a compose project, and what must then be refused.
 pub(crate) fn surroundings(layout: &Layout) {
     operator::adopt();
+    println!("== a restart keeps its container");
+    let id = "docker ps -qf label=com.docker.compose.service=etcd";
+    let (container, pid) = (run(2, id), process(2));
+    run(2, &format!("docker cp /etc/hostname $({id}):/notes"));
+    apply("--restart h2", 0);
+    assert!(run(2, id) == container && process(2) != pid);
+    operator::plan("--replace h2 --check-hosts", 0).mentions(&["W0581", "/notes"]);
+
     println!("== a user who cannot read the key");
     run(2, &format!("sed -i.old '0,/restart: always/s//&\\n    user: \"1001\"/' {}", layout.file));
     apply("--replace h2", 3).mentions(&["server.key", "the container's user"]);

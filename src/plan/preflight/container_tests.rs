@@ -1,7 +1,7 @@
 use super::fixture::Bed;
 use crate::config::{ComposeProject, Engine, Mount, Syntax};
 use crate::evidence::hosts::{
-    Compose, Container, DataDirectory, Standalone, Supervisor, Unsupported,
+    Compose, Container, DataDirectory, Recreation, Standalone, Supervisor, Unsupported,
 };
 use crate::plan::host_settings::CLUSTER_STATE;
 
@@ -16,6 +16,9 @@ fn with_containers(mut bed: Bed) -> Bed {
                 .into(),
             unreliable: Vec::new(),
             user: None,
+            store: None,
+            working_dir: None,
+            restart_policy: None,
             has_host_network: true,
             published_ports: Vec::new(),
         };
@@ -135,4 +138,27 @@ fn behind_a_wrapper_only_a_member_that_would_join_is_replaced_in_place() {
     let running = bed.host(3).process.as_mut().unwrap().settings.as_mut().unwrap();
     running.insert(CLUSTER_STATE, "existing".into());
     assert!(!bed.findings().contains("could not join again"));
+}
+
+#[test]
+fn only_a_new_container_loses_something() {
+    let findings = |is_due, would_fail, file: &str| {
+        let mut bed = restart_of_m3();
+        bed.host(3).recreation =
+            Some(Recreation { is_due, would_fail, losses: Vec::new(), files: vec![file.into()] });
+        bed.findings()
+    };
+    assert_eq!(findings(false, true, "/notes"), "");
+    assert!(findings(true, true, "/notes").contains("docker-compose 1"));
+    assert!(findings(true, false, "/notes").contains("W0581"));
+    assert!(findings(true, false, "/pki/node3.pem").contains("E0580"));
+}
+
+#[test]
+fn a_relative_path_starts_in_the_working_directory() {
+    let mut bed = restart_of_m3();
+    bed.store(3, "ETCD_DATA_DIR", "./m3");
+    assert!(bed.findings().contains("outside of any volume"));
+    of_m3(&mut bed).container.working_dir = Some("/data/".into());
+    assert_eq!(bed.findings(), "");
 }

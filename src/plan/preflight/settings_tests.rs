@@ -141,3 +141,13 @@ fn only_approved_settings_are_written() {
     bed.store(3, Key::NAME.as_str(), "other");
     assert_eq!(codes(&bed), "E0422");
 }
+
+#[test]
+fn a_running_etcd_vouches_only_for_its_own_values() {
+    let mut bed = Bed::restart();
+    bed.store(3, "ETCD_MAX_WALS", "5k");
+    assert_eq!(bed.findings(), "");
+    bed.host(3).stored.as_mut().unwrap().settings.get_mut("ETCD_MAX_WALS").unwrap().value =
+        "6k".into();
+    assert!(bed.findings().contains("must be a whole number"), "{}", bed.findings());
+}

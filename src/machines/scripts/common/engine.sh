@@ -36,6 +36,11 @@ restart_policy() {
     sed 's/:0$//'
 }
 
+# An engine spreads a container over many files, and syncs few of them. Before 8.24, `sync` has no options.
+persist_containers() {
+  [ ! -w "$STORE" ] || sync -f "$STORE" 2>/dev/null || sync "$STORE"
+}
+
 docker_compose() {
   if engine compose version >/dev/null 2>&1; then engine compose "$@"; else locally docker-compose "$@"; fi
 }

@@ -1,0 +1,31 @@
+//! Members that are down are started without a quorum, or replaced without the loss of their data.
+
+use crate::bed::run;
+use crate::cluster::{process, voters};
+use crate::layouts::Layout;
+use crate::operator::{self, apply};
+
+pub(crate) fn story(layout: &Layout) {
+    operator::adopt();
+    println!("== a majority is stopped");
+    let running = process(1);
+    run(2, "systemctl stop etcd");
+    run(3, "systemctl stop etcd");
+    apply("--restart all", 0).mentions(&["h1 runs, and is not restarted"]);
+    assert_eq!(process(1), running);
+
+    println!("== all are stopped, and one is disabled");
+    for host in 1..=3 {
+        run(host, "systemctl stop etcd");
+    }
+    run(3, "systemctl disable etcd");
+    apply("--restart all", 3).mentions(&["disabled", "etcdplan recover"]);
+    run(3, "systemctl enable etcd");
+    apply("--restart all", 0);
+
+    println!("== a stopped member is replaced");
+    run(3, "systemctl stop etcd");
+    apply("--replace h3", 0).mentions(&["renamed"]);
+    run(3, &format!("test -s {}/member.*/snap/db", layout.data_dir));
+    assert_eq!(voters(3), [1, 2, 3]);
+}
