@@ -63,7 +63,7 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
         let earlier = "the cluster still answered when the window began";
         findings.into_iter().map(|finding| finding.detail(earlier)).collect::<Vec<_>>()
     })?;
-    let mut status = assess(&cluster, &live, began.elapsed(), named, false).await;
+    let mut status = assess(&cluster, &live, began.elapsed(), topology, false).await;
     status.add_problems_before_window(&before);
     // The member whose clock is furthest ahead is the first to reject a certificate.
     let ahead = seen.clocks().map(|(_, seconds)| seconds).max();

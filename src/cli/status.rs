@@ -20,7 +20,7 @@ use crate::gather::status::examine;
 use crate::report::{
     self, Depth, FileStatus, HostStatus, OUTPUT_VERSION, Status, diagnostics, text,
 };
-use crate::topology;
+use crate::topology::Topology;
 
 pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.watch.is_some() && args.format == StatusFormat::Prometheus {
@@ -34,18 +34,18 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
     if let Some(Wanted { topology, .. }) = &mut wanted {
         topology.driver.ssh = Some(hosts::ssh_settings(&args.login, topology)?);
     }
-    let named = wanted.as_ref().map(|wanted| &wanted.topology.cluster);
+    let topology = wanted.as_ref().map(|wanted| &wanted.topology);
     block_on(async {
         let (cluster, route) =
             args.connection.reach(wanted.as_ref(), &args.login.ssh, console).await?;
         if let Some(interval) = args.watch {
-            let watching = watch(&cluster, named, interval.0, args.format, console);
+            let watching = watch(&cluster, topology, interval.0, args.format, console);
             return until_interrupted(watching).await.or_else(|findings| {
                 let is_ended = Exit::after(&findings) == Exit::Interrupted;
                 if is_ended { Ok(Exit::Done) } else { Err(findings) }
             });
         }
-        let mut status = match examine(&cluster, named, args.check_data).await {
+        let mut status = match examine(&cluster, topology, args.check_data).await {
             Err(why) if args.login.hosts && why.iter().all(is_silence) => {
                 let hosts = hosts::without_members(
                     &args.login,
@@ -124,7 +124,7 @@ async fn examine_file(file: &FleetFile, args: &args::Status, console: Console) -
     let examining = async {
         let wanted = file.wanted()?;
         let cluster = args.connection.cluster(Some(wanted), console).await?;
-        let status = examine(&cluster, Some(&wanted.topology.cluster), args.check_data).await?;
+        let status = examine(&cluster, Some(&wanted.topology), args.check_data).await?;
         if args.format == StatusFormat::Prometheus {
             alarms = cluster.alarms(&status.live).await;
         }
@@ -208,7 +208,7 @@ fn print_only_hosts(
 /// Prints a line of JSON for each observation, or the text whenever it changes. A failed observation is printed too.
 async fn watch(
     cluster: &Cluster,
-    named: Option<&topology::Cluster>,
+    topology: Option<&Topology>,
     interval: Duration,
     format: StatusFormat,
     console: Console,
@@ -216,7 +216,7 @@ async fn watch(
     let is_screen = console.can_redraw && io::stdout().is_terminal();
     let mut last = String::new();
     while Console::has_reader() {
-        let status = examine(cluster, named, false).await;
+        let status = examine(cluster, topology, false).await;
         if format == StatusFormat::Json {
             console.print_json(&json_line(&status))?;
         } else {

@@ -10,17 +10,17 @@ use crate::base::finding::Finding;
 use crate::cluster::observation::Observation;
 use crate::gather::look::look;
 use crate::report::Status;
-use crate::topology;
+use crate::topology::Topology;
 
 /// Finds all that is wrong with the cluster.
 pub(crate) async fn examine(
     cluster: &impl Etcd,
-    named: Option<&topology::Cluster>,
+    file: Option<&Topology>,
     verifies: bool,
 ) -> Result<Status, Vec<Finding>> {
     let began = cluster.now();
     let live = look(cluster).await?;
-    Ok(assess(cluster, &live, cluster.now().saturating_sub(began), named, verifies).await)
+    Ok(assess(cluster, &live, cluster.now().saturating_sub(began), file, verifies).await)
 }
 
 /// Adds the certificates and a comparison of the data to an observation, which `took` this long.
@@ -28,13 +28,14 @@ pub(crate) async fn assess(
     cluster: &impl Etcd,
     live: &Observation,
     took: Duration,
-    named: Option<&topology::Cluster>,
+    file: Option<&Topology>,
     verifies: bool,
 ) -> Status {
+    let named = file.map(|file| &file.cluster);
     let name = named.map(|named| named.name.as_str());
     let mut status = Status::new(live.clone(), name).with_databases(cluster.databases());
     status.findings.splice(0..0, named.and_then(|named| named.check_id(live).err()));
-    let certificates = cluster.certificates(live, None, took);
+    let certificates = cluster.certificates(live, file, took);
     let compared = async {
         if verifies {
             status.verified(cluster.verify(live).await)

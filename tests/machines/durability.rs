@@ -36,7 +36,7 @@ pub(crate) fn story(layout: &Layout) {
 fn broken_disks_are_refused(layout: &Layout) {
     println!("== broken disks");
     let refused = |flags: &str, words| {
-        operator::plan(&format!("{flags} --check-hosts"), 3).mentions(&[words])
+        operator::plan(&format!("{flags} --check-hosts"), 3).mentions(&[words]);
     };
     run(3, "mount --bind -o ro /etc/default /etc/default");
     refused("--replace h3", "read-only");
@@ -67,7 +67,7 @@ fn a_move_a_restore_and_a_destroy(layout: &Layout) {
     [4, 5].into_iter().for_each(cut);
     power_fails(&[1]);
     operator::edit(|file| {
-        file["members"].as_sequence_mut().unwrap().retain(|member| member["name"] == "h1")
+        file["members"].as_sequence_mut().unwrap().retain(|member| member["name"] == "h1");
     });
     etcdplan(&format!("recover -f {TOPOLOGY} --lost h2 --lost h4 -o lost.json"), 0);
     name_the_cluster(&etcdplan("apply lost.json --yes --confirm-lost h2 --confirm-lost h4", 0).all);
