@@ -273,7 +273,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Chore::Pause(action) => return self.pause(action).await,
             Chore::GatherEvidence(questions) => self.gather_for_start(questions).await,
             Chore::Prepare(preparation) => self.prepare(&preparation).await?,
-            Chore::AwaitEndOfDowngrade(to) => self.wait_for_end_of_downgrade(to).await,
+            Chore::EndUnseenDowngrade(step, version) => {
+                self.end_unseen_downgrade(&step.action, version).await
+            }
             Chore::Install(step, member, version) => self.install(step, &member, version).await?,
             Chore::Refuse(refusal) => return Err(refusal),
             Chore::RecordReboots => self.record_reboots().await?,

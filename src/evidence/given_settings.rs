@@ -84,6 +84,11 @@ impl GivenSettings {
         self.0.entry(id).or_default().extend(values);
     }
 
+    /// Keeps only the names, so that a setting which the file has dropped is still removed.
+    pub(crate) fn forget_values(&mut self) {
+        self.0.values_mut().flat_map(BTreeMap::values_mut).for_each(|value| *value = None);
+    }
+
     /// Marks each setting as unknown for which the other record has a different value.
     pub(crate) fn forget_what_differs(&mut self, other: &Self) {
         for (id, own) in &mut self.0 {

@@ -80,7 +80,8 @@ pub async fn check_owner(
             "the data belongs to member {member} of cluster {cluster}, but {live} has the id {}",
             live.id
         ))
-        .help("correct `host.address` and `host.dataDir` in the file"))
+        .help("correct `host.address` and `host.dataDir` in the file")
+        .help("if that data belongs to a removed member, stop its etcd and move it away"))
 }
 
 /// Refuses to start an existing member without its data, because it would have forgotten its votes.

@@ -10,7 +10,7 @@ use crate::plan::document::Document;
 /// The first member that reaches its quota stops all writes.
 pub(super) fn too_small(plan: &Document, change: &Change) -> Option<Finding> {
     let entry = plan.wanted(change)?;
-    let start = plan.steps_of(&entry.name).find(|step| step.op().applies_settings())?;
+    let start = plan.steps_of(&entry.name).find(|step| step.op().starts())?;
     let quota = in_effect(plan, start, change.arrives())?;
     // A new member copies a voter's database. A learner's may be larger, as it cannot be defragmented.
     let own = plan.live(change).filter(|_| !change.arrives());
@@ -28,6 +28,11 @@ pub(super) fn too_small(plan: &Document, change: &Change) -> Option<Finding> {
         .details(is_default.then_some("that is etcd's default, because the file sets no quota"))
         .detail(format!("the database has {size}, and all members should have the same quota"))
         .help(format!("write `{QUOTA}: \"{enough}\"` into `host.env`"));
+    let finding = if severity == Severity::Refusal {
+        finding.help("to make the database smaller first: `etcdplan apply -f FILE --free-space`")
+    } else {
+        finding
+    };
     (quota < size || is_less).then_some(Finding { severity, ..finding })
 }
 

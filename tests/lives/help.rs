@@ -80,7 +80,9 @@ impl Life {
             let weariness =
                 |advice: &&Advice| uses.get(&advice.to_string()).map_or(0, |uses| uses / 2);
             let Some(advice) = open.iter().filter(is_new).min_by_key(weariness) else {
-                return false;
+                // A detour has led back to a known situation, in which other advice is now less tiresome.
+                tried.clear();
+                continue;
             };
             tried.insert((advice.to_string(), situation));
             self.follow(advice, None);

@@ -40,8 +40,8 @@ pub(super) enum Chore<'p> {
     /// Gathers the evidence that a start is judged by.
     GatherEvidence(StartQuestions),
     Prepare(Preparation),
-    /// Waits until the leader has ended the downgrade to this version.
-    AwaitEndOfDowngrade(Version),
+    /// Ends a downgrade that this version does not report.
+    EndUnseenDowngrade(&'p Step, Version),
     /// Runs the hook `install`, and checks its result.
     Install(&'p Step, LiveMember, Version),
     /// Ends the run.
@@ -83,7 +83,7 @@ pub(super) fn next<'p>(
         // What the next action needs.
         Moment::refuse_unconverted,
         Moment::pause,
-        Moment::await_end_of_downgrade,
+        Moment::end_unseen_downgrade,
         Moment::gather_evidence,
         Moment::prepare,
         Moment::install,
@@ -155,15 +155,17 @@ impl<'p> Moment<'_, 'p> {
         (self.state.allowed.as_ref() != Some(action)).then(|| Chore::Pause(action.clone()))
     }
 
-    /// etcd 3.5 does not report a downgrade, so the step that cancels it seems done. Its leader ends it within seconds, but
-    /// never while a member has yet to start, and no member can start until then.
-    fn await_end_of_downgrade(&self) -> Option<Chore<'p>> {
+    /// etcd 3.5 does not report a downgrade, so the step that cancels it seems done. But no member could join.
+    fn end_unseen_downgrade(&self) -> Option<Chore<'p>> {
+        let step = self.plan.steps.iter().find(|step| step.op() == Op::CancelDowngrade)?;
         let newest = self.progress.seen.members.iter().filter_map(|member| member.version).max()?;
-        let is_due = matches!(self.action?.op(), Op::AddLearner { .. })
+        let is_due = self.action.is_none_or(|next| matches!(next.op(), Op::AddLearner { .. }))
+            && self.plan.is_recovery()
+            && self.plan.new_cluster().is_none_or(|new| new == self.progress.seen.cluster_id)
+            && self.progress.seen.leader.is_some()
             && newest < Version::new(3, 6, 0)
-            && self.plan.controls_downgrade()
             && !self.state.has_awaited_downgrade;
-        is_due.then_some(Chore::AwaitEndOfDowngrade(newest))
+        is_due.then_some(Chore::EndUnseenDowngrade(step, newest))
     }
 
     fn gather_evidence(&self) -> Option<Chore<'p>> {

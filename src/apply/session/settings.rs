@@ -29,8 +29,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             || self.plan.settings_base().map(|base| base.given.clone()).unwrap_or_default();
         let stored = last_apply::settings(&*self.etcd, seen).await.unwrap_or_else(|_| planned());
         // The survivor of a recovery in place keeps its ids, but may have missed the last writes of the record.
-        let is_void = self.plan.steps.iter().any(|step| step.op().replaces_cluster());
-        let mut current = if is_void { GivenSettings::default() } else { stored.clone() };
+        let mut current = stored.clone();
+        if self.plan.steps.iter().any(|step| step.op().replaces_cluster()) {
+            current.forget_values();
+        }
         self.plan.add_found_settings(&mut current);
         self.record.settings = SettingsState { stored, current };
     }

@@ -65,8 +65,17 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    pub(super) async fn wait_for_end_of_downgrade(&mut self, to: Version) {
+    /// The leader ends a downgrade to its own version by itself. A request to 3.5 times out although it takes effect.
+    pub(super) async fn end_unseen_downgrade(&mut self, cancel: &Action, version: Version) {
         self.chores.has_awaited_downgrade = true;
+        if !self.etcd.wait_for_end_of_downgrade(version).await
+            && self.call(cancel, Call::CancelDowngrade).await.is_err()
+        {
+            self.wait_for_end_of_downgrade(version).await;
+        }
+    }
+
+    pub(super) async fn wait_for_end_of_downgrade(&mut self, to: Version) {
         if !self.etcd.wait_for_end_of_downgrade(to).await {
             let line = "the downgrade is still enabled: the leader ends it once every member runs the older etcd";
             self.operator.show(Event::Output(&line.into()));

@@ -289,8 +289,13 @@ impl Interrupted {
         }
         let cluster = progress.observe(Ok(now.live.clone())).ok()?;
         let done = plan.position(&cluster)?;
+        // The plan would show the old values from before that apply, and `--expect` would accept them.
+        let mut restarted =
+            plan.steps.iter().filter(|step| step.op().restarts()).filter_map(|step| step.member_id);
+        let has_other_old_values = plan.settings_base().is_some()
+            && restarted.any(|id| now.evidence.settings.0.get(&id) != intent.settings.0.get(&id));
         let is_outdated = again.topology_digest != intent.topology_digest
-            && has_started_otherwise(&plan, done, now);
+            && (has_other_old_values || has_started_otherwise(&plan, done, now));
         (!is_outdated).then_some(Self { plan, cluster, done })
     }
 

@@ -9,9 +9,11 @@ use crate::world::{World, host_number};
 impl Judge {
     pub(super) fn check_reboot_is_recorded(&mut self, job: &Job, world: &World) {
         let id = job.live.as_ref().unwrap().id.to_string();
-        let record = world.newest().and_then(|replica| replica.keys.get(LAST_APPLY_KEY));
-        let record: Value =
-            record.map(|text| serde_json::from_str(text).unwrap()).unwrap_or_default();
+        // Without a leader, the fault that ended it may have taken the record with it.
+        if world.leading().is_none() {
+            return;
+        }
+        let record: Value = world.last_apply().unwrap_or_default();
         self.require(
             record["intent"]["reboots"][id]["requested"].is_object(),
             Law::UnknownIsNotGood,
