@@ -274,7 +274,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Chore::GatherEvidence(questions) => self.gather_for_start(questions).await,
             Chore::Prepare(preparation) => self.prepare(&preparation).await?,
             Chore::EndUnseenDowngrade(step, version) => {
-                self.end_unseen_downgrade(&step.action, version).await
+                self.end_unseen_downgrade(&step.action, version).await;
             }
             Chore::Install(step, member, version) => self.install(step, &member, version).await?,
             Chore::Refuse(refusal) => return Err(refusal),
@@ -284,6 +284,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Chore::CheckHost(step, member) => self.check_before_reboot(step, &member).await?,
         }
         Ok(Readiness::ObserveAgain)
+    }
+
+    fn has_last_chore(&self) -> bool {
+        chores::next(&self.progress, &self.chores, None).is_some()
     }
 
     async fn do_last_chores(&mut self) -> Result<(), Finding> {

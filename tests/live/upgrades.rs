@@ -241,7 +241,7 @@ fn a_cluster_that_is_lost_during_its_downgrade_is_recovered_with_3_5() {
             .unwrap()
             .success()
     );
-    sandbox.desk.run(&format!("recover -f {FILE} -o recovery.json"), 0);
+    sandbox.desk.run(&format!("recover -f {FILE} --lost infra1 --lost infra2 -o recovery.json"), 0);
     sandbox.desk.run("apply recovery.json --yes", 0);
     assert_eq!(sandbox.etcdctl("3", 2, "get key"), "key\nvalue\n");
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::apply::Event;
 use crate::apply::operator::Operator;
-use crate::apply::session::{Session, chores};
+use crate::apply::session::Session;
 use crate::backend::keys::out_of_service;
 use crate::backend::{Backend, Etcd as _, Hosts as _, JournalLine};
 use crate::base::finding::{Finding, Severity, code};
@@ -46,8 +46,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// However a run ends, it leaves no member out of service that could serve, and names what is left to do.
     pub(super) async fn end_hooks(&mut self, failure: Option<&mut Finding>) -> Result<(), Finding> {
         let has_after_start = self.plan.hooks().program(Hook::AfterStart).is_some();
-        let has_last_chore =
-            failure.is_none() && chores::next(&self.progress, &self.chores, None).is_some();
+        let has_last_chore = failure.is_none() && self.has_last_chore();
         if !has_after_start && self.chores.installs.records.0.is_empty() && !has_last_chore {
             return Ok(());
         }
