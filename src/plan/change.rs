@@ -48,6 +48,7 @@ pub(super) fn propose(
     }
     let mut steps = steps?;
     if let Some(first) = first {
+        downgrade::check_moves(draft, first, restarts.untried)?;
         downgrade::insert(&mut steps, draft, first, restarts.untried);
     }
     let changes_nothing = steps.is_empty();

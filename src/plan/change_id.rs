@@ -52,7 +52,7 @@ impl Document {
         for step in &self.steps {
             for ChangedSetting { key, from, .. } in self.changed_settings(step) {
                 if let Some(id) = step.member_id
-                    && from.as_ref().is_some_and(|from| !from.is_empty() && from != WITHHELD)
+                    && from.as_ref().is_some_and(|from| from != WITHHELD)
                 {
                     old.0.entry(id).or_default().insert(key, from);
                 }

@@ -79,6 +79,9 @@ pub(super) fn propose(
         },
     };
     proposal.warnings.extend(backup::check(&roster, remains, serving)?);
+    if let Some(refusal) = warnings::older_version(topology, remains) {
+        return Err(refusal.into());
+    }
     proposal.warnings.extend(who_was_a_member(&roster));
     proposal.warnings.extend(warnings::other_version(topology, remains));
     draft.silence = remains.silence.clone();

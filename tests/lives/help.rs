@@ -180,6 +180,9 @@ impl Life {
         for (output, command) in [(&output, &command), (&status, &Command::Apply(Flags::default()))]
         {
             let helps = output.findings.iter().flat_map(|finding| &finding.help);
+            let helps = helps.filter(|help| {
+                !(output.has_acted && help.as_str().contains("before the first step"))
+            });
             all.extend(helps.flat_map(|help| self.read(help.as_str(), command)));
         }
         all.push(at(goal, Command::Apply(Flags::default())));

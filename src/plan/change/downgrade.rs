@@ -6,10 +6,12 @@
 
 use petgraph::algo::has_path_connecting;
 
+use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::installs::Installs;
+use crate::plan::diff::ChangeKind;
 use crate::plan::order::dependencies::{Neighbours, splice};
 use crate::plan::order::graph::Graph;
 use crate::plan::order::recipe::Sequence;
@@ -61,6 +63,20 @@ pub(super) fn reinstall_first(graph: &mut Graph<'_>, untried: &Installs) {
             }
         }
     }
+}
+
+/// A move has no restart that could put the newer etcd back, and a move that fails starts the member on its old host. A
+/// plan that removes a member is never held up.
+pub(super) fn check_moves(plan: &Plan, first: Op<'_>, untried: &Installs) -> Result<(), Finding> {
+    if first != Op::CancelDowngrade || plan.changes.iter().any(|change| change.kind.removes()) {
+        return Ok(());
+    }
+    let moves = plan.changes.iter().filter(|change| change.kind == ChangeKind::Move);
+    let mut members = moves.filter_map(|change| plan.base.member(change.member_id?));
+    let Some(member) = members.find(|member| untried.of(member).is_some()) else { return Ok(()) };
+    let why =
+        format!("{member} moves, and the hook `install` may have left the older etcd on its host");
+    Err(Disturbance::Downgrade.finding().detail(why))
 }
 
 /// Puts that step before all others but the backup, which is to be of the cluster as it was. Once a downgrade is called

@@ -148,6 +148,19 @@ pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
     roster.members.iter().filter_map(finding).collect()
 }
 
+/// The checks of the hosts would have the file's version installed, which cannot start on newer data.
+pub(super) fn older_version(topology: &Topology, remains: &Remains) -> Option<Finding> {
+    let on_disks = remains.databases.values().filter_map(|database| database.cluster_version).min();
+    let written = on_disks.filter(|_| remains.backup.is_none() && !remains.is_downgrading())?;
+    let wanted = topology.cluster.version.filter(|wanted| wanted.is_minor_before(written))?;
+    let Version { major, minor, .. } = written;
+    let message =
+        format!("etcd {wanted} cannot start on the data, which is that of etcd {major}.{minor}");
+    let help =
+        format!("until the cluster is back, set `cluster.version` to a release of {major}.{minor}");
+    Some(Finding::refusal("E0209", message).help(help))
+}
+
 /// A start runs the etcd that is installed, and the checks of an upgrade need a quorum.
 pub(super) fn other_version(topology: &Topology, remains: &Remains) -> Option<Finding> {
     let on_disks = remains.databases.values().filter_map(|database| database.cluster_version).max();
@@ -160,6 +173,6 @@ pub(super) fn other_version(topology: &Topology, remains: &Remains) -> Option<Fi
     let Version { major, minor, .. } = written;
     Finding::warning("W0497", format!("the data is that of etcd {major}.{minor}, but the file says {wanted}"))
 .detail(format!("if all members start with {wanted}, the cluster is upgraded without the checks of an upgrade"))
-.help(format!("to upgrade later, install etcd {major}.{minor} and write its version into the file"))
+.help(format!("to upgrade later: before the first step, install etcd {major}.{minor} and write its version into the file"))
 .into()
 }
