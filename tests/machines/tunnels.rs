@@ -63,6 +63,7 @@ pub(crate) fn faults(layout: &Layout) {
     etcdplan(&format!("adopt --endpoints https://{}:2379", address(1)), 1)
         .mentions(&["--from-host"]);
     a_host_has_no_member_or_two();
+    hosts_have_aliases_for_their_keys();
     forwarding_is_forbidden();
     host_keys_are_not_checked();
     the_jump_host_asks();
@@ -144,6 +145,29 @@ fn a_host_has_no_member_or_two() {
     from(&format!("ops@cp1 --endpoints {url}"), 0).mentions(&["events"]);
     status(0);
     run(1, "systemctl stop events");
+}
+
+/// Each key is known only by its alias, and h3 has left the file.
+fn hosts_have_aliases_for_their_keys() {
+    let known = fs::read_to_string(folder().join("ssh/known_hosts")).unwrap();
+    let (mut renamed, mut aliases) = (known, String::new());
+    for host in 1..=3 {
+        renamed = renamed.replace(&address(host), &format!("key{host}"));
+        aliases.extend([format!("Host cp{host}\nHostKeyAlias key{host}\n")]);
+    }
+    fs::write(desk().join("known"), renamed).unwrap();
+    configure(&format!("{aliases}Host *\nUserKnownHostsFile {}", desk().join("known").display()));
+    let whole = operator::topology();
+    operator::edit(|file| {
+        file["members"].as_sequence_mut().unwrap().pop();
+        file["policy"]["allowEvenVoters"] = true.into();
+    });
+    let plan = operator::plan("--check-hosts", 0);
+    assert!(
+        !plan.all.contains("W0510") && !plan.all.contains("W0570") && !plan.all.contains("W0512")
+    );
+    operator::edit(|file| *file = whole);
+    configure("");
 }
 
 fn allow_forwarding(hosts: &[usize], answer: &str) {

@@ -1,9 +1,11 @@
 //! etcd knows a host by its address, and the user's ssh configuration often only by an alias.
 
+use std::{env, fs};
+
 use futures_util::future::join_all;
 
 use crate::base::finding::Finding;
-use crate::machines::ssh::login::{Destination, Login};
+use crate::machines::ssh::login::{Destination, HostConfig, Login};
 
 impl Login {
     /// How to reach a host. If the configuration has no jump host for it, it is reached like the sibling.
@@ -14,8 +16,23 @@ impl Login {
             return Ok(own);
         };
         // The sibling's own master would lead to the sibling.
-        let elsewhere =
-            [format!("-oHostName={}", host.replace('%', "%%")), "-oControlPath=none".to_owned()];
+        let mut elsewhere = vec![
+            format!("-oHostName={}", host.replace('%', "%%")),
+            "-oControlPath=none".to_owned(),
+        ];
+        let model = self.configured(sibling, sibling, &[]).await?.config;
+        // The sibling's key would not fit, and only the host's own alias knows the name of its key.
+        if model.host_key_alias().is_some() && !model.is_at(host) {
+            if let Some(alias) = self.alias_at(host, sibling, &model).await {
+                return self.configured(host, &alias, &[]).await;
+            }
+            let own = if model.port() == 22 {
+                host.to_owned()
+            } else {
+                format!("[{host}]:{}", model.port())
+            };
+            elsewhere.push(format!("-oHostKeyAlias={own}"));
+        }
         let like_sibling = self.configured(host, sibling, &elsewhere).await?;
         Ok(if like_sibling.config.jumps_to_any_host() { like_sibling } else { own })
     }
@@ -52,12 +69,37 @@ impl Login {
                 return Some(renamed);
             }
         }
-        let guesses = renumbered(sibling).into_iter().map(async |guess| {
-            let config = config_of(&guess).await?;
+        self.alias_at(address, sibling, &model).await
+    }
+
+    /// An alias that leads to this address by the same way as the sibling, whose configuration is `model`.
+    async fn alias_at(&self, address: &str, sibling: &str, model: &HostConfig) -> Option<String> {
+        let usual = env::home_dir().map(|home| home.join(".ssh/config"));
+        let file =
+            self.config_file.clone().or(usual).and_then(|file| fs::read_to_string(file).ok());
+        let named = named_in(&file.unwrap_or_default(), address);
+        let guesses = named.into_iter().chain(renumbered(sibling)).map(async |guess| {
+            let config = self.configured(&guess, &guess, &[]).await.ok()?.config;
             (config.is_at(address) && config.jump_host() == model.jump_host()).then_some(guess)
         });
         join_all(guesses).await.into_iter().flatten().next()
     }
+}
+
+/// The first name in each `Host` block of a configuration file that has this `HostName`.
+fn named_in(config: &str, address: &str) -> Vec<String> {
+    let (mut names, mut block) = (Vec::new(), None);
+    for line in config.lines() {
+        let mut words = line.split([' ', '\t', '=']).filter(|word| !word.is_empty());
+        match (words.next().map(str::to_lowercase).as_deref(), words.next()) {
+            (Some("host"), name) => block = name.filter(|name| !name.contains(['*', '?', '!'])),
+            (Some("hostname"), Some(name)) if name == address => {
+                names.extend(block.map(str::to_owned));
+            }
+            _ => {}
+        }
+    }
+    names
 }
 
 /// An alias with every digit in place of its last one.

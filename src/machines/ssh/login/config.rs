@@ -76,10 +76,15 @@ impl HostConfig {
         self.get("proxyjump").or_else(|| self.get("proxycommand")?.split(' ').next())
     }
 
-    /// Whether its proxy would lead to another host too, and the key of that host would be checked under its own name.
+    /// Whether its proxy would lead to another host too.
     pub(super) fn jumps_to_any_host(&self) -> bool {
         let follows_name = self.get("proxycommand").is_some_and(|command| command.contains("%h"));
-        (self.get("proxyjump").is_some() || follows_name) && self.get("hostkeyalias").is_none()
+        self.get("proxyjump").is_some() || follows_name
+    }
+
+    /// The name under which the host's key is known, if that is not its address.
+    pub(super) fn host_key_alias(&self) -> Option<&str> {
+        self.get("hostkeyalias")
     }
 
     /// Whether ssh connects to this name or address.
