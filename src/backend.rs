@@ -325,8 +325,12 @@ pub trait Hosts {
     /// Compares the process that a job has started with the file's settings. *Not yet*: there is no process.
     fn check_started(&self, start: &Job) -> impl Future<Output = Result<(), Finding>>;
 
-    /// What the etcd that a job has started says about its trouble. Empty if the driver cannot read its log.
-    fn logged_reasons(&self, start: &Job) -> impl Future<Output = Vec<Text>>;
+    /// The host of the member that a job has started, as it is now. `None`: the driver cannot see it.
+    fn report(
+        &self,
+        start: &Job,
+        live: &Observation,
+    ) -> impl Future<Output = Option<hosts::HostReport>>;
 
     /// Runs a hook of the plan, for this long at most.
     fn run_hook(

@@ -8,6 +8,7 @@ mod disk;
 mod elections;
 mod links;
 mod load;
+pub(crate) mod outage;
 mod process;
 mod retention;
 mod settings;

@@ -43,11 +43,11 @@ use std::time::Duration;
 
 use etcd_client::proto::PbMember;
 use etcd_client::{Client, Error};
-use futures_util::future::join_all;
-use tokio::time::{Instant, timeout};
+use futures_util::future::select_ok;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Status;
 
-use connect::Connector;
+use connect::{Connector, Encoding};
 use connection_settings::is_https;
 use login::Login;
 use metrics::Metrics;
@@ -234,11 +234,32 @@ impl Cluster {
         }
     }
 
+    /// Takes the first token that this endpoint or, a little later, any other one gets.
     async fn log_in(&self, login: &Login, since: Instant, endpoint: &Url) -> Result<(), Error> {
-        let endpoints = [endpoint.clone()].into_iter().chain(self.endpoints());
-        let members = join_all(endpoints.map(async |url| self.client(&url).await)).await;
-        let members = members.into_iter().flatten().map(|(client, _)| client).collect();
-        login.renew(since, members).await.map_err(Error::GRpcStatus)
+        let others = self.endpoints().into_iter().filter(|url| url != endpoint);
+        let attempts = [endpoint.clone()].into_iter().chain(others).map(|url| {
+            Box::pin(async move {
+                sleep(if url == *endpoint { Duration::ZERO } else { login::HEAD_START }).await;
+                let Ok((member, Some(other))) = self.client(&url).await else { return Err(()) };
+                let result = other.renew(since, member, self.login_timeout(&url)).await;
+                if result.is_ok() && other.is_logged_out() {
+                    return Err(());
+                }
+                login.borrow_from(&other);
+                Ok(result)
+            })
+        });
+        select_ok(attempts).await.map_or(Ok(()), |(result, _)| result.map_err(Error::GRpcStatus))
+    }
+
+    /// A member without a leader never answers a login. One with a leader is only slow.
+    async fn login_timeout(&self, endpoint: &Url) {
+        let began = Instant::now();
+        sleep(timeouts::LOGIN / 2).await;
+        let page = timeout(timeouts::LOGIN / 2, self.read_metrics(endpoint, Encoding::Gzip)).await;
+        let status = page.ok().flatten().and_then(|page| page.status());
+        let has_leader = status.is_some_and(|status| status.errors.is_empty());
+        sleep_until(began + if has_leader { timeouts::SLOW_LOGIN } else { timeouts::LOGIN }).await;
     }
 
     /// Whether a user is configured but is not logged in at this endpoint.

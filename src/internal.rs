@@ -3,6 +3,7 @@
 pub use crate::apply::environment::{Environment, run_plan};
 pub use crate::apply::run::{Observed, Run};
 pub use crate::diagnosis::diagnose;
+pub use crate::diagnosis::outage::{HostEvidence, host_problems};
 pub use crate::evidence::comparison::Comparison;
 pub use crate::evidence::databases::{Databases, LeastFree};
 pub use crate::evidence::examination::Examination;
@@ -51,7 +52,7 @@ pub use crate::evidence::databases::Database;
 pub use crate::evidence::disks::DiskInspections;
 pub use crate::evidence::features::Features;
 pub use crate::evidence::given_settings::GivenSettings;
-pub use crate::evidence::hosts::Hosts as HostFacts;
+pub use crate::evidence::hosts::{HostReport, Hosts as HostFacts};
 pub use crate::evidence::reboots::BootId;
 pub use crate::evidence::remains::BackupFacts;
 pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};

@@ -78,8 +78,8 @@
 //! | `etcd/` | the live cluster, through etcd's API |
 //! | `storage/` | etcd's files: the WAL, the database and backups |
 //! | `sim/` | a cluster in memory, for tests and the model check |
+//! | `diagnosis/` | the verdicts of `doctor`, and why a member is down |
 //! | `plan/` | how a plan is made, and how far it has come |
-//! | `diagnosis/` | the verdicts of `doctor` |
 //! | `safety/` | every rule about one step |
 //! | `evidence/` | what was seen besides the member list |
 //! | `topology/` | the topology file |
@@ -124,6 +124,8 @@
 //! | | Which survivor does it pick? | `plan/recovery/survivor.rs` |
 //! | | What does `--restart` do without a quorum? | `plan/recovery/stopped_members.rs` |
 //! | hosts | Will etcd run on this host? | `plan/obstacles.rs` |
+//! | | Why is a member down, and what is the remedy? | `diagnosis/outage/fault.rs`, `diagnosis/outage/incident.rs` |
+//! | | Who are the members if none answers? | `evidence/hosts/stored_members.rs` |
 //! | | How does a new host inherit settings? | `plan/host_settings/inheritance.rs` |
 //! | | What does a member listen on? | `plan/host_settings/listeners.rs`, `plan/host_names.rs` |
 //! | | How does it log in, and become root? | `machines/ssh/login.rs` |

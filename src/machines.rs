@@ -18,7 +18,6 @@
 
 mod check;
 pub(crate) mod disks;
-mod etcd_log;
 mod exec;
 mod force_new_cluster;
 mod hooks;
@@ -45,7 +44,7 @@ use crate::cluster::observation::Observation;
 use crate::cluster::survey::HostStates;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::Hosts;
+use crate::evidence::hosts::{HostReport, Hosts};
 use crate::evidence::recording::Recording;
 use crate::evidence::secret::Secrets;
 use crate::plan::document::Document;
@@ -61,7 +60,7 @@ use ssh::{OnProgress, SshDriver};
 
 pub use script::Script;
 pub use ssh::CopyProgress;
-pub(crate) use ssh::{Discovered, Gateway};
+pub(crate) use ssh::{Gateway, Reached, Route, needs_credentials};
 
 // The paths of earlier releases.
 pub use crate::compat::job::Job;
@@ -230,15 +229,31 @@ impl Machines {
         }
     }
 
-    /// What the etcd that a job has started says about its trouble. Empty if the driver cannot read its log.
-    pub(crate) async fn logged_reasons(&self, start: &HostJob) -> Vec<Text> {
-        let log = match &self.driver {
-            HostDriver::Ssh(ssh) => Box::pin(ssh.log(&self.revealed(start))).await.ok(),
-            HostDriver::Process(process) => process.log(start).await,
-            HostDriver::Manual(_) | HostDriver::Exec(_) => None,
+    /// The hosts of all live members and all entries as they are now. Empty if the driver cannot see them.
+    pub(crate) async fn examine(&self, live: &Observation) -> Vec<HostReport> {
+        let reports = match &self.driver {
+            HostDriver::Ssh(ssh) => Box::pin(ssh.examine(live)).await,
+            HostDriver::Process(process) => process.examine(live),
+            HostDriver::Manual(_) | HostDriver::Exec(_) => Vec::new(),
         };
-        let reasons = etcd_log::reasons(&log.unwrap_or_default());
-        reasons.into_iter().map(|reason| self.secrets.hide(&reason.into())).collect()
+        reports.into_iter().map(|report| self.without_secrets(report)).collect()
+    }
+
+    /// The same for the member that a job has started.
+    pub(crate) async fn report(&self, start: &HostJob, live: &Observation) -> Option<HostReport> {
+        let report = match &self.driver {
+            HostDriver::Ssh(ssh) => Box::pin(ssh.report(&self.revealed(start), live)).await.ok()?,
+            HostDriver::Process(process) => process.report(start),
+            HostDriver::Manual(_) | HostDriver::Exec(_) => return None,
+        };
+        Some(self.without_secrets(report))
+    }
+
+    fn without_secrets(&self, mut report: HostReport) -> HostReport {
+        for message in report.last_start.iter_mut().flat_map(|last| &mut last.log.messages) {
+            *message = self.secrets.hide(message);
+        }
+        report
     }
 
     /// Renames the data of a removed member, if that is where this job starts a member that joins. `live` is what the

@@ -41,7 +41,7 @@ mod view;
 use std::fmt::Display;
 
 use crate::base::finding::{Finding, Severity};
-use crate::base::text::Text;
+use crate::base::text::{Text, shortened};
 use crate::cluster::quorum::Standing;
 
 pub(crate) use aligned::bare;
@@ -277,14 +277,6 @@ fn evidence(finding: &Finding) -> impl Iterator<Item = Text> {
         format!("at {}", code(place)).into()
     });
     places.chain(finding.details.iter().cloned())
-}
-
-/// The text, cut after about `bytes` if it is longer.
-fn shortened(text: &str, bytes: usize) -> String {
-    match (bytes..text.len()).find_map(|end| text.get(..end)) {
-        Some(start) => format!("{start}…"),
-        None => text.to_owned(),
-    }
 }
 
 /// `1 step`, `2 steps`

@@ -7,6 +7,7 @@ mod archive_formats;
 mod backup;
 mod backup_contents;
 mod bbolt;
+mod excerpt;
 mod force_new_cluster;
 mod keyspace;
 mod member_list;
@@ -39,6 +40,7 @@ use wal::Wal;
 pub use backup::read_backup;
 pub(crate) use backup::{disable_authentication, ends_with_digest, members_in_database};
 pub(crate) use backup_contents::{Contents, contents};
+pub(crate) use excerpt::DatabaseExcerpt;
 pub(crate) use keyspace::{count_keys, read_keyspace};
 pub(crate) use salvage::{Replay, cause_of_failure};
 pub(crate) use scratch::{PrivateFolder, unlinked_file};
@@ -51,6 +53,11 @@ pub(crate) fn inspection(
     wal_dir: Option<&Path>,
 ) -> Result<Option<Inspection>, Finding> {
     Ok(Directories::find(data_dir, wal_dir)?.map(|(_, found)| found))
+}
+
+/// Whether a process has locked the database of a data directory.
+pub(crate) fn is_in_use(data_dir: &Path) -> bool {
+    is_locked(&data_dir.join("member/snap/db")).unwrap_or(false)
 }
 
 /// Adds the owner and the first request of the WAL to a data directory, from the first bytes of that WAL.

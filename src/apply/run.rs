@@ -48,7 +48,7 @@ pub struct Observed {
     pub seen: Recording,
     /// The index of the first compaction or defragmentation that is not done, which the model cannot show.
     pub unfinished_upkeep: Option<usize>,
-    /// Why the member that was last started will never join, if the observation shows that.
+    /// Why the member that was last started will never serve, if the observation shows that.
     pub failed_start: Option<Finding>,
 }
 
@@ -135,7 +135,10 @@ impl<'p> Run<'p> {
         }
         self.turn.waited = (self.turn.waited + elapsed).min(self.options.step_timeout);
         self.pass(elapsed);
-        let decision = self.decide(observed);
+        // Nothing that the run waits for will come, even if no member answers.
+        let decision = self
+            .decide(observed)
+            .map_err(|awaited| observed.failed_start.clone().map_or(awaited, Vec::from));
         match (decision, self.request_to_stop(look.interrupts)) {
             (Ok(Decision::AllDone), _) => {
                 self.try_again().map_or_else(|| Next::End(self.result(look)), Next::Act)

@@ -6,7 +6,7 @@ mod chores;
 mod conversions;
 pub(super) mod deadline;
 mod evidence;
-mod foreign_cluster;
+mod failed_start;
 mod hooks;
 mod hosts;
 mod install;
@@ -37,7 +37,6 @@ use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{Channel, Op};
 use crate::plan::assumed_health;
 use crate::plan::document::Document;
-use crate::plan::job::Job;
 use crate::plan::preparation::Prepared;
 use crate::plan::progress::Progress;
 use crate::plan::purpose::Purpose;
@@ -45,6 +44,7 @@ use crate::plan::purpose::Purpose;
 use aftermath::Aftermath;
 use chores::{Chore, ChoreState};
 use deadline::{Deadline, RunLimits};
+use failed_start::LastStarted;
 use lock::RunLock;
 use record::{Record, RecordState};
 
@@ -143,18 +143,21 @@ struct History {
     /// What disturbed each cluster when this run first saw it with a leader.
     first_disturbances: BTreeMap<ClusterId, BTreeSet<Disturbance>>,
     /// The last start that the driver has performed.
-    last_start: Option<Job>,
+    last_start: Option<LastStarted>,
 }
 
 impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
     async fn observe(&mut self) -> Observed {
         self.wake_started_member().await;
+        // Before the observation, which must be fresh.
+        let exit = Box::pin(self.detect_exit()).await;
         let mut since = self.now();
         let cluster = Box::pin(self.see_past_reboots()).await;
         if cluster.is_ok() {
             self.refresh_evidence().await;
         }
-        let (seen, failed_start) = (self.recording(), self.detect_foreign_cluster().await);
+        self.note_state_of_start(cluster.is_ok());
+        let (seen, failed_start) = (self.recording(), self.detect_foreign_cluster().await.or(exit));
         let is_continued = self.record.status == Record::Inherited;
         let unfinished_upkeep =
             self.progress.unfinished_upkeep(&seen.evidence.databases, is_continued);
@@ -179,6 +182,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
         self.chores.evidence.forget_start();
+        self.stop_watching_start();
         self.begin_start(action);
         self.record_intent().await?;
         // Taking the lock has proved that no other apply is running. The lock cannot be kept while its cluster is
@@ -248,7 +252,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let mut failure = end.as_mut().err().and_then(|findings| findings.first_mut());
         if let Some(failure) = &mut failure {
             Box::pin(self.add_state_of_host(failure)).await;
-            Box::pin(self.add_logged_reasons(failure)).await;
+            Box::pin(self.add_cause_on_host(failure)).await;
         }
         if let Err(failed) = Box::pin(self.end_hooks(failure)).await {
             end = Err(end.err().into_iter().flatten().chain([failed]).collect());

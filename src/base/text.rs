@@ -79,6 +79,14 @@ pub fn without_userinfo(url: &str) -> Cow<'_, str> {
     }
 }
 
+/// The text, cut after about `bytes` if it is longer.
+pub(crate) fn shortened(text: &str, bytes: usize) -> String {
+    match (bytes..text.len()).find_map(|end| text.get(..end)) {
+        Some(start) => format!("{start}…"),
+        None => text.to_owned(),
+    }
+}
+
 /// The digest of some bytes, as `sha256sum` prints it.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
     let digits: Vec<_> = Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect();

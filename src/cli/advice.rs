@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use crate::backend::journal::{Invocation, LineKind};
 use crate::base::finding::{Finding, code};
-use crate::cli::args::{command_line, connection_flags, only_file};
+use crate::cli::args::{command_line, connection_flags, from_host_flags, only_file};
 use crate::cli::{file, journals};
 use crate::cluster::observation::LastApply;
 use crate::plan::document::Document;
@@ -28,6 +28,14 @@ pub(super) fn complete(findings: &mut [Finding]) {
         && Path::new(&file).is_file()
     {
         commands::complete(findings, &file, &connection_flags());
+    } else if let Some(flags) = from_host_flags().filter(|flags| is_shown_as_it_is(flags)) {
+        // `adopt` overwrites no file.
+        let names = (1..1000).map(|number| format!("cluster-{number}.yaml"));
+        commands::complete_without_file(
+            findings,
+            names.filter(|name| !Path::new(name).exists()),
+            &flags,
+        );
     }
 }
 

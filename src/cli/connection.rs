@@ -10,13 +10,12 @@ use std::sync::Arc;
 
 use clap::{Args, ValueHint};
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::url::{Url, Urls};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::etcd::{Cluster, Password, Settings};
-use crate::machines::{Discovered, Gateway};
-use crate::report::adopt::Route;
+use crate::machines::{Gateway, Reached, Route, needs_credentials};
 use crate::topology::{Connect, SshAccess};
 
 pub(super) use ssh_flags::SshFlags;
@@ -69,28 +68,43 @@ impl Connection {
         .await
     }
 
-    /// [`cluster`](Self::cluster), for a command that takes `--from-host`. The route has what that flag has found.
+    /// [`cluster`](Self::cluster), for a command that takes `--from-host`. A command that `reads_hosts` can go on without a
+    /// client.
     pub(super) async fn reach(
         &self,
         wanted: Option<&Wanted>,
         ssh: &SshFlags,
+        reads_hosts: bool,
         console: Console,
-    ) -> Result<(Cluster, Route), Finding> {
+    ) -> Result<Reached, Finding> {
         let Some(host) = ssh.host() else {
-            return Ok((self.cluster(wanted, console).await?, Route::default()));
+            let cluster = match self.cluster(wanted, console).await {
+                Err(why) if ![code::NO_TUNNEL, code::NO_CERTIFICATE].contains(&&*why.code) => {
+                    return Err(why);
+                }
+                cluster => cluster,
+            };
+            return Ok((cluster, Route::default()));
         };
         let settings = self.merged(None, Self::etcdctl().only_user())?;
-        let found =
-            Box::pin(Gateway::discover(host, ssh.settings(), settings, Arc::new(console))).await;
-        let Discovered { cluster, access, aliases } =
-            found.map_err(|why| Finding { severity: Severity::Error, ..why })?;
-        if let Some(file) = cluster.settings().cert_file.as_ref().filter(|_| access.credentials) {
+        let finding =
+            Gateway::discover(host, ssh.settings(), settings, reads_hosts, Arc::new(console));
+        let as_error = |why| Finding { severity: Severity::Error, ..why };
+        let (cluster, route) = Box::pin(finding).await.map_err(as_error)?;
+        let file = cluster.as_ref().ok().and_then(|cluster| cluster.settings().cert_file.as_ref());
+        if let Some(file) = file.filter(|_| route.access.credentials) {
             console.note(format!(
                 "Using the certificate `{}`. Its key is kept only in memory.",
                 file.display()
             ));
         }
-        Ok((cluster, Route { access, aliases }))
+        Ok((cluster.map_err(as_error), route))
+    }
+
+    /// Whether the file has the key read from a host, and no flag overrides that.
+    pub(super) fn reads_key(&self, wanted: &Wanted) -> bool {
+        wanted.access.credentials
+            && self.settings(Some(wanted)).is_ok_and(|it| needs_credentials(&it))
     }
 
     /// The connection settings. Each comes from the first source that sets it.

@@ -1,7 +1,8 @@
-//! `etcdplan doctor`: why a cluster is slow, and what fills it.
+//! `etcdplan doctor`: why a member is down, why a cluster is slow, and what fills it.
 
 use std::path::Path;
 
+use futures_util::future::{OptionFuture, join};
 use tokio::fs::File;
 use tokio::time::Instant;
 
@@ -11,8 +12,11 @@ use crate::base::json;
 use crate::base::text::Text;
 use crate::cli::args::{Doctor, DoctorFormat};
 use crate::cli::console::Console;
+use crate::cli::file::Wanted;
+use crate::cli::hosts::{self, HostSource};
 use crate::cli::progress::{BAR, bar};
-use crate::cli::{Exit, advice, block_on, file};
+use crate::cli::{Exit, advice, block_on};
+use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
 use crate::diagnosis::unserved_connections;
 use crate::etcd::{Cluster, backup_source, with_needed_role};
@@ -44,27 +48,81 @@ pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>>
         DoctorFormat::Json => console.print_json(&json::write(&checkup))?,
         DoctorFormat::Html => console.print(&checkup.html())?,
     };
+    if let Some(why) = checkup.unanswered {
+        // For people, the causes have taken the place of these findings.
+        return if args.format == DoctorFormat::Json { Err(why) } else { Ok(Exit::after(&why)) };
+    }
     Ok(if checkup.findings.is_empty() { Exit::Done } else { Exit::Refused })
 }
 
 async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Finding>> {
-    let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
-    let (cluster, _) = args.cluster.connection.reach(wanted.as_ref(), &args.ssh, console).await?;
-    let topology = wanted.as_ref().map(|wanted| &wanted.topology);
+    let (login, connection) = (&args.login, &args.cluster.connection);
+    let wanted = args.cluster.file.as_deref().map(|path| hosts::topology_with_login(path, login));
+    let wanted = wanted.transpose()?;
+    let wanted = wanted.as_ref();
+    // Where sudo is used anyway, the hosts are read without the flag.
+    let reads_hosts = login.hosts
+        || login.ssh.host().is_some()
+        || wanted.is_some_and(|it| connection.reads_key(it));
+    let (cluster, route) = &connection.reach(wanted, &login.ssh, reads_hosts, console).await?;
+    let endpoints = &cluster.as_ref().map(|it| it.settings().endpoints.clone()).unwrap_or_default();
+    let source = HostSource { login, wanted, route, endpoints, skips_unlisted: false, console };
+    let source = reads_hosts.then_some(source);
+    let name = wanted.map(|wanted| wanted.topology.cluster.name.as_str()).or(login.ssh.host());
+    let measuring = async {
+        measure(args, cluster.as_ref().map_err(Clone::clone)?, wanted, source, console).await
+    };
+    match (Box::pin(measuring).await, source) {
+        (Err(why), Some(source)) if why.iter().all(hosts::may_be_outage) => {
+            console.redraw("Reading the hosts");
+            let (evidence, verdict) = source.examine(None).await?;
+            let is_seen = evidence.reports.iter().any(|report| report.last_start.is_some());
+            if !is_seen || !verdict.has_a_cause {
+                return Err(why);
+            }
+            Ok(Checkup::of_hosts(name.unwrap_or("etcd"), why, evidence, verdict))
+        }
+        (checkup, _) => checkup,
+    }
+}
+
+async fn measure(
+    args: &Doctor,
+    cluster: &Cluster,
+    wanted: Option<&Wanted>,
+    source: Option<HostSource<'_>>,
+    console: Console,
+) -> Result<Checkup, Vec<Finding>> {
+    let topology = wanted.map(|wanted| &wanted.topology);
     let named = topology.map(|topology| &topology.cluster);
-    let before = observe(&cluster).await?;
+    let before = observe(cluster).await?;
     named.map(|named| named.check_id(&before)).transpose()?;
     console.redraw(&format!("Watching the members for {} s", args.window));
-    let mut seen = cluster.examine(&before, topology, args.window).await;
+    let read_hosts = async |live| OptionFuture::from(source.map(|it| it.examine(Some(live)))).await;
+    // The probes would disturb the measurements, which matter less in an outage than a quick answer.
+    let is_well = before.members.iter().all(|member| member.health == Health::Healthy);
+    let meanwhile = OptionFuture::from((!is_well).then(|| Box::pin(read_hosts(&before))));
+    let (mut seen, on_hosts) =
+        join(cluster.examine(&before, topology, args.window), meanwhile).await;
 
     // A member may have failed in the window.
     let began = Instant::now();
-    let live = observe(&cluster).await.map_err(|findings| {
+    let live = observe(cluster).await.map_err(|findings| {
         let earlier = "the cluster still answered when the window began";
         findings.into_iter().map(|finding| finding.detail(earlier)).collect::<Vec<_>>()
     })?;
-    let mut status = assess(&cluster, &live, began.elapsed(), topology, false).await;
-    status.add_problems_before_window(&before);
+    let mut status = assess(cluster, &live, began.elapsed(), topology, false).await;
+    let serving = |live: &Observation| -> Vec<_> {
+        live.members.iter().map(|it| (it.id, it.health == Health::Healthy)).collect()
+    };
+    let on_hosts = match on_hosts.filter(|_| serving(&before) == serving(&live)) {
+        Some(found) => found.transpose()?,
+        None => Box::pin(read_hosts(&live)).await.transpose()?,
+    };
+    let is_outage = on_hosts.as_ref().is_some_and(|(_, verdict)| !verdict.explained.is_empty());
+    if !is_outage {
+        status.add_problems_before_window(&before);
+    }
     // The member whose clock is furthest ahead is the first to reject a certificate.
     let ahead = seen.clocks().map(|(_, seconds)| seconds).max();
     if let Some((own, ahead)) = seconds(&live.observed_at).zip(ahead) {
@@ -73,8 +131,10 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     // The snapshot comes after the window, because it loads a disk and the network.
     let keys = if args.no_keys {
         Err("`--no-keys` is set".into())
+    } else if is_outage && args.format == DoctorFormat::Text && !args.verbose {
+        Err("a member is down, and a snapshot would load the others".into())
     } else {
-        read_keys(&cluster, &live, console).await
+        read_keys(cluster, &live, console).await
     };
     match keys {
         Ok(keys) => seen.set_keyspace(keys),
@@ -87,7 +147,16 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
         }
     }
     name_unchecked(&status, &mut seen);
-    Ok(Checkup::of_cluster(named.map(|named| named.name.as_str()), &status, seen))
+    let name = named.map(|named| named.name.as_str());
+    let Some((evidence, mut verdict)) = on_hosts else {
+        return Ok(Checkup::of_cluster(name, &status, seen, &[]));
+    };
+    // A script that has never asked for the hosts keeps its exit code while all members serve.
+    for risk in verdict.risks.iter_mut().filter(|_| !args.login.hosts) {
+        risk.severity = Severity::Warning;
+    }
+    status.explain(&verdict, Severity::Error);
+    Ok(Checkup::of_cluster(name, &status, seen, &verdict.explained).with_hosts(evidence, verdict))
 }
 
 async fn observe(cluster: &Cluster) -> Result<Observation, Vec<Finding>> {

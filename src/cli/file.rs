@@ -71,7 +71,16 @@ impl Wanted {
 
     /// A command makes these once, because they keep its logins.
     pub(super) fn machines(&self, console: Console) -> Result<Machines, Finding> {
-        let machines = Machines::new(&self.topology, &self.folder())?;
+        self.machines_of(&self.topology, console)
+    }
+
+    /// The same for a changed copy of the topology.
+    pub(super) fn machines_of(
+        &self,
+        topology: &Topology,
+        console: Console,
+    ) -> Result<Machines, Finding> {
+        let machines = Machines::new(topology, &self.folder())?;
         Ok(machines.with_secrets(&self.secrets).with_access(&self.access).with_terminal(console))
     }
 

@@ -8,13 +8,15 @@ use std::path::Path;
 use crate::base::finding::Finding;
 use crate::base::url::Urls;
 use crate::cli::console::Console;
+use crate::cli::hosts::HostSource;
 use crate::cli::{Exit, args, block_on, file, hosts};
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::Hosts;
 use crate::gather::look::look;
 use crate::gather::planning::needs_ssh;
 use crate::gather::{self, TopologyFile};
-use crate::report::adopt::{self, Reached, Route};
+use crate::machines::Route;
+use crate::report::adopt::{self, Reached};
 use crate::report::counted;
 
 /// `etcdplan observe`: the live cluster as a file for `plan --live`.
@@ -46,8 +48,13 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
     let (live, route) = match &args.live {
         Some(recording) => (file::observation(recording)?.live, Route::default()),
         None => block_on(async {
-            let (cluster, route) = args.connection.reach(None, &args.login.ssh, console).await?;
-            Ok((look(&cluster).await?, route))
+            let (cluster, mut route) =
+                args.connection.reach(None, &args.login.ssh, true, console).await?;
+            let live = async { look(&cluster?).await }.await;
+            route
+                .stored
+                .take_if(|_| !live.as_ref().is_err_and(|why| why.iter().all(hosts::may_be_outage)));
+            Ok((route.stored.as_ref().map_or(live, |stored| Ok(stored.observation()))?, route))
         })?,
     };
     let (mut connect, mut ssh) =
@@ -94,7 +101,8 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
     }
     let (path, members) = (path.to_string_lossy(), counted(live.members.len(), "member"));
     console.note(format!("Wrote `{path}`, with {members}."));
-    console.note(format!("Next: `etcdplan plan -f {}`", shell_words::quote(&path)));
+    let next = if route.stored.is_some() { "doctor --hosts" } else { "plan" };
+    console.note(format!("Next: `etcdplan {next} -f {}`", shell_words::quote(&path)));
     Ok(Exit::Done)
 }
 
@@ -120,8 +128,10 @@ async fn hosts_to_adopt(
     route: &Route,
     console: Console,
 ) -> Result<Hosts, Vec<Finding>> {
-    let wanted = hosts::draft_file(live, route);
-    let hosts = hosts::of_members(login, wanted.as_ref(), live, console).await?;
+    let endpoints = &Urls::default();
+    let source =
+        HostSource { login, wanted: None, route, endpoints, skips_unlisted: true, console };
+    let hosts = source.facts(live).await?;
     let failures: Vec<_> = hosts.0.iter().filter_map(|site| site.facts().err()).cloned().collect();
     if failures.len() == hosts.0.len() { Err(failures) } else { Ok(hosts) }
 }

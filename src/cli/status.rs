@@ -12,9 +12,10 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::json;
 use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
-use crate::cli::file::Wanted;
 use crate::cli::fleet::{self, Fleet, FleetFile};
-use crate::cli::{Exit, advice, block_on, file, hosts, until_interrupted};
+use crate::cli::hosts::HostSource;
+use crate::cli::{Exit, advice, block_on, hosts, until_interrupted};
+use crate::diagnosis::outage::HostVerdict;
 use crate::etcd::Cluster;
 use crate::gather::status::examine;
 use crate::report::{
@@ -30,45 +31,43 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
     if fleet::is_many(&args.file, args.recursive) {
         return run_for_many(args, console);
     }
-    let mut wanted = args.file.first().map(|path| file::topology(path)).transpose()?;
-    if let Some(Wanted { topology, .. }) = &mut wanted {
-        topology.driver.ssh = Some(hosts::ssh_settings(&args.login, topology)?);
-    }
-    let topology = wanted.as_ref().map(|wanted| &wanted.topology);
+    let wanted = args.file.first().map(|path| hosts::topology_with_login(path, &args.login));
+    let wanted = wanted.transpose()?;
+    let (login, wanted) = (&args.login, wanted.as_ref());
+    let topology = wanted.map(|wanted| &wanted.topology);
     block_on(async {
         let (cluster, route) =
-            args.connection.reach(wanted.as_ref(), &args.login.ssh, console).await?;
+            &args.connection.reach(wanted, &login.ssh, login.hosts, console).await?;
+        let endpoints =
+            &cluster.as_ref().map(|it| it.settings().endpoints.clone()).unwrap_or_default();
+        let source = HostSource { login, wanted, route, endpoints, skips_unlisted: true, console };
+        let cluster = cluster.as_ref().map_err(Clone::clone);
         if let Some(interval) = args.watch {
-            let watching = watch(&cluster, topology, interval.0, args.format, console);
+            let watching = watch(cluster?, topology, interval.0, args.format, console);
             return until_interrupted(watching).await.or_else(|findings| {
                 let is_ended = Exit::after(&findings) == Exit::Interrupted;
                 if is_ended { Ok(Exit::Done) } else { Err(findings) }
             });
         }
-        let mut status = match examine(&cluster, topology, args.check_data).await {
-            Err(why) if args.login.hosts && why.iter().all(is_silence) => {
-                let hosts = hosts::without_members(
-                    &args.login,
-                    wanted.as_ref(),
-                    &cluster.settings().endpoints,
+        let examined = async { examine(cluster.clone()?, topology, args.check_data).await }.await;
+        let mut status = match examined {
+            Err(why) if login.hosts && why.iter().all(hosts::may_be_outage) => {
+                let (evidence, verdict) = source.examine(None).await?;
+                print_only_hosts(
+                    &HostStatus::of_entries(&evidence.sites()),
+                    verdict,
+                    args.format,
                     console,
-                );
-                print_only_hosts(&HostStatus::of_entries(&hosts.await?), args.format, console)?;
+                )?;
                 return Err(why);
             }
             status => status?,
         };
-        if args.login.hosts {
-            let found = args.login.ssh.host().and_then(|_| hosts::draft_file(&status.live, &route));
-            let hosts = hosts::of_members(
-                &args.login,
-                wanted.as_ref().or(found.as_ref()),
-                &status.live,
-                console,
-            )
-            .await?;
-            status = status.with_hosts(&hosts);
-            warn_of_hosts(&status.hosts, console);
+        if login.hosts {
+            let (evidence, verdict) = source.examine(Some(&status.live)).await?;
+            status = status.with_hosts(&evidence.sites());
+            status.explain(&verdict, Severity::Warning);
+            warn_of_hosts(&status.hosts, verdict.risks, console);
         }
         console.report(status.data.warning().as_slice());
         match args.format {
@@ -76,7 +75,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             StatusFormat::Json => console.print_json(&json::write(&status.document()))?,
             // `status > new && mv new old` must publish the metrics of an unhealthy cluster, too.
             StatusFormat::Prometheus => {
-                return console.print(&status.metrics(&cluster.alarms(&status.live).await));
+                return console.print(&status.metrics(&cluster?.alarms(&status.live).await));
             }
         };
         Ok(exit(&status))
@@ -175,12 +174,10 @@ fn exit(status: &Status) -> Exit {
     if is_unproven && status.live.standing().voters > 1 { Exit::Error } else { Exit::Done }
 }
 
-fn is_silence(why: &Finding) -> bool {
-    [code::NO_ANSWER, code::NO_TUNNEL, code::MAY_HAVE_QUORUM].contains(&&*why.code)
-}
-
-fn warn_of_hosts(hosts: &[HostStatus], console: Console) {
+fn warn_of_hosts(hosts: &[HostStatus], risks: Vec<Finding>, console: Console) {
     let mut warnings = HostStatus::warnings(hosts);
+    let risks = risks.into_iter().map(|risk| Finding { severity: Severity::Warning, ..risk });
+    warnings.extend(risks.filter(|risk| !warnings.contains(risk)).collect::<Vec<_>>());
     if env::var_os("ETCDPLAN_HOST_PROGRAM").is_some_and(|program| !program.is_empty()) {
         warnings.retain(|warning| warning.code != code::NO_HOST_PROGRAM);
     }
@@ -190,12 +187,19 @@ fn warn_of_hosts(hosts: &[HostStatus], console: Console) {
 /// Shows the hosts of a cluster that does not answer.
 fn print_only_hosts(
     hosts: &[HostStatus],
+    verdict: HostVerdict,
     format: StatusFormat,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    warn_of_hosts(hosts, console);
+    warn_of_hosts(hosts, verdict.risks, console);
     match format {
-        StatusFormat::Text => console.print(&text(&HostStatus::report(hosts), Depth::Normal)),
+        StatusFormat::Text => {
+            let mut report = HostStatus::report(hosts);
+            let incidents = verdict.incidents.into_iter().filter(|_| verdict.has_a_cause);
+            report.findings.extend(incidents.map(|incident| incident.finding));
+            advice::complete(&mut report.findings);
+            console.print(&text(&report, Depth::Normal))
+        }
         StatusFormat::Json => console.print_json(&json::write(&json!({
             "formatVersion": OUTPUT_VERSION,
             "observedAt": now(),

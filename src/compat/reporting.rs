@@ -2,8 +2,9 @@
 
 use crate::base::finding::Finding;
 use crate::cluster::observation::Observation;
+use crate::machines::Route;
 use crate::plan::Plan;
-use crate::report::adopt::{Route, topology_file};
+use crate::report::adopt::topology_file;
 use crate::report::{Report, of_plan};
 use crate::topology::Connect;
 

@@ -44,7 +44,7 @@ pub(crate) fn read_limit(seen: &Examination, member: &ExaminedMember) -> Duratio
 /// How the findings rate a member's reads. `None`: they do not mention them.
 pub(crate) fn read_severity(seen: &Examination, member: &ExaminedMember) -> Option<Severity> {
     // Without a leader, the reads have failed.
-    seen.leader()?;
+    seen.leader().filter(|_| !member.leaderless)?;
     let is_slow = member.reads.as_ref()?.usual_wait()? > read_limit(seen, member);
     is_slow.then(|| if has_cause(seen, member) { Severity::Warning } else { Severity::Error })
 }
@@ -145,7 +145,10 @@ fn is_lasting(slow_applies: &Counter, of_clients: u64) -> bool {
 /// Those in the window. `None`: the counter says nothing about this member.
 fn slow_applies_of_clients(seen: &Examination, member: &ExaminedMember) -> Option<u64> {
     // etcd counts the wait of a linearizable read as well. Far from the quorum or without one, that is any read.
-    if seen.leader().is_none() || links::distance(seen, member) * 3 > SLOW_APPLY {
+    if seen.leader().is_none()
+        || member.leaderless
+        || links::distance(seen, member) * 3 > SLOW_APPLY
+    {
         return None;
     }
     let own = member.reads.as_ref().map_or(0, own_slow_reads);

@@ -17,7 +17,7 @@ use super::login::is_auth_error;
 use super::network::Port;
 use super::{Cluster, error_message, timeouts};
 use crate::base::url::{Scheme, Url};
-use crate::cluster::member::Role;
+use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::Values;
 use crate::evidence::examination::{ApplyState, Contact, Examination, ExaminedMember, Leases};
@@ -192,6 +192,7 @@ impl Cluster {
             name: member.into(),
             host: member.peer_urls.first_host().into(),
             leader: live.leads(member),
+            leaderless: member.health == Health::Leaderless,
             contact,
             peer_tls: member.peer_urls.iter().any(|url| url.scheme() == Some(Scheme::Https)),
             settings: settings::tuning(

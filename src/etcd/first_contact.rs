@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 
 use etcd_client::Client;
-use etcd_client::proto::PbMember;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 
 use super::network::Port;
 use super::{Cluster, timeouts};
 use crate::base::finding::{Finding, code};
 use crate::base::url::{Url, Urls};
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::LiveMember;
 
 impl Cluster {
     /// Fails if the member at these URLs rejects the client certificate. A member that is down rejects none.
@@ -19,11 +22,27 @@ impl Cluster {
         if why.code == code::CERTIFICATE_REJECTED { Err(why) } else { Ok(()) }
     }
 
-    /// The members, as any endpoint lists them. If none does, the observation will say why.
-    pub(crate) async fn member_list(&self) -> Vec<PbMember> {
-        let list =
-            self.ask_any(timeouts::ANSWER, async |mut client: Client| client.member_list().await);
-        list.await.map(|list| list.0.members).unwrap_or_default()
+    /// The members, as the quickest endpoint lists them. If none does, the observation will say why.
+    pub(crate) async fn member_list(&self) -> Vec<LiveMember> {
+        let list = async |mut client: Client| client.member_list().await;
+        let mut lists: FuturesUnordered<_> = self
+            .settings
+            .endpoints
+            .iter()
+            .map(|url| self.ask(url, timeouts::ANSWER, list))
+            .collect();
+        while let Some(answer) = lists.next().await {
+            let Ok(list) = answer else { continue };
+            let members = list.0.members.iter().map(|member| LiveMember {
+                id: MemberId(member.id),
+                name: (!member.name.is_empty()).then(|| member.name.as_str().into()),
+                peer_urls: Urls::observed(&member.peer_ur_ls),
+                client_urls: Urls::observed(&member.client_ur_ls),
+                ..LiveMember::default()
+            });
+            return members.collect();
+        }
+        Vec::new()
     }
 
     pub(crate) async fn accepts_connections(&self, url: &Url) -> bool {

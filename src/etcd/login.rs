@@ -1,24 +1,22 @@
 //! Logins. Each endpoint has its own, because it may belong to another cluster with different tokens.
 //!
-//! etcd takes 60 ms to check a password. Learners refuse logins but accept tokens issued by voters. So if an
-//! endpoint issues no token, the login goes through another endpoint.
+//! etcd takes 60 ms to check a password, and seconds if it is short of CPU. So each endpoint has at most one login under
+//! way. Learners refuse logins but accept tokens issued by voters, so an endpoint may borrow the token of another.
 
 use std::time::Duration;
 
 use etcd_client::{Client, Error};
-use futures_util::future::select_ok;
 use tokio::sync::{Mutex, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 use tonic::Status;
 use tonic::codegen::http::{HeaderValue, Request};
 
 use super::connection_settings::{Password, Settings};
 use super::error_message;
-use super::timeouts;
 use crate::base::finding::Finding;
 
 /// How long to wait for an endpoint's token before also trying the other endpoints.
-const HEAD_START: Duration = Duration::from_millis(500);
+pub(super) const HEAD_START: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(super) struct Login {
@@ -29,7 +27,7 @@ pub(super) struct Login {
     last: Mutex<Option<(Instant, Result<(), Status>)>>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 enum Session {
     #[default]
     LoggedOut,
@@ -73,35 +71,37 @@ impl Login {
         matches!(*self.session.borrow(), Session::Token(_)).then_some(&self.user)
     }
 
-    /// Logs in through the first of `members`, or else any other. Reuses an attempt that ended after `since`.
-    /// Only a wrong password is an error. If no member could check it, the next call reports the cause.
-    pub(super) async fn renew(&self, since: Instant, members: Vec<Client>) -> Result<(), Status> {
+    /// Logs in at this endpoint's `member`, unless `timeout` ends first. Reuses an attempt that ended after `since`.
+    /// Only a wrong password is an error. If the member could not check it, the next call reports the cause.
+    pub(super) async fn renew(
+        &self,
+        since: Instant,
+        member: Client,
+        timeout: impl Future<Output = ()>,
+    ) -> Result<(), Status> {
         let mut last = self.last.lock().await;
         if let Some((ended, result)) = &*last
             && *ended > since
         {
             return result.clone();
         }
-        let result = self.log_in(members).await;
+        // The old token stays until now. A call that it fails in the meantime waits for this attempt, and is sent again.
+        let (session, result) = tokio::select! {
+            answer = self.authenticate(member) => match answer {
+                Ok(Ok(session)) => (session, Ok(())),
+                Ok(Err(refusal)) => (Session::LoggedOut, Err(refusal)),
+                Err(_) => (Session::LoggedOut, Ok(())),
+            },
+            () = timeout => (Session::LoggedOut, Ok(())),
+        };
+        self.session.send_replace(session);
         *last = Some((Instant::now(), result.clone()));
         result
     }
 
-    async fn log_in(&self, members: Vec<Client>) -> Result<(), Status> {
-        let attempts = members.into_iter().enumerate().map(|(i, member)| {
-            Box::pin(async move {
-                sleep(if i == 0 { Duration::ZERO } else { HEAD_START }).await;
-                self.authenticate(member).await
-            })
-        });
-        // The old token stays until now. A call that it fails in the meantime waits for this attempt, and is sent again.
-        let (session, result) = match timeout(timeouts::LOGIN, select_ok(attempts)).await {
-            Ok(Ok((Ok(session), _))) => (session, Ok(())),
-            Ok(Ok((Err(refusal), _))) => (Session::LoggedOut, Err(refusal)),
-            Ok(Err(_)) | Err(_) => (Session::LoggedOut, Ok(())),
-        };
+    pub(super) fn borrow_from(&self, other: &Self) {
+        let session = other.session.borrow().clone();
         self.session.send_replace(session);
-        result
     }
 
     /// Logs in through one member. The inner result applies to the whole cluster. The outer error concerns only

@@ -23,6 +23,9 @@ pub(super) const KEY: Duration = Duration::from_secs(3);
 /// The login timeout. A login takes 60 ms, longer during an election, and never succeeds without a quorum.
 pub(super) const LOGIN: Duration = Duration::from_secs(3);
 
+/// The same for a member that has a leader, but may be short of CPU.
+pub(super) const SLOW_LOGIN: Duration = Duration::from_secs(15);
+
 /// The timeout of a membership call. etcd sets none, so without a quorum a call would wait forever. A
 /// successful call takes milliseconds, and five seconds is longer than an election.
 pub(super) const CHANGE: Duration = Duration::from_secs(5);

@@ -58,6 +58,9 @@ pub(crate) struct ExaminedMember {
     pub host: Text,
     /// Whether it was the leader before the window.
     pub leader: bool,
+    /// Whether it answered before the window, but had no leader. Its reads then fail, however fast it is.
+    #[serde(default)]
+    pub leaderless: bool,
     #[serde(default)]
     pub contact: Contact,
     #[serde(default, rename = "peerTLS")]

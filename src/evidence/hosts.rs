@@ -8,7 +8,9 @@ mod container;
 mod disks;
 mod drift;
 mod facts;
+mod last_start;
 mod readiness;
+mod stored_members;
 mod supervisor;
 mod tls_files;
 
@@ -27,7 +29,10 @@ pub(crate) use drift::{Drift, covers, has_other_scheme, variables};
 pub(crate) use facts::{
     DataDirectory, DataState, HostFacts, HostIdentity, LackingTools, Owner, RunningEtcd,
 };
+pub use last_start::HostReport;
+pub(crate) use last_start::{LastStart, RunState};
 pub(crate) use readiness::{FileState, KeyPair, Listener, Reach, Readiness, image_version};
+pub(crate) use stored_members::{StoredCluster, StoredMembers};
 pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};
 pub(crate) use tls_files::{CertificateFile, TlsFiles};
 

@@ -64,6 +64,33 @@ pub(crate) fn redacted(key: &Key, value: &str, of_the_file: &Values) -> String {
     .to_owned()
 }
 
+/// A line of a log without these secrets, and without the values of words such as `PASSWORD=x`.
+pub(crate) fn hidden_in(line: &str, secrets: &[String]) -> String {
+    let line = without(line, secrets.iter());
+    let is_name = |name: &str| {
+        is_secret_name(&name.trim_matches(['"', '\'']).to_uppercase().replace('-', "_"))
+    };
+    let mut follows_flag = false;
+    let words = line.split(' ').map(|word| {
+        let is_value = std::mem::replace(
+            &mut follows_flag,
+            word.starts_with("--") && !word.contains('=') && is_name(word),
+        );
+        match word.split_once('=') {
+            _ if is_value => OTHER.to_owned(),
+            Some((name, _)) if is_name(name) => format!("{name}={OTHER}"),
+            _ => word.to_owned(),
+        }
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
+/// Very short values are skipped, because they would match in almost every line.
+fn without<'a>(line: &str, secrets: impl Iterator<Item = &'a String>) -> String {
+    let secrets = secrets.filter(|secret| secret.len() >= 4);
+    secrets.fold(line.to_owned(), |line, secret| line.replace(secret, WITHHELD))
+}
+
 /// The secret values that were removed from a topology, by member.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Secrets {
@@ -100,11 +127,8 @@ impl Secrets {
     /// Removes these secrets from a line of output. A host or a program may quote its settings.
     pub(crate) fn hide(&self, line: &Text) -> Text {
         let all = self.members.values().chain([&self.defaults]);
-        let values =
-            all.flat_map(|variables| variables.env.values().chain(variables.vars.values()));
-        // Very short values are skipped, because they would match in almost every line.
-        let values = values.filter(|value| value.len() >= 4);
-        values.fold(line.as_str().to_owned(), |line, value| line.replace(value, WITHHELD)).into()
+        let values = all.flat_map(|own| own.env.values().chain(own.vars.values()));
+        without(line.as_str(), values).into()
     }
 
     /// The topology with its secrets put back.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::backend::{Etcd, Hosts};
 use crate::base::finding::{Finding, code};
+use crate::base::help::Remedy;
 use crate::base::json;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -71,7 +72,14 @@ pub async fn plan_live(
         }
         Err(why) if is_silence(&why) && change.is_some() && topology.driver.reads_disks() => {
             let help = "if its members are only stopped, start them first: `etcdplan apply -f FILE --restart all`";
-            return Err(why.into_iter().map(|silence| silence.help(help)).collect());
+            // The least destructive way comes first.
+            let with_help = |mut silence: Finding| {
+                let offers_recovery = silence.withdraw(Remedy::Recover);
+                silence = silence.help(help);
+                silence.help.extend(offers_recovery.then(|| Remedy::Recover.into()));
+                silence
+            };
+            return Err(why.into_iter().map(with_help).collect());
         }
         seen => seen?,
     };

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use futures_util::future::join_all;
 
-use crate::base::finding::{Finding, permit};
+use crate::base::finding::{Finding, Severity, permit};
 use crate::base::url::Scheme;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
@@ -100,6 +100,18 @@ impl Machines {
             findings.extend(process.check_etcd().err());
         }
         findings.extend(check_key_pairs(plan, &jobs));
+        // The script that takes data away would find that out only after the member's removal.
+        if let HostDriver::Process(_) = self.driver {
+            let takes_data =
+                jobs.iter().filter(|job| job.targets_dead_member() && job.stop_before().is_some());
+            let owners = join_all(takes_data.map(|job| self.check_owner(job))).await;
+            findings.extend(
+                owners
+                    .into_iter()
+                    .filter_map(Result::err)
+                    .filter(|it| it.severity > Severity::Warning),
+            );
+        }
         // The other drivers' scripts recognize a member's data by themselves.
         if let HostDriver::Exec(_) = self.driver {
             let stops_running = |job: &&Job| {

@@ -3,6 +3,8 @@
 //! A member's files are under `process.root`, in one folder for each host that it has run on:
 //! `infra0/127.0.0.11` has `data`, `etcd.log` and `etcd.pid`.
 
+mod report;
+
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf, absolute};
@@ -20,7 +22,6 @@ use crate::cluster::survey::DiskState;
 use crate::evidence::hosts::Owner;
 use crate::evidence::remains::BackupFacts;
 use crate::machines::disks::{self, Inspected, WAL_SPACE};
-use crate::machines::etcd_log::LINES_READ;
 use crate::machines::force_new_cluster;
 use crate::machines::local::{self, is_program, on_path};
 use crate::machines::script::{Host, MoveSource, Runner, Script};
@@ -102,14 +103,6 @@ impl ProcessDriver {
 
     pub(super) fn data_directory(&self, job: &Job) -> String {
         self.folders(job).current.join("data").display().to_string()
-    }
-
-    /// The end of the member's log.
-    pub(super) async fn log(&self, job: &Job) -> Option<String> {
-        let mut tail = Command::new("tail");
-        tail.args(["-n", &LINES_READ.to_string()]).arg(self.folders(job).current.join("etcd.log"));
-        let output = tail.output().await.ok()?;
-        Some(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     /// Refuses a plan that starts a member if there is no etcd to start.

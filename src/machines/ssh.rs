@@ -22,10 +22,12 @@ use std::sync::Arc;
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
+use crate::base::url::Url;
+use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{Hosts, MemberChanges};
+use crate::evidence::hosts::{HostReport, Hosts, MemberChanges};
 use crate::machines::Terminal;
 use crate::plan::host_settings::recorded::with_removals;
 use crate::plan::job::Job;
@@ -37,7 +39,7 @@ use login::Login;
 use probe::{Gathered, Probed, Target};
 use transfer::DigestCache;
 
-pub(crate) use gateway::{Discovered, Gateway};
+pub(crate) use gateway::{Gateway, Reached, Route, needs_credentials};
 pub use transfer::CopyProgress;
 pub(super) use transfer::{OnProgress, cannot_copy};
 
@@ -109,9 +111,21 @@ impl SshDriver {
         self.approved = Some(settings);
     }
 
-    /// The end of the log of a job's member.
-    pub(super) async fn log(&self, job: &Job) -> Result<String, Finding> {
-        self.probe(job).await?.log().await
+    /// The hosts of all live members and all entries, with the last start of each member.
+    pub(super) async fn examine(&self, live: &Observation) -> Vec<HostReport> {
+        probe::examine(&self.client, &self.topology, live).await
+    }
+
+    /// The same for the member of one job.
+    pub(super) async fn report(
+        &self,
+        job: &Job,
+        live: &Observation,
+    ) -> Result<HostReport, Finding> {
+        self.client.recent.forget();
+        let serving = live.members.iter().filter(|member| member.health == Health::Healthy);
+        let peers = serving.flat_map(|member| &member.peer_urls).map(Url::authority).collect();
+        self.probe(job).await?.report(&peers).await
     }
 
     /// Probes the host of a job, and finds the job's member there.

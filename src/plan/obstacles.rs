@@ -1,8 +1,10 @@
 //! The one answer to "will etcd run on this host?". Each cause of failure has one function, which reads only facts.
 //!
 //! The caller decides what an obstacle means: `preflight.rs` refuses a plan for a certain one, and warns of the others.
+//! `diagnosis/outage.rs` explains an outage with them.
 
 mod boot;
+mod cause;
 mod certificates;
 mod container;
 mod data;
@@ -23,8 +25,10 @@ use crate::plan::job::Job;
 use crate::topology::Topology;
 
 pub(crate) use boot::would_change_version;
+pub(crate) use cause::Cause;
 pub(crate) use container::compose_would_start;
-pub(crate) use disks::block_stop;
+pub(crate) use disks::{WAL_KIB, block_stop};
+pub(crate) use network::occupies_port;
 pub(crate) use settings::{changes_warning, forced, unlike_its_peer, would_not_join};
 pub(crate) use supervisor::stays_down;
 pub(crate) use trust::{Peer, peers_accept};
@@ -59,20 +63,6 @@ pub(crate) enum Occasion {
     AfterBoot,
 }
 
-/// What an obstacle is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
-    Supervisor,
-    Settings,
-    Program,
-    Rights,
-    Disk,
-    Data,
-    Certificates,
-    Network,
-    MissingFacts,
-}
-
 /// Something that stands in the way of a start.
 #[derive(Clone, Debug)]
 pub(crate) struct Obstacle {
@@ -90,8 +80,11 @@ impl Obstacle {
 type Check = (Cause, fn(&Start<'_>) -> Vec<Finding>);
 
 /// If one of these checks fails, the others are skipped: they would only report the same cause in other words.
-const PREREQUISITES: &[Check] =
-    &[(Cause::Supervisor, supervisor::can_start), (Cause::Settings, settings::are_understood)];
+const PREREQUISITES: &[Check] = &[
+    (Cause::Program, program::exists),
+    (Cause::Supervisor, supervisor::can_start),
+    (Cause::Unsupported, settings::are_understood),
+];
 
 const BOOT: &[Check] = &[
     (Cause::Supervisor, boot::starts_etcd),
@@ -103,15 +96,16 @@ const INSTALLATION: &[Check] = &[
     (Cause::Supervisor, container::has_no_second_owner),
     (Cause::Settings, container::has_a_file),
     (Cause::Supervisor, container::can_be_made_again),
-    (Cause::Network, network::is_reachable_in_container),
+    (Cause::Address, network::is_reachable_in_container),
     (Cause::Settings, settings::allow_a_start),
     (Cause::Settings, settings::have_valid_values),
     (Cause::Settings, settings::timers_fit),
     (Cause::Settings, settings::may_be_written),
     (Cause::Settings, data::directory_matches_settings),
-    (Cause::Disk, disks::survive_a_boot),
-    (Cause::Disk, disks::take_writes),
-    (Cause::Data, data::belongs_to_member),
+    (Cause::Mount, disks::survive_a_boot),
+    (Cause::UnwritableDisk, disks::take_writes),
+    (Cause::DamagedData, data::is_readable),
+    (Cause::MissingData, data::belongs_to_member),
     (Cause::Rights, data::is_accessible),
     (Cause::Rights, data::is_writable_for_unit),
     (Cause::Program, program::image_is_present),
@@ -119,29 +113,35 @@ const INSTALLATION: &[Check] = &[
     (Cause::Settings, program::has_no_removed_settings),
     (Cause::Certificates, certificates::are_configured),
     (Cause::Certificates, certificates::are_mounted),
-    (Cause::Network, network::can_listen),
-    (Cause::Network, network::listens_no_wider),
-    (Cause::Network, network::serves_kubelet_probes),
+    (Cause::Address, network::can_listen),
+    (Cause::Address, network::listens_no_wider),
+    (Cause::Address, network::serves_kubelet_probes),
 ];
 
 /// These checks do not depend on the supervisor.
 const READINESS: &[Check] = &[
     (Cause::Program, program::runs),
     (Cause::Program, program::version_fits),
-    (Cause::Disk, disks::has_room),
+    (Cause::FullDisk, disks::has_room),
     (Cause::Settings, data::fits_quota),
     (Cause::Certificates, certificates::are_readable),
     (Cause::Certificates, certificates::match_their_keys),
     (Cause::Certificates, certificates::are_valid),
     (Cause::Network, network::members_reach_each_other),
-    (Cause::MissingFacts, warn_about_skipped_checks),
+    (Cause::Unsupported, warn_about_skipped_checks),
 ];
 
 /// All that stands in the way of a start.
 pub(crate) fn obstacles(start: &Start<'_>) -> Vec<Obstacle> {
     let of_boot = if start.occasion == Occasion::AfterBoot { start.run(BOOT) } else { Vec::new() };
     let mut found = match container::obstacle_to_start(start) {
-        Some(finding) => vec![Obstacle { cause: Cause::Supervisor, finding }],
+        Some(finding) => {
+            let is_down = start.facts.supervisor.container().is_some_and(|own| !own.is_engine_up);
+            vec![Obstacle {
+                cause: if is_down { Cause::Supervisor } else { Cause::Unsupported },
+                finding,
+            }]
+        }
         None => start.run(PREREQUISITES),
     };
     if !found.iter().any(Obstacle::is_certain) {

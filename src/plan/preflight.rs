@@ -208,10 +208,7 @@ impl Reviewer<'_> {
         };
         let found = obstacles(&start).into_iter().filter(|obstacle| {
             obstacle.is_certain()
-                && matches!(
-                    obstacle.cause,
-                    Cause::Supervisor | Cause::Data | Cause::Disk | Cause::Certificates
-                )
+                && !matches!(obstacle.cause, Cause::Settings | Cause::Address | Cause::Network)
         });
         found.map(|obstacle| as_warning("W0520", obstacle.finding)).collect()
     }

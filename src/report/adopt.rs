@@ -8,13 +8,15 @@ mod hosts;
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
+use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::Hosts;
+use crate::machines::Route;
 use crate::topology::{Connect, SshAccess};
 
-pub(crate) use hosts::{Reached, Route};
+pub(crate) use hosts::Reached;
 
 /// Writes a live cluster as a topology file, with the driver `ssh` if the hosts were reached. `name` is the
 /// cluster's display name.
@@ -37,6 +39,13 @@ pub(crate) fn topology_file(
     } else {
         file.line("# driver: { kind: ssh }           # default: apply prints a script for each step on a machine");
         file.line("# host: { dataDir: /var/lib/etcd }");
+    }
+    if let Some(stored) = &route.stored {
+        let source =
+            format!("no member answers, so the list of members is from {}", stored.source());
+        file.line(&format!("# Check this list: {}.", Text::from(&source).as_str()));
+        let doubt = "it may be stale; `recover` compares it with every disk, and asks every member that one lists";
+        file.warnings.push(Finding::warning("W0602", source).detail(doubt));
     }
     file.line("members:");
     let mut members: Vec<_> = live.members.iter().collect();
@@ -77,7 +86,9 @@ impl File {
             Some(name) => self.line(&format!("  name: {}", scalar(name))),
             None => self.line("  name: my-cluster                # choose a name"),
         }
-        self.line(&format!("  id: \"{}\"          # refuses any other cluster", live.cluster_id));
+        if let Some(id) = live.cluster_id.known() {
+            self.line(&format!("  id: \"{id}\"          # refuses any other cluster"));
+        }
         if let Some(version) = live.members.iter().filter_map(|member| member.version).max() {
             let hint = format!("  # version: \"{version}\"             # pins the etcd version");
             self.line(&hint);
@@ -155,7 +166,7 @@ impl File {
             self.warnings.push(finding.help(help));
         }
         for comment in comments {
-            self.line(&format!("  # {}", crate::base::text::Text::from(comment).as_str()));
+            self.line(&format!("  # {}", Text::from(comment).as_str()));
         }
         self.line(&format!("  - name: {}", scalar(&name)));
         self.line(&format!("    peerURLs: {}", list(&peers)));

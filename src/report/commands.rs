@@ -35,6 +35,33 @@ pub(crate) fn complete(findings: &mut [Finding], file: &str, connection: &[Strin
     }
 }
 
+/// The same after `--from-host`, whose flags are in `from_host`. Each command but `doctor` first has one of the `files`
+/// written, so that it works on its own, and after any other.
+pub(crate) fn complete_without_file(
+    findings: &mut [Finding],
+    files: impl Iterator<Item = String>,
+    from_host: &str,
+) {
+    let mut files = files.peekable();
+    for help in findings.iter_mut().flat_map(|finding| &mut finding.help) {
+        let mut parts = Help::from(&*help);
+        for part in &mut parts.0 {
+            let Part::Command { program: Program::Etcdplan, arguments } = part else { continue };
+            let (before, Some(file)) = (arguments.clone(), files.peek().cloned()) else { return };
+            set_target(arguments, &format!("-f {file}"));
+            match before.first().map(String::as_str) {
+                _ if before == *arguments => {}
+                Some("doctor") => *arguments = vec![format!("doctor {from_host}")],
+                _ => {
+                    arguments.insert(0, format!("adopt {from_host} -o {file} && etcdplan"));
+                    files.next();
+                }
+            }
+        }
+        *help = parts.into();
+    }
+}
+
 /// Words that a help would show in another form would be pasted as another command.
 pub(crate) fn is_shown_as_it_is(words: &str) -> bool {
     !words.contains(|character| character == '`' || acts(character))

@@ -7,10 +7,13 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::amount::now;
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
-use crate::cluster::member::ClusterId;
+use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::observation::LastApply;
+use crate::cluster::quorum::Standing;
+use crate::diagnosis::outage::{HostEvidence, HostVerdict, Incident};
 use crate::diagnosis::{diagnose, needs_action};
 use crate::evidence::examination::{Examination, NotMeasured};
 use crate::report::aligned::bare;
@@ -20,6 +23,9 @@ use crate::safety::{known_bugs_of, unfinished_apply};
 
 /// After this many lines, the first one has left a small terminal.
 const SCREEN: usize = 40;
+
+/// With the line that names the certificate, one incident takes at most 15 lines.
+const OUTAGE_LINES: usize = 14;
 
 /// An examination with its verdicts. Every format and the exit code follow from this.
 #[derive(Debug, Serialize)]
@@ -38,6 +44,17 @@ pub(crate) struct Checkup {
     pub warnings: Vec<Finding>,
     #[serde(skip)]
     pub last_apply: Option<LastApply>,
+    /// Why members are down. Each has its finding above.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    causes: Vec<Incident>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hosts: Option<HostEvidence>,
+    /// Absent for a backup, and if no member answers.
+    #[serde(skip)]
+    standing: Option<Standing>,
+    /// Why no member answers.
+    #[serde(skip)]
+    pub unanswered: Option<Vec<Finding>>,
     #[serde(flatten)]
     seen: Examination,
 }
@@ -53,8 +70,13 @@ pub fn checkup_text(name: &str, time: &str, seen: Examination) -> String {
 }
 
 impl Checkup {
-    /// All that `status` reports needs action, too.
-    pub(crate) fn of_cluster(name: Option<&str>, status: &Status, seen: Examination) -> Self {
+    /// All that `status` reports needs action, too. The speed of the members whose trouble is `explained` is not judged.
+    pub(crate) fn of_cluster(
+        name: Option<&str>,
+        status: &Status,
+        seen: Examination,
+        explained: &[MemberId],
+    ) -> Self {
         let live = &status.live;
         let as_error = |finding: &Finding| Finding { severity: Severity::Error, ..finding.clone() };
         let versions: BTreeSet<_> =
@@ -64,13 +86,40 @@ impl Checkup {
         let (urgent_bugs, bugs): (Vec<_>, Vec<_>) =
             versions.into_iter().filter_map(bugs_of).partition(needs_action);
         findings.extend(urgent_bugs.into_iter().chain(status.warnings.iter().map(as_error)));
-        findings.extend(diagnose(&seen).into_iter().chain(bugs).chain(unfinished_apply(live)));
+        let mut judged = seen.clone();
+        judged.members.retain(|member| !explained.contains(&member.id));
+        findings.extend(diagnose(&judged).into_iter().chain(bugs).chain(unfinished_apply(live)));
         let subject = name.map_or_else(|| live.cluster_id.to_string(), str::to_owned);
         Self {
             cluster_id: Some(live.cluster_id),
             last_apply: live.last_apply.clone(),
+            standing: Some(live.standing()),
             ..Self::new(&subject, &live.observed_at, findings, seen)
         }
+    }
+
+    /// For a cluster of which only the hosts can be seen.
+    pub(crate) fn of_hosts(
+        name: &str,
+        why: Vec<Finding>,
+        evidence: HostEvidence,
+        verdict: HostVerdict,
+    ) -> Self {
+        let findings = verdict.incidents.iter().map(|incident| incident.finding.clone()).collect();
+        let mut seen = Examination::default();
+        seen.skip("speed and space", "no member answers");
+        Self { unanswered: Some(why), ..Self::new(name, &now(), findings, seen) }
+            .with_hosts(evidence, verdict)
+    }
+
+    /// The causes of an outage come first.
+    pub(crate) fn with_hosts(mut self, evidence: HostEvidence, verdict: HostVerdict) -> Self {
+        let HostVerdict { incidents, risks, .. } = verdict;
+        self.findings.sort_by_key(|finding| incidents.iter().all(|it| it.finding != *finding));
+        let (certain, others): (Vec<_>, Vec<_>) = risks.into_iter().partition(needs_action);
+        self.findings.extend(certain);
+        self.warnings.splice(0..0, others);
+        Self { causes: incidents, hosts: Some(evidence), ..self }
     }
 
     /// `alarms` are those that the backup would bring back.
@@ -94,6 +143,10 @@ impl Checkup {
             observed_at,
             findings,
             warnings,
+            causes: Vec::new(),
+            hosts: None,
+            standing: None,
+            unanswered: None,
             seen,
         }
     }
@@ -101,9 +154,14 @@ impl Checkup {
     pub(crate) fn text(&self, depth: Depth) -> String {
         let headline = paint(STRONG, &self.headline());
         let mut blocks = vec![vec![format!("{}: {headline}", paint(STRONG, &bare(&self.subject)))]];
-        blocks.extend(self.findings.iter().map(|problem| text::finding("Problem: ", problem)));
+        if depth == Depth::Normal && !self.causes.is_empty() {
+            return joined(&self.of_outage(blocks));
+        }
+        blocks.extend(self.problems().map(|problem| text::finding("Problem: ", problem)));
         match depth {
-            Depth::Normal => blocks.push(self.warnings.iter().map(short_note).collect()),
+            Depth::Normal => {
+                blocks.push(self.warnings.iter().map(|note| in_one_line("Note: ", note)).collect());
+            }
             Depth::Verbose => {
                 blocks.extend(self.warnings.iter().map(|note| text::finding("Note: ", note)));
             }
@@ -129,9 +187,52 @@ impl Checkup {
             });
             blocks.push([headline].into_iter().chain(worst).collect());
         }
-        let blocks: Vec<_> =
-            blocks.iter().filter(|block| !block.is_empty()).map(|block| block.join("\n")).collect();
-        blocks.join("\n\n") + "\n"
+        joined(&blocks)
+    }
+
+    /// In an outage, nothing competes with its causes for the screen. All else takes a line each, and the notes are only
+    /// counted if even that is too much.
+    fn of_outage(&self, mut blocks: Vec<Vec<String>>) -> Vec<Vec<String>> {
+        let causes = self.problems().take(self.causes.len());
+        blocks.extend(causes.map(|cause| text::finding("Problem: ", cause)));
+        let others = self.problems().skip(self.causes.len());
+        let mut others: Vec<_> =
+            others.map(|other| in_one_line("Also, see `-v`: ", other)).collect();
+        let lines = blocks.iter().map(|block| block.len() + 1).sum::<usize>() + others.len();
+        if lines + self.warnings.len() <= OUTAGE_LINES {
+            others.extend(self.warnings.iter().map(|note| in_one_line("Note: ", note)));
+        }
+        blocks.push(others);
+        blocks
+    }
+
+    /// If the causes of a lost quorum are known, the headline says all that its finding would.
+    fn problems(&self) -> impl Iterator<Item = &Finding> {
+        self.findings
+            .iter()
+            .filter(|it| self.causes.is_empty() || !code::NO_QUORUM.contains(&&*it.code))
+    }
+
+    /// What the members that are down mean for the cluster.
+    fn state(&self) -> String {
+        let Some(standing @ Standing { voters, healthy }) = self.standing else {
+            return self
+                .unanswered
+                .as_ref()
+                .map(|_| " No member answers.".to_owned())
+                .unwrap_or_default();
+        };
+        let serve = format!(
+            "{healthy} of {} serve{}",
+            counted(voters, "voter"),
+            if healthy == 1 { "s" } else { "" }
+        );
+        match healthy.checked_sub(standing.quorum()) {
+            _ if healthy == voters => String::new(),
+            None => format!(" There is no quorum: {serve}."),
+            Some(0) => format!(" {serve}, and one more failure stops the cluster."),
+            Some(_) => format!(" {serve}."),
+        }
     }
 
     fn headline(&self) -> String {
@@ -139,8 +240,9 @@ impl Checkup {
             0 => String::new(),
             count => format!(" {}.", counted(count, "note")),
         };
+        let notes = self.state() + &notes;
         let has_gaps = self.not_measured(Depth::Normal).next().is_some();
-        match self.findings.len() {
+        match self.problems().count() {
             0 if has_gaps => format!("Nothing needs action in what was measured.{notes}"),
             0 => format!("Nothing needs action.{notes}"),
             1 => format!("1 problem needs action.{notes}"),
@@ -157,6 +259,11 @@ impl Checkup {
     }
 }
 
-fn short_note(note: &Finding) -> String {
-    format!("{}{}  [{}]", paint(CAUTION, "Note: "), note.message.as_str(), note.code)
+fn joined(blocks: &[Vec<String>]) -> String {
+    let blocks = blocks.iter().filter(|block| !block.is_empty()).map(|block| block.join("\n"));
+    blocks.collect::<Vec<_>>().join("\n\n") + "\n"
+}
+
+fn in_one_line(label: &str, finding: &Finding) -> String {
+    format!("{}{}  [{}]", paint(CAUTION, label), finding.message.as_str(), finding.code)
 }

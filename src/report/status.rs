@@ -7,10 +7,11 @@ mod fleet;
 mod hosts;
 mod metrics;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::diagnosis::outage::HostVerdict;
 use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::{Databases, nearly_full};
@@ -114,6 +115,26 @@ impl Status {
         Self { hosts: HostStatus::all(&self.live, hosts), ..self }
     }
 
+    /// Puts the causes that the hosts show in the place of the guesses. A cluster without a quorum is left with one remedy.
+    pub(crate) fn explain(&mut self, verdict: &HostVerdict, severity: Severity) {
+        if verdict.incidents.is_empty() {
+            return;
+        }
+        let live = &self.live;
+        let explained = verdict.explained.iter().filter_map(|id| live.member(*id));
+        let mut guesses: Vec<_> = explained.clone().map(|member| down(live, member)).collect();
+        let is_explained = |url| explained.clone().any(|member| member.client_urls.contains(url));
+        guesses.extend(live.another_cluster().filter(|_| live.strangers.keys().all(is_explained)));
+        for found in [&mut self.findings, &mut self.warnings] {
+            found.retain(|finding| !guesses.contains(finding));
+        }
+        for finding in self.findings.iter_mut().filter(|it| code::NO_QUORUM.contains(&&*it.code)) {
+            finding.help.clear();
+        }
+        let causes = verdict.incidents.iter().map(|it| Finding { severity, ..it.finding.clone() });
+        self.findings.extend(causes);
+    }
+
     pub(crate) fn report(&self) -> Report {
         let (live, findings) = (&self.live, self.findings.clone());
         let cluster = &self.name.clone().unwrap_or_else(|| live.cluster_id.to_string());
@@ -151,7 +172,7 @@ pub(super) fn problems(live: &Observation) -> Vec<Finding> {
     let troubles = troubles(live).into_iter();
     let troubles = troubles.map(|trouble| Finding { severity: Severity::Error, ..trouble });
     let is_down = |member: &&LiveMember| !matches!(member.health, Health::Healthy | Health::Behind);
-    troubles.chain(live.members.iter().filter(is_down).map(down)).collect()
+    troubles.chain(live.members.iter().filter(is_down).map(|member| down(live, member))).collect()
 }
 
 /// The first line: the cluster and its most severe problems.
@@ -185,20 +206,33 @@ fn members(live: &Observation, members: &[&LiveMember]) -> Section {
     Section { title: "Members", depth: Depth::Normal, columns, rows }
 }
 
-fn down(member: &LiveMember) -> Finding {
+fn down(live: &Observation, member: &LiveMember) -> Finding {
     let mut finding = Finding::warning("W0305", format!("{member} is {}", condition(member)));
     finding.details.extend(member.reason.clone());
+    // Suggest a plan, since apply checks the data first: after a recovery it may belong to another cluster.
+    let plan = |option: &str| code(format!("etcdplan plan -f FILE --{option} {member}"));
+    let mut answering = member.client_urls.iter().filter_map(|url| live.strangers.get(url));
+    if let Some(other) = answering.find(|id| id.is_other_than(live.cluster_id)) {
+        return finding
+            .detail(format!(
+                "the etcd at its address belongs to cluster {other}, and must stay down"
+            ))
+            .help(format!(
+                "stop that etcd, move its data away, and replace the member: {}",
+                plan("replace")
+            ));
+    }
+    let why = "to see why: `etcdplan doctor -f FILE --hosts`";
     if member.health.may_run() {
-        return finding;
+        return if member.health == Health::Corrupt { finding } else { finding.help(why) };
     }
     if member.health == Health::Unstarted {
         // The member has no data or name yet, so only its peer URL identifies it.
         let address = format!("it was added with the peer URL {}", code(&member.peer_urls));
         return finding.detail(address).help("start it");
     }
-    // Suggest a plan, since apply checks the data first: after a recovery it may belong to another cluster.
-    let plan = |option: &str| code(format!("etcdplan plan -f FILE --{option} {member}"));
     finding
+        .help(why)
         .help(format!("start it: {}", plan("restart")))
         .help(format!("if its data is lost, replace it: {}", plan("replace")))
         .help("if its host is gone, replace its entry in the file with one for a new host")

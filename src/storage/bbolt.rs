@@ -4,6 +4,7 @@
 //! are written alternately, so one is always intact. Each bucket is a tree too, and a small one is stored
 //! inline in its entry (`page.go`, `bucket.go`, `db.go`).
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::mem;
@@ -18,7 +19,7 @@ use crate::cluster::survey::ListedMember;
 #[derive(Debug)]
 pub(super) struct BoltDatabase {
     file: File,
-    page_size: u64,
+    pub page_size: u64,
     pages: u64,
     /// The page where the tree of buckets begins.
     root: u64,
@@ -179,6 +180,21 @@ impl BoltDatabase {
     pub(super) fn members(&self) -> Vec<ListedMember> {
         let entries = self.entries(self.root_of(b"members"));
         entries.filter_map(|(_, member)| member_list::in_database(&member)).collect()
+    }
+
+    /// Where these small buckets and the tree of buckets are, as far as the pages that the file has so far show that.
+    pub(super) fn offsets_of(&self, buckets: &[&[u8]]) -> Vec<u64> {
+        let mut pages = BTreeSet::new();
+        for page in buckets.iter().filter_map(|name| self.root_of(name)).chain(self.page(self.root))
+        {
+            let children = page.entries().filter(|_| !page.is_leaf());
+            pages.extend(children.filter_map(|(_, child)| page.number(child.start, 8)));
+            pages.insert(page.offset / self.page_size);
+        }
+        let with_overflow = pages
+            .into_iter()
+            .filter_map(|number| Some(number..=number + self.page(number)?.number(12, 4)?));
+        with_overflow.flatten().map(|number| number * self.page_size).collect()
     }
 
     /// Clears all alarms: the members that raised them will not be in the restored cluster.

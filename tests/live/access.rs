@@ -1,5 +1,7 @@
 //! Clusters with authentication: permissions and token expiry.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -190,6 +192,33 @@ async fn a_certificate_is_a_login() {
         let plain = attempts(&servers, log_in("plain", settings(&servers))).await;
         assert_eq!(plain[1], "E0442");
     }
+}
+
+/// Checking a password takes long at this cost, as it does on a member that is short of CPU.
+#[tokio::test]
+#[ignore = "long"]
+async fn a_slow_login_is_not_sent_again() {
+    let mut servers =
+        Servers::start(&Program::all().pop().unwrap(), 3, None, &["--bcrypt-cost=13"]);
+    until(&connect(&servers), HEALTHY).await;
+    servers.enable_users();
+    let members = Urls::observed(&[1, 2, 3].map(|member| servers.client_url(member)));
+    let settings = Settings { endpoints: members, ..log_in("root", settings(&servers)) };
+    Cluster::new(settings).unwrap().look().await.unwrap();
+    let logins = (1..=3).map(|member| {
+        let mut page = String::new();
+        let mut stream =
+            TcpStream::connect(servers.client_url(member).trim_start_matches("http://")).unwrap();
+        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+        stream.read_to_string(&mut page).unwrap();
+        let is_counter = |line: &&str| {
+            line.starts_with("grpc_server_started_total") && line.contains("\"Authenticate\"")
+        };
+        page.lines()
+            .find(is_counter)
+            .map_or(0, |line| line.rsplit(' ').next().unwrap().parse().unwrap())
+    });
+    assert!((1..=6).contains(&logins.sum::<u32>()));
 }
 
 #[tokio::test]

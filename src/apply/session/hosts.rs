@@ -6,12 +6,13 @@ use crate::apply::Event;
 use crate::apply::environment::Environment as _;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
+use crate::apply::session::failed_start::LastStarted;
 use crate::backend::{Backend, Hosts as _};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cluster::action::{Action, HostTask};
-use crate::cluster::member::{Health, MemberId};
+use crate::cluster::member::MemberId;
 use crate::cluster::op::Op;
 use crate::plan::job::Job;
 
@@ -42,7 +43,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             if !job.starts() {
                 return Ok(());
             }
-            self.history.last_start = Some(job.clone());
+            self.history.last_start = Some(LastStarted::new(job.clone(), self.now()));
             return self.await_settings(&job).await;
         };
         self.note(Event::Script(&script))?;
@@ -82,6 +83,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 Err(why) if why.code == code::NO_PROCESS => why,
                 checked => return checked,
             };
+            if let Some(exit) = self.detect_exit().await {
+                return Err(exit);
+            }
             // After *not yet*, the run would restart the member again.
             if self.now().saturating_sub(began) >= self.limits.step_timeout {
                 let waited = format!("waited for {}", TimeSpan(self.limits.step_timeout));
@@ -89,23 +93,6 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             }
             self.operator.show(Event::Wait(&[missing]));
             self.rest(PROBE_INTERVAL).await;
-        }
-    }
-
-    /// Adds etcd's own words to the failure of a run, if the member that was started last does not serve.
-    pub(super) async fn add_logged_reasons(&mut self, failure: &mut Finding) {
-        let Some(start) = &self.history.last_start else { return };
-        let mut members = self.progress.seen.members.iter();
-        let was_healthy = members
-            .any(|live| live.health == Health::Healthy && self.plan.name(live) == start.member);
-        // After these failures, the last observation may be older than the start.
-        let serves = was_healthy && ![code::NO_ANSWER, code::NO_PROCESS].contains(&&*failure.code);
-        if serves || [code::INTERRUPTED, code::STOPPED_AS_ASKED].contains(&&*failure.code) {
-            return;
-        }
-        for reason in self.backend.hosts().logged_reasons(start).await {
-            let line = format!("the log of {} says: {}", start.member, reason.as_str());
-            failure.details.push(line.into());
         }
     }
 }

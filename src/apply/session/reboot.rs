@@ -14,6 +14,7 @@ use crate::apply::Event;
 use crate::apply::environment::Environment as _;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
+use crate::apply::session::failed_start::LastStarted;
 use crate::backend::{Backend, Hosts as _};
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
@@ -152,7 +153,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             let state = match self.backend.hosts().boot_id(&job).await {
                 Ok(now) if now.as_ref() == Some(old) => "has not begun to shut down",
                 Ok(_) => {
-                    self.history.last_start = Some(job.clone());
+                    self.history.last_start = Some(LastStarted::new(job.clone(), self.now()));
                     "has booted again"
                 }
                 Err(_) => "is down, or takes no login",

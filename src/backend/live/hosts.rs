@@ -61,8 +61,8 @@ impl Hosts for Machines {
         Box::pin(self.check_started(start)).await
     }
 
-    async fn logged_reasons(&self, start: &Job) -> Vec<Text> {
-        Box::pin(self.logged_reasons(start)).await
+    async fn report(&self, start: &Job, live: &Observation) -> Option<hosts::HostReport> {
+        Box::pin(self.report(start, live)).await
     }
 
     async fn run_hook(

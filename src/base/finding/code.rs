@@ -4,8 +4,11 @@
 pub(crate) const USAGE: &str = "E0001";
 /// A question needs an answer, but there is nobody to ask.
 pub(crate) const CANNOT_ASK: &str = "E0005";
-/// No member answers, and nothing shows that a voter runs.
+/// The cluster has no quorum, or none that this machine sees.
+pub(crate) const NO_QUORUM: [&str; 2] = ["E0301", "E0303"];
+/// A member's quota would be below the size of the database.
 pub(crate) const QUOTA_TOO_SMALL: &str = "E0343";
+/// No member answers, and nothing shows that a voter runs.
 pub(crate) const NO_ANSWER: &str = "E0402";
 /// etcd rejects the password.
 pub(crate) const WRONG_PASSWORD: &str = "E0406";
@@ -35,6 +38,8 @@ pub(crate) const MOVE_HALF_DONE: &str = "E0533";
 pub(crate) const NOT_DESTROYED: &str = "E0547";
 /// ssh reaches no member, so nothing is known about etcd.
 pub(crate) const NO_TUNNEL: &str = "E0570";
+/// No host gives a client certificate that works.
+pub(crate) const NO_CERTIFICATE: &str = "E0571";
 /// `/metrics` shows another quota than the file has.
 pub(crate) const OTHER_QUOTA: &str = "W0344";
 /// An unfinished apply has left work that this plan does not do.

@@ -6,15 +6,14 @@ use clap::{ArgGroup, Args, ValueEnum};
 use color_print::cstr;
 
 use crate::base::amount::TimeSpan;
-use crate::cli::args::Cluster;
-use crate::cli::connection::SshFlags;
+use crate::cli::args::{Cluster, Login};
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("source").args(["file", "from_host"])))]
 #[command(after_help = cstr!("\
 <bold,green>Examples:</>
-  etcdplan doctor -f prod.yaml
   etcdplan doctor --from-host cp1
+  etcdplan doctor -f prod.yaml --hosts
   etcdplan doctor -f prod.yaml --no-keys --window 35s
   etcdplan doctor -f prod.yaml --format html > doctor.html
   etcdplan doctor --backup /var/backups/prod.db
@@ -35,12 +34,12 @@ pub(in crate::cli) struct Doctor {
     #[arg(long)]
     pub no_keys: bool,
     /// Show what uses the space in this backup, without contacting a cluster
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["no_keys", "window", "file", "from_host"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["no_keys", "window", "file", "from_host", "hosts"])]
     pub backup: Option<PathBuf>,
     #[command(flatten)]
     pub cluster: Cluster,
     #[command(flatten)]
-    pub ssh: SshFlags,
+    pub login: Login,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

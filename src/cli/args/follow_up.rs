@@ -26,6 +26,13 @@ pub(in crate::cli) fn connection_flags() -> Vec<String> {
     given("apply", |id| ["endpoints", "cacert", "cert", "key", "user"].contains(&id))
 }
 
+/// The flags of this invocation that lead to the cluster, if `--from-host` is among them.
+pub(in crate::cli) fn from_host_flags() -> Option<String> {
+    let is_given = !given("adopt", |id| id == "from_host").is_empty();
+    let login = given("adopt", |id| ["from_host", "ssh_user", "ssh_config"].contains(&id));
+    is_given.then(|| shell_words::join([login, connection_flags()].concat()))
+}
+
 /// The value of `-f`, if there is exactly one.
 pub(in crate::cli) fn only_file() -> Option<String> {
     let [_flag, file] = <[String; 2]>::try_from(given("apply", |id| id == "file")).ok()?;

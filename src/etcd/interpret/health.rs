@@ -226,7 +226,7 @@ impl ClusterView<'_> {
         let (seen, guess) = if has_no_leader {
             (
                 "it has lost contact with the leader".to_owned(),
-                "its disk or the network may be slow",
+                "it may be cut off by the network, or its disk may hang",
             )
         } else if unapplied > 0 {
             let seen = format!("it has received {unapplied} entries that it has not applied");

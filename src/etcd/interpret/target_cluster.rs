@@ -104,7 +104,9 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
         );
     }
     if lacks_leader || !(voters_may_run || is_stalled) {
-        finding = finding.help(Remedy::Recover);
+        finding = finding
+            .help("to see why they are down: `etcdplan doctor -f FILE --hosts`")
+            .help(Remedy::Recover);
     }
     vec![finding]
 }

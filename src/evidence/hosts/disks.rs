@@ -13,6 +13,9 @@ pub(crate) struct FileSystem {
     /// The room for any user, which is 0 if no inode is left. Absent if the file system has no size.
     #[serde(rename = "freeKiB")]
     pub free_kib: Option<u64>,
+    /// Absent in earlier recordings.
+    #[serde(rename = "sizeKiB", default, skip_serializing_if = "Option::is_none")]
+    pub size_kib: Option<u64>,
     /// The room that root has besides.
     #[serde(rename = "reservedKiB")]
     pub reserved_kib: u64,

@@ -177,6 +177,16 @@ pub(crate) struct Owner {
 }
 
 impl Owner {
+    /// The cluster that most members belong to, and of equals the first, with the number of those members. Hosts with a
+    /// package's default data all have the same ids, and count once.
+    pub(crate) fn commonest_cluster(all: &[Self]) -> Option<(ClusterId, usize)> {
+        let members = |cluster| {
+            let of_it = all.iter().filter(|owner| owner.cluster == cluster);
+            (cluster, of_it.map(|owner| owner.member).collect::<BTreeSet<_>>().len())
+        };
+        all.iter().rev().map(|owner| members(owner.cluster)).max_by_key(|(_, count)| *count)
+    }
+
     /// The ending of the name that this member's data gets once it is removed. It is no cluster id, so a recovery never
     /// restores from that data.
     pub(crate) fn removed_suffix(self) -> String {
@@ -202,7 +212,8 @@ impl HostFacts {
             Op::Wipe { .. } | Op::PutAside { .. } if is_same_data => {
                 after.readiness.wal_kib = 0;
                 (after.data.state, after.data.owner) = (DataState::Empty, None);
-                (after.readiness.used_kib, after.readiness.foreign_file) = (0, None);
+                after.readiness.used_kib = 0;
+                (after.readiness.foreign_file, after.readiness.closed_file) = (None, None);
             }
             Op::Restore { cluster, new_member, .. }
             | Op::ForceNewCluster { cluster, survivor: new_member, .. }

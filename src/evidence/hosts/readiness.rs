@@ -62,6 +62,9 @@ pub(crate) struct Readiness {
     /// A file of the data that does not belong to the unit's user.
     #[serde(skip_serializing_if = "is_default")]
     pub foreign_file: Option<String>,
+    /// One whose mode keeps that user from reading or writing it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub closed_file: Option<String>,
     /// A parent folder of the data or the WAL that the unit's user cannot access.
     #[serde(skip_serializing_if = "is_default")]
     pub closed_folder: Option<String>,

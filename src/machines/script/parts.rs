@@ -45,6 +45,7 @@ pub(super) enum Part {
     StartContainer,
     ProbeContainers,
     ProbeDisks,
+    ProbeLastStart,
     Probe,
     FindTools,
     Transfer,
@@ -61,12 +62,13 @@ pub(super) enum Part {
     FindDataDirAndUnit,
 }
 
-pub(super) const PROBE: [Part; 14] = [
+pub(super) const PROBE: [Part; 15] = [
     Part::Engine,
     Part::StopPod,
     Part::StopContainer,
     Part::ProbeContainers,
     Part::ProbeDisks,
+    Part::ProbeLastStart,
     Part::Boot,
     Part::ExtendPath,
     Part::MemberData,
@@ -320,6 +322,7 @@ impl Part {
             Self::StartContainer => file!("start/container"),
             Self::ProbeContainers => file!("discover/containers"),
             Self::ProbeDisks => file!("discover/disks"),
+            Self::ProbeLastStart => file!("discover/last_start"),
             Self::Probe => file!("discover/probe_over_ssh"),
             Self::FindTools => file!("recover/find_tools"),
             Self::Transfer => file!("move_data/transfer_over_ssh"),

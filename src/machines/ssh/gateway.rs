@@ -1,15 +1,14 @@
 //! Makes a client for a cluster that is reached with the help of its hosts: through ssh, or with a key from a host.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod discovery;
+
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-
-use futures_util::future::join_all;
 
 use crate::base::amount::{now, seconds};
 use crate::base::finding::{Finding, Severity};
 use crate::base::url::{Scheme, Url, Urls};
-use crate::cluster::member::MemberId;
 use crate::etcd::{Cluster, PemFiles, Settings, Tunnels, no_tunnel};
 use crate::evidence::hosts::variables;
 use crate::machines::Terminal;
@@ -17,7 +16,9 @@ use crate::machines::ssh::client::SshClient;
 use crate::machines::ssh::login::Login;
 use crate::machines::ssh::probe::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
 use crate::machines::ssh::tunnels::SshTunnels;
-use crate::topology::{Ssh, SshAccess, Topology};
+use crate::topology::{SshAccess, Topology};
+
+pub(crate) use discovery::{Reached, Route};
 
 /// The hosts of one cluster, as the way to its members.
 #[derive(Debug)]
@@ -25,15 +26,6 @@ pub(crate) struct Gateway {
     login: Arc<Login>,
     tunnels: Arc<SshTunnels>,
     is_tunnelled: bool,
-}
-
-/// The cluster of a host.
-#[derive(Debug)]
-pub(crate) struct Discovered {
-    pub cluster: Cluster,
-    pub access: SshAccess,
-    /// What ssh calls a member's host, unless that is the host of its client URL.
-    pub aliases: BTreeMap<MemberId, String>,
 }
 
 impl Gateway {
@@ -54,38 +46,10 @@ impl Gateway {
                 .add_host(entry.address(), entry.client_urls.iter().chain(&entry.peer_urls));
         }
         if access.credentials && needs_credentials(&settings) {
-            return gateway.with_credentials_of_any_host(topology, &settings).await;
+            let urls = settings.members.iter().chain(&settings.endpoints).cloned().collect();
+            return gateway.with_credentials_of_any_host(topology, &urls, &settings).await;
         }
         gateway.client(settings, PemFiles::default())
-    }
-
-    /// `--from-host`. If the host has several members, the endpoints in `settings` choose one.
-    pub(crate) async fn discover(
-        host: &str,
-        ssh: Ssh,
-        settings: Settings,
-        terminal: Arc<dyn Terminal>,
-    ) -> Result<Discovered, Finding> {
-        let mut login = Login::new(ssh, Path::new(""));
-        (login.terminal, login.sibling) = (Some(terminal), Some(host.to_owned()));
-        let gateway = Self::new(login, true);
-        // The member's own URL is not known yet.
-        let usual = Url::observed("http://127.0.0.1:2379");
-        gateway.tunnels.add_host(host, [&usual]);
-        let root = gateway.root_shell(&usual).await?;
-        let etcd =
-            only_member(&CredentialProbe::new(&root, host), host, &settings.endpoints).await?;
-        let settings = Settings { endpoints: etcd.client_urls(), ..settings };
-        gateway.tunnels.add_host(host, &settings.endpoints);
-        let like = gateway.login.has_jump_host(host).await.then(|| host.to_owned());
-        let access = SshAccess { tunnels: true, like, credentials: needs_credentials(&settings) };
-        let cluster = if access.credentials {
-            gateway.with_credentials(&root, host, &etcd, &settings).await.map_err(with_way_out)?
-        } else {
-            gateway.client(settings, PemFiles::default())?
-        };
-        let aliases = gateway.learn_aliases(&cluster, host, &etcd).await;
-        Ok(Discovered { cluster, access, aliases })
     }
 
     fn new(login: Login, is_tunnelled: bool) -> Self {
@@ -108,40 +72,14 @@ impl Gateway {
         Ok(SshClient::new(self.login.through(socket)))
     }
 
-    async fn learn_aliases(
-        &self,
-        cluster: &Cluster,
-        host: &str,
-        own: &EtcdOnHost,
-    ) -> BTreeMap<MemberId, String> {
-        let members = cluster.member_list().await;
-        let aliases = members.iter().map(async |member| {
-            let (peers, clients) =
-                (Urls::observed(&member.peer_ur_ls), Urls::observed(&member.client_ur_ls));
-            let alias = if member.name == own.name() && clients.shares_any(&own.client_urls()) {
-                host.to_owned()
-            } else {
-                self.login.alias(&member.name, peers.first_host(), own.name()).await?
-            };
-            self.tunnels.add_host(&alias, clients.iter().chain(&peers));
-            (alias != clients.first_host()).then_some((MemberId(member.id), alias))
-        });
-        join_all(aliases).await.into_iter().flatten().collect()
-    }
-
-    /// Takes the hosts in the order of the file. Those without a member come last: their files are not proven to work.
+    /// Takes the hosts in the order of these client URLs. Those without a member come last: their files are not proven to work.
     async fn with_credentials_of_any_host(
         &self,
         topology: &Topology,
+        urls: &Urls,
         settings: &Settings,
     ) -> Result<Cluster, Finding> {
-        let all: Urls = settings
-            .members
-            .iter()
-            .chain(&settings.endpoints)
-            .filter(|url| !url.is_socket())
-            .cloned()
-            .collect();
+        let all: Urls = urls.iter().filter(|url| !url.is_socket()).cloned().collect();
         all.iter().filter(|_| self.is_tunnelled).for_each(|url| self.tunnels.begin_login(url));
         let (mut tried, mut spare, mut failures) = (BTreeSet::new(), Vec::new(), Vec::new());
         for url in all.iter().filter(|url| tried.insert(self.tunnels.host_of(url))) {
@@ -228,7 +166,7 @@ impl Gateway {
 }
 
 /// A certificate that the operator has named overrides that of a host.
-fn needs_credentials(settings: &Settings) -> bool {
+pub(crate) fn needs_credentials(settings: &Settings) -> bool {
     let mut urls = settings.endpoints.iter().chain(&settings.members);
     settings.cert_file.is_none()
         && settings.key_file.is_none()
@@ -251,37 +189,6 @@ async fn member_at(
         Some(running) => Ok(Some(running)),
         None => Ok(probe.installed(false).await?.into_iter().find(is_meant)),
     }
-}
-
-async fn only_member(
-    probe: &CredentialProbe<'_>,
-    host: &str,
-    endpoints: &Urls,
-) -> Result<EtcdOnHost, Finding> {
-    let (mut all, mut seen) = (probe.running().await?, BTreeSet::new());
-    all.extend(probe.installed(true).await?);
-    all.retain(|etcd| {
-        !etcd.client_urls().is_empty()
-            && seen.insert(etcd.name().to_owned() + &etcd.client_urls().to_string())
-    });
-    let listed: Vec<_> = all
-        .iter()
-        .map(|etcd| {
-            format!("{}: `--endpoints {}`", etcd.name(), etcd.client_urls().to_strings().join(","))
-        })
-        .collect();
-    if listed.is_empty() {
-        return Err(no_member(host).help("name a host on which etcd runs"));
-    }
-    all.retain(|etcd| endpoints.is_empty() || etcd.client_urls().shares_any(endpoints));
-    let problem = match (all.pop(), all.is_empty()) {
-        (Some(only), true) => return Ok(only),
-        (Some(_), false) => format!("`{host}` has more than one member"),
-        (None, _) => format!("`{host}` has no member at `{endpoints}`"),
-    };
-    Err(Finding::error("E0572", problem)
-        .details(listed)
-        .help("choose one of these with `--endpoints`"))
 }
 
 fn no_member(host: &str) -> Finding {

@@ -18,6 +18,7 @@ mod installation;
 mod inventory;
 mod key_pair;
 mod kubelet;
+mod last_start;
 mod parse;
 mod readiness;
 mod recovery_questions;
@@ -33,10 +34,9 @@ use futures_util::future::join_all;
 
 use crate::base::finding::Finding;
 use crate::base::url::Url;
-use crate::cluster::member::Name;
+use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::Observation;
-use crate::evidence::hosts::{HostFacts, Hosts, Standalone, Supervisor};
-use crate::machines::etcd_log::LINES_READ;
+use crate::evidence::hosts::{HostFacts, HostReport, Hosts};
 use crate::machines::ssh::client::SshClient;
 use crate::plan::host_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
 use crate::topology::{MemberSpec, Topology};
@@ -45,7 +45,7 @@ use find_member::FoundMember;
 use installation::Installation;
 use inventory::Inventory;
 use parse::Directories;
-use session::{Session, question};
+use session::Session;
 
 pub(super) use boot::boot_id;
 pub(super) use credentials::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
@@ -71,6 +71,25 @@ pub(super) struct Probed<'a> {
 
 /// Probes the hosts of all live members and all entries. `topology` must have its secrets revealed.
 pub(super) async fn gather(ssh: &SshClient, topology: &Topology, live: &Observation) -> Gathered {
+    let (reports, templates) = probe_all(ssh, topology, live, false).await;
+    Gathered { hosts: Hosts(reports.into_iter().map(|report| report.site).collect()), templates }
+}
+
+/// The same with the last start of each member.
+pub(super) async fn examine(
+    ssh: &SshClient,
+    topology: &Topology,
+    live: &Observation,
+) -> Vec<HostReport> {
+    probe_all(ssh, topology, live, true).await.0
+}
+
+async fn probe_all(
+    ssh: &SshClient,
+    topology: &Topology,
+    live: &Observation,
+    reads_last_starts: bool,
+) -> (Vec<HostReport>, BTreeMap<Name, Template>) {
     let mut targets = BTreeMap::<String, Vec<Target>>::new();
     for target in Target::all(topology, live) {
         targets.entry(target.host.clone()).or_default().push(target);
@@ -85,24 +104,28 @@ pub(super) async fn gather(ssh: &SshClient, topology: &Topology, live: &Observat
         }
     }
     let rounds = targets.values().zip(inventories).map(async |(targets, mut inventory)| {
-        let mut gathered = Gathered::default();
+        let (mut reports, mut templates) = (Vec::new(), BTreeMap::new());
         for target in targets {
-            let facts = match &mut inventory {
-                Ok(inventory) => {
-                    first_round.complete(inventory, target, &mut gathered.templates).await
+            let mut last_start = None;
+            let facts = async {
+                let inventory = inventory.as_mut().map_err(|why| why.clone())?;
+                let facts = first_round.complete(inventory, target, &mut templates).await?;
+                if reads_last_starts {
+                    let own = inventory.find_member(target, None).installation;
+                    let serves =
+                        target.member.as_ref().is_some_and(|it| it.health == Health::Healthy);
+                    last_start =
+                        Some(inventory.session.last_start(&facts, own.as_ref(), serves).await?);
                 }
-                Err(why) => Err(why.clone()),
+                Ok(facts)
             };
-            gathered.hosts.0.push(target.site(facts));
+            let site = target.site(facts.await);
+            reports.push(HostReport { site, last_start });
         }
-        gathered
+        (reports, templates)
     });
-    let mut all = Gathered::default();
-    for Gathered { hosts, templates } in join_all(rounds).await {
-        all.hosts.0.extend(hosts.0);
-        all.templates.extend(templates);
-    }
-    all
+    let (reports, templates): (Vec<_>, Vec<_>) = join_all(rounds).await.into_iter().unzip();
+    (reports.concat(), templates.into_iter().flatten().collect())
 }
 
 impl<'a> Probed<'a> {
@@ -129,26 +152,12 @@ impl<'a> Probed<'a> {
             .await
     }
 
-    /// The end of etcd's log: from the file that its settings name, or else from its supervisor.
-    pub(super) async fn log(&self) -> Result<String, Finding> {
-        let (settings, supervisor) =
-            (self.facts.settings().unwrap_or_default(), &self.facts.supervisor);
-        let mut outputs =
-            settings.get("ETCD_LOG_OUTPUTS").into_iter().flat_map(|all| all.split(','));
-        let file = outputs.find(|output| output.starts_with('/'));
-        let (function, source) =
-            match (file.and_then(|file| supervisor.host_path(file)), supervisor) {
-                (Some(file), _) => ("log_in_file", vec![file]),
-                (None, Supervisor::Unit(unit)) => ("log_of_unit", vec![unit.name.clone()]),
-                (None, Supervisor::Kubelet(pod)) => ("log_of_pod", vec![pod.manifest.clone()]),
-                (None, Supervisor::Engine(Standalone { container, .. })) => (
-                    "log_of_container",
-                    [vec![container.engine.to_string()], container.names.clone()].concat(),
-                ),
-                (None, Supervisor::Unknown) => return Ok(String::new()),
-            };
-        let asked = question(function, [LINES_READ.to_string()].into_iter().chain(source));
-        Ok(self.inventory.session.ask_one(asked).await?.0)
+    /// The host with the settings that it has now, and the member's last start. It tries to connect to the `peers`.
+    pub(super) async fn report(mut self, peers: &BTreeSet<&str>) -> Result<HostReport, Finding> {
+        let (own, as_it_is) = (self.found.installation.as_ref(), &StartSettings::planned(&[]));
+        self.inventory.add_readiness(&self.target, &mut self.facts, own, as_it_is, peers).await?;
+        let last_start = Some(self.inventory.session.last_start(&self.facts, own, false).await?);
+        Ok(HostReport { site: self.target.site(Ok(self.facts)), last_start })
     }
 
     /// Whether the host has a kubelet and no trace of a member.

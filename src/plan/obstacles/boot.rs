@@ -57,7 +57,7 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
     (!units.is_empty()).then(|| {
         refusal
             .details(units.iter().map(|unit| format!("`{unit}` does not start at boot")))
-            .help(format!("on that host: `systemctl enable {}`", shell_words::join(units)))
+            .help(format!("on that host: `sudo systemctl enable {}`", shell_words::join(units)))
     })
 }
 

@@ -54,7 +54,7 @@ pub(super) fn obstacle_to_stop(job: &Job, facts: &HostFacts) -> Option<Finding> 
                 facts.supervisor.container().filter(|container| !container.is_engine_up)?.engine;
             let refusal = refusal(job, &format!("needs `{engine}`, which is not running"));
             return Some(refusal.help(format!(
-                "start it on that host, which may start etcd too: `systemctl start {engine}`"
+                "start it on that host, which may start etcd too: `sudo systemctl start {engine}`"
             )));
         }
     };

@@ -1,5 +1,7 @@
 //! Whether a member will find its data at its start, or a new member an empty directory.
 
+use std::path::Path;
+
 use crate::base::finding::Finding;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
@@ -43,6 +45,17 @@ pub(super) fn directory_matches_settings(start: &Start<'_>) -> Vec<Finding> {
             .help("write a directory that the manifest mounts: `host.dataDir`")
             .into(),
     }
+}
+
+pub(super) fn is_readable(start: &Start<'_>) -> Vec<Finding> {
+    let data = &start.facts.data;
+    if data.state != DataState::Unreadable || start.job.is_new() {
+        return Vec::new();
+    }
+    start
+        .refusal(format!("`{}` has {}", data.path, data.state))
+        .help(format!("if its data is lost, replace it: `--replace {}`", start.job.member))
+        .into()
 }
 
 /// Checks that the data belongs to this member. Only a new member may start without data: any other member
@@ -117,10 +130,7 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             .refusal(format!("`{path}` has {state}"))
             .help("empty the directory, or choose another directory: `host.dataDir`")
             .into(),
-        DataState::Unreadable => start
-            .refusal(format!("`{path}` has {}", data.state))
-            .help(format!("if its data is lost, replace it: `--replace {member}`"))
-            .into(),
+        DataState::Unreadable => Vec::new(),
         state => start
             .refusal(format!("{member} has lost its data, including the record of its raft votes"))
             .detail(format!("`{path}` has {state}"))
@@ -132,20 +142,35 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
 
 pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
     let (readiness, user) = (&start.facts.readiness, start.facts.supervisor.user());
+    let data = &start.facts.data;
+    let on_data = |command: &[&str]| {
+        let folders = [&data.real_path].into_iter().chain(&data.wal_dir).map(String::as_str);
+        shell_words::join(command.iter().copied().chain(folders))
+    };
     // If etcd once ran as root, it left files that root owns, and it would exit when it needs one of them.
-    let foreign = readiness.foreign_file.iter().map(|file| {
-        let chown =
-            shell_words::join(["chown", "-R", user, &format!("{}/member", start.facts.data.path)]);
-        start
-            .refusal(format!("`{file}` does not belong to {user}"))
-            .help(format!("on that host: `{chown}`"))
-    });
-    let closed = readiness.closed_folder.iter().map(|folder| {
-        let problem =
-            format!("{user} cannot access `{folder}`, which is on the path to the data or the WAL");
-        start
-            .refusal(problem)
-            .help("give the directory the same owner and mode as on the other members")
+    let faults = [
+        readiness.foreign_file.as_ref().map(|file| {
+            (format!("`{file}` does not belong to {user}"), on_data(&["chown", "-R", user]))
+        }),
+        readiness.closed_file.as_ref().map(|file| {
+            (format!("the mode of `{file}` shuts {user} out"), on_data(&["chmod", "-R", "u+rwX"]))
+        }),
+        readiness.closed_folder.as_ref().map(|folder| {
+            let problem = format!(
+                "{user} cannot access `{folder}`, which is on the path to the data or the WAL"
+            );
+            // etcd makes a new WAL directory beside the final one.
+            let is_written = start.job.is_new()
+                && data.wal_dir.iter().any(|wal| Path::new(wal).parent() == Some(folder.as_ref()));
+            let command =
+                if is_written { ["chown", user, folder] } else { ["chmod", "a+x", folder] };
+            (problem, shell_words::join(command))
+        }),
+    ];
+    let (problems, commands): (Vec<_>, Vec<_>) = faults.into_iter().flatten().unzip();
+    let closed = problems.split_first().map(|(first, others)| {
+        let help = format!("on that host: `sudo {}`", commands.join(" && sudo "));
+        start.refusal(first).details(others).help(help)
     });
     let sandbox = start.facts.supervisor.sandbox();
     let is_unexpected = |folder: &&String| {
@@ -163,7 +188,7 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
         )
         .detail("if this directory should be on a separate disk, that disk is not mounted")
     });
-    foreign.chain(closed).chain(missing).collect()
+    closed.into_iter().chain(missing).collect()
 }
 
 /// A hardened unit sees most folders read-only. etcd makes a new log in a folder beside its WAL directory.

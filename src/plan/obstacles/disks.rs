@@ -11,7 +11,7 @@ use crate::plan::obstacles::{Occasion, Start, boot};
 const SMALL_KIB: u64 = 64;
 
 /// etcd reserves two WAL segments of 64 MB.
-const WAL_KIB: u64 = 125_000;
+pub(crate) const WAL_KIB: u64 = 125_000;
 
 /// The leader sends its whole database, which takes extra space until the member has applied it.
 pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
@@ -143,7 +143,8 @@ pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
             .detail(format!("`{file}` has `{source}` for `{point}`"))
             .detail(format!("`{point}` {evidence}"));
         Some(if !is_mounted && start.facts.data.owner.is_none() {
-            finding.help(format!("mount it on that host: `mount {}`", shell_words::quote(point)))
+            finding
+                .help(format!("mount it on that host: `sudo mount {}`", shell_words::quote(point)))
         } else {
             finding
                 .help(format!("correct `{file}`, so that a boot mounts the disk that has the data"))

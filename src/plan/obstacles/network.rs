@@ -134,7 +134,7 @@ pub(super) fn serves_kubelet_probes(start: &Start<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-fn occupies_port(listener: &Listener, url: &Url) -> bool {
+pub(crate) fn occupies_port(listener: &Listener, url: &Url) -> bool {
     let address = canonical_host(&listener.address);
     url.port() == Some(listener.port)
         && (is_on_all_addresses(listener)

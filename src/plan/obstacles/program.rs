@@ -4,10 +4,25 @@ use crate::base::finding::{Finding, Severity};
 use crate::base::version::Version;
 use crate::cluster::op::Op;
 use crate::config::{Key, Removed};
-use crate::evidence::hosts::{Readiness, Unit, image_version};
+use crate::evidence::hosts::{Readiness, Supervisor, Unit, image_version};
 use crate::plan::host_settings::{is_flag, is_same_image};
-use crate::plan::obstacles::Start;
+use crate::plan::obstacles::{Occasion, Start};
 use crate::safety::known_bugs_of_target;
+
+pub(super) fn exists(start: &Start<'_>) -> Vec<Finding> {
+    let Supervisor::Unit(Unit {
+        name,
+        program: Some(program),
+        lacks_program: true,
+        is_masked: false,
+        ..
+    }) = &start.facts.supervisor
+    else {
+        return Vec::new();
+    };
+    let problem = format!("`{name}` starts `{program}`, which is not there");
+    start.refusal(problem).help("install etcd at that path").into()
+}
 
 /// The image must already be on the host: the kubelet or a unit stops the old etcd before it finds out that it cannot
 /// pull the new image.
@@ -27,7 +42,7 @@ pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
         Some(images) if images.iter().any(|listed| is_same_image(listed, image)) => Vec::new(),
         Some(_) => start
             .refusal(format!("the image `{image}` is not there"))
-            .help(format!("pull it there first: `{tool} pull {image}`"))
+            .help(format!("pull it there first: `sudo {tool} pull {image}`"))
             .into(),
         None if is_upgrade => start
             .refusal(format!("cannot tell whether the image `{image}` is there"))
@@ -45,10 +60,14 @@ pub(super) fn accepts_flags(start: &Start<'_>) -> Vec<Finding> {
     else {
         return Vec::new();
     };
-    let refusal = start
-        .refusal(format!("etcd rejects a setting of {}", start.job.member))
-        .detail(rejection)
-        .help("correct it in `host.env`; an empty value there removes a setting");
+    let refusal =
+        start.refusal(format!("etcd rejects a setting of {}", start.job.member)).detail(rejection);
+    let refusal = match start.facts.stored.iter().flat_map(|stored| &stored.for_flags).next() {
+        Some(place) if start.occasion != Occasion::AsPlanned => {
+            refusal.help(format!("correct `{}`", place.file))
+        }
+        _ => refusal.help("correct it in `host.env`; an empty value there removes a setting"),
+    };
     let unknown = rejection.strip_prefix("flag provided but not defined: -").map(Key::from_flag);
     // Two cases are not reported here. The etcd of a pod's old image cannot judge the flags of the new image,
     // and a removed flag has a finding of its own.
@@ -98,7 +117,7 @@ pub(super) fn runs(start: &Start<'_>) -> Vec<Finding> {
         || start.awaits_install
         || rejection.is_some()
         || start.facts.stored.is_none()
-        || !start.job.op().restarts()
+        || (start.occasion == Occasion::AsPlanned && !start.job.op().restarts())
     {
         return Vec::new();
     }

@@ -7,6 +7,7 @@ use crate::evidence::hosts::{DataState, HostFacts, Kubelet, Starter, Supervisor,
 use crate::plan::job::Job;
 use crate::plan::obstacles::{Start, container};
 use crate::plan::purpose::Purpose;
+use crate::topology::DriverKind;
 
 pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
     let member = &start.job.member;
@@ -14,6 +15,9 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
         Supervisor::Unit(unit) => Vec::from_iter(unit_problem(start, unit)),
         Supervisor::Kubelet(kubelet) => kubelet_problems(start, kubelet),
         Supervisor::Engine(_) => Vec::new(),
+        Supervisor::Unknown if start.topology.driver.kind == DriverKind::Process => {
+            return Vec::new();
+        }
         Supervisor::Unknown => {
             let refusal =
                 start.refusal("no systemd unit, static pod or container for etcd was found");
@@ -43,7 +47,9 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
         let pid = process.pid;
         let problem = format!("{member} runs outside of `{supervisor}`, as process {pid}");
         findings.push(
-            start.refusal(problem).help(format!("stop the process on that host: `kill {pid}`")),
+            start
+                .refusal(problem)
+                .help(format!("stop the process on that host: `sudo kill {pid}`")),
         );
     }
     findings
@@ -52,12 +58,8 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
 fn unit_problem(start: &Start<'_>, unit: &Unit) -> Option<Finding> {
     let name = &unit.name;
     if unit.is_masked {
-        let help = format!("on that host: `systemctl unmask {name}`");
+        let help = format!("on that host: `sudo systemctl unmask {name}`");
         return Some(start.refusal(format!("`{name}` is masked")).help(help));
-    }
-    if let Some(program) = unit.program.as_ref().filter(|_| unit.lacks_program) {
-        let problem = format!("`{name}` starts `{program}`, which is not there");
-        return Some(start.refusal(problem).help("install etcd at that path"));
     }
     start.facts.readiness.lacks_account.then(|| {
         let problem = format!("the user `{}` or a group of `{name}` does not exist", unit.user);
@@ -69,7 +71,7 @@ fn kubelet_problems(start: &Start<'_>, kubelet: &Kubelet) -> Vec<Finding> {
     let down = (!kubelet.runs).then(|| {
         start
             .refusal("the kubelet is not running, so the static pod cannot start")
-            .help("start the kubelet on that host: `systemctl start kubelet`")
+            .help("start the kubelet on that host: `sudo systemctl start kubelet`")
     });
     let copies = kubelet.copies.iter().map(|copy| {
         start
@@ -165,10 +167,10 @@ impl Starter {
 
     pub(crate) fn how_to_disable(&self) -> String {
         match self {
-            Self::Unit(unit) => format!("on that host: `systemctl disable --now {unit}`"),
+            Self::Unit(unit) => format!("on that host: `sudo systemctl disable --now {unit}`"),
             Self::Manifest(file) => format!("move `{file}` out of its folder"),
             Self::Container(engine, name) => format!(
-                "on that host: `{engine} update --restart=no {name} && {engine} stop {name}`"
+                "on that host: `sudo {engine} update --restart=no {name} && sudo {engine} stop {name}`"
             ),
         }
     }

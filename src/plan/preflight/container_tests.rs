@@ -78,7 +78,7 @@ fn a_member_that_cannot_be_kept_down_is_not_removed() {
     let faults: [(Fault, &str); 5] = [
         (|bed| bed.host(3).unsupported = Some(Unsupported::Swarm), "swarm"),
         (|bed| bed.host(3).unsupported = Some(Unsupported::Rootless), "rootless"),
-        (|bed| of_m3(bed).container.is_engine_up = false, "`systemctl start docker`"),
+        (|bed| of_m3(bed).container.is_engine_up = false, "`sudo systemctl start docker`"),
         (
             |bed| {
                 (bed.host(3).supervisor, bed.host(3).doubt) =

@@ -5,6 +5,7 @@ use crate::evidence::hosts::{AtBoot, FileSystem, ListedMount};
 
 fn disk(bed: &mut Bed, host: usize, path: &str, free: u64, is_read_only: bool) {
     let found = FileSystem {
+        size_kib: None,
         mount_point: "/".into(),
         device: 1,
         free_kib: Some(free),

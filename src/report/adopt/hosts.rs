@@ -1,28 +1,20 @@
 //! What `adopt --hosts` adds to the file: the driver, and the host fields that cannot be discovered automatically.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::base::text::Text;
-use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::config::Key;
 use crate::evidence::hosts::{HostFacts, Hosts, Supervisor, unchecked};
+use crate::machines::Route;
 use crate::report::adopt::{File, scalar};
-use crate::topology::{Ssh, SshAccess};
+use crate::topology::Ssh;
 
 /// How the hosts are reached, and what was seen there.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reached<'a> {
     pub ssh: &'a Ssh,
     pub hosts: &'a Hosts,
-}
-
-/// What `--from-host` has found out about the way to a cluster.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Route {
-    pub access: SshAccess,
-    /// The `host.address` of each member that needs one.
-    pub aliases: BTreeMap<MemberId, String>,
 }
 
 impl File {

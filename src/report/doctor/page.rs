@@ -36,7 +36,7 @@ impl Checkup {
                 h1.refused[!self.findings.is_empty()] { (headline) }
             }
             main {
-                @for problem in &self.findings { (html::finding("Problem: ", problem)) }
+                @for problem in self.problems() { (html::finding("Problem: ", problem)) }
                 @if !timings.is_empty() { (latencies(&timings)) }
                 @if let Some(keys) = &seen.keyspace { (space(keys)) }
                 @for note in &self.warnings { (html::finding("Note: ", note)) }

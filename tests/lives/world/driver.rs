@@ -7,8 +7,8 @@ use etcdplan::action::{HostTask, Origin};
 use etcdplan::amount::Size;
 use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
-    BootId, DiskInspections, Document, GivenSettings, Hook, HookCall, HostFacts, Hosts, Inspected,
-    Inspection, Job, JobKind, OnCopy, Purpose, Recording, Say, StoredState, V2Keys,
+    BootId, DiskInspections, Document, GivenSettings, Hook, HookCall, HostFacts, HostReport, Hosts,
+    Inspected, Inspection, Job, JobKind, OnCopy, Purpose, Recording, Say, StoredState, V2Keys,
     check_before_start, check_disks_are_empty, check_owner, review_findings,
 };
 use etcdplan::machines::Script;
@@ -355,8 +355,8 @@ impl Hosts for Machines {
         Ok(())
     }
 
-    async fn logged_reasons(&self, _: &Job) -> Vec<Text> {
-        Vec::new()
+    async fn report(&self, _: &Job, _: &Observation) -> Option<HostReport> {
+        None
     }
 
     async fn facts(&self, _: &Observation, _: &GivenSettings) -> Option<HostFacts> {

@@ -147,9 +147,3 @@ unpack_image() {
   engine rm --volumes "$id"
   touch "$1/unpacked"
 }
-
-# log_of_container LINES ENGINE CONTAINER
-log_of_container() {
-  ENGINE=$2
-  engine_runs && ask_engine logs --tail "$1" "$3" 2>&1
-}

@@ -161,9 +161,16 @@ space() {
     [ -e "${folder%/*}/" ] || [ "${folder%/*}" = "${1%/}" ] || printf 'missing %s\n' "${folder%/*}"
   done
   [ "$user" != root ] || return 0
-  find -L "$1/member" ${2:+"$2"} -name lost+found -prune -o ! -user "$user" ! -name 'supervisor-*' -printf 'foreign %p\n' -quit
-  folder=$(existing "$(dirname "$1")")
-  as_etcd test -x "$folder" || printf 'closed %s\n' "$folder"
+  find -L "$1/member" ${2:+"$2"} -name lost+found -prune -o ! -user "$user" ! -name 'supervisor-*' -printf 'foreign %p\n' -quit \
+    -o \( -type d ! -perm -700 -o -name db ! -perm -600 -o -name '*.wal' ! -perm -600 \) -printf 'mode %p\n' -quit
+  # etcd also writes a file into the data directory itself.
+  if [ ! -e "$1/member" ] || [ ! -w "$1" ] || ! as_etcd test -w "$1" -a -x "$1"; then
+    folder=$(existing "$(dirname "$1")") closed=
+    until [ "$folder" = / ] || [ "$folder" = . ] || as_etcd test -x "$folder"; do closed=$folder folder=$(dirname "$folder"); done
+    [ -z "$closed" ] || printf 'closed %s\n' "$closed"
+    [ ! -e "$1/member" ] || [ ! -w "$1" ] ||
+      find -L "$1" -maxdepth 0 ! -user "$user" -printf 'foreign %p\n' -o ! -perm -700 -printf 'mode %p\n'
+  fi
   [ -n "$2" ] && [ ! -e "$1/member" ] || return 0
   folder=$(dirname "$2")
   [ ! -e "$folder" ] || [ "$folder" = "$1" ] || as_etcd test -w "$folder" || printf 'closed %s\n' "$folder"
@@ -272,22 +279,6 @@ dependents() {
       if systemctl is-active --quiet -- "$unit"; then printf '%s\n' "$unit" && set -- "$@" "$unit"; fi
     done
   done
-}
-
-# These take the number of lines, and the file, the unit or the manifest.
-log_in_file() {
-  tail -n "$1" "$2"
-}
-
-log_of_unit() {
-  journalctl -q -b -o cat -n "$1" --unit "$2"
-}
-
-# The folder of a pod's logs is called NAMESPACE_NAME-NODE_UID, and the first name in a manifest is the pod's.
-log_of_pod() {
-  pod=$(sed -n 's/^  name: *\([a-z0-9.-]*\)$/\1/p' "$2" | head -n 1)
-  newest=$(find /var/log/pods -path "*_$pod*/etcd/*.log" -printf '%T@ %p\n' | sort -n | tail -n 1)
-  tail -n "$1" "${newest#* }" | cut -d ' ' -f 4-
 }
 
 # Prints nothing for an address that does not answer in time.

@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
 use crate::config::{self, Key, Values};
-use crate::evidence::hosts::{CertificateFile, Supervisor, TlsFiles};
+use crate::evidence::hosts::{CertificateFile, StoredMembers, Supervisor, TlsFiles};
 use crate::machines::ssh::client::SshClient;
+use crate::machines::ssh::probe::find_member::USUAL_DATA_DIR;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::parse;
 use crate::machines::ssh::probe::session::{Session, question};
@@ -56,6 +57,33 @@ impl<'a> CredentialProbe<'a> {
             Some(EtcdOnHost { settings: own.stored()?.ok()?.values(), paths })
         });
         Ok(all.collect())
+    }
+
+    /// The members that the data and the settings of a member list. Only a few pages of its database are read.
+    pub(in crate::machines::ssh) async fn stored_members(
+        &self,
+        etcd: &EtcdOnHost,
+    ) -> Result<StoredMembers, Finding> {
+        let on_host = |key: Key| etcd.on_host(etcd.settings.get(&key)?);
+        let mut path = on_host(Key::DATA_DIR).unwrap_or_else(|| USUAL_DATA_DIR.to_owned());
+        let wal = on_host(Key::WAL_DIR).unwrap_or_default();
+        let mut answer = self.0.ask_one(question("directory", [&path, &wal])).await?;
+        if answer.get("file").is_none() && etcd.settings.is_empty() {
+            answer = self
+                .0
+                .ask_one(question("other_data", [&path]))
+                .await?
+                .records("path")
+                .pop()
+                .unwrap_or_default();
+            path = answer.get("path").unwrap_or(&path).to_owned();
+        }
+        Ok(StoredMembers {
+            host: self.0.host.clone(),
+            settings: etcd.settings.clone(),
+            owner: parse::directory(&answer, &path, None).data.owner,
+            ..self.0.members_in_database(&path).await?
+        })
     }
 
     /// The certificates that a member's settings name, and those beside them.

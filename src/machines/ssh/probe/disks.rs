@@ -42,6 +42,7 @@ pub(super) fn file_systems(answer: &Answer) -> BTreeMap<String, FileSystem> {
             mount_point: record.get("point")?.to_owned(),
             device: record.get("device")?.parse().ok()?,
             free_kib: (blocks > 0).then(|| kib(available)),
+            size_kib: Some(blocks.saturating_mul(block) / 1024),
             reserved_kib: kib(free.saturating_sub(available)).saturating_sub(WITHHELD_KIB),
             is_read_only: record.get("read-only").is_some(),
         };

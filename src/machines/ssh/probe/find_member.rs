@@ -12,7 +12,7 @@ use crate::machines::ssh::probe::parse::{Directories, RawDirectory, RawProcess};
 use crate::plan::host_settings::urls;
 
 /// The usual data directory. It is assumed if a member's settings cannot be read.
-const USUAL_DATA_DIR: &str = "/var/lib/etcd";
+pub(super) const USUAL_DATA_DIR: &str = "/var/lib/etcd";
 
 /// A member's installation and data.
 #[derive(Clone)]

@@ -125,6 +125,7 @@ impl Inventory<'_> {
             free_kib: file_systems.get(&facts.data.path).and_then(|disk| disk.free_kib),
             file_systems,
             foreign_file: space.get("foreign").map(str::to_owned),
+            closed_file: space.get("mode").map(str::to_owned),
             missing_folder: space.get("missing").map(str::to_owned),
             closed_folder: space.get("closed").map(str::to_owned),
             key_pairs: compared.collect(),

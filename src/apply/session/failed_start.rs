@@ -1,0 +1,143 @@
+//! Finds out early that a member that was started will never serve, and why.
+
+use std::time::Duration;
+
+use crate::apply::environment::Environment as _;
+use crate::apply::operator::Operator;
+use crate::apply::session::Session;
+use crate::backend::{Backend, Etcd as _, Hosts as _};
+use crate::base::finding::{Finding, code};
+use crate::cluster::member::Health;
+use crate::cluster::observation::LiveMember;
+use crate::diagnosis::outage::{Fault, MemberOnHost};
+use crate::evidence::hosts::LastStart;
+use crate::plan::job::Job;
+use crate::plan::obstacles::Cause;
+
+/// The pause between two probes of a member that shows no sign of life.
+const INTERVAL: Duration = Duration::from_secs(3);
+
+/// For this many probes, a supervisor may try again after an exit whose cause is unknown.
+const PATIENCE: u32 = 6;
+
+/// The last start that the driver has performed.
+pub(super) struct LastStarted {
+    job: Job,
+    /// Absent once the member has served, or the run has gone on.
+    next_probe: Option<Duration>,
+    shows_life: bool,
+    exits_seen: u32,
+    exit: Option<Finding>,
+}
+
+impl LastStarted {
+    pub(super) fn new(job: Job, now: Duration) -> Self {
+        Self { job, next_probe: Some(now + INTERVAL), shows_life: false, exits_seen: 0, exit: None }
+    }
+}
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Why the member has exited. A start that is only slow still has its process.
+    pub(super) async fn detect_exit(&mut self) -> Option<Finding> {
+        let start = self.history.last_start.as_ref()?;
+        if start.next_probe? > self.now() || start.shows_life || start.exit.is_some() {
+            return start.exit.clone();
+        }
+        let found = self.fault_of(&start.job).await.filter(|(fault, _)| !fault.runs);
+        let next_probe = Some(self.now() + INTERVAL);
+        let start = self.history.last_start.as_mut()?;
+        start.next_probe = next_probe;
+        let (fault, last) = found?;
+        start.exits_seen += 1;
+        let may_pass = matches!(fault.cause, Cause::Unknown | Cause::Killed | Cause::Stopped);
+        if last.is_retried && may_pass && start.exits_seen < PATIENCE {
+            return None;
+        }
+        let member = &start.job.member;
+        let mut exit = Finding::error("E0529", format!("{member} has exited after its start"));
+        let help = match &fault.repair {
+            _ if fault.needs_replacement() && !start.job.is_new() => {
+                format!("if its data is lost, replace it: `--replace {member}`")
+            }
+            Some(_) if fault.cause != Cause::Unknown => {
+                "then run the same command again".to_owned()
+            }
+            Some(_) | None => "fix that, and run the same command again".to_owned(),
+        };
+        explain(&mut exit, fault, &start.job);
+        start.exit = Some(exit.help(help));
+        start.exit.clone()
+    }
+
+    pub(super) fn note_state_of_start(&mut self, is_answered: bool) {
+        let live = self.started_member().filter(|_| is_answered);
+        let serves = live.is_some_and(|live| live.health == Health::Healthy);
+        let shows_life = live.is_some_and(|live| live.endpoint.is_some() || live.is_heard_of());
+        if serves {
+            self.stop_watching_start();
+        } else if let Some(start) = &mut self.history.last_start {
+            start.shows_life = shows_life;
+        }
+    }
+
+    pub(super) fn stop_watching_start(&mut self) {
+        if let Some(start) = &mut self.history.last_start {
+            start.next_probe = None;
+        }
+    }
+
+    /// Adds the cause to the failure of a run, if the member that was started last does not serve.
+    pub(super) async fn add_cause_on_host(&mut self, failure: &mut Finding) {
+        let Some(start) = self.history.last_start.as_ref().filter(|it| it.exit.is_none()) else {
+            return;
+        };
+        let was_healthy = self.started_member().is_some_and(|live| live.health == Health::Healthy);
+        // After these failures, the last observation may be older than the start.
+        let serves = was_healthy && ![code::NO_ANSWER, code::NO_PROCESS].contains(&&*failure.code);
+        if serves || [code::INTERRUPTED, code::STOPPED_AS_ASKED].contains(&&*failure.code) {
+            return;
+        }
+        if let Some((fault, _)) = self.fault_of(&start.job).await {
+            explain(failure, fault, &start.job);
+        }
+    }
+
+    fn started_member(&self) -> Option<&LiveMember> {
+        let start = self.history.last_start.as_ref()?;
+        self.progress.seen.members.iter().find(|live| self.plan.name(live) == start.job.member)
+    }
+
+    async fn fault_of(&self, start: &Job) -> Option<(Fault, LastStart)> {
+        let live = &self.progress.seen;
+        let report = self.backend.hosts().report(start, live).await?;
+        let (facts, last_start) = (report.site.facts().ok()?, report.last_start.as_ref()?);
+        let (topology, members, job) = (&self.plan.topology, &live.members, start.clone());
+        let member = MemberOnHost { topology, members, job, facts, last_start, peers: Vec::new() };
+        Some((member.fault(), last_start.clone()))
+    }
+
+    /// A new member that has bootstrapped its own cluster waits for a leader forever. It answers no client, but its peer port reports its cluster id.
+    pub(super) async fn detect_foreign_cluster(&mut self) -> Option<Finding> {
+        let (plan, seen) = (self.plan, &self.progress.seen);
+        let start = self.progress.done.last().filter(|action| action.op().starts())?;
+        let is_waited_for = |member: &&LiveMember| {
+            member.health == Health::Unstarted && plan.name(member) == start.member
+        };
+        let url = seen.members.iter().find(is_waited_for)?.peer_urls.first()?;
+        let other = self.etcd.cluster_at_peer_url(url).await.filter(|id| *id != seen.cluster_id)?;
+        let message = format!("the etcd that runs as {} belongs to another cluster", start.member);
+        let finding = Finding::error("E0436", message)
+            .detail(format!("`{url}` has the cluster id {other}, and this cluster {}", seen.cluster_id))
+            .detail("the cause is `initial-cluster-state: new`, or old data; note that with `--config-file`, etcd reads no ETCD_ variable")
+            .help("stop it, move its data away, and let it start with `initial-cluster-state: existing`");
+        Some(finding)
+    }
+}
+
+fn explain(failure: &mut Finding, fault: Fault, start: &Job) {
+    if fault.cause != Cause::Unknown {
+        failure.details.push(fault.headline(std::slice::from_ref(&start.member)).into());
+        failure.help.splice(0..0, fault.repair);
+    }
+    failure.details.extend(fault.evidence);
+}

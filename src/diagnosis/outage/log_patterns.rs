@@ -1,0 +1,68 @@
+//! The few words of etcd, Go and the supervisors that name a cause. Recorded logs of each version test them.
+
+use crate::base::text::Text;
+use crate::evidence::etcd_log::EtcdLog;
+use crate::plan::obstacles::Cause;
+
+/// In lower case. The first match wins: "failed to open database" may go on with "permission denied".
+const PATTERNS: &[(Cause, &[&str])] = &[
+    (Cause::Removed, &["permanently removed"]),
+    (Cause::Memory, &["out of memory", "cannot allocate memory", "failed to reserve page summary"]),
+    (Cause::FullDisk, &["no space left on device", "disk quota exceeded"]),
+    (Cause::UnwritableDisk, &["read-only file system", "input/output error"]),
+    (
+        Cause::Program,
+        &["at step exec", "exec format error", "executable file not found", "downgrade"],
+    ),
+    (Cause::Address, &["already in use", "cannot assign requested", "port is already allocated"]),
+    (Cause::Rights, &["permission denied", "at step user"]),
+    (Cause::Certificates, &["x509: ", "tls: ", ".crt: no such", ".key: no such", ".pem: no such"]),
+    (
+        Cause::MissingData,
+        &["already been bootstrapped", "raft log corrupted, truncated", "cannot use none as id"],
+    ),
+    (
+        Cause::DamagedData,
+        &[
+            "invalid database",
+            "failed to recover v3 backend",
+            "failed to find database snapshot file",
+            "failed to get all reachable pages",
+            "invalid page type",
+            "page expected to be",
+            "page already freed",
+            "crc mismatch",
+            "wal: max entry size",
+            "wal: file not found",
+            "wal: snapshot",
+            "slice bounds out of range",
+            "illegal wiretype",
+            "illegal tag",
+            "data inconsistency",
+        ],
+    ),
+    (Cause::Settings, &["verify flags", "verifying flags", "flag provided", "invalid value"]),
+    (Cause::Settings, &["invalid boolean", "environment file", "conflicting environment"]),
+];
+
+/// The cause that a log names, with the message that names it.
+pub(super) fn cause_in(log: &EtcdLog) -> Option<(Cause, &Text)> {
+    PATTERNS.iter().find_map(|(cause, patterns)| {
+        let matches = |message: &&Text| {
+            let message = message.as_str().to_lowercase();
+            // Any stray client is rejected.
+            patterns.iter().any(|pattern| message.contains(pattern))
+                && !message.contains("rejected connection")
+        };
+        Some((*cause, most_telling(log.messages.iter().filter(matches))?))
+    })
+}
+
+pub(super) fn last_error(log: &EtcdLog) -> Option<&Text> {
+    most_telling(log.messages.iter())
+}
+
+/// Go ends a panic of etcd with the same message, but without its error.
+fn most_telling<'a>(newest_first: impl Iterator<Item = &'a Text>) -> Option<&'a Text> {
+    newest_first.min_by_key(|message| message.as_str().starts_with("panic: "))
+}

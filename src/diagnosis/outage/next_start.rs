@@ -1,0 +1,84 @@
+//! What is wrong on the host of a member that still serves: it would not come back, or its disk is nearly full.
+
+use super::incident::because;
+use super::{MemberOnHost, Outage, Place};
+use crate::base::amount::Size;
+use crate::base::finding::{Finding, Severity};
+use crate::base::text::Text;
+use crate::diagnosis::listed;
+use crate::evidence::hosts::unchecked;
+use crate::plan::obstacles::{Cause, Obstacle, Occasion, WAL_KIB};
+
+/// On a large disk, this is room enough: etcd advises against larger databases.
+const AMPLE_KIB: u64 = 8 << 20;
+
+impl Outage<'_> {
+    /// The same fault of several members is one finding, with one line for each member.
+    pub(super) fn risks(&self, places: &[&Place<'_>]) -> Vec<Finding> {
+        let (mut findings, mut certain, mut full) = (Vec::new(), Vec::new(), Vec::new());
+        for place in places {
+            if let Err(why) = place.site.facts() {
+                // The host of a member that has yet to join may not exist.
+                let severity =
+                    if place.member.is_some() { Severity::Error } else { Severity::Warning };
+                findings.push(Finding { severity, ..unchecked(why) });
+            }
+            let Some(member) = self.on_host(place).filter(|_| place.runs()) else { continue };
+            let lacking = member.lack_of_room();
+            for obstacle in member.obstacles_to_a_boot() {
+                match obstacle.cause {
+                    Cause::FullDisk if lacking.is_some() => {}
+                    cause if cause != Cause::Unsupported && obstacle.is_certain() => {
+                        certain.push((&place.name, obstacle));
+                    }
+                    _ => findings.push(Finding { severity: Severity::Warning, ..obstacle.finding }),
+                }
+            }
+            full.extend(lacking.map(|line| (&place.name, line)));
+        }
+        while let Some(cause) = certain.first().map(|(_, obstacle)| obstacle.cause) {
+            let mut alike: Vec<_> =
+                certain.extract_if(.., |(_, other)| other.cause == cause).collect();
+            alike.dedup_by_key(|(name, _)| *name);
+            let names = listed(alike.iter().map(|(name, _)| name));
+            let message =
+                format!("{names} would not survive a restart or a reboot, {}", because(cause));
+            let causes = alike.into_iter().map(|(_, obstacle)| obstacle.finding);
+            findings.push(Finding::error("W0520", message).with_causes(causes));
+        }
+        if !full.is_empty() {
+            let (names, lines): (Vec<_>, Vec<_>) = full.into_iter().unzip();
+            let finding =
+                Finding::error("W0732", format!("the disk of {} is nearly full", listed(names)))
+                    .details(lines.iter().map(Text::as_str))
+                    .detail("etcd exits when it cannot write")
+                    .help("make room for etcd's data, or mount a larger disk");
+            findings.push(finding);
+        }
+        findings
+    }
+}
+
+impl MemberOnHost<'_> {
+    /// Nothing is certain about a member whose data or supervisor was not found.
+    fn obstacles_to_a_boot(&self) -> Vec<Obstacle> {
+        let mut found = self.obstacles(Occasion::AfterBoot);
+        let is_hidden = self.facts.data.is_guess || self.facts.supervisor.name().is_none();
+        for obstacle in found.iter_mut().filter(|_| is_hidden) {
+            obstacle.cause = Cause::Unsupported;
+        }
+        found
+    }
+
+    /// etcd needs room for its next two WAL segments, and a disk that is 95 % full soon has none.
+    fn lack_of_room(&self) -> Option<Text> {
+        let data = &self.facts.data;
+        [&data.path].into_iter().chain(&data.wal_dir).filter(|_| !data.is_guess).find_map(|path| {
+            let disk = self.facts.readiness.file_systems.get(path)?;
+            let limit = (disk.size_kib.unwrap_or_default() / 20).clamp(WAL_KIB, AMPLE_KIB);
+            let free = Size(disk.free_kib.filter(|free| *free < limit)? << 10);
+            let (point, limit) = (&disk.mount_point, Size(limit << 10));
+            Some(self.at_host(&format!("{free} are free in `{point}`, and the limit is {limit}")))
+        })
+    }
+}

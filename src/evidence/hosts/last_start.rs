@@ -1,0 +1,64 @@
+//! What a host shows of a member's last start. It explains an outage, and is never part of a plan.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::member::MemberId;
+use crate::evidence::etcd_log::EtcdLog;
+use crate::evidence::hosts::{Owner, Site};
+
+/// A member's host as it is now.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HostReport {
+    #[serde(flatten)]
+    pub(crate) site: Site,
+    /// Absent if the host was not seen.
+    pub(crate) last_start: Option<LastStart>,
+}
+
+/// How the last start has gone, and what it has found on the disk.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct LastStart {
+    pub state: RunState,
+    /// For how long it has been in that state.
+    pub seconds: Option<u64>,
+    /// Whether the supervisor will start etcd again by itself.
+    pub is_retried: bool,
+    /// Empty for a member that serves.
+    pub log: EtcdLog,
+    /// Whether etcd could not open the database, as far as its header and its size show.
+    pub is_database_damaged: bool,
+    /// The members that its database knows to be removed.
+    pub removed: BTreeSet<MemberId>,
+    /// The data in the usual places, if the member's own directory has none.
+    pub other_data: Vec<(String, Owner)>,
+}
+
+/// What has become of the process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum RunState {
+    Running,
+    /// By a signal such as SIGSTOP.
+    Suspended,
+    /// By its supervisor.
+    Paused,
+    #[default]
+    Stopped,
+    OutOfMemory,
+    Killed {
+        signal: u8,
+    },
+    Failed,
+    /// It has ended without a word, and nothing has recorded how.
+    Vanished,
+}
+
+impl RunState {
+    pub(crate) const fn has_ended(self) -> bool {
+        !matches!(self, Self::Running | Self::Suspended | Self::Paused)
+    }
+}

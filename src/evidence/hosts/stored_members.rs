@@ -1,0 +1,142 @@
+//! The members of a cluster that does not answer, as the data and the settings on its hosts list them.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use crate::base::url::{Scheme, Url, Urls};
+use crate::cluster::member::{ClusterId, MemberId, first_member};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::config::{Key, Values};
+use crate::evidence::hosts::Owner;
+
+/// What one host knows about the members.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct StoredMembers {
+    pub host: String,
+    pub settings: Values,
+    pub owner: Option<Owner>,
+    /// The last log entry in its database.
+    pub index: u64,
+    pub in_database: Vec<LiveMember>,
+    pub removed: BTreeSet<MemberId>,
+}
+
+/// What all hosts that were read know together.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct StoredCluster(pub Vec<StoredMembers>);
+
+impl StoredMembers {
+    /// The member of this host.
+    pub(crate) fn own(&self) -> Option<LiveMember> {
+        let name = self.settings.get(&Key::NAME).map(|name| name.as_str().into());
+        let in_database =
+            self.in_database.iter().find(|own| Some(own.id) == self.owner.map(|it| it.member));
+        let by_name = self.in_settings().into_iter().find(|own| own.name == name);
+        let own = by_name.or(in_database.cloned())?;
+        let advertised = self.urls("ETCD_ADVERTISE_CLIENT_URLS");
+        Some(LiveMember {
+            id: self.owner.map_or(own.id, |owner| owner.member),
+            name: name.or(own.name),
+            client_urls: if advertised.is_empty() { own.client_urls } else { advertised },
+            ..own
+        })
+    }
+
+    /// The members of its first start, with the ids that a bootstrap gives them.
+    pub(crate) fn in_settings(&self) -> Vec<LiveMember> {
+        let get = |name: &str| self.settings.get(name).map_or("", String::as_str);
+        let mut members = Vec::<LiveMember>::new();
+        for (name, url) in
+            get("ETCD_INITIAL_CLUSTER").split(',').filter_map(|it| it.split_once('='))
+        {
+            let name = Some(name.trim().into());
+            let earlier = members.extract_if(.., |member| member.name == name).last();
+            let earlier = earlier.iter().flat_map(|member| &member.peer_urls).cloned();
+            let peer_urls = earlier.chain(Url::parse(url.trim())).collect();
+            let (id, _) = first_member(&peer_urls, get("ETCD_INITIAL_CLUSTER_TOKEN"));
+            members.push(LiveMember { id, name, peer_urls, ..LiveMember::default() });
+        }
+        members
+    }
+
+    fn urls(&self, setting: &str) -> Urls {
+        let all = self.settings.get(setting).into_iter().flat_map(|urls| urls.split(','));
+        all.filter_map(|url| Url::parse(url.trim()).ok()).collect()
+    }
+}
+
+impl StoredCluster {
+    /// Every member that any host names, even in a stale list: any of them may be alive.
+    pub(crate) fn candidates(&self) -> Vec<LiveMember> {
+        let others = self.0.iter().flat_map(|own| [own.in_database.clone(), own.in_settings()]);
+        self.completed(self.in_databases().chain(others.flatten()))
+    }
+
+    /// The members that any database of the cluster lists, and none has removed. Without a database, the candidates.
+    pub(crate) fn observation(&self) -> Observation {
+        let listed = self.completed(self.in_databases());
+        let members = if listed.is_empty() { self.candidates() } else { listed };
+        Observation { cluster_id: self.id().unwrap_or_default(), members, ..Observation::default() }
+    }
+
+    /// Where that list is from.
+    pub(crate) fn source(&self) -> String {
+        let (kind, hosts) = match self.databases() {
+            databases if databases.is_empty() => ("settings", self.0.iter().collect()),
+            databases => ("data", databases),
+        };
+        let hosts: BTreeSet<_> = hosts.iter().map(|own| own.host.as_str()).collect();
+        format!("the {kind} on `{}`", Vec::from_iter(hosts).join("`, `"))
+    }
+
+    fn id(&self) -> Option<ClusterId> {
+        let owners: Vec<_> = self.0.iter().filter_map(|own| own.owner).collect();
+        Owner::commonest_cluster(&owners).map(|(id, _)| id)
+    }
+
+    /// The hosts with a member list of the cluster, the most recent first.
+    fn databases(&self) -> Vec<&StoredMembers> {
+        let has_list = |own: &&StoredMembers| {
+            own.owner.map(|owner| owner.cluster) == self.id() && !own.in_database.is_empty()
+        };
+        let mut all: Vec<_> = self.0.iter().filter(has_list).collect();
+        all.sort_by_key(|own| Reverse(own.index));
+        all
+    }
+
+    fn in_databases(&self) -> impl Iterator<Item = LiveMember> {
+        let databases = self.databases();
+        let removed: BTreeSet<_> = databases.iter().flat_map(|own| own.removed.clone()).collect();
+        let all = databases.into_iter().flat_map(|own| own.in_database.clone());
+        all.filter(move |member| !removed.contains(&member.id))
+    }
+
+    /// Keeps the first of each member. The databases of some releases lack names and client URLs. Those are taken from
+    /// the settings, and a client URL is otherwise guessed from that of the first host.
+    fn completed(&self, all: impl Iterator<Item = LiveMember>) -> Vec<LiveMember> {
+        let owns: Vec<_> = self.0.iter().filter_map(StoredMembers::own).collect();
+        let named: Vec<_> = self.0.iter().flat_map(StoredMembers::in_settings).collect();
+        let usual = owns.iter().flat_map(|own| &own.client_urls).find(|url| !url.is_socket());
+        let mut members = Vec::<LiveMember>::new();
+        for mut member in all {
+            let is_same = |other: &&LiveMember| {
+                other.id == member.id || other.peer_urls.shares_any(&member.peer_urls)
+            };
+            let Some(peer) = member.peer_urls.first() else { continue };
+            if members.iter().any(|other| is_same(&other)) {
+                continue;
+            }
+            let known = owns.iter().chain(&named).find(is_same);
+            if member.client_urls.is_empty() {
+                let default = Url::observed("http://127.0.0.1:2379")
+                    .with_scheme(peer.scheme().unwrap_or(Scheme::Http));
+                let guess = [usual.unwrap_or(&default).on_host(peer.host())].into_iter().collect();
+                let own = known.map(|known| known.client_urls.clone());
+                member.client_urls = own.filter(|urls| !urls.is_empty()).unwrap_or(guess);
+            }
+            member.name = member.name.or(known.and_then(|known| known.name.clone()));
+            members.push(member);
+        }
+        members
+    }
+}

@@ -1,0 +1,113 @@
+//! What this machine shows of a member of the driver `process`, in the terms of a probed host.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::path::Path;
+
+use super::{ProcessDriver, free_bytes};
+use crate::cluster::observation::Observation;
+use crate::evidence::etcd_log::EtcdLog;
+use crate::evidence::hosts::{
+    DataDirectory, DataState, HostFacts, HostReport, LastStart, RunState, RunningEtcd, Site,
+};
+use crate::plan::diff::pair::fits;
+use crate::plan::job::Job;
+use crate::storage::{self, DatabaseExcerpt, with_log};
+
+/// How much of the end of a log is read. Go may print the stacks of all its threads after the line that matters.
+const LOG_BYTES: u64 = 512 << 10;
+
+impl ProcessDriver {
+    pub(in crate::machines) fn examine(&self, live: &Observation) -> Vec<HostReport> {
+        let jobs = self.topology.members.iter().map(|entry| {
+            let member = live.members.iter().rfind(|member| fits(entry, member));
+            Job { live: member.cloned(), ..Job::at_home(entry) }
+        });
+        jobs.map(|job| self.report(&job)).collect()
+    }
+
+    pub(in crate::machines) fn report(&self, job: &Job) -> HostReport {
+        let path = self.host(job).data_dir.unwrap_or_default();
+        let beside = |name| Path::new(&path).with_file_name(name);
+        let log = EtcdLog::read(&[end_of(&beside("etcd.log")).unwrap_or_default()], &[]);
+        let process = process_in(&beside("etcd.pid"));
+        // Somebody may have started it without a pid file.
+        let is_open = storage::is_in_use(path.as_ref());
+        let run = match process {
+            Some((_, run)) => run,
+            None if is_open => RunState::Running,
+            None if log.was_asked_to_stop => RunState::Stopped,
+            None if log.is_fatal => RunState::Failed,
+            None => RunState::Vanished,
+        };
+        let database = DatabaseExcerpt::whole(&Path::new(&path).join("member/snap/db"));
+        let mut facts = HostFacts {
+            process: process.map(|(pid, _)| RunningEtcd {
+                pid,
+                settings: None,
+                is_supervised: true,
+            }),
+            data: read_headers(&path),
+            ..HostFacts::default()
+        };
+        facts.readiness.free_kib = free_bytes(facts.data.path.as_ref()).map(|bytes| bytes >> 10);
+        let site = Site {
+            host: job.place().host.clone(),
+            entry: job.entry.as_ref().map(|entry| entry.name.clone()),
+            member_id: job.live.as_ref().map(|live| live.id),
+            seen: Ok(facts).into(),
+        };
+        let last_start = LastStart {
+            state: run,
+            log,
+            is_database_damaged: database.as_ref().is_some_and(DatabaseExcerpt::is_damaged),
+            removed: database.and_then(|database| database.members()).unwrap_or_default().removed,
+            ..LastStart::default()
+        };
+        HostReport { site, last_start: Some(last_start) }
+    }
+}
+
+/// Data that this user cannot read counts as not found, and not as lost.
+fn read_headers(path: &str) -> DataDirectory {
+    let member = Path::new(path).join("member");
+    let head = || {
+        let logs = fs::read_dir(member.join("wal"))?.flatten().map(|entry| entry.path());
+        let first = logs.filter(|log| log.extension().is_some_and(|kind| kind == "wal")).min();
+        let mut head = Vec::new();
+        File::open(first.ok_or(io::ErrorKind::NotFound)?)?.take(16 << 10).read_to_end(&mut head)?;
+        io::Result::Ok(head)
+    };
+    let data =
+        DataDirectory { path: path.to_owned(), real_path: path.to_owned(), ..<_>::default() };
+    match head() {
+        Ok(head) => {
+            let data = with_log(data, &head);
+            DataDirectory {
+                state: data.owner.map_or(DataState::Unreadable, |_| DataState::Whole),
+                ..data
+            }
+        }
+        Err(why) if why.kind() != io::ErrorKind::NotFound => {
+            DataDirectory { is_guess: true, ..data }
+        }
+        Err(_) if member.exists() => DataDirectory { state: DataState::WithoutLog, ..data },
+        Err(_) => data,
+    }
+}
+
+/// The process of a pid file, unless its id has been reused by one that works in another folder.
+fn process_in(file: &Path) -> Option<(u32, RunState)> {
+    let pid: u32 = fs::read_to_string(file).ok()?.trim().parse().ok()?;
+    let folder = fs::read_link(format!("/proc/{pid}/cwd")).ok()?;
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let state = if status.contains("State:\tT") { RunState::Suspended } else { RunState::Running };
+    (folder == file.parent()?.canonicalize().ok()?).then_some((pid, state))
+}
+
+fn end_of(log: &Path) -> io::Result<String> {
+    let (mut file, mut bytes) = (File::open(log)?, Vec::new());
+    file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(LOG_BYTES)))?;
+    file.read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}

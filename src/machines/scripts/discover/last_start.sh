@@ -1,0 +1,97 @@
+# Read-only, like the rest of the probe: how a member's last start has gone, and the headers of its database.
+
+# Go may print the stacks of all its threads after the line that matters.
+LINES_READ=3000
+LINES_SENT=300
+
+# The end of a log on standard input, without stack traces and the usage of etcd.
+messages() {
+  grep -avE '^[[:space:]]|^$|^goroutine |^created by |^[^ {]*\(.*\)$|^[^ {]*\.(go|s):[0-9]' |
+    tail -n $LINES_SENT | cut -c -8000 | sed 's/^/log /'
+}
+
+# as_seconds NAME DATE
+as_seconds() {
+  [ -z "$2" ] || date -d "$2" "+$1 %s"
+}
+
+# start_of_unit UNIT. Before 232, a start has no id.
+start_of_unit() {
+  UNIT=$1
+  systemctl show --property ActiveState,SubState,FreezerState,Result,ExecMainCode,ExecMainStatus -- "$UNIT" | sed 's/=/ /'
+  as_seconds changed "$(TZ=UTC property StateChangeTimestamp)"
+  began=$(as_seconds began "$(TZ=UTC property ExecMainStartTimestamp)")
+  echo "$began"
+  id=$(property InvocationID)
+  if [ -n "$id" ]; then
+    journalctl -q -a -o cat -n $LINES_READ "INVOCATION_ID=$id" + "_SYSTEMD_INVOCATION_ID=$id"
+  elif [ -n "$began" ]; then
+    journalctl -q -a -o cat -n $LINES_READ --unit "$UNIT" --since "@${began#* }"
+  fi | messages
+  [ "$(property ExecMainStatus)" = 9 ] || return 0
+  ! journalctl -q -k -o cat -n 1000 | grep -qF "Killed process $(property ExecMainPID) " || echo out-of-memory
+}
+
+# start_of_container ENGINE CONTAINER
+start_of_container() {
+  ENGINE=$1
+  format='{{with .State}}{{.Status}} {{.OOMKilled}} {{.ExitCode}} {{json .StartedAt}} {{json .FinishedAt}} {{.Error}}{{end}}'
+  engine_runs && ask_engine container inspect --format "$format" -- "$2" | tr -d '"' | {
+    read -r status out_of_memory code began ended error || exit
+    printf 'status %s\ncode %s\nerror %s\n' "$status" "$code" "$error"
+    [ "$out_of_memory" != true ] || echo out-of-memory
+    as_seconds began "$began"
+    as_seconds changed "$ended"
+    # The log is of an earlier start if the engine could not make this one.
+    [ -n "$error" ] || ask_engine logs --since "$began" --tail $LINES_READ -- "$2" 2>&1 | messages
+  }
+}
+
+# start_of_pod MANIFEST. The first name in a manifest is the pod's. The folder of its logs is called
+# NAMESPACE_NAME-NODE_UID, and has a file for each start.
+start_of_pod() {
+  pod=$(sed -n 's/^  name: *\([a-z0-9.-]*\)$/\1/p' "$1" | head -n 1)
+  newest=$(find /var/log/pods -path "*_$pod*/etcd/*.log" -newer "$1" -printf '%T@ %p\n' | sort -n | tail -n 1)
+  if [ -z "$newest" ]; then
+    journalctl -q -o cat -n 500 --unit kubelet --since "@$(stat -c %Y "$1")" | grep "^E.*${pod:-etcd}" | messages
+    return
+  fi
+  printf 'changed %s\n' "${newest%%.*}"
+  as_seconds began "$(head -n 1 "${newest#* }" | cut -d ' ' -f 1)"
+  tail -n $LINES_READ "${newest#* }" | cut -d ' ' -f 4- | messages
+  id=$(timeout 2 crictl ps --all --latest --quiet --name '^etcd$') && [ -n "$id" ] || return 0
+  timeout 2 crictl inspect "$id" | sed -n 's/.*"reason": "OOMKilled".*/out-of-memory/p; s/.*"exitCode": \([0-9]*\).*/code \1/p'
+}
+
+# log_in_file FILE: for `--log-outputs`.
+log_in_file() {
+  stat -L -c 'modified %Y' "$1"
+  tail -n $LINES_READ "$1" | messages
+}
+
+process_state() {
+  read -r line <"/proc/$1/stat" && line=${line##*) } && printf 'state %s\n' "${line%% *}"
+}
+
+# excerpt FILE LENGTH OFFSET...: the size comes last, because a database grows before its header says so.
+excerpt() {
+  file=$1 length=$2
+  shift 2
+  for offset; do
+    printf 'at %s\nbytes ' "$offset"
+    tail -c "+$((offset + 1))" "$file" | head -c "$length" | base64 -w 0
+    echo
+  done
+  stat -L -c 'size %s' "$file"
+}
+
+database_header() {
+  excerpt "$1/member/snap/db" 80 0 "$(getconf PAGESIZE || echo 4096)"
+}
+
+# The data directories in the usual places, and beside this one.
+other_data() {
+  for wal in /var/lib/etcd*/member/wal /var/lib/etcd*/*/member/wal "${1%/*}"/*/member/wal; do
+    [ ! -d "$wal" ] || { printf 'path %s\n' "${wal%/member/wal}" && directory "${wal%/member/wal}" ''; }
+  done
+}

@@ -1,0 +1,230 @@
+//! Asks a host how the last start of a member has gone.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::base::finding::Finding;
+use crate::config::Stored;
+use crate::evidence::etcd_log::EtcdLog;
+use crate::evidence::hosts::{
+    DataState, HostFacts, LastStart, RunState, StoredMembers, Supervisor,
+};
+use crate::evidence::secret::is_secret;
+use crate::machines::ssh::probe::installation::Installation;
+use crate::machines::ssh::probe::parse;
+use crate::machines::ssh::probe::session::{Answer, Session, question};
+use crate::storage::DatabaseExcerpt;
+
+/// For this many seconds, a start may be one turn of a crash loop that has not logged its error yet.
+const YOUNG: u64 = 3;
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Topic {
+    Time,
+    Database,
+    Process,
+    Unit,
+    Container,
+    Pod,
+    LogFile,
+    OtherData,
+}
+
+impl Session<'_> {
+    /// Of a member that serves, only the header of the database is read.
+    pub(super) async fn last_start(
+        &self,
+        facts: &HostFacts,
+        own: Option<&Installation>,
+        serves: bool,
+    ) -> Result<LastStart, Finding> {
+        if serves {
+            let header = self.ask_one(question("database_header", [&facts.data.path])).await?;
+            let is_database_damaged = is_damaged(&header);
+            return Ok(LastStart {
+                state: RunState::Running,
+                is_database_damaged,
+                ..<_>::default()
+            });
+        }
+        let stored = own.and_then(|own| own.stored()?.ok()).map(Stored::values).unwrap_or_default();
+        let secrets = stored.into_iter().filter(|(key, value)| is_secret(key.as_str(), value));
+        let secrets: Vec<_> = secrets.map(|(_, value)| value).collect();
+        let mut last = self.read_last_start(facts, &secrets).await?;
+        for _ in 0..YOUNG {
+            if last.state != RunState::Running || last.seconds.is_none_or(|age| age >= YOUNG) {
+                break;
+            }
+            sleep(Duration::from_secs(1)).await;
+            last = self.read_last_start(facts, &secrets).await?;
+        }
+        Ok(LastStart { removed: self.members_in_database(&facts.data.path).await?.removed, ..last })
+    }
+
+    /// Reads only the few pages that list the members. Empty if the database is missing or damaged.
+    pub(super) async fn members_in_database(
+        &self,
+        data_dir: &str,
+    ) -> Result<StoredMembers, Finding> {
+        let mut database = excerpt(&self.ask_one(question("database_header", [data_dir])).await?);
+        // Each round goes one level down, and a damaged tree may have cycles.
+        for _ in 0..8 {
+            let Some((length, offsets)) = database.as_ref().and_then(DatabaseExcerpt::lacking)
+            else {
+                break;
+            };
+            let numbers =
+                [length].into_iter().chain(offsets.into_iter().take(64)).map(|it| it.to_string());
+            let asked = question(
+                "excerpt",
+                [format!("{data_dir}/member/snap/db")].into_iter().chain(numbers),
+            );
+            let pages = self.ask_one(asked).await?;
+            database.take_if(|database| add_pages(database, &pages).is_none());
+        }
+        Ok(database.and_then(|database| database.members()).unwrap_or_default())
+    }
+
+    async fn read_last_start(
+        &self,
+        facts: &HostFacts,
+        secrets: &[String],
+    ) -> Result<LastStart, Finding> {
+        let answers = self.ask_named(questions(facts)).await?;
+        let [process, unit, container, pod, file] =
+            [Topic::Process, Topic::Unit, Topic::Container, Topic::Pod, Topic::LogFile]
+                .map(|topic| answers.to(&topic));
+        // A unit may only have begun a container that now runs by itself.
+        let is_detached =
+            unit.get("SubState") == Some("exited") || container.get("status") == Some("paused");
+        let (answer, state) = match &facts.supervisor {
+            Supervisor::Unit(_) if !is_detached || container.0.is_empty() => (unit, of_unit(unit)),
+            Supervisor::Unit(_) | Supervisor::Engine(_) => (container, of_container(container)),
+            Supervisor::Kubelet(_) | Supervisor::Unknown if process.get("state").is_some() => {
+                (pod, RunState::Running)
+            }
+            Supervisor::Kubelet(_) => (pod, of_exit(pod)),
+            Supervisor::Unknown => (pod, RunState::Stopped),
+        };
+        let number = |answer: &Answer, name| answer.get(name)?.parse::<u64>().ok();
+        let lines = |answer: &Answer| answer.all("log").collect::<Vec<_>>().join("\n");
+        let mut sources = vec![lines(answer), answer.get("error").unwrap_or_default().to_owned()];
+        sources.extend((number(file, "modified") >= number(answer, "began")).then(|| lines(file)));
+        let log = EtcdLog::read(&sources, secrets);
+        let state = match process.get("state") {
+            Some("T" | "t") => RunState::Suspended,
+            // Somebody has started etcd outside of its supervisor.
+            Some(_) if state.has_ended() => RunState::Running,
+            _ if !state.has_ended() => state,
+            _ if [answer, container].iter().any(|it| it.get("out-of-memory").is_some()) => {
+                RunState::OutOfMemory
+            }
+            _ if log.was_asked_to_stop => RunState::Stopped,
+            _ if answer.get("code").is_none() && pod.get("began").is_some() && !log.is_fatal => {
+                RunState::Vanished
+            }
+            _ => state,
+        };
+        let since = number(answer, if state.has_ended() { "changed" } else { "began" });
+        let now = number(answers.to(&Topic::Time), "now");
+        let other_data = answers.to(&Topic::OtherData).records("path").into_iter();
+        let other_data = other_data.filter_map(|record| {
+            let found = parse::directory(&record, record.get("path")?, None).data;
+            Some((found.path, found.owner?))
+        });
+        Ok(LastStart {
+            state,
+            seconds: now.zip(since).and_then(|(now, since)| now.checked_sub(since)),
+            is_retried: unit.get("SubState").is_some_and(|state| state.contains("auto-restart"))
+                || container.get("status") == Some("restarting")
+                || matches!(facts.supervisor, Supervisor::Kubelet(_)),
+            log,
+            is_database_damaged: is_damaged(answers.to(&Topic::Database)),
+            other_data: other_data.collect(),
+            ..LastStart::default()
+        })
+    }
+}
+
+fn questions(facts: &HostFacts) -> Vec<(Topic, String)> {
+    let HostFacts { supervisor, data, process, .. } = facts;
+    let settings = facts.settings().unwrap_or_default();
+    let mut outputs = settings.get("ETCD_LOG_OUTPUTS").into_iter().flat_map(|all| all.split(','));
+    let file = outputs.find(|output| output.starts_with('/') && !output.starts_with("/dev/"));
+    let container = supervisor.container().and_then(|container| {
+        let engine = container.engine.to_string();
+        Some(question("start_of_container", [&engine, container.names.first()?]))
+    });
+    let of_supervisor = match supervisor {
+        Supervisor::Unit(unit) => Some((Topic::Unit, question("start_of_unit", [&unit.name]))),
+        Supervisor::Kubelet(pod) => Some((Topic::Pod, question("start_of_pod", [&pod.manifest]))),
+        Supervisor::Engine(_) | Supervisor::Unknown => None,
+    };
+    let file = file.and_then(|file| supervisor.host_path(file));
+    let lacks_data = data.state != DataState::Whole;
+    let all = [
+        Some((Topic::Database, question("database_header", [&data.path]))),
+        lacks_data.then(|| (Topic::OtherData, question("other_data", [&data.path]))),
+        of_supervisor,
+        container.map(|question| (Topic::Container, question)),
+        file.map(|file| (Topic::LogFile, question("log_in_file", [file]))),
+        process.as_ref().map(|process| (Topic::Process, format!("process_state {}", process.pid))),
+        Some((Topic::Time, "date '+now %s'".to_owned())),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+fn of_unit(unit: &Answer) -> RunState {
+    let get = |name| unit.get(name).unwrap_or_default();
+    let has_ended = ["inactive", "failed"].contains(&get("ActiveState"))
+        || get("SubState").contains("auto-restart");
+    match (get("Result"), get("ExecMainStatus").parse()) {
+        _ if get("FreezerState") == "frozen" => RunState::Paused,
+        _ if !has_ended => RunState::Running,
+        ("success", _) => RunState::Stopped,
+        ("oom-kill", _) => RunState::OutOfMemory,
+        ("signal" | "core-dump", Ok(signal)) => RunState::Killed { signal },
+        // The client of a container engine passes on the exit code of its container.
+        (_, Ok(137)) => RunState::Killed { signal: 9 },
+        _ => RunState::Failed,
+    }
+}
+
+fn of_container(container: &Answer) -> RunState {
+    let has_error = container.get("error").is_some_and(|error| !error.is_empty());
+    match (container.get("status"), container.get("code")) {
+        (Some("running"), _) => RunState::Running,
+        (Some("paused"), _) => RunState::Paused,
+        _ if has_error => RunState::Failed,
+        (None, _) | (_, Some("0")) => RunState::Stopped,
+        _ => of_exit(container),
+    }
+}
+
+/// An engine reports a signal as 128 plus its number.
+fn of_exit(container: &Answer) -> RunState {
+    match container.get("code").and_then(|code| code.parse::<u8>().ok()) {
+        Some(code @ 129..=159) => RunState::Killed { signal: code - 128 },
+        _ => RunState::Failed,
+    }
+}
+
+fn is_damaged(header: &Answer) -> bool {
+    excerpt(header).is_some_and(|database| database.is_damaged())
+}
+
+/// `None`: there is no database, or this machine has no place for its pages.
+fn excerpt(header: &Answer) -> Option<DatabaseExcerpt> {
+    let size = header.get("size")?.parse().ok().filter(|size| *size > 0)?;
+    let mut database = DatabaseExcerpt::new(size).ok()?;
+    add_pages(&mut database, header)?;
+    Some(database)
+}
+
+fn add_pages(database: &mut DatabaseExcerpt, answer: &Answer) -> Option<()> {
+    for part in answer.records("at") {
+        database.add(part.get("at")?.parse().ok()?, &part.bytes("bytes")?).ok()?;
+    }
+    Some(())
+}
