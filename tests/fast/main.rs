@@ -36,6 +36,7 @@ mod machines;
 mod manual;
 mod new_clusters;
 mod oracle;
+mod outages;
 mod packed;
 mod parsers;
 mod past_runs;

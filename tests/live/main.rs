@@ -36,6 +36,7 @@ mod machines;
 mod manual;
 mod messages;
 mod new_clusters;
+mod outages;
 mod recovery;
 mod refusals;
 mod released;

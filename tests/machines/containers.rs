@@ -45,6 +45,7 @@ pub(crate) fn life(layout: &Layout) {
 pub(crate) fn basics(layout: &Layout) {
     let writers = Writers::start();
     operator::adopt();
+    crate::game_day::assert_hosts_are_well();
     operator::plan("--detailed-exitcode", 0);
     put("first");
     a_member_is_restarted(layout);

@@ -24,6 +24,7 @@ pub(crate) fn run(layout: &Layout) {
 pub(crate) fn the_cluster_is_adopted() {
     operator::adopt();
     assert_eq!(operator::topology()["driver"]["kind"], "ssh");
+    crate::game_day::assert_hosts_are_well();
     assert_no_changes();
 }
 

@@ -26,6 +26,7 @@ mod cuts;
 mod downgrades;
 mod durability;
 mod engine;
+mod game_day;
 mod hard_recoveries;
 mod hardened;
 mod interruptions;
@@ -174,6 +175,12 @@ const STORIES: &[Story] = &[
         run: reboots::with_obstacles,
         by_default: &[],
         by_name: &[DEBIAN, STATIC_PODS],
+    },
+    Story {
+        name: "game-day",
+        run: game_day::story,
+        by_default: &[],
+        by_name: &[DEBIAN, STATIC_PODS, COMPOSE],
     },
     Story { name: "outages", run: outages::story, by_default: &[], by_name: &[DEBIAN] },
     Story { name: "claims", run: claims::run, by_default: &[], by_name: &[DEBIAN] },

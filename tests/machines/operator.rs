@@ -26,6 +26,10 @@ pub(crate) fn export(name: &'static str, value: &str) {
     ENVIRONMENT.lock().unwrap().insert(name, value.to_owned());
 }
 
+pub(crate) fn environment() -> BTreeMap<&'static str, String> {
+    ENVIRONMENT.lock().unwrap().clone()
+}
+
 /// Where etcdplan runs, and where its plans, journals and output are.
 pub(crate) fn desk() -> PathBuf {
     folder().join("operator")

@@ -1,0 +1,86 @@
+//! The verdicts of `doctor` on the evidence that `machines/game_day.rs` has recorded on broken hosts.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::fs;
+
+use etcdplan::internal::host_problems;
+use etcdplan::topology::load;
+use serde_json::{Value, json};
+
+fn recorded(name: &str) -> Value {
+    serde_json::from_slice(&fs::read(format!("tests/fast/outages/{name}.json")).unwrap()).unwrap()
+}
+
+fn problems(recorded: &Value) -> String {
+    let members = (1..=3).map(|n| {
+        let url = |port| [format!("https://10.77.0.1{n}:{port}")];
+        json!({ "name": format!("h{n}"), "peerURLs": url(2380), "clientURLs": url(2379) })
+    });
+    let file = json!({
+        "apiVersion": "etcdplan/v1",
+        "cluster": { "name": "bed", "id": recorded["clusterID"] },
+        "driver": { "kind": "ssh" },
+        "members": members.collect::<Vec<_>>(),
+    });
+    let topology = load("bed.yaml", file.to_string().as_bytes()).unwrap().topology;
+    let evidence = serde_json::from_value(recorded["evidence"].clone()).unwrap();
+    host_problems(&evidence, &topology).iter().map(|problem| format!("{problem}\n")).collect()
+}
+
+/// The evidence of one incident, with the host of a member as it was in another.
+fn mixed(incident: &str, host: usize, other: &str) -> Value {
+    let (mut first, other) = (recorded(incident), recorded(other));
+    let owner = first["evidence"]["reports"][host - 1]["facts"]["data"]["owner"].clone();
+    let (report, broken) =
+        (&mut first["evidence"]["reports"][host - 1], &other["evidence"]["reports"][1]);
+    report["lastStart"] = broken["lastStart"].clone();
+    report["facts"]["data"] = broken["facts"]["data"].clone();
+    if !report["facts"]["data"]["owner"].is_null() {
+        report["facts"]["data"]["owner"] = owner;
+    }
+    first
+}
+
+#[test]
+fn each_incident_has_its_cause_and_one_remedy() {
+    let files = fs::read_dir("tests/fast/outages").unwrap().map(|file| file.unwrap().path());
+    let names: BTreeSet<_> =
+        files.map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned()).collect();
+    let mut told = String::new();
+    for name in names {
+        writeln!(told, "# {name}\n{}", problems(&recorded(&name))).unwrap();
+    }
+    crate::compare("outages.txt", include_str!("outages.txt"), &told);
+}
+
+#[test]
+fn a_member_without_its_data_is_replaced_after_the_others_have_started() {
+    let told = problems(&mixed("debian.all-stopped", 2, "debian.deleted-data"));
+    let start = told.find("`etcdplan apply -f FILE --restart h1 --restart h3`").unwrap();
+    let replacement =
+        told.find("once the quorum is back: `etcdplan apply -f FILE --replace h2`").unwrap();
+    assert!(start < replacement && !told.contains("recover"), "{told}");
+}
+
+#[test]
+fn only_a_majority_without_data_leads_to_a_recovery() {
+    let mut evidence = mixed("debian.all-stopped", 2, "debian.deleted-data");
+    evidence["evidence"]["reports"][2]["lastStart"]["isDatabaseDamaged"] = true.into();
+    let told = problems(&evidence);
+    assert!(told.contains("`etcdplan recover -f FILE`"), "{told}");
+    assert!(!told.contains("--restart") && !told.contains("--replace"), "{told}");
+}
+
+/// The file still has the id from before a recovery, which h2 has slept through.
+#[test]
+fn a_member_whose_peers_have_another_cluster_id_is_never_started() {
+    let mut evidence = recorded("debian.all-stopped");
+    for host in [0, 2] {
+        evidence["evidence"]["reports"][host]["facts"]["data"]["owner"]["cluster"] =
+            "00000000000000aa".into();
+    }
+    let told = problems(&evidence);
+    assert!(told.contains("h2 belongs to another cluster, and must stay down"), "{told}");
+    assert!(!told.contains("--restart h2"), "{told}");
+}

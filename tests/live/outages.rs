@@ -1,0 +1,178 @@
+//! Why a member is down, on real servers of each version. With the driver `process`, etcd's own log must tell most of it.
+
+use std::fs::{self, File, Permissions};
+use std::net::TcpListener;
+use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::Value;
+use support::Program;
+
+use crate::commands::Desk;
+
+const FILE: &str = "-f sandbox/topology.yaml";
+
+/// A sandbox of three, whose member infra2 gets into trouble.
+struct Sandbox {
+    desk: Desk,
+    network: &'static str,
+}
+
+impl Sandbox {
+    fn up(program: &Program, network: &'static str) -> Self {
+        let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: program.path("etcd") };
+        desk.run(
+            &format!("sandbox up --first-address {network}.11 --etcd {}", desk.etcd.display()),
+            0,
+        );
+        Self { desk, network }
+    }
+
+    fn path(&self, member: usize, name: &str) -> PathBuf {
+        let topology = fs::read(self.desk.folder.path().join("sandbox/topology.yaml")).unwrap();
+        let topology: Value = serde_yaml::from_slice(&topology).unwrap();
+        let root = topology["driver"]["process"]["root"].as_str().unwrap_or(".");
+        let own = format!("sandbox/{root}/infra{member}/{}.1{}/{name}", self.network, member + 1);
+        self.desk.folder.path().join(own)
+    }
+
+    /// Returns once the process has ended.
+    fn signal(&self, member: usize, signal: &str) {
+        let pid = fs::read_to_string(self.path(member, "etcd.pid")).unwrap();
+        assert!(Command::new("kill").args([signal, pid.trim()]).status().unwrap().success());
+        while fs::read_link(format!("/proc/{}/exe", pid.trim())).is_ok() {
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+
+    fn etcdctl(&self, arguments: &str) -> String {
+        let mut etcdctl = Command::new(self.desk.etcd.with_file_name("etcdctl"));
+        etcdctl.args([
+            "--endpoints",
+            &format!("{}.11:2379", self.network),
+            "--command-timeout",
+            "60s",
+        ]);
+        let ran = etcdctl.args(arguments.split(' ')).output().unwrap();
+        assert!(ran.status.success(), "{ran:?}");
+        String::from_utf8(ran.stdout).unwrap()
+    }
+
+    /// Each cause with its members and its remedy.
+    fn causes(&self) -> Vec<String> {
+        let line = format!("doctor {FILE} --hosts --no-keys --window 1s --format json");
+        let output = self.desk.command(&line).output().unwrap();
+        let checkup: Value = serde_json::from_slice(&output.stdout).unwrap();
+        println!("{:#}", checkup["findings"]);
+        let causes = checkup["causes"].as_array().into_iter().flatten();
+        let words = causes.map(|it| format!("{} {} {}", it["members"], it["cause"], it["remedy"]));
+        words.map(|words| words.replace(['"', '[', ']'], "")).collect()
+    }
+
+    fn apply(&self, flags: &str, code: i32) -> String {
+        self.desk.run(&format!("apply {FILE} --yes {flags}"), code)
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn each_cause_is_named_and_its_remedy_works() {
+    for program in Program::all() {
+        let sandbox = Sandbox::up(&program, "127.0.57");
+        sandbox.etcdctl("put kept value");
+        assert_eq!(sandbox.causes(), [""; 0]);
+
+        sandbox.signal(2, "-TERM");
+        assert!(sandbox.desk.run(&format!("status {FILE}"), 3).contains("--hosts`"));
+        assert_eq!(sandbox.causes(), ["infra2 stopped start"]);
+
+        let squatter = TcpListener::bind("127.0.57.13:2379").unwrap();
+        sandbox.apply("--restart infra2 --allow-outage", 5);
+        drop(squatter);
+        assert_eq!(sandbox.causes(), ["infra2 address repair"]);
+        sandbox.apply("--restart infra2", 0);
+
+        sandbox.signal(2, "-KILL");
+        assert_eq!(sandbox.causes(), ["infra2 killed start"]);
+        let database = File::options().write(true).open(sandbox.path(2, "data/member/snap/db"));
+        database.unwrap().write_all_at(&[0x55; 8192], 0).unwrap();
+        assert_eq!(sandbox.causes(), ["infra2 damagedData replace"]);
+        sandbox.apply("--replace infra2", 0);
+
+        (0..3).for_each(|member| sandbox.signal(member, "-TERM"));
+        assert!(sandbox.desk.run(&format!("status {FILE}"), 1).contains("why they are down"));
+        assert_eq!(sandbox.causes(), ["infra0,infra1,infra2 stopped start"]);
+        sandbox.apply("--restart infra0 --restart infra1 --restart infra2", 0);
+        assert!(sandbox.etcdctl("get kept").contains("value"));
+    }
+}
+
+/// Only the databases of its peers know that.
+#[test]
+#[ignore = "long"]
+fn a_removed_member_is_not_started_with_the_others() {
+    let sandbox = Sandbox::up(&Program::all().pop().unwrap(), "127.0.58");
+    sandbox.signal(2, "-TERM");
+    let members = sandbox.etcdctl("member list");
+    let id =
+        members.lines().find(|line| line.contains("infra2")).unwrap().split(',').next().unwrap();
+    // etcd removes no member during the first seconds of the others' connections.
+    std::thread::sleep(Duration::from_secs(6));
+    sandbox.etcdctl(&format!("member remove {id}"));
+    sandbox.etcdctl("put after removal");
+    (0..2).for_each(|member| sandbox.signal(member, "-TERM"));
+    assert_eq!(sandbox.causes(), ["infra0,infra1 stopped start", "infra2 removed stayDown"]);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_member_that_was_restored_by_hand_is_replaced() {
+    let program = Program::all().pop().unwrap();
+    let sandbox = Sandbox::up(&program, "127.0.59");
+    sandbox.signal(2, "-TERM");
+    let data = sandbox.path(2, "data");
+    fs::remove_dir_all(&data).unwrap();
+    let mut alone = Command::new(&sandbox.desk.etcd);
+    alone.arg("--data-dir").arg(&data).stderr(File::create(sandbox.path(2, "etcd.log")).unwrap());
+    alone.args(["--listen-peer-urls", "http://127.0.59.13:2380"]);
+    alone.args(["--listen-client-urls", "http://127.0.59.13:2379"]);
+    let mut alone =
+        alone.args(["--advertise-client-urls", "http://127.0.59.13:2379"]).spawn().unwrap();
+    sandbox.etcdctl("--endpoints 127.0.59.13:2379 endpoint health");
+    let (status, causes) =
+        (sandbox.desk.command(&format!("status {FILE}")).output(), sandbox.causes());
+    alone.kill().unwrap();
+    alone.wait().unwrap();
+    assert!(String::from_utf8(status.unwrap().stdout).unwrap().contains("--replace infra2"));
+    assert_eq!(causes, ["infra2 otherCluster stayDown"]);
+
+    assert!(sandbox.apply("--replace infra2", 3).contains("has the data of another member"));
+    assert!(sandbox.etcdctl("member list").contains("infra2"));
+    fs::rename(data.join("member"), data.join("member-of-another-cluster")).unwrap();
+    sandbox.apply("--replace infra2", 0);
+}
+
+/// The stand-in opens a WAL, and so passes for an etcd that has started.
+#[test]
+fn an_exit_after_the_start_ends_the_run() {
+    let sandbox = Sandbox::up(&Program::all().pop().unwrap(), "127.0.60");
+    let (real, folder) = (sandbox.desk.etcd.display().to_string(), sandbox.desk.folder.path());
+    let script = format!(
+        r#"#!/bin/sh
+[ "$1" != --version ] || exec {real} --version
+exec 3>>first.wal
+sleep 3
+echo '{{"level":"fatal","msg":"failed to commit tx","error":"write db: no space left on device"}}'
+"#
+    );
+    fs::write(folder.join("stand-in"), script).unwrap();
+    fs::set_permissions(folder.join("stand-in"), Permissions::from_mode(0o755)).unwrap();
+    let file = fs::read_to_string(folder.join("sandbox/topology.yaml")).unwrap();
+    fs::write(folder.join("sandbox/full.yaml"), file.replace(&real, "../stand-in")).unwrap();
+
+    let told = sandbox.desk.run("apply -f sandbox/full.yaml --yes --restart infra2", 5);
+    assert!(told.contains("[E0529]") && told.contains("because a disk is full"), "{told}");
+    sandbox.apply("--restart infra2", 0);
+}
