@@ -141,8 +141,9 @@ fn a_member_that_was_restored_by_hand_is_replaced() {
     let mut alone =
         alone.args(["--advertise-client-urls", "http://127.0.59.13:2379"]).spawn().unwrap();
     sandbox.etcdctl("--endpoints 127.0.59.13:2379 endpoint health");
-    let (status, causes) =
-        (sandbox.desk.command(&format!("status {FILE}")).output(), sandbox.causes());
+    // The file has no `cluster.id`, so the endpoint says which cluster is meant.
+    let status = format!("status {FILE} --endpoints http://127.0.59.11:2379");
+    let (status, causes) = (sandbox.desk.command(&status).output(), sandbox.causes());
     alone.kill().unwrap();
     alone.wait().unwrap();
     assert!(String::from_utf8(status.unwrap().stdout).unwrap().contains("--replace infra2"));
