@@ -133,13 +133,16 @@ impl Master {
     ) -> Result<Box<dyn Stream>, NotForwarded> {
         let attempt = async {
             match &self.owner {
-                Owner::Etcdplan(own) => {
+                Owner::Etcdplan(own) => loop {
                     let before = own.log().len();
-                    let stream = self.request(host, port).await?;
-                    stream.ok_or_else(|| {
-                        reason(&last_lines(own.log().get(before..).unwrap_or_default()))
-                    })
-                }
+                    if let Some(stream) = self.request(host, port).await? {
+                        return Ok(stream);
+                    }
+                    let logged = last_lines(own.log().get(before..).unwrap_or_default());
+                    if let Some(reason) = reason(&logged) {
+                        return Err(reason);
+                    }
+                },
                 Owner::Operator { ssh_port, forwards } => {
                     if let Some(stream) = self.request(host, port).await? {
                         forwards.get_or_init(async || true).await;
@@ -210,21 +213,16 @@ impl OwnMaster {
     }
 }
 
-/// Reads what a master has logged during a failed forwarding. The lines may be about others too, so the port counts as
-/// closed only if all of them say so.
-fn reason(log: &[String]) -> NotForwarded {
-    let reasons: Vec<_> =
-        log.iter().filter_map(|line| Some(line.split_once("open failed: ")?.1)).collect();
-    match reasons.iter().find(|reason| !reason.ends_with("Connection refused")) {
-        Some(reason) if reason.starts_with("administratively prohibited") => {
-            NotForwarded::Forbidden
-        }
-        Some(reason) => {
-            NotForwarded::Failed(reason.trim_start_matches("connect failed: ").to_owned())
-        }
-        None if reasons.is_empty() => NotForwarded::Failed("ssh gives no reason".to_owned()),
-        None => NotForwarded::Refused,
-    }
+/// Reads what a master has logged during a failed forwarding. The lines do not name their connection, and may be about
+/// others too. `None`: they disagree, so only another attempt can tell.
+fn reason(log: &[String]) -> Option<NotForwarded> {
+    let mut reasons = log.iter().filter_map(|line| Some(line.split_once("open failed: ")?.1));
+    let first = reasons.next().unwrap_or("ssh gives no reason");
+    reasons.all(|other| other == first).then(|| match first {
+        _ if first.ends_with("Connection refused") => NotForwarded::Refused,
+        _ if first.starts_with("administratively prohibited") => NotForwarded::Forbidden,
+        _ => NotForwarded::Failed(first.trim_start_matches("connect failed: ").to_owned()),
+    })
 }
 
 #[cfg(test)]
@@ -232,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_is_closed_only_if_the_log_has_no_other_reason() {
+    fn a_reason_counts_only_if_the_log_has_no_other() {
         let of = |reasons: &[&str]| {
             reason(
                 &reasons
@@ -243,12 +241,12 @@ mod tests {
         };
         let (refused, forbidden) =
             ("connect failed: Connection refused", "administratively prohibited: open failed");
-        assert_eq!(of(&[refused, refused]), NotForwarded::Refused);
-        assert_eq!(of(&[refused, forbidden]), NotForwarded::Forbidden);
-        assert_eq!(
-            of(&["connect failed: No route to host"]),
-            NotForwarded::Failed("No route to host".into())
-        );
-        assert_ne!(of(&[]), NotForwarded::Refused);
+        let no_route = "connect failed: No route to host";
+        assert_eq!(of(&[refused, refused]), Some(NotForwarded::Refused));
+        assert_eq!(of(&[forbidden]), Some(NotForwarded::Forbidden));
+        assert_eq!(of(&[no_route]), Some(NotForwarded::Failed("No route to host".into())));
+        assert_eq!(of(&[]), Some(NotForwarded::Failed("ssh gives no reason".into())));
+        // A detour to a lost host has failed at the same moment.
+        assert_eq!(of(&[no_route, refused]), None);
     }
 }
