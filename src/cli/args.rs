@@ -49,7 +49,7 @@ lists the members you want; etcdplan makes the changes one safe step at a time.
         <cyan>show</>      Show a saved plan, or list and open earlier applies
         <cyan>validate</>  Check topology files without contacting a cluster
 <bold,green>Check</>   <cyan>status</>    Show the members, their health, and how many voters can fail
-        <cyan>doctor</>    Find out why a cluster is down or slow, and what uses its space
+        <cyan>doctor</>    Find out why a cluster is down or slow, and what fills it
         <cyan>observe</>   Record the state of a cluster, for `plan --live`
         <cyan>adopt</>     Write a topology file from a live cluster
 <bold,green>Rescue</>  <cyan>backup</>    Save a verified copy of the database
@@ -107,7 +107,7 @@ pub(super) enum Command {
     Validate(Validate),
     /// Show the members, their health, and how many voters can fail
     Status(Status),
-    /// Find out why a cluster is down or slow, and what uses its space
+    /// Find out why a cluster is down or slow, and what fills it
     Doctor(Doctor),
     /// Record the state of a cluster, for `plan --live`
     Observe(Observe),
