@@ -1,12 +1,14 @@
 //! What this invocation and this machine add to a help: the real file, and the command of an unfinished apply.
 
-use std::env;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use std::{env, iter};
 
 use crate::backend::journal::{Invocation, LineKind};
 use crate::base::finding::{Finding, code};
-use crate::cli::args::{command_line, connection_flags, from_host_flags, only_file};
+use crate::cli::args::{
+    command_line, connection_flags, endpoint_flags, from_host_flags, only_file,
+};
 use crate::cli::{file, journals};
 use crate::cluster::observation::LastApply;
 use crate::plan::document::Document;
@@ -36,6 +38,8 @@ pub(super) fn complete(findings: &mut [Finding]) {
             names.filter(|name| !Path::new(name).exists()),
             &flags,
         );
+    } else if let Some(flags) = endpoint_flags().filter(|flags| is_shown_as_it_is(flags)) {
+        commands::complete_without_file(findings, iter::empty(), &format!("{flags} --hosts"));
     }
 }
 

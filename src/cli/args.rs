@@ -23,7 +23,9 @@ use color_print::cstr;
 pub(super) use apply::{Apply, Lock};
 pub(super) use backup::{Backup, BackupCommand, Verify};
 pub(super) use doctor::{Doctor, DoctorFormat};
-pub(super) use follow_up::{command_line, connection_flags, from_host_flags, only_file};
+pub(super) use follow_up::{
+    command_line, connection_flags, endpoint_flags, from_host_flags, only_file,
+};
 pub(super) use hosts::{HostFlags, Login};
 pub(super) use live::{Adopt, Cluster, Observe};
 pub(super) use output::{Format, Output, OutputFile};

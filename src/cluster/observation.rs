@@ -12,7 +12,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::help::Remedy;
 use crate::base::json;
 use crate::base::text::Text;
@@ -344,7 +344,7 @@ impl Disturbance {
     /// Describes the disturbance and how to resolve it.
     pub fn finding(self) -> Finding {
         match self {
-            Self::NoSpace => Finding::refusal("E0330", "the cluster is out of space")
+            Self::NoSpace => Finding::refusal(code::NO_SPACE, "the cluster is out of space")
                 .detail("the NOSPACE alarm is active: etcd takes no writes")
                 .help(Remedy::FreeSpace)
                 .help("to change members before you free space: `--allow-outage`"),

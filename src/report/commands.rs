@@ -3,6 +3,8 @@
 //! A rule does not know the command line, and writes `etcdplan apply -f FILE`. Plans and JSON keep those words, so that
 //! no id depends on how a command was typed.
 
+use std::ops::Range;
+
 use crate::base::finding::Finding;
 use crate::base::help::{Help, Part, Program};
 use crate::base::text::acts;
@@ -27,35 +29,33 @@ pub(crate) fn complete(findings: &mut [Finding], file: &str, connection: &[Strin
     for help in findings.iter_mut().flat_map(|finding| &mut finding.help) {
         let mut parts = Help::from(&*help);
         for part in &mut parts.0 {
-            if let Part::Command { program: Program::Etcdplan, arguments } = part {
-                set_target(arguments, &target);
+            if let Part::Command { program: Program::Etcdplan, arguments } = part
+                && let Some(place) = place_of_file(arguments)
+            {
+                arguments.splice(place, [target.clone()]);
             }
         }
         *help = parts.into();
     }
 }
 
-/// The same after `--from-host`, whose flags are in `from_host`. Each command but `doctor` first has one of the `files`
-/// written, so that it works on its own, and after any other.
+/// The same without a topology file. `doctor` gets the flags in `access`, which let it read the hosts. Each other command
+/// first has one of the `files` written, so that it works on its own, and after any other.
 pub(crate) fn complete_without_file(
     findings: &mut [Finding],
-    files: impl Iterator<Item = String>,
-    from_host: &str,
+    mut files: impl Iterator<Item = String>,
+    access: &str,
 ) {
-    let mut files = files.peekable();
     for help in findings.iter_mut().flat_map(|finding| &mut finding.help) {
         let mut parts = Help::from(&*help);
         for part in &mut parts.0 {
             let Part::Command { program: Program::Etcdplan, arguments } = part else { continue };
-            let (before, Some(file)) = (arguments.clone(), files.peek().cloned()) else { return };
-            set_target(arguments, &format!("-f {file}"));
-            match before.first().map(String::as_str) {
-                _ if before == *arguments => {}
-                Some("doctor") => *arguments = vec![format!("doctor {from_host}")],
-                _ => {
-                    arguments.insert(0, format!("adopt {from_host} -o {file} && etcdplan"));
-                    files.next();
-                }
+            let Some(place) = place_of_file(arguments) else { continue };
+            if arguments.first().is_some_and(|command| command == "doctor") {
+                *arguments = vec![format!("doctor {access}")];
+            } else if let Some(file) = files.next() {
+                arguments.splice(place, [format!("-f {file}")]);
+                arguments.insert(0, format!("adopt {access} -o {file} && etcdplan"));
             }
         }
         *help = parts.into();
@@ -76,14 +76,14 @@ impl Report {
     }
 }
 
-fn set_target(arguments: &mut Vec<String>, target: &str) {
+/// Which arguments of a command make way for the topology file. `None`: it needs none.
+fn place_of_file(arguments: &[String]) -> Option<Range<usize>> {
     let words: Vec<_> = arguments.iter().map(String::as_str).collect();
-    let place = match words[..] {
-        [_, "-f", "FILE", ..] => 1..3,
-        ["recover" | "status" | "observe", ..] if !words.contains(&"-f") => 1..1,
-        _ => return,
-    };
-    arguments.splice(place, [target.to_owned()]);
+    match words[..] {
+        [_, "-f", "FILE", ..] => Some(1..3),
+        ["recover" | "status" | "observe", ..] if !words.contains(&"-f") => Some(1..1),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
@@ -94,6 +94,15 @@ mod tests {
         let mut findings = [Finding::error("E0001", "").help(help)];
         complete(&mut findings, file, &["--user".into(), "ada".into()]);
         findings[0].help[0].as_str().to_owned()
+    }
+
+    #[test]
+    fn doctor_needs_no_file() {
+        let help = "`etcdplan doctor -f FILE --hosts`, or `etcdplan recover -f FILE`";
+        let mut findings = [Finding::error("E0402", "").help(help)];
+        complete_without_file(&mut findings, [].into_iter(), "--endpoints a --hosts");
+        let expected = "`etcdplan doctor --endpoints a --hosts`, or `etcdplan recover -f FILE`";
+        assert_eq!(findings[0].help[0].as_str(), expected);
     }
 
     #[test]

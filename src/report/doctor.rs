@@ -154,7 +154,7 @@ impl Checkup {
     pub(crate) fn text(&self, depth: Depth) -> String {
         let headline = paint(STRONG, &self.headline());
         let mut blocks = vec![vec![format!("{}: {headline}", paint(STRONG, &bare(&self.subject)))]];
-        if depth == Depth::Normal && !self.causes.is_empty() {
+        if depth == Depth::Normal && self.incidents() > 0 {
             return joined(&self.of_outage(blocks));
         }
         blocks.extend(self.problems().map(|problem| text::finding("Problem: ", problem)));
@@ -190,12 +190,18 @@ impl Checkup {
         joined(&blocks)
     }
 
+    /// How many of the first problems are an outage. A full database is one for whoever has had the hosts read.
+    fn incidents(&self) -> usize {
+        let is_full = self.findings.first().is_some_and(|worst| worst.code == code::NO_SPACE);
+        self.causes.len().max(usize::from(is_full && self.hosts.is_some()))
+    }
+
     /// In an outage, nothing competes with its causes for the screen. All else takes a line each, and the notes are only
     /// counted if even that is too much.
     fn of_outage(&self, mut blocks: Vec<Vec<String>>) -> Vec<Vec<String>> {
-        let causes = self.problems().take(self.causes.len());
+        let causes = self.problems().take(self.incidents());
         blocks.extend(causes.map(|cause| text::finding("Problem: ", cause)));
-        let others = self.problems().skip(self.causes.len());
+        let others = self.problems().skip(self.incidents());
         let mut others: Vec<_> =
             others.map(|other| in_one_line("Also, see `-v`: ", other)).collect();
         let lines = blocks.iter().map(|block| block.len() + 1).sum::<usize>() + others.len();

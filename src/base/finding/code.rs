@@ -6,6 +6,8 @@ pub(crate) const USAGE: &str = "E0001";
 pub(crate) const CANNOT_ASK: &str = "E0005";
 /// The cluster has no quorum, or none that this machine sees.
 pub(crate) const NO_QUORUM: [&str; 2] = ["E0301", "E0303"];
+/// The NOSPACE alarm is active.
+pub(crate) const NO_SPACE: &str = "E0330";
 /// A member's quota would be below the size of the database.
 pub(crate) const QUOTA_TOO_SMALL: &str = "E0343";
 /// No member answers, and nothing shows that a voter runs.

@@ -33,6 +33,13 @@ pub(in crate::cli) fn from_host_flags() -> Option<String> {
     is_given.then(|| shell_words::join([login, connection_flags()].concat()))
 }
 
+/// The same, if only `--endpoints` leads to the cluster.
+pub(in crate::cli) fn endpoint_flags() -> Option<String> {
+    let has = |wanted| !given("apply", |id| id == wanted).is_empty();
+    (has("endpoints") && !has("file") && !has("plan"))
+        .then(|| shell_words::join(connection_flags()))
+}
+
 /// The value of `-f`, if there is exactly one.
 pub(in crate::cli) fn only_file() -> Option<String> {
     let [_flag, file] = <[String; 2]>::try_from(given("apply", |id| id == "file")).ok()?;

@@ -57,10 +57,12 @@ impl Outage<'_> {
         let (place, first) = group.first()?;
         let members: Vec<_> = group.iter().map(|(place, _)| place.name.clone()).collect();
         let mut finding = Finding::error("W0305", first.headline(&members));
-        let lines = if members.len() == 1 { usize::MAX } else { 1 };
-        finding
-            .details
-            .extend(group.iter().flat_map(|(_, it)| it.evidence.iter().take(lines).cloned()));
+        // Of several members, only the first shows more than one line.
+        let mut lines = if members.len() == 1 { usize::MAX } else { 2 };
+        for (_, fault) in group {
+            finding.details.extend(fault.evidence.iter().take(lines).cloned());
+            lines = 1;
+        }
         let remedy = self.remedy(place, first, all);
         if !first.runs && group.iter().all(|(place, fault)| has_data(place, fault)) {
             let whose = if members.len() == 1 { "its data is" } else { "their data is" };

@@ -38,8 +38,10 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
     let findings = [(readiness.free_kib, needed, "")].into_iter().chain(of_wal).filter_map(
         |(free, needed, purpose)| {
             let free = free.filter(|free| *free < needed)?;
-            let problem =
-                format!("{} MiB are free{purpose}, {} are needed", free / 1024, needed / 1024);
+            let problem = match free / 1024 {
+                0 if purpose.is_empty() => format!("the disk of `{}` is full", data.path),
+                free => format!("{free} MiB are free{purpose}, {} are needed", needed / 1024),
+            };
             Some(start.refusal(problem).help("make room for etcd's data, or mount a larger disk"))
         },
     );
