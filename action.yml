@@ -46,7 +46,7 @@ runs:
   steps:
     - name: Install etcdplan
       shell: bash
-      run: exec "$GITHUB_ACTION_PATH/examples/ci/github/install"
+      run: exec "$GITHUB_ACTION_PATH/action/install"
       env:
         ARCHIVE: ${{ inputs.archive }}
         SHA256: ${{ inputs.sha256 }}
@@ -54,7 +54,7 @@ runs:
       id: run
       shell: bash
       # When a job is cancelled, only the first process of the step gets the signal. `exec` makes the script that process.
-      run: exec "$GITHUB_ACTION_PATH/examples/ci/scripts/run" "$COMMAND"
+      run: exec "$GITHUB_ACTION_PATH/action/run" "$COMMAND"
       env:
         COMMAND: ${{ inputs.command || (inputs.file && !inputs.files && 'comment') || 'plan' }}
         ETCDPLAN_CI_FILES: ${{ inputs.files || inputs.file }}

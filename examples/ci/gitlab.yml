@@ -1,18 +1,27 @@
 # .gitlab-ci.yml: shows the plans in the merge request, and applies the same changes after the merge.
 # Set the masked variable ETCDPLAN_CI_TOKEN to a project access token with the role Reporter and the scope `api`.
+spec:
+  # The manual run uses inputs, because a project may forbid pipeline variables. They need GitLab 17.11 or later.
+  inputs:
+    files:
+      description: Topology files and folders, one on each line, in the order of the rollout
+      default: |
+        clusters/dev
+        clusters/staging
+        clusters/prod
+    flags: { default: "", description: "Flags, such as --restart all, or --bootstrap" }
+    expect: { default: "", description: "The id that the first run has printed. Leave it empty to see the plan" }
+    apply-flags: { default: "", description: "Flags for only apply, such as --confirm-destroy NAME" }
+---
 variables:
   ETCDPLAN_CI: /usr/local/share/etcdplan/ci/run # from the release archive, or in the image
-  ETCDPLAN_CI_FILES:
-    description: Topology files and folders, one on each line, in the order of the rollout
-    value: |
-      clusters/dev
-      clusters/staging
-      clusters/prod
-  ETCDPLAN_CI_FLAGS: { value: "", description: "Flags, such as --restart all, or --bootstrap" }
-  ETCDPLAN_CI_EXPECT: { value: "", description: "The id that the first run has printed. Leave it empty to see the plan" }
+  ETCDPLAN_CI_FILES: { value: "$[[ inputs.files ]]", expand: false }
+  ETCDPLAN_CI_FLAGS: { value: "$[[ inputs.flags ]]", expand: false }
+  ETCDPLAN_CI_EXPECT: { value: "$[[ inputs.expect ]]", expand: false }
+  ETCDPLAN_CI_APPLY_FLAGS: { value: "$[[ inputs.apply-flags ]]", expand: false }
 
 default:
-  tags: [etcd] # runners that reach the clusters
+  tags: [etcd-plan] # runners that reach the clusters, and have no sudo on the hosts
 
 plan:
   rules:
@@ -26,6 +35,7 @@ apply:
   rules:
     - if: $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
       changes: [clusters/**/*] # must cover the files above, and every file that they extend
+  tags: [etcd-apply] # protected runners
   environment: etcd
   resource_group: etcd
   script: exec "$ETCDPLAN_CI" apply
@@ -39,6 +49,7 @@ manual:
   stage: deploy
   rules:
     - if: $CI_PIPELINE_SOURCE == "web" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
+  tags: [etcd-apply] # protected runners
   environment: etcd
   resource_group: etcd
   script: exec "$ETCDPLAN_CI" manual

@@ -47,6 +47,10 @@ class Cluster:
             with suppress(ProcessLookupError):
                 os.kill(process, signal.SIGKILL)
 
+    def kill_member(self, number: int) -> None:
+        (file,) = (self.data / f"infra{number}").rglob("etcd.pid")
+        os.kill(int(file.read_text().split()[0]), signal.SIGKILL)
+
     def add_learner(self, number: int = 5) -> None:
         """Edits the file. This is the quickest change that can be seen in the cluster."""
         append(self.file, self.entry(number, "learner"))

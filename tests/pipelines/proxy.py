@@ -66,6 +66,8 @@ class Handler(BaseHTTPRequestHandler):
         match url.path.split("/")[2:]:
             case ["graphql"]:
                 return reply({"data": {"viewer": {"login": user}}})
+            case ["v3", *path] if "pulls" in path and self.headers.get_all("X-GitHub-Api-Version") != ["2022-11-28"]:
+                return reply({"message": "The newest version has no merge_commit_sha"}, 400)
             case ["v3", *path]:
                 return github(self.command, path, body, user)
             case ["v4", *_] if parse_qs(url.query).get("page", ["1"]) != ["1"]:

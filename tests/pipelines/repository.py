@@ -84,3 +84,7 @@ class Repository:
         """The workflow's comment, of which there must be exactly one."""
         (comment,) = self.comments(request)
         return comment
+
+    def edit_comment(self, request: Request, body: str) -> None:
+        (comment,) = gitea.api("GET", f"{self.path}/issues/{request.number}/comments")
+        gitea.api("PATCH", f"{self.path}/issues/comments/{comment['id']}", {"body": body}, gitea.BOT)

@@ -8,7 +8,7 @@ from pathlib import Path
 import gitea
 import proxy
 from cluster import PASSWORDS
-from machine import EXAMPLES, LOGS, SOURCE, WORK, run
+from machine import LOGS, SOURCE, WORK, run
 from repository import Push, Repository, Request
 
 ACTION = WORK / "action"
@@ -47,11 +47,11 @@ class GitHub:
         self.account = gitea.BOT
         self.runs_by_commit: dict[str, int] = {}
 
-    def plan(self, request: Request) -> Job:
+    def plan(self, request: Request, fork: str | None = None) -> Job:
         folder = self.repository.clone("origin/main")
         run("git", "merge", "--no-ff", "--no-edit", request.commit, cwd=folder)
         run("git", "push", "--force", "origin", f"HEAD:refs/merges/{request.number}", cwd=folder)
-        head = {"ref": request.branch, "sha": request.commit, "repo": {"full_name": self.repository.full_name}}
+        head = {"ref": request.branch, "sha": request.commit, "repo": {"full_name": fork or self.repository.full_name}}
         pull = {"number": request.number, "base": {"ref": "main"}, "head": head}
         return self.start("plan", folder, "pull_request", {"number": request.number, "pull_request": pull})
 
@@ -60,6 +60,9 @@ class GitHub:
         event = {"ref": "refs/heads/main", "before": push.before, "after": push.after, "deleted": False}
         run_id = self.runs_by_commit.setdefault(push.after, next(run_ids))
         return self.start("apply", self.repository.clone(push.after), "push", event, run_id)
+
+    def check_in_merge_queue(self) -> Job:
+        return self.start("plan", self.repository.clone("origin/main"), "merge_group", {"action": "checks_requested"})
 
     def drift(self) -> Job:
         return self.start("drift", self.repository.clone("origin/main"), "schedule", {})
@@ -78,6 +81,7 @@ class GitHub:
             f"--workflows=.github/workflows/{workflow}.yml",
             "--eventpath=.git/event.json",
             "--platform=self-hosted=-self-hosted",
+            "--platform=ubuntu-latest=-self-hosted",
             "--container-daemon-socket=-",
             "--no-cache-server",
             "--no-skip-checkout",
@@ -116,22 +120,22 @@ class GitLab:
         return self.start("origin/main", "reader", {"CI_PIPELINE_SOURCE": "schedule"})
 
     def manual(self, **inputs: str) -> Job:
-        variables = {f"ETCDPLAN_CI_{name.upper()}": value for name, value in inputs.items()}
-        return self.start("origin/main", "root", {"CI_PIPELINE_SOURCE": "web"} | variables)
+        flags = [f"--input={name}={value}" for name, value in inputs.items()]
+        return self.start("origin/main", "root", {"CI_PIPELINE_SOURCE": "web"}, *flags)
 
-    def start(self, commit: str, user: str, variables: dict[str, str]) -> Job:
+    def start(self, commit: str, user: str, variables: dict[str, str], *flags: str) -> Job:
         """Runs the whole pipeline, so that its rules choose the job."""
         run_id = next(run_ids)
         variables = variables | {
             "CI_API_V4_URL": f"https://{proxy.HOST}/api/v4",
             "CI_PROJECT_ID": self.repository.name,
             "CI_PIPELINE_ID": str(run_id),
-            "ETCDPLAN_CI": f"{EXAMPLES}/scripts/run",
+            "ETCDPLAN_CI": f"{SOURCE}/action/run",
             "ETCDPLAN_CI_TOKEN": gitea.tokens[gitea.BOT],
             "ETCDPLAN_USER": user,
             "ETCDPLAN_PASSWORD": PASSWORDS[user],
         }
         # gitlab-ci-local would compare `changes` with origin/main, and not with the commit before the push.
-        command = ["gitlab-ci-local", "--shell-isolation", "--evaluate-rule-changes=false"]
+        command = ["gitlab-ci-local", "--shell-isolation", "--evaluate-rule-changes=false", *flags]
         command += [f"--variable={name}={value}" for name, value in variables.items()]
         return Job(command, self.repository.clone(commit), f"{self.repository.name}.{run_id}.gitlab")

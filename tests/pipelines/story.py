@@ -21,7 +21,7 @@ def start_forge() -> None:
     os.environ.update(ACT_DISABLE_VERSION_CHECK="1", GH_NO_UPDATE_NOTIFIER="1", GH_TELEMETRY="false")
     run("git", "config", "--global", "user.name", "Developer")
     run("git", "config", "--global", "user.email", "developer@example.invalid")
-    shutil.copytree(EXAMPLES, ACTION / "examples/ci")
+    shutil.copytree(SOURCE / "action", ACTION / "action")
     shutil.copy(SOURCE / "action.yml", ACTION)
     gitea.start()
     proxy.start()

@@ -87,6 +87,12 @@ class Comment(Story):
         self.github.apply(self.repository.merge(request)).passes()
         self.assertEqual(cluster.members(), [0])
 
+    def test_a_renamed_file(self) -> None:
+        cluster = self.cluster()
+        replace(cluster.file, "prod-eu", "prod-west")
+        cluster.file.rename(cluster.file.with_name("west.yaml"))
+        self.assertNotIn("Deleted", self.repository.comment(self.reviewed()))
+
     def test_names_stay_text(self) -> None:
         cluster = self.cluster()
         command = "$(cd;touch${IFS}ran)"

@@ -21,7 +21,7 @@ class Pipeline(Story):
 
     def test_another_change_needs_the_manual_run(self) -> None:
         self.delete_examples()
-        replace(self.folder / ".gitlab-ci.yml", "      clusters/dev\n      clusters/staging\n", "")
+        replace(self.folder / ".gitlab-ci.yml", "        clusters/dev\n        clusters/staging\n", "")
         cluster = self.cluster()
         self.cluster("prod/us")
         append(cluster.file, "# A remark.\n")

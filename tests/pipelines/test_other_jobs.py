@@ -1,10 +1,12 @@
 """The nightly job, the manual run, and the other inputs of the action."""
 
 import hashlib
+import json
 import re
 
 import gitea
-from machine import WORK, append, replace, run
+from cluster import as_root
+from machine import SOURCE, WORK, append, replace, run
 from story import Story, printed_ids
 
 
@@ -43,6 +45,18 @@ class OtherJobs(Story):
         self.assertEqual(cluster.processes(), before)
         self.github.manual(files=file, flags="--restart infra1", expect=ids).passes()
         self.assertEqual(len(cluster.processes() - before), 1)
+
+    def test_a_destroy_with_the_flags_of_the_manual(self) -> None:
+        cluster = self.cluster()
+        status = as_root("etcdplan", "status", "--format=json", "--file", cluster.file)
+        replace(cluster.file, "name: prod-eu", f'name: prod-eu, id: "{json.loads(status.stdout)["clusterID"]}"')
+        self.repository.push()
+        (row,) = (line for line in (SOURCE / "docs/ci.md").read_text().splitlines() if "`--destroy" in line)
+        flags, apply_flags = re.findall("`(--.*?)`", row.replace("NAME", "prod-eu"))
+        inputs = {"files": "clusters/prod/eu.yaml", "flags": flags, "apply-flags": apply_flags}
+        ids = printed_ids(self.github.manual(**inputs).passes())
+        self.github.manual(**inputs, expect=ids).passes("Applied: ")
+        self.assertNotEqual(as_root("etcdplan", "status", "--file", cluster.file).returncode, 0)
 
     def test_an_archive_is_installed_by_its_digest(self) -> None:
         program, archive = WORK / "release/bin/etcdplan", WORK / "release.tar.gz"

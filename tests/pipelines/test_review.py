@@ -4,7 +4,7 @@ import time
 
 import gitea
 import proxy
-from machine import append
+from machine import append, run
 from repository import Push
 from story import Story, change_ids, printed_ids
 
@@ -26,7 +26,9 @@ class Review(Story):
         for _ in "the run", "its re-run":
             self.github.apply(push).fails("1 to add, 0 to change, 1 to destroy", "exit-code=4")
         self.assertEqual(cluster.members(), [0, 1, 3])
-        self.assert_comment(request, reviewed.strip(), "has changed since the review", "start the manual run")
+        failure, plan = self.repository.comment(request).split("###", 1)
+        self.assertRegex(failure, "(?s)has changed since the review.*start the manual run")
+        self.assertEqual(plan.strip(), reviewed.split("###", 1)[1].strip())
 
         ids = printed_ids(self.github.manual(files="clusters/prod/eu.yaml").passes())
         self.assertEqual(cluster.members(), [0, 1, 3])
@@ -111,8 +113,31 @@ class Review(Story):
     def test_an_old_merge_runs_after_its_revert(self) -> None:
         cluster = self.cluster()
         cluster.add_learner()
-        old = self.repository.merge(self.reviewed())
+        reverted = self.reviewed()
+        old = self.repository.merge(reverted)
         cluster.remove_learner()
         self.repository.merge(self.reviewed("revert"))
         self.github.apply(old).passes("Nothing left to do", "The later pull request 2 is not applied yet")
+        self.assert_comment(reverted, "has not made the reviewed change", " state=finished ")
         self.assertEqual(cluster.members(), [0])
+
+    def test_a_fork_fails_and_a_merge_queue_passes(self) -> None:
+        self.cluster().add_learner()
+        request = self.repository.open("fork")
+        self.assertNotIn("etcdplan plan", self.github.plan(request, fork="stranger/clusters").fails("is not planned"))
+        self.github.check_in_merge_queue().passes("nothing to check")
+        self.assertEqual(self.repository.comments(request), [])
+
+    def test_the_results_of_the_last_release(self) -> None:
+        cluster = self.cluster()
+        cluster.add_learner()
+        request = self.reviewed()
+        push = self.repository.merge(request)
+        review = self.repository.comment(request)
+        files = run("sh", "-c", "printf 'clusters/%s\\n' dev staging prod | git hash-object --stdin")[:12]
+        for state, members in ("applied", [0]), ("failed", [0, 5]):
+            result = f"<!-- etcdplan:result files={files} state={state} run=1 -->\n> [!NOTE]\n> **The old result**\n"
+            self.repository.edit_comment(request, f"{review}\n{result}")
+            self.github.apply(push).passes()
+            self.assertEqual(cluster.members(), members)
+        self.assertNotIn("The old result", self.repository.comment(request))

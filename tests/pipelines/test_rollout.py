@@ -53,12 +53,40 @@ class Merges(Story):
         hook.end(1)
         self.github.apply(push).fails()
         self.assert_comment(request, "Applied: `clusters/dev/", "at** `clusters/staging/", "started: `clusters/prod/")
+        self.assert_comment(request, "Its steps that are not done: ", "`remove infra2`")
         self.assertEqual([dev.members(), production.members()], [[0, 5], [0]])
 
         hook.end(0)
         self.github.apply(push).passes()
         self.assertEqual([staging.members(), production.members()], [[0, 1, 3], [0, 5]])
         self.assertNotIn("Stopped at", self.repository.comment(request))
+
+    def test_only_a_member_that_was_up_stops_the_rollout(self) -> None:
+        staging, production = self.cluster("staging/eu", voters=3), self.cluster()
+        staging.add_learner()
+        staging.apply_by_hand()
+        staging.kill_member(5)
+        self.repository.push()
+        append(staging.file, "# A remark.\n")
+        production.add_learner()
+        request = self.reviewed()
+        push = self.repository.merge(request)
+        self.github.apply(push).passes()
+        self.assertEqual(production.members(), [0, 5])
+
+        staging.kill_member(2)
+        self.github.apply(push).fails("exit-code=3")
+        self.assert_comment(request, "down now, but not before the rollout: infra2`")
+
+    def test_a_renamed_file_does_not_drop_out_of_the_rollout(self) -> None:
+        staging, production = self.cluster("staging/eu"), self.cluster()
+        staging.add_learner()
+        production.add_learner()
+        push = self.repository.merge(self.reviewed())
+        staging.file.rename(staging.file.with_name("west.yaml"))
+        self.repository.push()
+        self.github.apply(push).fails("no reviewed plan for `clusters/staging/west.yaml`")
+        self.assertEqual(production.members(), [0])
 
     def test_a_second_merge_during_an_apply(self) -> None:
         cluster = self.cluster(voters=3)

@@ -8,7 +8,7 @@ permissions: {}
 concurrency: etcd-apply
 jobs:
   apply:
-    runs-on: [self-hosted, etcd]
+    runs-on: [self-hosted, etcd-apply] # only these runners have sudo on the hosts
     environment: etcd # holds the root password; allow only the branch main
     permissions: { contents: read, pull-requests: write }
     steps:

@@ -11,7 +11,7 @@ permissions: { contents: read }
 concurrency: etcd-manual # in the group of apply.yml, it would displace a merge that waits
 jobs:
   manual:
-    runs-on: [self-hosted, etcd]
+    runs-on: [self-hosted, etcd-apply] # only these runners have sudo on the hosts
     environment: etcd # holds the root password; allow only the branch main
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

@@ -1,17 +1,20 @@
 # Shows in a pull request what its merge would change in the clusters.
 name: etcd plan
-on: pull_request # without `paths`: a push that reverts a file must update the comment too
+on: [pull_request, merge_group] # without `paths`: a push that reverts a file must update the comment too
 permissions: {}
 concurrency:
   group: etcd-plan-${{ github.ref }}
   cancel-in-progress: true
 jobs:
   plan:
-    # A fork gets no secrets: its topology file could send them anywhere.
-    if: github.event.pull_request.head.repo.full_name == github.repository
-    runs-on: [self-hosted, etcd]
+    # A fork gets no secrets, and no runner that reaches a cluster. Its check fails, because a skipped one counts as passed.
+    runs-on: >-
+      ${{ github.event.pull_request && github.event.pull_request.head.repo.full_name != github.repository
+      && 'ubuntu-latest' || fromJSON('["self-hosted", "etcd-plan"]') }}
     permissions: { contents: read, pull-requests: write }
     steps:
+      - if: github.event.pull_request && github.event.pull_request.head.repo.full_name != github.repository
+        run: echo "::error::A fork's request is not planned. Push its commits to a branch of this repository." && exit 1
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
       - uses: OWNER/etcdplan@COMMIT

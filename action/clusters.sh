@@ -1,9 +1,7 @@
-# Plans the job's clusters, and applies changes to one cluster after the other.
+# Plans the job's clusters, and answers questions about those plans.
 
 # The topology files of the last plan, in the order of the rollout.
 clusters=()
-# The id of the change that was reviewed, by topology file.
-declare -A reviewed=()
 
 # run_on_files COMMAND FLAG...
 run_on_files() {
@@ -42,8 +40,8 @@ is_planned() {
   return 1
 }
 
-# changed_files FROM TO: prints a list for `plan --changed`.
-changed_files() { git diff --name-only --relative --no-renames -z "$1" "$2" --; }
+# changed_files FROM TO [OPTION]: prints a list for `plan --changed`.
+changed_files() { git diff --name-only --relative --no-renames -z "$@" --; }
 
 # markers MARKDOWN: prints the file and the change id of each cluster, each followed by NUL. The id may be empty.
 markers() {
@@ -79,41 +77,4 @@ last_error() {
   local line
   line=$(grep -aE '^(Error|Refused): ' "$work/log" | tail -n 1) || line="exit code $etcdplan_exit"
   code "${line//\`/\'}"
-}
-
-# Applies the reviewed change of each cluster, and stops at the first that fails.
-# Sets `rollout_exit`, and `rollout_report` to a list in Markdown.
-roll_out() {
-  local file applied=() unchanged=() remaining=() failure=
-  rollout_exit=0
-  for file in "${clusters[@]}"; do
-    if [ "$rollout_exit" != 0 ]; then
-      remaining+=("$file")
-    elif [ -z "${reviewed[$file]:-}" ]; then
-      # The caller has checked that such a cluster needs no change.
-      unchanged+=("$file")
-    else
-      printf '\n== Applying %s\n' "$(code "$file")"
-      run_etcdplan apply "--file=$file" "--expect=${reviewed[$file]}" --yes "${flags[@]}" "${apply_flags[@]}"
-      rollout_exit=$etcdplan_exit
-      if [ "$rollout_exit" != 0 ]; then
-        failure="$(code "$file"): $(last_error)"
-      elif grep -aq '^Apply complete!' "$work/log"; then
-        applied+=("$file")
-        jq --null-input --arg file "$file" '$file' >>"$work/applied.json"
-      elif grep -aq '^No changes\.' "$work/log"; then
-        unchanged+=("$file")
-      else
-        # With --until, `apply` exits with 0 before the change is complete.
-        rollout_exit=5
-        failure="$(code "$file"): its change is not complete"
-      fi
-    fi
-  done
-  rollout_report=$(
-    [ ${#applied[@]} = 0 ] || echo "- Applied: $(code_list "${applied[@]}")"
-    [ ${#unchanged[@]} = 0 ] || echo "- Nothing left to do: $(code_list "${unchanged[@]}")"
-    [ -z "$failure" ] || echo "- **Stopped at** $failure"
-    [ ${#remaining[@]} = 0 ] || echo "- Not started: $(code_list "${remaining[@]}")"
-  )
 }

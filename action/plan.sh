@@ -2,6 +2,10 @@
 
 plan_request() {
   local target
+  if [ -n "$is_merge_queue" ]; then
+    echo "The plan was reviewed in the $request_noun, so a merge queue has nothing to check."
+    return
+  fi
   [ -n "$request" ] || stop 64 "The command 'plan' runs only for a $request_noun. Elsewhere, use 'drift' or 'manual'."
   log_in
   exit_if_outdated
@@ -25,6 +29,7 @@ plan_request() {
   summarize "$(<"$work/comment.md")"
   exit_if_outdated
   write_comment "$request"
+  [ -z "$reactions_change_time" ] || note_time_of_plan "$request" "$request_commit"
 }
 
 # A job that is slow, or is repeated, must replace neither the plan of a newer commit nor the plan that was merged.
@@ -46,10 +51,14 @@ merge_target() {
     stop 1 "The $request_noun cannot be merged with $(code "$request_target"). Resolve the conflicts, and push again."
 }
 
+# A cluster still has a file if another one is planned for a member that the deleted file has.
 note_deleted_files() {
-  local file deleted=()
+  local file text deleted=()
+  jq --raw-output '.base.members[].peerURLs[]' "$work/plan.json" >"$work/peers"
   while IFS= read -rd '' file; do
-    if [[ $file =~ \.(ya?ml|json)$ && $(git show "$1:./$file") =~ members\"?: ]]; then deleted+=("$file"); fi
+    [[ $file =~ \.(ya?ml|json)$ ]] || continue
+    text=$(git show "$1:./$file")
+    if [[ $text =~ members\"?: ]] && ! grep -qwF -f "$work/peers" <<<"$text"; then deleted+=("$file"); fi
   done < <(git --literal-pathspecs diff --name-only --relative --find-renames=100% --diff-filter=D -z "$1" HEAD -- "${paths[@]}")
   [ ${#deleted[@]} != 0 ] || return 0
   printf '\n> [!WARNING]\n> **Deleted:** %s\n>\n' "$(code_list "${deleted[@]}")"

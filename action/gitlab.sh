@@ -1,7 +1,10 @@
 # What is special about GitLab. github.sh describes each function.
 
 request_noun="merge request"
+request_sign="!"
 forge_client=curl
+# An emoji on a note changes its `updated_at`.
+reactions_change_time=yes
 
 forge_begin() {
   run_id=$CI_PIPELINE_ID
@@ -13,6 +16,7 @@ forge_begin() {
   commit=$CI_COMMIT_SHA
   previous_commit=${CI_COMMIT_BEFORE_SHA:-}
   branch=${CI_COMMIT_BRANCH:-}
+  [ "${CI_MERGE_REQUEST_EVENT_TYPE:-}" = merge_train ] && is_merge_queue=yes || is_merge_queue=
 }
 
 # GitLab has neither summaries nor outputs.

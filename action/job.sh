@@ -3,6 +3,7 @@
 job_exit=0
 signals=0
 child=
+output=
 
 begin_job() {
   work=$(mktemp -d "${RUNNER_TEMP:-${TMPDIR:-/tmp}}/etcdplan.XXXXXX")
@@ -90,16 +91,18 @@ check_out_newest() {
   git checkout --quiet --detach "$newest"
 }
 
-# Runs etcdplan so that a cancel reaches it. Sets `etcdplan_exit`, and copies its output to $work/log.
+# Runs etcdplan so that a cancel reaches it. Sets `etcdplan_exit`, and copies its output to $work/log. If the caller sets
+# `output`, standard output goes to that file instead.
 run_etcdplan() {
-  local logger
+  local logger output=${output:-$work/log}
   : >"$work/log"
+  : >"$output"
   if [ "$signals" != 0 ]; then
     etcdplan_exit=130
     return
   fi
   # Bash runs no trap while it waits for a command in the foreground.
-  etcdplan "$@" </dev/null &>>"$work/log" &
+  etcdplan "$@" </dev/null >>"$output" 2>>"$work/log" &
   child=$!
   # A pipe would never end if a hook leaves a process behind. The trap is for GitLab, which signals every process.
   (trap '' INT TERM HUP && exec tail --lines=+1 --follow --sleep-interval=0.1 --pid="$child" "$work/log") &

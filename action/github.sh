@@ -1,7 +1,9 @@
 # What is special about GitHub and GitHub Enterprise: the event, the API, and the runner's log.
 
 request_noun="pull request"
+request_sign="#"
 forge_client=gh
+reactions_change_time=
 
 forge_begin() {
   # The runner obeys commands such as ::add-mask:: anywhere in the log, and the log quotes the users' names.
@@ -10,11 +12,10 @@ forge_begin() {
   need jq
   run_id=$GITHUB_RUN_ID
   run_url=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/actions/runs/$run_id
-  request=$(event .pull_request.number)
-  request_commit=$(event .pull_request.head.sha)
-  request_target=$(event .pull_request.base.ref)
+  { read -r request && read -r request_commit && read -r request_target && read -r previous_commit; } < <(
+    jq --raw-output '(.pull_request | .number, .head.sha, .base.ref), .before | . // ""' "$GITHUB_EVENT_PATH")
   commit=$GITHUB_SHA
-  previous_commit=$(event .before)
+  [ "${GITHUB_EVENT_NAME:-}" = merge_group ] && is_merge_queue=yes || is_merge_queue=
   branch=
   if [[ -z $request && $GITHUB_REF = refs/heads/* ]]; then branch=${GITHUB_REF#refs/heads/}; fi
 }
@@ -26,8 +27,8 @@ forge_end() {
   {
     echo "exit-code=$1"
     echo "report=$work.md"
-    echo "changes=$(jq --slurp 'any(.summary.steps > 0)' "$work/plans.json")"
-    echo "clusters=$(jq --slurp --compact-output 'map({file: .source.file, changeID, summary})' "$work/plans.json")"
+    jq --slurp --raw-output '"changes=\(any(.summary.steps > 0))",
+      "clusters=\(map({file: .source.file, changeID, summary}))"' "$work/plans.json"
     echo "applied=$(jq --slurp --compact-output . "$work/applied.json")"
   } >>"$GITHUB_OUTPUT"
 }
@@ -89,15 +90,15 @@ forge_write_comment() {
 comment_on_one_file() {
   etcdplan plan "--file=${paths[0]}" "${flags[@]}" --format markdown --write "json=$work/plans.json" \
     >"$work/summary.md" || job_exit=$?
-  [ "$signals" != 0 ] || GH_TOKEN=$ETCDPLAN_CI_TOKEN "$scripts/../github/comment" <"$work/summary.md"
+  [ "$signals" != 0 ] || GH_TOKEN=$ETCDPLAN_CI_TOKEN "$scripts/comment-on-file" <"$work/summary.md"
 }
 
 # In a job with a container, the checkout belongs to another user.
 git() { command git -c "safe.directory=$GITHUB_WORKSPACE" "$@"; }
 
-event() { jq --raw-output "$1 // empty" "$GITHUB_EVENT_PATH"; }
-
-# For GitHub Enterprise Server, gh reads the token from another variable.
+# For GitHub Enterprise Server, gh reads the token from another variable. The version 2026-03-10 of the API has no
+# `merge_commit_sha`, and gh may come to prefer that version.
 api() {
-  GH_HOST=${GITHUB_SERVER_URL#*://} GH_TOKEN=$ETCDPLAN_CI_TOKEN GH_ENTERPRISE_TOKEN=$ETCDPLAN_CI_TOKEN gh api "$@"
+  GH_HOST=${GITHUB_SERVER_URL#*://} GH_TOKEN=$ETCDPLAN_CI_TOKEN GH_ENTERPRISE_TOKEN=$ETCDPLAN_CI_TOKEN \
+    gh api "$@" --header "X-GitHub-Api-Version: 2022-11-28"
 }

@@ -28,6 +28,7 @@ apply_expected() {
   for index in "${!clusters[@]}"; do
     reviewed[${clusters[index]}]=${expected_ids[index]}
   done
+  down_before=$(down_in_plan)
   roll_out
   printf '\n%s\n\n' "$rollout_report" | tee -a "$work/summary.md"
   case $rollout_exit in

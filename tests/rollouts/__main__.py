@@ -1,0 +1,47 @@
+"""Plays random sequences against the scripts in action/, with a stand-in forge and stand-in clusters.
+
+python3 -B tests/rollouts 1-300      these seeds
+python3 -B tests/rollouts 7 12
+
+ACTION names another folder with the scripts. A sequence that breaks an invariant prints its story.
+"""
+
+import os
+import sys
+import tempfile
+from collections import Counter
+from multiprocessing import Pool
+from pathlib import Path
+
+from sequence import Sequence
+
+
+def play(seed: int) -> Counter[str] | None:
+    """Returns what has happened in a sequence that has passed."""
+    with tempfile.TemporaryDirectory() as folder:
+        sequence = Sequence(seed, Path(folder))
+        try:
+            sequence.play()
+        except AssertionError as error:
+            print(sequence.last_log, *sequence.story, f"Seed {seed} has failed: {error}\n", sep="\n", flush=True)
+            return None
+        return sequence.seen
+
+
+def main() -> int:
+    ranges = [word.split("-") for word in sys.argv[1:]]
+    seeds = [seed for ends in ranges for seed in range(int(ends[0]), int(ends[-1]) + 1)]
+    if not seeds:
+        print(__doc__, file=sys.stderr)
+        return 64
+    # The scripts wait for their log about as long as they compute.
+    with Pool(2 * (os.cpu_count() or 1)) as pool:
+        passed = [seen for seen in pool.imap_unordered(play, seeds) if seen is not None]
+    for kind, count in sorted(sum(passed, Counter[str]()).items()):
+        print(f"{count:6} {kind}")
+    print(f"{len(passed)} of {len(seeds)} sequences have kept the invariants.")
+    return 0 if len(passed) == len(seeds) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,124 @@
+"""A stand-in for GitHub and GitLab: a real git repository, and requests and comments in memory."""
+
+import json
+import re
+import subprocess
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from pathlib import Path
+
+from clusters import ORDER, file_of
+
+# The text of each cluster's file.
+Files = dict[str, str]
+
+
+@dataclass
+class Comment:
+    id: int
+    body: str
+    updated_at: str
+
+
+@dataclass
+class Merge:
+    commit: str
+    before: str
+    time: str
+    touched: list[str]
+    # The change ids that the comments had at that moment, for the last commit.
+    shown: set[str]
+
+
+@dataclass
+class Request:
+    number: int
+    edits: Files
+    commit: str
+    comments: list[Comment] = field(default_factory=list)
+    merge: Merge | None = None
+
+
+class Forge:
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.seconds = 1_800_000_000
+        self.requests: list[Request] = []
+        self.files: Files = dict.fromkeys(ORDER, "0\n")
+        subprocess.run(["git", "init", "--quiet", "--bare", "--template=", folder], check=True)
+        self.main = self.commit("main", self.files, [])
+
+    def now(self) -> str:
+        self.seconds += 1
+        return datetime.fromtimestamp(self.seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+    def commit(self, branch: str, files: Files, parents: list[str]) -> str:
+        self.now()
+        lines = [f"commit refs/heads/{branch}", "mark :1", f"committer a <a@example.invalid> {self.seconds} +0000", "data 0"]
+        lines += [f"{kind} {parent}" for kind, parent in zip(["from", "merge"], parents, strict=False)]
+        lines += [f"M 644 inline {file_of(name)}\ndata {len(text)}\n{text}" for name, text in files.items()]
+        script = "\n".join([*lines, "", "get-mark :1", ""])
+        command = ["git", "fast-import", "--quiet", "--force"]
+        return subprocess.run(command, cwd=self.folder, input=script, text=True, capture_output=True, check=True).stdout.strip()
+
+    def open(self, edits: Files) -> Request:
+        number = len(self.requests) + 1
+        self.requests.append(Request(number, edits, self.commit(f"request-{number}", edits, [self.main])))
+        return self.requests[-1]
+
+    def push(self, request: Request) -> None:
+        request.commit = self.commit(f"request-{request.number}", {}, [request.commit])
+
+    def trial_merge(self, request: Request) -> str:
+        return self.commit(f"trial-{request.number}", request.edits, [self.main, request.commit])
+
+    def merge(self, request: Request, squashes: bool) -> None:
+        before, touched = self.main, [name for name in ORDER if request.edits.get(name, self.files[name]) != self.files[name]]
+        self.main = self.commit("main", request.edits, [before] if squashes else [before, request.commit])
+        self.files |= request.edits
+        reviews = [comment.body for comment in request.comments if f" commit={request.commit} " in comment.body]
+        shown = set(re.findall(r" change=(\w+) ", "".join(reviews)))
+        request.merge = Merge(self.main, before, self.now(), touched, shown)
+
+    def answer(self, method: str, path: str, body: str) -> tuple[object, Request | None]:
+        """Returns the answer to a call of either API, and the request whose comments it concerns."""
+        path, _, query = path.partition("?")
+        match method, path.split("/"):
+            case "GET", [*_, "user"]:
+                return {"login": "bot", "username": "bot"}, None
+            case "GET", [*_, "commits", commit, _]:
+                return [describe(it) for it in self.requests if it.merge and it.merge.commit == commit], None
+            case "GET", [*_, "pulls" | "merge_requests"]:
+                return [describe(request) for request in self.requests if request.merge], None
+            case "GET", [*_, "pulls" | "merge_requests" as kind, number]:
+                request = self.requests[int(number) - 1]
+                is_open = {"state": "open"} if kind == "pulls" and not request.merge else {}
+                return describe(request) | is_open, None
+            case "GET", [*_, number, "comments" | "notes"]:
+                request = self.requests[int(number) - 1]
+                authors = {"user": {"login": "bot"}, "author": {"username": "bot"}}
+                return [vars(comment) | authors for comment in request.comments if "&page=2" not in query], request
+            case "POST", [*_, number, "comments" | "notes"]:
+                request = self.requests[int(number) - 1]
+                time = self.now()
+                request.comments.append(Comment(self.seconds, json.loads(body)["body"], time))
+                return {}, request
+            case "PATCH" | "PUT", [*_, "comments" | "notes", number]:
+                ((request, comment),) = ((r, c) for r in self.requests for c in r.comments if c.id == int(number))
+                comment.body, comment.updated_at = json.loads(body)["body"], self.now()
+                return {}, request
+        raise AssertionError(f"the stand-in lacks {method} {path}")
+
+
+def describe(request: Request) -> dict[str, object]:
+    """The fields of both forges."""
+    merge = request.merge
+    return {
+        "number": request.number,
+        "iid": request.number,
+        "state": "merged" if merge else "opened",
+        "head": {"sha": request.commit},
+        "sha": request.commit,
+        "merge_commit_sha": merge and merge.commit,
+        "merged_at": merge and merge.time,
+    }

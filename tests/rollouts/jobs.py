@@ -1,0 +1,127 @@
+"""Runs the real scripts as a job of a forge, and hands each of their calls to the test."""
+
+import json
+import os
+import select
+import signal
+import socket
+import subprocess
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from clusters import file_of
+from forge import Request
+
+HERE = Path(__file__).resolve().parent
+ACTION = Path(os.environ.get("ACTION", HERE.parents[1] / "action")).resolve()
+
+
+@dataclass(frozen=True)
+class Job:
+    """A job of a workflow file."""
+
+    name: str
+    clusters: tuple[str, ...]
+
+
+@dataclass
+class Call:
+    program: str
+    input: str
+    arguments: list[str]
+
+    def api(self) -> tuple[str, str]:
+        """The method and the path of a call of gh or curl."""
+        words = self.arguments
+        methods = [words[index + 1] for index, word in enumerate(words) if word in ("--method", "--request")]
+        (path,) = (word for word in words if word == "user" or word.startswith(("repos/", "https://")))
+        return (methods or ["GET"])[0], path
+
+
+class RunnerLost(Exception):
+    """Raised by an answer, to kill the job."""
+
+
+# Returns the exit code and the output of a call.
+Answer = Callable[[Call], tuple[int, str]]
+
+
+class Runner:
+    def __init__(self, folder: Path, origin: Path, is_gitlab: bool) -> None:
+        self.folder, self.checkout, self.is_gitlab = folder, folder / "checkout", is_gitlab
+        (folder / "bin").mkdir(parents=True)
+        for program in "gh", "curl", "etcdplan":
+            (folder / "bin" / program).symlink_to(HERE / "stand_in")
+        subprocess.run(["git", "clone", "--quiet", "--shared", "--template=", "--branch=main", origin, self.checkout], check=True)
+
+    def run(self, command: str, job: Job, request: Request, commit: str, run_id: int, answer: Answer) -> tuple[bool, str]:
+        """Returns whether the job is green, and its log."""
+        subprocess.run(["git", "checkout", "--quiet", "--detach", commit], cwd=self.checkout, check=True)
+        with socket.create_server(("127.0.0.1", 0)) as server, (self.folder / "log").open("w+") as log:
+            variables = self.variables(command, request, commit, run_id) | {
+                "PATH": f"{self.folder}/bin:{os.environ['PATH']}",
+                "HOME": str(self.folder),
+                "TMPDIR": str(self.folder),
+                "STAND_IN_PORT": str(server.getsockname()[1]),
+                "ETCDPLAN_CI_NAME": job.name,
+                "ETCDPLAN_CI_FILES": "\n".join(map(file_of, job.clusters)),
+                "ETCDPLAN_CI_TOKEN": "token",
+            }
+            script: list[str | Path] = [ACTION / "run", command]
+            process = subprocess.Popen(script, cwd=self.checkout, env=variables, stdout=log, stderr=log, process_group=0)
+            try:
+                serve(server, process, answer)
+            except BaseException as error:
+                os.killpg(process.pid, signal.SIGKILL)
+                if not isinstance(error, RunnerLost):
+                    raise
+            is_green = process.wait() == 0
+            log.seek(0)
+            return is_green, log.read()
+
+    def variables(self, command: str, request: Request, commit: str, run_id: int) -> dict[str, str]:
+        before = request.merge.before if command == "apply" and request.merge else ""
+        if self.is_gitlab:
+            of_request = {
+                "CI_MERGE_REQUEST_IID": str(request.number),
+                "CI_MERGE_REQUEST_SOURCE_BRANCH_SHA": request.commit,
+                "CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "main",
+            }
+            return ({"CI_COMMIT_BRANCH": "main", "CI_COMMIT_BEFORE_SHA": before} if before else of_request) | {
+                "GITLAB_CI": "true",
+                "CI_API_V4_URL": "https://forge.invalid/api/v4",
+                "CI_PROJECT_ID": "1",
+                "CI_PIPELINE_ID": str(run_id),
+                "CI_JOB_URL": "https://forge.invalid/job",
+                "CI_COMMIT_SHA": commit,
+            }
+        pull = {"number": request.number, "head": {"sha": request.commit}, "base": {"ref": "main"}}
+        (self.folder / "event").write_text(json.dumps({"before": before} if before else {"pull_request": pull}))
+        return {
+            "GITHUB_ACTIONS": "true",
+            "GITHUB_SERVER_URL": "https://forge.invalid",
+            "GITHUB_REPOSITORY": "owner/clusters",
+            "GITHUB_RUN_ID": str(run_id),
+            "GITHUB_SHA": commit,
+            "GITHUB_REF": "refs/heads/main" if before else f"refs/pull/{request.number}/merge",
+            "GITHUB_WORKSPACE": str(self.checkout),
+            "GITHUB_EVENT_PATH": str(self.folder / "event"),
+            "GITHUB_OUTPUT": os.devnull,
+            "GITHUB_STEP_SUMMARY": os.devnull,
+        }
+
+
+def serve(server: socket.socket, process: subprocess.Popen[bytes], answer: Answer) -> None:
+    """Answers calls until the process has ended."""
+    with open(os.pidfd_open(process.pid), "rb") as ended:
+        while ended not in select.select([server, ended], [], [])[0]:
+            with server.accept()[0] as connection:
+                received = b""
+                while not received.endswith(b"\0END\0"):
+                    part = connection.recv(1 << 16)
+                    assert part, received
+                    received += part
+                program, text, *arguments = received.decode().split("\0")[:-2]
+                code, output = answer(Call(program, text, arguments))
+                connection.sendall(f"{code}\n{output}".encode())
