@@ -19,12 +19,12 @@ mod clients;
 pub(crate) mod commands;
 mod diagnostics;
 pub(crate) mod doctor;
+mod effects;
 pub(crate) mod gauges;
 mod html;
 mod integrations;
 mod markdown;
 mod members;
-mod note;
 mod notes;
 mod overview;
 pub(crate) mod plan;
@@ -53,7 +53,6 @@ pub use integrations::{dot, github, gitlab};
 pub(crate) use integrations::{dot_graph, gitlab_totals, mermaid};
 pub use markdown::markdown;
 pub(crate) use markdown::markdown_overview;
-pub(crate) use note::Reader;
 pub(crate) use notes::outlook;
 pub use plan::failure;
 pub(crate) use plan::{headline, of_plan, outage};
@@ -107,6 +106,15 @@ pub enum Depth {
     Verbose,
 }
 
+/// Who reads a report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reader {
+    /// Has a command line.
+    Operator,
+    /// Reads a pull request, and can only change files.
+    Reviewer,
+}
+
 /// A column of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Column {
@@ -123,7 +131,8 @@ pub struct Row {
     pub sign: Sign,
     /// Its cells.
     pub cells: Vec<Cell>,
-    /// The cluster's standing at this row, shown as three numbers or as part of a chart.
+    /// The cluster's standing at this row, shown as three numbers or as part of a chart. If other rows have one, a
+    /// row without it is a remark on the row above, in its last cell.
     pub standing: Option<Standing>,
     /// Explanations, such as why a step is needed and why it comes at this position.
     pub reasons: Vec<Text>,
@@ -176,6 +185,22 @@ impl Section {
     /// Whether it has numbers to compare.
     fn has_numbers(&self) -> bool {
         self.columns.iter().any(|column| matches!(column, Column::Number(_)))
+    }
+
+    /// A copy without the remarks, and the remarks on each row of that copy.
+    fn split_remarks(&self) -> (Self, Vec<Vec<Text>>) {
+        let has_standings = self.rows.iter().any(|row| row.standing.is_some());
+        let (mut rows, mut remarks) = (Vec::new(), Vec::<Vec<_>>::new());
+        for row in &self.rows {
+            match remarks.last_mut().filter(|_| has_standings && row.standing.is_none()) {
+                Some(own) => own.extend(row.cells.last().map(|cell| cell.text.clone())),
+                None => {
+                    rows.push(row.clone());
+                    remarks.push(Vec::new());
+                }
+            }
+        }
+        (Self { rows, ..self.clone() }, remarks)
     }
 
     /// A copy with the standing as three numeric columns, for formats without a chart.

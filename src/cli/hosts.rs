@@ -81,7 +81,8 @@ impl HostSource<'_> {
             known.members.iter().all(|member| !member.peer_urls.shares_host(&own.peer_urls))
         });
         known.members.extend(own);
-        let (text, _) = adopt::topology_file(&known, None, &Connect::default(), self.route, None);
+        let (text, _) =
+            adopt::topology_file(&known, None, None, &Connect::default(), self.route, None);
         file::parse_topology("-", text.as_bytes()).ok()
     }
 }

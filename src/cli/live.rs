@@ -5,13 +5,16 @@ use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write as _};
 use std::path::Path;
 
+use crate::backend::keys::last_apply;
 use crate::base::finding::Finding;
 use crate::base::url::Urls;
 use crate::cli::console::Console;
 use crate::cli::hosts::HostSource;
 use crate::cli::{Exit, args, block_on, file, hosts};
 use crate::cluster::observation::Observation;
+use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::Hosts;
+use crate::evidence::recording::Recording;
 use crate::gather::look::look;
 use crate::gather::planning::needs_ssh;
 use crate::gather::{self, TopologyFile};
@@ -45,17 +48,12 @@ pub(super) fn observe(args: &args::Observe, console: Console) -> Result<Exit, Ve
 
 /// `etcdplan adopt`: the live cluster as a topology file.
 pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Finding>> {
-    let (live, route) = match &args.live {
-        Some(recording) => (file::observation(recording)?.live, Route::default()),
-        None => block_on(async {
-            let (cluster, mut route) =
-                args.connection.reach(None, &args.login.ssh, true, console).await?;
-            let live = async { look(&cluster?).await }.await;
-            route
-                .stored
-                .take_if(|_| !live.as_ref().is_err_and(|why| why.iter().all(hosts::may_be_outage)));
-            Ok((route.stored.as_ref().map_or(live, |stored| Ok(stored.observation()))?, route))
-        })?,
+    let (live, record, route) = match &args.live {
+        Some(recording) => {
+            let Recording { live, evidence } = file::observation(recording)?;
+            (live, evidence.unread_keys.is_none().then_some(evidence.settings), Route::default())
+        }
+        None => block_on(observe_for_adoption(args, console))?,
     };
     let (mut connect, mut ssh) =
         (args.connection.connect(&route.access)?, args.login.ssh.settings());
@@ -84,8 +82,14 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
         connect.endpoints = all.into_iter().collect();
     }
     let reached = seen.as_ref().map(|hosts| Reached { ssh: &ssh, hosts });
-    let (text, warnings) =
-        adopt::topology_file(&live, args.name.as_deref(), &connect, &route, reached);
+    let (text, warnings) = adopt::topology_file(
+        &live,
+        record.as_ref(),
+        args.name.as_deref(),
+        &connect,
+        &route,
+        reached,
+    );
     console.report(&warnings);
     let Some(path) = &args.out else { return console.print(&text) };
     if args.force {
@@ -104,6 +108,28 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
     let next = if route.stored.is_some() { "doctor --hosts" } else { "plan" };
     console.note(format!("Next: `etcdplan {next} -f {}`", shell_words::quote(&path)));
     Ok(Exit::Done)
+}
+
+/// The cluster, the record of its settings if that can be read, and the way to it. If no member answers, the list of
+/// members is that of a host.
+async fn observe_for_adoption(
+    args: &args::Adopt,
+    console: Console,
+) -> Result<(Observation, Option<GivenSettings>, Route), Vec<Finding>> {
+    let (cluster, route) = args.connection.reach(None, &args.login.ssh, true, console).await?;
+    let seen = async {
+        let cluster = cluster?;
+        let live = look(&cluster).await?;
+        let record = last_apply::settings(&cluster, &live).await.ok().filter(|_| live.serves());
+        Ok::<_, Vec<Finding>>((live, record))
+    };
+    match (seen.await, &route.stored) {
+        (Ok((live, record)), _) => Ok((live, record, Route { stored: None, ..route })),
+        (Err(why), Some(stored)) if why.iter().all(hosts::may_be_outage) => {
+            Ok((stored.observation(), None, route))
+        }
+        (Err(why), _) => Err(why),
+    }
 }
 
 /// Writes a file that must not exist yet.

@@ -78,10 +78,7 @@ impl Results {
 
 fn report_for(file: &Planned, format: Format, depth: Depth) -> Report {
     let reader = if format == Format::Markdown { Reader::Reviewer } else { Reader::Operator };
-    let mut report = report::of_file(file, reader);
-    if let (Ok(plan), Depth::Verbose) = (file, depth) {
-        report.notes.extend(plan.routine_notes(reader));
-    }
+    let mut report = report::of_file(file, reader, depth);
     if format == Format::Text {
         report.complete_commands(&connection_flags());
         advice::complete(&mut report.findings);

@@ -203,6 +203,11 @@ impl Observation {
         Standing { voters: self.voters().count(), healthy: healthy.count() }
     }
 
+    /// A healthy voter has served a linearizable read, which proves a quorum even if the others cannot be seen.
+    pub(crate) fn serves(&self) -> bool {
+        self.standing().healthy > 0 && self.leader.is_some()
+    }
+
     /// The finding for this disturbance, with its evidence, if it was observed.
     pub fn disturbance(&self, what: Disturbance) -> Option<Finding> {
         self.disturbances.get(&what).map(|evidence| what.finding().detail(evidence.as_str()))

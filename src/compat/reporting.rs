@@ -15,5 +15,5 @@ pub fn report(plan: &Plan) -> Report {
 
 /// Writes a live cluster as a topology file. `name` is the cluster's display name.
 pub fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (String, Vec<Finding>) {
-    topology_file(live, name, connect, &Route::default(), None)
+    topology_file(live, None, name, connect, &Route::default(), None)
 }

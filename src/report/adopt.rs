@@ -4,6 +4,7 @@
 //! express (two members with one name, a member that never started) gets a comment and a warning.
 
 mod hosts;
+mod settings;
 
 use std::collections::BTreeSet;
 
@@ -12,16 +13,19 @@ use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::Hosts;
 use crate::machines::Route;
 use crate::topology::{Connect, SshAccess};
 
 pub(crate) use hosts::Reached;
+use settings::RecordedSettings;
 
 /// Writes a live cluster as a topology file, with the driver `ssh` if the hosts were reached. `name` is the
-/// cluster's display name.
+/// cluster's display name. `record` is absent if the settings that the members were last given could not be read.
 pub(crate) fn topology_file(
     live: &Observation,
+    record: Option<&GivenSettings>,
     name: Option<&str>,
     connect: &Connect,
     route: &Route,
@@ -34,12 +38,17 @@ pub(crate) fn topology_file(
     file.line("apiVersion: etcdplan/v1");
     file.cluster(live, name);
     file.connect(connect, &route.access);
+    let recorded = record.and_then(|record| RecordedSettings::new(record, live));
+    let (syncs_settings, recorded) = (recorded.is_some(), recorded.unwrap_or_default());
+    let unseen = Hosts::default();
+    let hosts = reached.map_or(&unseen, |reached| reached.hosts);
     if let Some(reached) = reached {
-        file.driver(reached);
+        file.driver(reached.ssh);
     } else {
         file.line("# driver: { kind: ssh }           # default: apply prints a script for each step on a machine");
-        file.line("# host: { dataDir: /var/lib/etcd }");
     }
+    file.shared_host(hosts, &recorded);
+    file.policy(live, syncs_settings);
     if let Some(stored) = &route.stored {
         let source =
             format!("no member answers, so the list of members is from {}", stored.source());
@@ -52,13 +61,7 @@ pub(crate) fn topology_file(
     members.sort_by_key(|member| (member.name.is_none(), &member.name, member.id));
     for member in members {
         file.member(member);
-        file.host(member, route, reached.map_or(&Hosts::default(), |reached| reached.hosts));
-    }
-    if live.standing().voters.is_multiple_of(2) {
-        file.line("policy:");
-        file.line(
-            "  allowEvenVoters: true           # one voter fewer would tolerate as many failures",
-        );
+        file.host(member, route, hosts, &recorded);
     }
     (file.text, file.warnings)
 }
@@ -131,6 +134,19 @@ impl File {
             if let Some(value) = value {
                 self.line(&format!("  {field}: {}", scalar(value)));
             }
+        }
+    }
+
+    fn policy(&mut self, live: &Observation, syncs_settings: bool) {
+        let is_even = live.standing().voters.is_multiple_of(2);
+        if syncs_settings || is_even {
+            self.line("policy:");
+        }
+        if syncs_settings {
+            self.line("  syncSettings: true              # plans show what you change in host.env");
+        }
+        if is_even {
+            self.line("  allowEvenVoters: true           # one voter fewer would tolerate as many failures");
         }
     }
 

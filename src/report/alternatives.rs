@@ -22,23 +22,7 @@ pub(super) enum Alternative {
     RenameUnseenData,
 }
 
-/// Each alternative, with the steps that have it.
-pub(super) fn of_plan(plan: &Document) -> impl Iterator<Item = (Alternative, Vec<&Step>)> {
-    use Alternative::{MoveLeader, MoveLeaderToTrusted, RenameData, RenameUnseenData, UndoMove};
-    [MoveLeader, MoveLeaderToTrusted, UndoMove, RenameData, RenameUnseenData].into_iter().map(
-        |alternative| {
-            let steps = plan.steps.iter().filter(|step| of_step(plan, step) == Some(alternative));
-            (alternative, steps.collect())
-        },
-    )
-}
-
-/// The same for one step, as the end of its title in a graph.
-pub(super) fn suffix(plan: &Document, step: &Step) -> String {
-    of_step(plan, step).map(|alternative| format!("; {}", alternative.words())).unwrap_or_default()
-}
-
-fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
+pub(super) fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
     match step.op() {
         Op::MoveData { .. } => Some(Alternative::UndoMove),
         Op::Wipe { .. } if plan.renames_unseen_data_of(step.member_id?) => {
@@ -71,6 +55,14 @@ fn may_have_quorum(plan: &Document, step: &Step) -> bool {
 }
 
 impl Alternative {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::MoveLeader | Self::MoveLeaderToTrusted => "a possible move of leadership",
+            Self::UndoMove => "the undoing of a failed copy",
+            Self::RenameData | Self::RenameUnseenData => "a possible renaming",
+        }
+    }
+
     pub(super) const fn words(self) -> &'static str {
         match self {
             Self::MoveLeader => "first moves leadership if the member leads by then",

@@ -98,8 +98,8 @@ mod tests {
 
     #[test]
     fn doctor_needs_no_file() {
-        let help = "`etcdplan doctor -f FILE --hosts`, or `etcdplan recover -f FILE`";
-        let mut findings = [Finding::error("E0402", "").help(help)];
+        let words = "`etcdplan doctor -f FILE --hosts`, or `etcdplan recover -f FILE`";
+        let mut findings = [Finding::error("E0402", "").help(words)];
         complete_without_file(&mut findings, [].into_iter(), "--endpoints a --hosts");
         let expected = "`etcdplan doctor --endpoints a --hosts`, or `etcdplan recover -f FILE`";
         assert_eq!(findings[0].help[0].as_str(), expected);

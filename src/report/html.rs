@@ -8,10 +8,9 @@ use sha2::{Digest as _, Sha256};
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::{Style, Text};
 use crate::report::aligned::bare;
-use crate::report::note::Reader;
-use crate::report::overview::{self, Group, Overview};
+use crate::report::overview::{self, Cluster, Group, Overview};
 use crate::report::{
-    Cell, Column, Planned, Report, Row, Section, can_lose, chart, explanation, label,
+    Cell, Column, Planned, Reader, Report, Row, Section, can_lose, chart, explanation, label,
 };
 
 pub(super) const STYLE: &str = include_str!("style.css");
@@ -34,7 +33,7 @@ pub(crate) fn html_overview(files: &[Planned]) -> String {
     for group in &overview.groups {
         for cluster in &group.clusters {
             let row = cluster.row(Some(group.number));
-            if cluster.is_folded() { &mut folded_rows } else { &mut rows }.push(row);
+            if cluster.is_folded() { &mut folded_rows } else { &mut rows }.push((cluster, row));
         }
     }
     let body = html! {
@@ -77,7 +76,6 @@ fn body(report: &Report) -> Markup {
         header {
             p { "etcdplan · " (inline(&report.subject)) }
             h1 class=[worst.map(class)] { (inline(&report.headline)) }
-            @if let Some(note) = report.notes.first() { p { (inline(note)) } }
         }
         main { (findings_and_sections(report)) }
         (facts(report))
@@ -85,14 +83,13 @@ fn body(report: &Report) -> Markup {
 }
 
 /// A table of clusters, and the report of each group.
-fn clusters(rows: Vec<Row>, groups: &[&Group]) -> Markup {
+fn clusters(rows: Vec<(&Cluster, Row)>, groups: &[&Group]) -> Markup {
     html! {
         // On a narrow screen the table scrolls, which a keyboard can do only if it takes the focus.
         @if !rows.is_empty() { div.overview tabindex="0" { (table(&overview::table(rows))) } }
         @for report in groups.iter().filter_map(|group| group.report(group.clusters.len())) {
             article {
                 h2.title { (inline(&report.subject)) " · " (inline(&report.headline)) }
-                @if let Some(note) = report.notes.first() { p { (inline(note)) } }
                 (findings_and_sections(&report))
                 @if !report.facts.is_empty() { (facts(&report)) }
             }
@@ -100,20 +97,19 @@ fn clusters(rows: Vec<Row>, groups: &[&Group]) -> Markup {
     }
 }
 
-/// In the order of a comment: why the plan is refused, the change, the warnings, the steps, and the other notes.
+/// In the order of a comment: why the plan is refused, the change, the warnings, the steps, and the summary.
 fn findings_and_sections(report: &Report) -> Markup {
     let findings = super::without_repeats(&report.findings);
     let (warnings, blockers): (Vec<_>, Vec<_>) =
         findings.iter().partition(|finding| finding.severity == Severity::Warning);
     let is_change = |section: &&Section| !section.has_numbers() && !section.is_folded();
-    let notes = report.notes.get(1..).unwrap_or_default();
     html! {
         @for blocker in blockers { (finding(label(blocker.severity), blocker)) }
         @for change in report.sections.iter().take_while(is_change) { (section(change)) }
         @for warning in warnings { (finding(label(warning.severity), warning)) }
         @for other in report.sections.iter().skip_while(is_change) { (section(other)) }
-        @if !notes.is_empty() {
-            section { h2 { "Notes" } @for note in notes { p { (inline(note)) } } }
+        @if !report.notes.is_empty() {
+            section { h2 { "Summary" } @for note in &report.notes { p { (inline(note)) } } }
         }
     }
 }
@@ -166,6 +162,7 @@ fn difference(section: &Section) -> Markup {
 }
 
 fn table(section: &Section) -> Markup {
+    let (section, remarks) = &section.split_remarks();
     let is_signed = section.is_signed();
     let chart = chart::cells(&section.rows);
     html! {
@@ -182,10 +179,10 @@ fn table(section: &Section) -> Markup {
                     th.number scope="col" { "can lose" }
                 }
             } }
-            tbody { @for (index, row) in section.rows.iter().enumerate() {
+            tbody { @for (index, (row, remarks)) in section.rows.iter().zip(remarks).enumerate() {
                 tr class=(row.sign.class()) {
                     @if is_signed { td.sign { span { (row.sign.symbol()) } } }
-                    (cells(section, row))
+                    (cells(section, row, remarks))
                     @if let (Some(drawing), Some(standing)) = (chart.get(index), row.standing) {
                         (drawing)
                         td.number { (cell(&can_lose(standing))) }
@@ -200,14 +197,17 @@ fn table(section: &Section) -> Markup {
     }
 }
 
-/// The cells of a row, with its reasons below the last one.
-fn cells(section: &Section, row: &Row) -> Markup {
+/// The cells of a row, with its remarks and reasons below the last one.
+fn cells(section: &Section, row: &Row, remarks: &[Text]) -> Markup {
     let last = row.cells.len().saturating_sub(1);
     html! {
         @for (index, (text, column)) in row.cells.iter().zip(&section.columns).enumerate() {
             td class=[matches!(column, Column::Number(_)).then_some("number")] {
                 (cell(text))
-                @if index == last { @for reason in &row.reasons { small { (inline(reason)) } } }
+                @if index == last {
+                    @for remark in remarks { small.effect { (inline(remark)) } }
+                    @for reason in &row.reasons { small { (inline(reason)) } }
+                }
             }
         }
     }

@@ -9,10 +9,11 @@ use crate::base::finding::Severity;
 use crate::base::text::Text;
 use crate::plan::{Plan, Summary};
 use crate::report::aligned::bare;
-use crate::report::note::Reader;
 use crate::report::plan::{CLUSTER, FILE, REFUSED};
 use crate::report::view::graph;
-use crate::report::{GraphStep, PlanView, Planned, Report, explanation, of_file, settings};
+use crate::report::{
+    Depth, GraphStep, PlanView, Planned, Reader, Report, Section, explanation, of_file, settings,
+};
 
 /// The steps as a graph, with the reasons for their order: `etcdplan plan … --format dot | dot -Tsvg`.
 pub fn dot(plan: &Plan) -> String {
@@ -47,7 +48,7 @@ pub(crate) fn mermaid(files: &[Planned]) -> String {
     let mut lines = vec!["flowchart TD".to_owned()];
     for (number, file) in (1..).zip(files) {
         let (report, steps) = (
-            of_file(file, Reader::Operator),
+            of_file(file, Reader::Operator, Depth::Normal),
             file.as_ref().map(PlanView::steps).unwrap_or_default(),
         );
         let name = report.fact(CLUSTER).or(report.fact(FILE)).unwrap_or_default();
@@ -129,7 +130,14 @@ pub fn github(report: &Report) -> String {
             let diff = value(&rows.collect::<Vec<_>>().join("\n"));
             format!("::notice file={file},title={}::{diff}\n", section.title)
         });
-    let notes: Vec<_> = report.notes.iter().map(Text::as_str).collect();
+    let mut notes = Vec::new();
+    for (section, remarks) in report.sections.iter().map(Section::split_remarks) {
+        for (row, remarks) in section.rows.iter().zip(remarks) {
+            let step = row.cells.last().map(|cell| cell.text.as_str()).unwrap_or_default();
+            notes.extend(remarks.iter().map(|remark| format!("{step}: {}", remark.as_str())));
+        }
+    }
+    notes.extend(report.notes.iter().map(|note| note.as_str().to_owned()));
     let notes = (!notes.is_empty())
         .then(|| format!("::notice file={file},title=Notes::{}\n", value(&notes.join("\n"))));
     findings.chain(diffs).chain(notes).chain([notice]).collect()

@@ -59,7 +59,7 @@ pub fn markdown(report: &Report) -> String {
     comment(report, &parts, Some(omissions(report, &omitted)))
 }
 
-/// What a reviewer reads, in order: why the plan is refused, the diff, the warnings, the steps, and the notes.
+/// What a reviewer reads, in order: why the plan is refused, the diff, the warnings, the steps, and the summary.
 fn parts(report: &Report) -> Vec<Part> {
     let findings = without_repeats(&report.findings);
     let (warnings, blockers): (Vec<_>, Vec<_>) =
@@ -73,12 +73,12 @@ fn parts(report: &Report) -> Vec<Part> {
     parts.extend(diffs.into_iter().map(section));
     parts.extend(warnings.into_iter().map(alert));
     parts.extend(tables.into_iter().map(section));
+    parts.extend(folded.into_iter().map(section));
     parts.extend(report.notes.iter().map(|note| Part {
         name: "notes".to_owned(),
         is_section: false,
         text: inline(note) + "\n\n",
     }));
-    parts.extend(folded.into_iter().map(section));
     parts
 }
 
@@ -153,10 +153,9 @@ fn alert(finding: &Finding) -> Part {
 
 fn section(section: &Section) -> Part {
     // Members read best as a coloured diff, and numbers as a table.
-    let section = section.in_numbers();
-    let body = if section.has_numbers() { table(&section) } else { difference(&section) };
-    let title = section.title;
-    let text = if section.is_folded() || (section.has_numbers() && section.rows.len() > LONG) {
+    let body = if section.has_numbers() { table(section) } else { difference(section) };
+    let (title, rows) = (section.title, section.split_remarks().0.rows.len());
+    let text = if section.is_folded() || (section.has_numbers() && rows > LONG) {
         format!("<details><summary>{title}</summary>\n\n{body}\n</details>\n\n")
     } else {
         format!("**{title}**\n\n{body}\n")
@@ -177,6 +176,9 @@ fn difference(section: &Section) -> String {
 }
 
 fn table(section: &Section) -> String {
+    let (section, remarks) = section.split_remarks();
+    // Remarks go below the last text of their row, which the numbers of a standing follow.
+    let (place, section) = (section.columns.len().saturating_sub(1), section.in_numbers());
     let is_signed = section.is_signed();
     let columns = section.columns.iter().map(|column| match column {
         Column::Text(heading) => (*heading, "---"),
@@ -184,16 +186,24 @@ fn table(section: &Section) -> String {
     });
     let sign = is_signed.then_some(("", "---"));
     let (headings, rules): (Vec<_>, Vec<_>) = sign.into_iter().chain(columns).unzip();
-    let rows = section.rows.iter().map(|row| table_row(row, is_signed));
+    let rows = section.rows.iter().zip(&remarks);
+    let rows = rows.map(|(row, remarks)| table_row(row, is_signed, (place, remarks)));
     let head = [headings, rules].map(|cells| format!("| {} |\n", cells.join(" | ")));
     head.into_iter().chain(rows).collect()
 }
 
-fn table_row(row: &Row, is_signed: bool) -> String {
+/// `remarks` go into the cell at `place`.
+fn table_row(row: &Row, is_signed: bool, (place, remarks): (usize, &[Text])) -> String {
     let sign = is_signed.then(|| code(row.sign.symbol()));
-    let cells = row.cells.iter().map(|cell| match inline(&cell.text) {
-        text if cell.is_alarming => format!("**{text}**"),
-        text => text,
+    let cells = row.cells.iter().enumerate().map(|(index, cell)| {
+        let mut text = inline(&cell.text);
+        if cell.is_alarming {
+            text = format!("**{text}**");
+        }
+        for remark in remarks.iter().filter(|_| index == place) {
+            text.extend(["<br>· ", &inline(remark)]);
+        }
+        text
     });
     format!("| {} |\n", sign.into_iter().chain(cells).collect::<Vec<_>>().join(" | "))
 }

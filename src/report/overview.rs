@@ -1,4 +1,4 @@
-//! The plans of many files: a row for each cluster, the worst first, and one report for each group of equal plans.
+//! The plans of many files: a row for each cluster, and one report for each group of equal plans, the worst first.
 
 mod group;
 mod pattern;
@@ -8,13 +8,12 @@ use std::cmp::Reverse;
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::plan::Summary;
-use crate::report::note::Reader;
 use crate::report::overview::pattern::Names;
 use crate::report::plan::{CHANGE, CLUSTER, FILE, NO_CHANGES, outage};
 use crate::report::status::problems;
 use crate::report::{
-    Cell, Column, Depth, PlanView, Planned, Report, Row, Section, Sign, code, counted, of_file,
-    shortened, spare_voters,
+    Cell, Column, Depth, PlanView, Planned, Reader, Report, Row, Section, Sign, code, counted,
+    of_file, shortened, spare_voters,
 };
 use crate::safety::unfinished_apply;
 
@@ -54,7 +53,7 @@ enum Outcome {
     Unchanged,
 }
 
-/// A cluster's place in the table. Each field has its worst value first.
+/// A cluster's place among the reports. Each field has its worst value first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     outcome: Outcome,
@@ -82,7 +81,7 @@ impl Overview {
         counted(self.clusters().count(), "cluster")
     }
 
-    /// `1 refused, 3 to change, 8 unchanged.` It is `No changes.` only if that is all there is to say.
+    /// `1 refused, 3 to change, 8 unchanged. 2 members to destroy.` It is `No changes.` only if that is all there is to say.
     pub(super) fn headline(&self) -> String {
         if self.groups.iter().all(Group::is_unchanged) {
             return NO_CHANGES.to_owned();
@@ -90,7 +89,12 @@ impl Overview {
         let words: Vec<_> = self.clusters().map(|cluster| cluster.outcome.words()).collect();
         let counts = words.chunk_by(|one, next| one == next);
         let counts = counts.filter_map(|same| Some(format!("{} {}", same.len(), same.first()?)));
-        counts.collect::<Vec<_>>().join(", ") + "."
+        let counts = counts.collect::<Vec<_>>().join(", ");
+        let changed = self.clusters().filter(|cluster| cluster.outcome == Outcome::Changes);
+        match changed.map(|cluster| cluster.summary.destroy).sum::<usize>() {
+            0 => format!("{counts}."),
+            members => format!("{counts}. {} to destroy.", counted(members, "member")),
+        }
     }
 
     /// Whether a file has no plan that can be applied.
@@ -105,17 +109,19 @@ impl Overview {
     }
 }
 
-/// The table for rows from [`Cluster::row`].
-pub(super) fn table(rows: Vec<Row>) -> Section {
+/// The table for rows from [`Cluster::row`]: what would stop a rollout, and then the others in its order.
+pub(super) fn table(mut rows: Vec<(&Cluster, Row)>) -> Section {
+    rows.sort_by_key(|(cluster, _)| (cluster.outcome > Outcome::Down, cluster.position));
+    let rows = rows.into_iter().map(|(_, row)| row).collect();
     let [cluster, file, result, change] = ["cluster", "file", "result", "change"].map(Column::Text);
-    let [can_lose, details] = ["can lose", "details"].map(Column::Number);
-    let columns = vec![cluster, file, result, can_lose, details, change];
+    let [order, can_lose, details] = ["order", "can lose", "details"].map(Column::Number);
+    let columns = vec![order, cluster, file, result, can_lose, details, change];
     Section { title: "Clusters", depth: Depth::Normal, columns, rows }
 }
 
 impl Cluster {
     fn new(position: usize, file: &Planned, reader: Reader) -> Self {
-        let mut report = of_file(file, reader);
+        let mut report = of_file(file, reader, Depth::Normal);
         let plan = match file {
             Ok(PlanView::Current(plan)) => Some(&**plan),
             _ => None,
@@ -159,6 +165,7 @@ impl Cluster {
             None => ["".into(), Cell { text: "not shown".into(), is_alarming: true }],
         };
         let cells = [
+            (self.position + 1).into(),
             shortened(&fact(CLUSTER), CELL).into(),
             fact(FILE).into(),
             self.result(),

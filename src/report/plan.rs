@@ -7,19 +7,18 @@ use crate::cluster::quorum::Standing;
 use crate::plan::document::Document;
 use crate::plan::{Plan, Summary};
 use crate::report::members::{difference, endpoints, members};
-use crate::report::note::Reader;
 use crate::report::notes;
 use crate::report::ranking::rank;
 use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
-use crate::report::{Report, code};
+use crate::report::{Depth, Reader, Report, code};
 
 /// The report of a plan, whether it has changes, has none, or is refused.
 pub fn of_plan(plan: &Document) -> Report {
-    for_reader(plan, Reader::Operator)
+    for_reader(plan, Reader::Operator, Depth::Normal)
 }
 
-pub(super) fn for_reader(plan: &Document, reader: Reader) -> Report {
+pub(super) fn for_reader(plan: &Document, reader: Reader, depth: Depth) -> Report {
     let facts = [
         (CLUSTER, (&plan.topology.cluster.name).into()),
         ("id", plan.base.cluster_id.into()),
@@ -36,8 +35,8 @@ pub(super) fn for_reader(plan: &Document, reader: Reader) -> Report {
     let members = Some(members(plan)).filter(|members| !members.rows.is_empty());
     let [difference, endpoints] =
         if plan.leaves_file_out() { [None, None] } else { [difference(plan), endpoints(plan)] };
-    let sections = [members, difference, steps(plan), endpoints].into_iter();
-    let notes = reader.words_of(notes::of_plan(plan, problems.first()));
+    let sections = [members, difference, steps(plan, reader, depth), endpoints].into_iter();
+    let notes = notes::summary(plan, problems.first()).map(Text::from).into_iter();
     Report {
         subject: subject(&plan.topology.cluster.name, &problems),
         facts: facts.into_iter().chain(change).chain(state).collect(),
@@ -59,9 +58,7 @@ pub(super) const STATE: &str = "state";
 /// The last line of a plan that leaves the cluster without a quorum because it has nothing to do.
 pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
     let standing = plan.base.standing();
-    // A healthy voter has served a linearizable read, which proves a quorum even if the others cannot be seen.
-    let serves = standing.has_quorum() || (standing.healthy > 0 && plan.base.leader.is_some());
-    if !plan.applyable || !plan.steps.is_empty() || serves {
+    if !plan.applyable || !plan.steps.is_empty() || standing.has_quorum() || plan.base.serves() {
         return None;
     }
     // A voter that cannot be reached from here may serve all the same.

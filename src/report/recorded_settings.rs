@@ -13,18 +13,22 @@ use crate::report::{Row, Sign, code};
 pub(super) fn rows(plan: &Document) -> Vec<Row> {
     let mut steps: Vec<&Step> = plan.steps.iter().collect();
     steps.sort_by_key(|step| &step.action.member);
-    let mut groups: Vec<(Vec<ChangedSetting>, Vec<String>)> = Vec::new();
+    let mut groups: Vec<(Vec<ChangedSetting>, Vec<&Step>)> = Vec::new();
     for step in steps {
-        let (changes, member) = (plan.changed_settings(step), code(&step.action.member));
+        let changes = plan.changed_settings(step);
         match groups.iter_mut().find(|(known, _)| *known == changes) {
-            Some((_, members)) => members.push(member),
+            Some((_, steps)) => steps.push(step),
             None if changes.is_empty() => {}
-            None => groups.push((changes, vec![member])),
+            None => groups.push((changes, vec![step])),
         }
     }
     let mut rows = Vec::new();
-    for (changes, members) in groups {
-        rows.push(Row::new(Sign::Same, [format!("{}:", members.join(", "))]));
+    for (changes, steps) in groups {
+        let members: Vec<_> = steps.iter().map(|step| code(&step.action.member)).collect();
+        let is_unrecorded = steps.iter().any(|step| lacks_record(plan, step));
+        let why =
+            if is_unrecorded { " (without a record, every setting counts as new)" } else { "" };
+        rows.push(Row::new(Sign::Same, [format!("{}{why}:", members.join(", "))]));
         for ChangedSetting { key, from, to } in changes {
             match from.filter(|from| !from.is_empty()) {
                 Some(from) => rows.push(Row::new(Sign::Remove, [code(format!("{key}={from}"))])),
@@ -39,19 +43,16 @@ pub(super) fn rows(plan: &Document) -> Vec<Row> {
     rows
 }
 
+fn lacks_record(plan: &Document, step: &Step) -> bool {
+    let live = step.member_id.and_then(|id| plan.base.member(id));
+    let started = live.filter(|live| live.name.is_some()).zip(plan.settings_base());
+    started.is_some_and(|(live, base)| !base.given.0.contains_key(&live.id))
+}
+
 /// What the comparison rests on, and what it cannot notice.
 pub(super) fn notes(plan: &Document) -> Vec<Text> {
     let Some(base) = plan.settings_base().filter(|_| plan.applyable) else { return Vec::new() };
-    let lacks_record = |step: &&Step| {
-        let live = step.member_id.and_then(|id| plan.base.member(id));
-        live.is_some_and(|live| live.name.is_some() && !base.given.0.contains_key(&live.id))
-            && !plan.changed_settings(step).is_empty()
-    };
     let mut notes = Vec::new();
-    let unrecorded = plan.steps.iter().filter(lacks_record).map(|step| code(&step.action.member));
-    if let Some(members) = list(unrecorded) {
-        notes.push(format!("The cluster has no record of the settings of {members} yet, so each setting of the file counts as new."));
-    }
     if let Some(members) = list(base.found.iter().filter_map(|id| plan.base.member(*id)).map(code))
     {
         notes.push(format!("The hosts of {members} have the file's settings, and `apply` records that in the cluster."));

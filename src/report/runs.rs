@@ -10,11 +10,9 @@ use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 use crate::report::aligned::aligned;
-use crate::report::note::Reader;
 use crate::report::plan::CLUSTER;
-use crate::report::settings::possible_change;
 use crate::report::text::paint;
-use crate::report::{Column, Depth, PlanView, Row, Section, Sign, bare};
+use crate::report::{Column, Depth, PlanView, Reader, Row, Section, Sign, bare, settings};
 
 /// One `apply`, as its journal has it.
 #[derive(Debug, Serialize)]
@@ -55,8 +53,9 @@ impl PastRun {
         plan_id: String,
         plan: Option<&PlanView>,
     ) -> Self {
-        let cluster =
-            plan.and_then(|plan| Some(plan.report(Reader::Operator).fact(CLUSTER)?.to_owned()));
+        let cluster = plan.and_then(|plan| {
+            Some(plan.report(Reader::Operator, Depth::Normal).fact(CLUSTER)?.to_owned())
+        });
         let change = plan.map(|plan| match plan {
             PlanView::Current(plan) => change(plan),
             PlanView::Format1(plan) => bare(&plan.report.headline),
@@ -191,7 +190,7 @@ fn effects(plan: &Document, step: &Step) -> Vec<String> {
     }
     let has_settings = plan.entry_for(step).is_some_and(|entry| !entry.host.env.is_empty());
     if effects.is_empty() && has_settings && plan.settings_base().is_none() {
-        effects.extend(possible_change(plan, step).map(|words| bare(&words.into())));
+        effects.extend(settings::at_step(plan, step).map(|words| bare(&words.into())));
     }
     let old = step.member_id.and_then(|id| plan.base.member(id)?.version);
     match (old, step.op().started_version(plan.topology.cluster.version)) {

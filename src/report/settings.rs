@@ -8,8 +8,7 @@ use crate::evidence::hosts::{MemberChanges, SettingChange};
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
-use crate::report::note::{Effect, Note};
-use crate::report::{Column, Depth, Row, Section, Sign, code, recorded_settings};
+use crate::report::{Column, Depth, Reader, Row, Section, Sign, code, recorded_settings};
 use crate::topology::{DriverKind, SettingsPolicy};
 
 pub(super) const TITLE: &str = "Settings";
@@ -38,31 +37,34 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
     (!rows.is_empty()).then_some(Section { title: TITLE, depth: Depth::Normal, columns, rows })
 }
 
-/// For a plan without a diff: a note for each group of starts that may change the same settings.
-pub(super) fn notes(plan: &Document) -> Vec<Note<'_>> {
-    let mut groups: Vec<(String, Vec<&Step>)> = Vec::new();
-    for step in &plan.steps {
-        let Some(change) = possible_change(plan, step) else { continue };
-        match groups.iter_mut().find(|(known, _)| *known == change) {
-            Some((_, steps)) => steps.push(step),
-            None => groups.push((change, vec![step])),
-        }
-    }
-    groups
-        .into_iter()
-        .map(|(change, steps)| Note::OfSteps(steps, Effect::ChangesSettings(change)))
-        .collect()
+/// Whether `--check-hosts` would show a diff in place of the names of settings.
+pub(super) fn could_show_diff(plan: &Document) -> bool {
+    plan.topology.driver.capabilities().probes_hosts
+        && !plan.is_recovery()
+        && plan.steps.iter().any(|step| at_step(plan, step).is_some())
 }
 
-/// How to get a diff instead of those notes.
-pub(super) fn tip(plan: &Document) -> Option<Note<'_>> {
-    let can_show_diff = plan.topology.driver.capabilities().probes_hosts && !plan.is_recovery();
-    (can_show_diff && !notes(plan).is_empty()).then_some(Note::DiffIsAvailable)
+/// What a start may do to its member's settings. Those in the section above are not named again.
+pub(super) fn at_step(plan: &Document, step: &Step) -> Option<String> {
+    let shown = plan.changed_settings(step).into_iter().map(|change| code(change.key));
+    possible_change(plan, step, &shown.collect())
 }
 
-/// What a start may do to its member's settings, besides the name and URLs that the table of members shows. It names
-/// no value, because nothing can tell for sure which values are secret.
-pub(super) fn possible_change(plan: &Document, step: &Step) -> Option<String> {
+/// The same for a graph, which has no such section.
+pub(super) fn in_full(plan: &Document, step: &Step) -> Option<String> {
+    let all = plan.settings().unwrap_or_default().iter();
+    let own = all.filter(|settings| settings.member == step.action.member && step.op().starts());
+    let files = own.flat_map(|own| SettingChange::by_file(&own.changes)).map(|(file, changes)| {
+        let lines: Vec<_> = changes.into_iter().flat_map(SettingChange::diff).map(code).collect();
+        format!("{}: {}", code(file), lines.join(" "))
+    });
+    let parts: Vec<_> = files.chain(possible_change(plan, step, &BTreeSet::new())).collect();
+    (!parts.is_empty()).then(|| parts.join("; "))
+}
+
+/// The table of members has the name and the URLs. This names no value, because nothing can tell for sure which values
+/// are secret.
+fn possible_change(plan: &Document, step: &Step, shown: &BTreeSet<String>) -> Option<String> {
     let topology = &plan.topology;
     if !step.op().applies_settings() {
         return None;
@@ -81,7 +83,9 @@ pub(super) fn possible_change(plan: &Document, step: &Step) -> Option<String> {
         if value.is_empty() { &mut removed } else { &mut set }.insert(code(name));
     }
     set.extend(entry.own_listeners().map(|(name, _)| code(name)));
-    let mut parts = Vec::new();
+    let (set, removed) = (&set - shown, &removed - shown);
+    let mut parts =
+        Vec::from_iter((!shown.is_empty()).then(|| "applies the settings above".into()));
     let joined = |names: BTreeSet<String>| Vec::from_iter(names).join(", ");
     if !set.is_empty() {
         parts.push(format!("sets {} as in the file", joined(set)));
@@ -96,42 +100,31 @@ pub(super) fn possible_change(plan: &Document, step: &Step) -> Option<String> {
             parts.push("drops any setting that the file lacks".into());
         }
         DriverKind::Ssh if has_peers && !has_run => {
-            parts.push("copies from a peer the settings that the host lacks".into());
+            parts.push("copies missing settings from a peer".into());
         }
         _ => {}
     }
     (!parts.is_empty()).then(|| parts.join(", and "))
 }
 
-/// A step's title with its settings, for a graph, which has no other place for them.
-pub(super) fn titled(plan: &Document, step: &Step, title: &Text) -> Text {
-    let all = plan.settings().unwrap_or_default().iter();
-    let own = all.filter(|settings| settings.member == step.action.member && step.op().starts());
-    let files = own.flat_map(|own| SettingChange::by_file(&own.changes)).map(|(file, changes)| {
-        let lines: Vec<_> = changes.into_iter().flat_map(SettingChange::diff).map(code).collect();
-        format!("; {}: {}", code(file), lines.join(" "))
-    });
-    let possible = possible_change(plan, step).map(|change| format!("; {change}"));
-    (title.as_str().to_owned() + &files.chain(possible).collect::<String>()).into()
-}
-
 /// Notes what was not compared, so that "No changes" is not taken to cover it.
-pub(super) fn not_compared(plan: &Document) -> Option<Note<'_>> {
+pub(super) fn not_compared(plan: &Document, reader: Reader) -> Option<Text> {
+    if !plan.applyable || plan.settings().is_some() || plan.leaves_file_out() {
+        return None;
+    }
     let topology = &plan.topology;
     let has_settings = topology.members.iter().any(|entry| !entry.host.env.is_empty());
+    if plan.settings_base().is_some() {
+        let words = "The settings are those that were last applied. The hosts were not checked.";
+        return has_settings.then(|| words.into());
+    }
     let has_quota = plan.findings.iter().any(|finding| finding.code == OTHER_QUOTA);
     let settings = if has_quota { "Other settings" } else { "Settings" };
-    match topology.driver.capabilities().probes_hosts {
-        _ if !plan.applyable || !plan.steps.is_empty() || plan.settings().is_some() => None,
-        _ if plan.leaves_file_out() => None,
-        _ if plan.settings_base().is_some() => has_settings.then(|| {
-            Note::OfPlan(
-                "The settings are those that were last applied. The hosts were not checked.".into(),
-            )
-        }),
-        true => Some(Note::NotCompared { settings }),
-        false => has_settings.then(|| {
-            Note::OfPlan(format!("{settings} were not compared: `policy.syncSettings` does that."))
-        }),
-    }
+    let way = match (topology.driver.capabilities().probes_hosts, reader) {
+        (true, Reader::Operator) => ": `--check-hosts` does that",
+        (true, Reader::Reviewer) => "",
+        (false, _) if has_settings => ": `policy.syncSettings` does that",
+        (false, _) => return None,
+    };
+    Some(format!("{settings} were not compared{way}.").into())
 }

@@ -9,10 +9,11 @@ use crate::plan::document::Document;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::Purpose;
 use crate::plan::{Performer, Plan, Step};
-use crate::report::{Column, Depth, Row, Section, Sign, code};
+use crate::report::effects::Effects;
+use crate::report::{Column, Depth, Reader, Row, Section, Sign, code, notes};
 
-/// The table of steps. Each row shows the lowest standing during its step.
-pub(super) fn steps(plan: &Document) -> Option<Section> {
+/// The table of steps. Each row shows the lowest standing during its step, and has its effects below it.
+pub(super) fn steps(plan: &Document, reader: Reader, depth: Depth) -> Option<Section> {
     let (first, last) = (plan.steps.first()?, plan.steps.last()?);
     let moment = |when: &str| Row::new(Sign::Same, ["", when]);
     let mut rows = match plan.purpose() {
@@ -22,10 +23,16 @@ pub(super) fn steps(plan: &Document) -> Option<Section> {
         Purpose::RollBack | Purpose::Destroy => vec![moment("now").at(plan.base.standing())],
         Purpose::Bootstrap => Vec::new(),
     };
-    rows.extend(plan.steps.iter().map(|step| {
-        let cells = [step.id.into(), title(plan, step)];
-        Row { reasons: reasons(plan, step), ..Row::new(sign(step), cells).at(step.lowest) }
-    }));
+    let remark = |words: Text| Row::new(Sign::Same, ["".into(), words]);
+    if !rows.is_empty() {
+        rows.extend(notes::before_steps(plan, reader, depth).into_iter().map(remark));
+    }
+    let mut effects = Effects::new(plan, reader, depth);
+    for step in &plan.steps {
+        let row = Row::new(sign(step), [step.id.into(), title(plan, step)]).at(step.lowest);
+        rows.push(Row { reasons: reasons(plan, step), ..row });
+        rows.extend(effects.lines(step).into_iter().map(remark));
+    }
     if last.after != last.lowest {
         rows.push(moment("afterwards").at(last.after));
     }
@@ -89,16 +96,6 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
 
 fn by_hand(step: &Step) -> &'static str {
     if step.by == Performer::Hand { " (by hand)" } else { "" }
-}
-
-/// `steps 2, 4 and 7`
-pub(super) fn listed<'p>(steps: impl IntoIterator<Item = &'p Step>) -> Option<String> {
-    let numbers: Vec<_> = steps.into_iter().map(|step| step.id.to_string()).collect();
-    match numbers.as_slice() {
-        [] => None,
-        [only] => Some(format!("step {only}")),
-        [first @ .., last] => Some(format!("steps {} and {last}", first.join(", "))),
-    }
 }
 
 /// What was measured of a member's database. After a compaction, the expected size is only a guess. Otherwise it is the

@@ -13,6 +13,9 @@ use crate::report::{Depth, Report, Section, Sign, explanation, label, without_re
 
 const WIDTH: usize = 80;
 
+/// The margin of the lines that belong to a row of a table.
+const BELOW_ROW: &str = "         ";
+
 pub(super) const PLAIN: Ink = Ink::new();
 pub(super) const STRONG: Ink = PLAIN.bold();
 const FAINT: Ink = PLAIN.dimmed();
@@ -42,6 +45,7 @@ pub fn text(report: &Report, depth: Depth) -> String {
 }
 
 pub(super) fn table(section: &Section, depth: Depth) -> Vec<String> {
+    let (section, remarks) = section.split_remarks();
     let section = section.in_numbers();
     // The lines of a diff are copied into files, so they stay whole.
     let room = if section.columns.len() == 1 { usize::MAX } else { WIDTH - 2 };
@@ -55,10 +59,11 @@ pub(super) fn table(section: &Section, depth: Depth) -> Vec<String> {
         Some(space @ 2..) => vec![format!("{title}{}{headings}", " ".repeat(space))],
         _ => vec![title, format!("{}{headings}", " ".repeat(room))],
     };
-    for (row, cells) in section.rows.iter().zip(rows) {
+    for ((row, cells), remarks) in section.rows.iter().zip(rows).zip(remarks) {
         lines.extend(cells.iter().map(|line| format!("  {line}")));
+        lines.extend(remarks.iter().flat_map(|remark| paragraph(BELOW_ROW, PLAIN, remark)));
         let reasons = row.reasons.iter().filter(|_| depth == Depth::Verbose);
-        lines.extend(reasons.flat_map(|reason| paragraph("         ", FAINT, reason)));
+        lines.extend(reasons.flat_map(|reason| paragraph(BELOW_ROW, FAINT, reason)));
     }
     lines
 }

@@ -6,10 +6,9 @@ use crate::base::json;
 use crate::base::text::Text;
 use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
-use crate::report::note::Reader;
-use crate::report::notes::routine_notes;
+use crate::report::effects::Effects;
 use crate::report::plan::for_reader;
-use crate::report::{Report, Section, alternatives, members, recorded_settings, settings, title};
+use crate::report::{Depth, Reader, Report, Section, members, recorded_settings, settings, title};
 
 /// A plan of any format.
 #[derive(Clone, Debug)]
@@ -67,18 +66,10 @@ impl PlanView {
         }
     }
 
-    pub(crate) fn report(&self, reader: Reader) -> Report {
+    pub(crate) fn report(&self, reader: Reader, depth: Depth) -> Report {
         match self {
-            Self::Current(plan) => whole_report(plan, reader),
+            Self::Current(plan) => whole_report(plan, reader, depth),
             Self::Format1(plan) => plan.report.clone(),
-        }
-    }
-
-    /// The notes that only `-v` shows.
-    pub(crate) fn routine_notes(&self, reader: Reader) -> Vec<Text> {
-        match self {
-            Self::Current(plan) => reader.words_of(routine_notes(plan)).collect(),
-            Self::Format1(_) => Vec::new(),
         }
     }
 
@@ -104,12 +95,12 @@ impl PlanView {
     }
 }
 
-pub(crate) fn of_file(planned: &Planned, reader: Reader) -> Report {
-    planned.as_ref().map_or_else(Report::clone, |plan| plan.report(reader))
+pub(crate) fn of_file(planned: &Planned, reader: Reader, depth: Depth) -> Report {
+    planned.as_ref().map_or_else(Report::clone, |plan| plan.report(reader, depth))
 }
 
-fn whole_report(plan: &Document, reader: Reader) -> Report {
-    let mut report = for_reader(plan, reader);
+fn whole_report(plan: &Document, reader: Reader, depth: Depth) -> Report {
+    let mut report = for_reader(plan, reader, depth);
     // The change comes first. Where members join, leave or move, their settings only follow from that.
     let changes_members =
         plan.summary.add + plan.summary.destroy > 0 || members::difference(plan).is_some();
@@ -119,18 +110,18 @@ fn whole_report(plan: &Document, reader: Reader) -> Report {
         .sections
         .splice(place..place, members::versions(plan).into_iter().chain(settings::section(plan)));
     // In an outage, nothing must follow the note that says so.
-    if report.outage().is_none() {
-        report.notes.extend(reader.words_of(settings::not_compared(plan)));
+    if plan.steps.is_empty() && report.outage().is_none() {
+        report.notes.extend(settings::not_compared(plan, reader));
         report.notes.extend(recorded_settings::notes(plan));
     }
     report
 }
 
 fn whole_graph(plan: &Document) -> Vec<GraphStep> {
+    let effects = Effects::new(plan, Reader::Operator, Depth::Normal);
     let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| {
-        let title = settings::titled(plan, step, &title(plan, step));
-        let title = title.as_str().to_owned() + &alternatives::suffix(plan, step);
-        GraphStep { title: title.into(), ..shown }
+        let parts = [shown.title.as_str().to_owned()].into_iter().chain(effects.in_full(step));
+        GraphStep { title: parts.collect::<Vec<_>>().join("; ").into(), ..shown }
     });
     steps.collect()
 }

@@ -6,6 +6,8 @@ cluster:
   id: "000000000000001d"          # refuses any other cluster
 # driver: { kind: ssh }           # default: apply prints a script for each step on a machine
 # host: { dataDir: /var/lib/etcd }
+policy:
+  allowEvenVoters: true           # one voter fewer would tolerate as many failures
 members:
   # its name `a=b\u{a}# ` is invalid or already in use
   # correct the entry, and review the plan before you apply it
@@ -27,5 +29,3 @@ members:
     peerURLs: [http://10.0.0.4:2380]
     clientURLs: [http://10.0.0.4:2379]
     id: "0000000000000004"
-policy:
-  allowEvenVoters: true           # one voter fewer would tolerate as many failures

@@ -127,7 +127,7 @@ fn the_worst_comes_first_and_only_what_is_well_is_folded() {
     let page = planned(&folder, "html");
     let (table, rest) = page.split_once("</table>").unwrap();
     let files: Vec<_> = table.split("sites/s").skip(1).map(|file| &file[..3]).collect();
-    assert_eq!(files.join(" "), "010 009 008 007 006 004 005 002 003 011");
+    assert_eq!(files.join(" "), "008 009 010 002 003 004 005 006 007 011");
     assert!(rest.split_once("<summary>3 unchanged clusters").unwrap().1.contains("s012.yaml"));
     assert_eq!(page.matches("<article>").count(), reports(&comment));
 }
@@ -256,7 +256,7 @@ fn notes_name_no_flag() {
         comment.lines().all(|line| !line.contains("`--") || line.contains("manual run")),
         "{comment}"
     );
-    for fact in ["Settings were not compared.", "After step 3, a client endpoint goes away"] {
+    for fact in ["Settings were not compared.", "its client URL goes away"] {
         assert!(comment.contains(fact), "{comment}");
     }
 }

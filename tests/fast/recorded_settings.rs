@@ -68,6 +68,21 @@ fn every_driver_shows_the_diff_and_removes_a_dropped_setting() {
 }
 
 #[test]
+fn an_unreadable_record_blocks_no_repair() {
+    let findings = |live: &str| {
+        let mut inputs = synced(live, &json!(null), &json!({}));
+        let evidence = json!({ "unreadKeys": { "failed": "etcdserver: corrupt cluster" } });
+        inputs.recording.evidence = serde_json::from_value(evidence).unwrap();
+        format!("{:?}", inputs.document().findings)
+    };
+    assert!(findings(THREE).contains("E0448"));
+    for broken in [&format!("{THREE} disturbances=(CORRUPT)"), "voters=(m1^ m2! m3!)"] {
+        let found = findings(broken);
+        assert!(found.contains("were not compared") && !found.contains("E0448"), "{found}");
+    }
+}
+
+#[test]
 fn the_quota_that_etcd_shows_counts() {
     let quota = json!({ "ETCD_QUOTA_BACKEND_BYTES": "4294967296" });
     let mut inputs = synced(THREE, &quota, &quota);

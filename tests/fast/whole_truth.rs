@@ -152,7 +152,7 @@ fn the_change_comes_first_and_the_risk_is_said_once() {
     inputs.topology.cluster.version = "3.6.5".parse().ok();
     let [text, markdown, html, ..] = shown(&inputs);
     for output in [text, markdown, html] {
-        let order = ["+ etcd 3.6.5", "Members", "W0301", "W0304", "raft snapshot"];
+        let order = ["+ etcd 3.6.5", "Members", "W0301", "W0304", "4 steps"];
         assert!(order.map(|words| output.find(words).unwrap()).is_sorted(), "{output}");
         assert_eq!(output.matches("failure stops the cluster").count(), 1, "{output}");
     }
@@ -177,4 +177,15 @@ fn a_stop_after_only_the_backup_is_not_advised() {
     inputs.topology.policy.backup_dir = Some("/backups".into());
     let [text, ..] = shown(&inputs);
     assert!(text.contains("1  save a backup") && !text.contains("--until"), "{text}");
+}
+
+#[test]
+fn effects_stand_at_their_steps_and_the_summary_comes_last() {
+    let desk = sessions::desk();
+    let file = desk.path().join("replace.yaml");
+    let more = "driver: { kind: ssh }\npolicy: { syncSettings: true }\nhost: { env: { GOGC: 50 } }\n\
+                hooks: { beforeStop: [drain], afterStart: [undrain] }\n";
+    fs::write(&file, fs::read_to_string(&file).unwrap() + more).unwrap();
+    let told = sessions::run(desk.path(), "etcdplan plan -f replace.yaml --live live.json");
+    insta::assert_snapshot!(told);
 }

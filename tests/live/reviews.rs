@@ -54,7 +54,6 @@ fn a_change_of_settings_is_a_change() {
     let set = |value: &str| {
         let text = fs::read_to_string(desk.folder.path().join("sandbox/topology.yaml")).unwrap();
         let mut file: Value = serde_yaml::from_str(&text).unwrap();
-        file["policy"]["syncSettings"] = true.into();
         file["host"]["env"]["S3_PASSWORD"] = "hunter2".into();
         file["host"]["env"]["GOGC"] = value.into();
         fs::write(desk.folder.path().join("sandbox/t.yaml"), file.to_string()).unwrap();
@@ -110,16 +109,53 @@ fn a_change_of_settings_is_a_change() {
 }
 
 #[test]
+fn a_new_users_edit_of_a_setting_is_a_change() {
+    let desk = desk(&Program::all().pop().unwrap());
+    let etcd = desk.etcd.display();
+    desk.run(&format!("sandbox up --members 1 --first-address 127.0.60.11 --etcd {etcd}"), 0);
+    let plan = |file: &str, code| {
+        desk.run(&format!("plan -f {file} --allow-outage --detailed-exitcode"), code)
+    };
+    let set = |file: &str, env: &str| {
+        let text = fs::read_to_string(desk.folder.path().join(file)).unwrap();
+        let edited = desk.folder.path().join(file).with_file_name("edited.yaml");
+        fs::write(edited, format!("{text}host: {{ env: {{ {env} }} }}\n")).unwrap();
+    };
+    let adopt = || desk.run("adopt --endpoints 127.0.60.11:2379 -o adopted.yaml --force", 0);
+    adopt();
+    for (file, edited) in
+        [("adopted.yaml", "edited.yaml"), ("sandbox/topology.yaml", "sandbox/edited.yaml")]
+    {
+        plan(file, 0);
+        set(file, "ETCD_SNAPSHOT_COUNT: 5000");
+        assert!(plan(edited, 2).contains("+ ETCD_SNAPSHOT_COUNT=5000"));
+    }
+
+    // A file that is adopted later repeats the record. If it cannot, it does not compare.
+    for (env, is_repeated) in [("ETCD_SNAPSHOT_COUNT: 5000", true), ("S3_PASSWORD: hunter2", false)]
+    {
+        set("sandbox/topology.yaml", env);
+        desk.run("apply -f sandbox/edited.yaml --allow-outage --yes", 0);
+        adopt();
+        plan("adopted.yaml", 0);
+        let file = fs::read_to_string(desk.folder.path().join("adopted.yaml")).unwrap();
+        assert_eq!(
+            ["syncSettings", "5000"].map(|it| file.contains(it)),
+            [is_repeated; 2],
+            "{file}"
+        );
+    }
+}
+
+#[test]
 fn a_reader_is_told_what_it_may_not_read() {
     for program in Program::all() {
         let (mut servers, desk) = (Servers::start(&program, 1, None, &[]), desk(&program));
-        let file = desk.run(&format!("adopt --endpoints {} -q", servers.client_url(1)), 0);
-        let synced = format!("{file}\npolicy: {{ syncSettings: true }}\n");
-        for (name, text) in [("plain.yaml", file), ("synced.yaml", synced)] {
-            fs::write(desk.folder.path().join(name), text).unwrap();
-        }
+        let adopt = format!("adopt --endpoints {}", servers.client_url(1));
+        desk.run(&format!("{adopt} -o synced.yaml"), 0);
         servers.enable_users();
         let run = |line: &str, code| desk.run(&format!("{line} --user plain:{PASSWORD}"), code);
+        run(&format!("{adopt} -o plain.yaml"), 0);
         let grant = "role grant-permission ROLE read etcdplan/ --prefix";
         for (line, code) in
             [("plan -f plain.yaml", 0), ("status -f plain.yaml", 0), ("plan -f synced.yaml", 3)]

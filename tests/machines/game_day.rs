@@ -175,7 +175,7 @@ pub(crate) fn story(layout: &Layout) {
 pub(crate) fn assert_hosts_are_well() {
     let checkup = doctor("--hosts");
     assert!(checkup["hosts"]["reports"].as_array().unwrap().len() >= 3);
-    assert_eq!(codes_about_hosts(&checkup["findings"]), [""; 0]);
+    assert_eq!(codes_about_hosts(&checkup["findings"]), [""; 0], "{:#}", checkup["findings"]);
 }
 
 /// Returns what is wrong with the words of `doctor`, so that one run shows that for all incidents.

@@ -1,10 +1,10 @@
-//! `policy.syncSettings`: the members are restarted whose recorded settings differ from the file.
+//! `policy.syncSettings`: restarts each member whose recorded settings differ from the file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::Name;
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::config::Key;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings, SettingsBase};
@@ -30,7 +30,15 @@ pub(crate) fn compare(
         return Ok(restarts);
     }
     if let Some(unread) = &seen.evidence.unread_keys {
-        return Err(unread.refusal().into());
+        // The record must not block the repair of a cluster that serves no keys.
+        let alarms = [Disturbance::Corrupt, Disturbance::Inconsistent];
+        let is_corrupt = alarms.iter().any(|alarm| seen.live.disturbances.contains_key(alarm));
+        if seen.live.serves() && !is_corrupt {
+            return Err(unread.refusal().into());
+        }
+        let message = "the cluster serves no keys, so the settings were not compared";
+        draft.add([Finding::warning(code::OTHER_SETTINGS, message)]);
+        return Ok(restarts);
     }
     let mut base = SettingsBase { given: seen.evidence.settings.clone(), found: BTreeSet::new() };
     for (entry, live) in pair(&draft.topology, &seen.live)?.kept {

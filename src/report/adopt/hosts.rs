@@ -1,4 +1,4 @@
-//! What `adopt --hosts` adds to the file: the driver, and the host fields that cannot be discovered automatically.
+//! The driver and the `host` fields of an adopted file: those that cannot be discovered automatically, and the settings.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use crate::cluster::observation::LiveMember;
 use crate::config::Key;
 use crate::evidence::hosts::{HostFacts, Hosts, Supervisor, unchecked};
 use crate::machines::Route;
-use crate::report::adopt::{File, scalar};
+use crate::report::adopt::{File, RecordedSettings, scalar};
 use crate::topology::Ssh;
 
 /// How the hosts are reached, and what was seen there.
@@ -18,22 +18,27 @@ pub(crate) struct Reached<'a> {
 }
 
 impl File {
-    pub(super) fn driver(&mut self, Reached { ssh, hosts }: Reached<'_>) {
+    pub(super) fn driver(&mut self, ssh: &Ssh) {
         self.line("driver:");
         self.line("  kind: ssh");
         let fields = [("user", &ssh.user), ("configFile", &ssh.config_file)];
         let fields = fields.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?)));
-        if let Some(fields) = flow(fields) {
+        if let Some(fields) = flow(fields.map(field)) {
             self.line(&format!("  ssh: {fields}"));
         }
         if ssh.config_file.is_some() {
             self.line("  # Other machines may lack that file. Without configFile, ssh reads ~/.ssh/config.");
         }
+    }
+
+    pub(super) fn shared_host(&mut self, hosts: &Hosts, recorded: &RecordedSettings) {
         let shared = shared_needs(hosts);
         let all = hosts.0.iter().filter_map(|site| site.facts().ok());
         let not_understood = all.into_iter().find_map(|facts| facts.not_understood.as_ref());
-        if !shared.is_empty() || not_understood.is_some() {
+        if !shared.is_empty() || not_understood.is_some() || !recorded.shared.is_empty() {
             self.line("host:");
+        } else if hosts.0.is_empty() {
+            self.line("# host: { dataDir: /var/lib/etcd }");
         }
         for (name, value) in shared {
             self.line(&format!("  {name}: {}", scalar(value)));
@@ -42,14 +47,29 @@ impl File {
             self.comment("  ", format!("{}: {}", why.file, why.why));
             self.line("  settings: check");
         }
+        if !recorded.shared.is_empty() {
+            self.line("  env:                            # as an earlier apply has recorded them");
+        }
+        for (name, value) in &recorded.shared {
+            self.line(&format!("    {name}: {}", scalar(value)));
+        }
     }
 
-    /// The end of a member's entry.
-    pub(super) fn host(&mut self, member: &LiveMember, route: &Route, hosts: &Hosts) {
+    /// Writes the `host:` part of an entry.
+    pub(super) fn host(
+        &mut self,
+        member: &LiveMember,
+        route: &Route,
+        hosts: &Hosts,
+        recorded: &RecordedSettings,
+    ) {
         let facts = hosts.of_member(member.id).map(|site| site.facts());
         let own = &facts.and_then(Result::ok).map(needs).unwrap_or_default() - &shared_needs(hosts);
         let alias = route.aliases.get(&member.id).map(|alias| ("address", alias.as_str()));
-        if let Some(fields) = flow(alias.into_iter().chain(own)) {
+        let env = recorded.own.get(&member.id).into_iter().flatten();
+        let env =
+            flow(env.map(|(name, value)| field((name, value)))).map(|env| format!("env: {env}"));
+        if let Some(fields) = flow(alias.into_iter().chain(own).map(field).chain(env)) {
             self.line(&format!("    host: {fields}"));
         }
         match facts {
@@ -101,8 +121,12 @@ fn description(facts: &HostFacts) -> String {
     }
 }
 
+fn field((name, value): (&str, &str)) -> String {
+    format!("{name}: {}", scalar(value))
+}
+
 /// A mapping on one line. `None`: it is empty.
-fn flow<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> Option<String> {
-    let fields: Vec<_> = fields.map(|(name, value)| format!("{name}: {}", scalar(value))).collect();
+fn flow(fields: impl Iterator<Item = String>) -> Option<String> {
+    let fields: Vec<_> = fields.collect();
     (!fields.is_empty()).then(|| format!("{{ {} }}", fields.join(", ")))
 }

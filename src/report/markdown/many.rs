@@ -4,10 +4,9 @@
 use std::collections::BTreeMap;
 
 use crate::report::markdown::{LIMIT, heading, marker, parts, table, table_row};
-use crate::report::note::Reader;
 use crate::report::overview::{self, Cluster, Group, Overview};
 use crate::report::plan::{CHANGE, CLUSTER, FILE};
-use crate::report::{Planned, counted};
+use crate::report::{Planned, Reader, counted};
 
 /// Room for the heading, the heads of the tables, the fold, and the warning about what is not shown, in bytes.
 const FRAME: usize = 1200;
@@ -39,7 +38,7 @@ pub(crate) fn markdown_overview(files: &[Planned]) -> String {
             }
             if index < *listed {
                 let row = cluster.row((index < *shown).then_some(group.number));
-                if cluster.is_folded() { &mut folded_rows } else { &mut rows }.push(row);
+                if cluster.is_folded() { &mut folded_rows } else { &mut rows }.push((cluster, row));
             }
         }
         if group.is_unchanged() { &mut folded_reports } else { &mut reports }.push_str(report);
@@ -91,7 +90,7 @@ fn excerpts(overview: &Overview, mut room: usize, marks_all: bool) -> Vec<Excerp
 /// The most that a cluster's row and its marker add, whether or not it gets an id.
 fn size_of_row(cluster: &Cluster, number: usize, is_marked: bool) -> usize {
     let [shown, omitted] =
-        [Some(number), None].map(|details| table_row(&cluster.row(details), false).len());
+        [Some(number), None].map(|details| table_row(&cluster.row(details), false, (0, &[])).len());
     let taken = if is_marked { short_marker(cluster, false).len() } else { 0 };
     shown.max(omitted) + short_marker(cluster, true).len() - taken
 }

@@ -112,8 +112,10 @@ impl Names {
     fn section(&self, section: &Section) -> Pattern {
         let lists_members = section.title == members::TITLE;
         let mut blocks = vec![self.line(section.title)];
-        for row in &section.rows {
-            let pattern = self.row(row, lists_members);
+        let (section, remarks) = section.split_remarks();
+        for (row, remarks) in section.rows.iter().zip(remarks) {
+            let mut pattern = self.row(row, lists_members);
+            pattern.0.extend(remarks.iter().flat_map(|remark| self.line(remark.as_str()).0));
             let begins_block = lists_members || (row.sign == Sign::Same && pattern.has_gaps());
             match blocks.last_mut().filter(|_| !begins_block) {
                 Some(block) => block.0.extend(pattern.0),

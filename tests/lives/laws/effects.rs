@@ -191,12 +191,20 @@ impl Judge {
                 );
             }
         };
-        let notes = report_of_plan(plan).notes;
-        let notes = notes.iter().filter(|note| note.as_str().contains(words));
-        let numbers: Vec<usize> = notes
-            .flat_map(|note| note.as_str().split([' ', ',']))
-            .filter_map(|word| word.parse().ok())
-            .collect();
+        let short_form = match alternative {
+            Alternative::LeadershipIsMoved => "a possible move of leadership",
+            Alternative::AFailedMoveIsUndone => "the undoing of a failed copy",
+            Alternative::DataIsRenamedInsteadOfWiped => "a possible renaming",
+        };
+        // An effect stands in a row without a number, below its step.
+        let (mut numbers, mut above) = (Vec::new(), None);
+        let sections = report_of_plan(plan).sections;
+        for row in sections.iter().filter(|it| it.title == "Steps").flat_map(|it| &it.rows) {
+            above = row.cells[0].text.as_str().parse::<usize>().ok().or(above);
+            if [words, short_form].iter().any(|it| row.cells[1].text.as_str().contains(it)) {
+                numbers.extend(above);
+            }
+        }
         // A planned move of leadership may go to another voter.
         let is_announced = |step: &Step| {
             step.action.member == action.member

@@ -1,0 +1,166 @@
+//! What `apply` does at a step besides what its title says, in the order in which it happens.
+
+use std::collections::BTreeMap;
+
+use crate::base::text::Text;
+use crate::cluster::action::Origin;
+use crate::cluster::op::Op;
+use crate::evidence::features::WITHOUT_V2_REQUESTS;
+use crate::plan::Step;
+use crate::plan::document::Document;
+use crate::plan::preparation::Preparation;
+use crate::plan::purpose::Purpose;
+use crate::report::{Depth, Reader, alternatives, code, settings};
+use crate::topology::Hook;
+
+struct Effect {
+    /// What a later step calls it.
+    name: String,
+    words: String,
+}
+
+/// The effects of one step after the other. What an earlier step has described is only named.
+pub(super) struct Effects<'p> {
+    plan: &'p Document,
+    reader: Reader,
+    depth: Depth,
+    preparations: Vec<(&'p Step, Preparation)>,
+    /// The words that each name stood for last.
+    described: BTreeMap<String, String>,
+}
+
+impl<'p> Effects<'p> {
+    pub(super) fn new(plan: &'p Document, reader: Reader, depth: Depth) -> Self {
+        let (preparations, described) = (plan.preparations(), BTreeMap::new());
+        Self { plan, reader, depth, preparations, described }
+    }
+
+    /// The lines below a step in the table.
+    pub(super) fn lines(&mut self, step: &Step) -> Vec<Text> {
+        let (mut lines, mut repeated) = (Vec::new(), Vec::new());
+        for effect in self.of_step(step, settings::at_step(self.plan, step)) {
+            let before = self.described.insert(effect.name.clone(), effect.words.clone());
+            if before.as_ref() == Some(&effect.words) {
+                repeated.push(effect);
+            } else {
+                lines.push(effect.words.into());
+            }
+        }
+        let names: Vec<_> = repeated.into_iter().map(|effect| effect.name).collect();
+        lines.extend((!names.is_empty()).then(|| format!("as above: {}", names.join(", ")).into()));
+        lines
+    }
+
+    /// All effects of a step in full, for a graph, which has no other place for them.
+    pub(super) fn in_full(&self, step: &Step) -> impl Iterator<Item = String> {
+        let effects = self.of_step(step, settings::in_full(self.plan, step));
+        effects.into_iter().map(|effect| effect.words)
+    }
+
+    fn of_step(&self, step: &Step, settings: Option<String>) -> Vec<Effect> {
+        let plan = self.plan;
+        let own = self.preparations.iter().filter(|(before, _)| before.id == step.id);
+        let mut effects: Vec<_> = own.filter_map(|(_, work)| self.preparation(work)).collect();
+        let hooks = [Hook::Install, Hook::BeforeStop, Hook::BeforeReboot];
+        effects.extend(hooks.into_iter().filter_map(|hook| self.hook(hook, step)));
+        let alternative = alternatives::of_step(plan, step);
+        effects.extend(alternative.map(|it| Effect::new(it.name(), it.words())));
+        effects.extend(self.argument(step));
+        effects.extend(settings.map(|words| Effect::new("the settings", words)));
+        effects.extend(plan.version_to_put_back(step).map(|newer| {
+            let words = format!("if this etcd fails, installs etcd {newer} again, and stops");
+            Effect::new("the way back", words)
+        }));
+        if self.may_rename_removed_data(step) {
+            let words = "renames any data of a removed member there to `member.removed-ID`";
+            effects.push(Effect::new("the renaming of old data", words));
+        }
+        effects.extend(self.departure(step));
+        effects.extend(self.hook(Hook::AfterStart, step));
+        effects
+    }
+
+    /// A comparison of hashes only reads, and nearly every plan has one.
+    fn preparation(&self, preparation: &Preparation) -> Option<Effect> {
+        let snapshot = |words| Effect::new("the raft snapshot", words);
+        Some(match preparation {
+            Preparation::CopyAhead { .. } => {
+                Effect::new("the early copy", "the member still serves during that copy")
+            }
+            Preparation::ForceSnapshots { version, .. } if *version < WITHOUT_V2_REQUESTS => {
+                snapshot(
+                    "first makes the members write a raft snapshot, unless their v2 API is off",
+                )
+            }
+            Preparation::ForceSnapshots { .. } => {
+                snapshot("first makes the members write a raft snapshot")
+            }
+            Preparation::ShortenLog { .. } => snapshot(
+                "first makes the voters write a raft snapshot, so that the history does not fill a new member",
+            ),
+            Preparation::VerifyHashes(_) if self.depth == Depth::Normal => return None,
+            Preparation::VerifyHashes(_) => {
+                Effect::new("the hashes", "first compares the hashes of the members' data")
+            }
+        })
+    }
+
+    fn hook(&self, hook: Hook, step: &Step) -> Option<Effect> {
+        let program = code(shell_words::join(self.plan.hooks().program(hook)?));
+        self.plan.steps_with(hook).find(|other| other.id == step.id)?;
+        let when = if hook == Hook::AfterStart { "then" } else { "first" };
+        let name = format!("the hook `{hook}`");
+        Some(Effect { words: format!("{when} runs {name}: {program}"), name })
+    }
+
+    /// What is too long for the title.
+    fn argument(&self, step: &Step) -> Option<Effect> {
+        match step.op() {
+            Op::Restore { from: Origin::Backup { path, .. }, .. } => {
+                Some(Effect::new("the backup", format!("restores {}", code(path))))
+            }
+            Op::Reboot { .. } => {
+                let program = code(shell_words::join(self.plan.reboot_program()?));
+                Some(Effect::new("the command", format!("runs {program}")))
+            }
+            _ => None,
+        }
+    }
+
+    /// A host that comes back still has the data of its removed member, unless this plan has just cleared it.
+    fn may_rename_removed_data(&self, step: &Step) -> bool {
+        let (plan, Op::Start { at }) = (self.plan, step.op()) else { return false };
+        let clears = |earlier: &Step| match earlier.op() {
+            Op::Wipe { at: cleared } | Op::PutAside { at: cleared, .. } => cleared == at,
+            _ => false,
+        };
+        plan.purpose() == Purpose::Change
+            && plan.topology.driver.capabilities().renames_removed_data
+            && plan.is_join(step)
+            && !plan.steps.iter().take(step.id).any(clears)
+    }
+
+    /// Clients keep lists of endpoints: they need the new ones before the old ones are gone.
+    fn departure(&self, step: &Step) -> Option<Effect> {
+        let until = self.plan.last_step_before_departure().filter(|until| until + 1 == step.id)?;
+        // After these alone, clients have nothing that they did not have before the plan.
+        let only_prepares =
+            |step: &Step| matches!(step.op(), Op::Backup { .. } | Op::MoveLeader { .. });
+        if self.plan.steps.iter().take(until).all(only_prepares) {
+            return None;
+        }
+        let words = match self.reader {
+            Reader::Operator => {
+                format!("its client URL goes away; to update your clients first: `--until {until}`")
+            }
+            Reader::Reviewer => "its client URL goes away, with no pause to update clients".into(),
+        };
+        Some(Effect::new("the client URL", words))
+    }
+}
+
+impl Effect {
+    fn new(name: &str, words: impl Into<String>) -> Self {
+        Self { name: name.to_owned(), words: words.into() }
+    }
+}
