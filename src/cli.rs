@@ -61,12 +61,7 @@ pub fn main() -> ExitCode {
         }
         Err(error) => help(&error, console),
     };
-    let exit = ended.unwrap_or_else(|findings| {
-        console.report(&findings);
-        Exit::after(&findings)
-    });
-    #[expect(clippy::as_conversions, reason = "each exit has its number above")]
-    ExitCode::from(exit as u8)
+    ExitCode::from(ended.unwrap_or_else(|findings| console.fail(&findings)).code())
 }
 
 /// Prints the help that was asked for, or returns what is wrong with the command line.
@@ -122,6 +117,7 @@ fn schema(name: Schema) -> String {
         Schema::Topology => file_schema(),
         Schema::Plan => schema_for!(plans::document::Document),
         Schema::Observation => schema_for!(Recording),
+        Schema::Result => schema_for!(apply::ApplyResult),
     })
 }
 

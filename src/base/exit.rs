@@ -46,6 +46,11 @@ impl Exit {
         }
     }
 
+    #[expect(clippy::as_conversions, reason = "each exit has its number above")]
+    pub(crate) const fn code(self) -> u8 {
+        self as u8
+    }
+
     /// The combined exit code of several results.
     pub(crate) fn worst(exits: &[Self]) -> Self {
         let order = [Self::Usage, Self::Error, Self::Refused, Self::Changes];

@@ -59,7 +59,7 @@ pub(super) fn name_unfinished_command(findings: &mut [Finding], last: Option<&La
 
 /// This `apply`, as it is repeated later. Whoever does that has confirmed nothing yet.
 pub(super) fn invocation(plan: Option<PathBuf>) -> Option<Invocation> {
-    let left_out = ["yes", "no_input", "confirm_lost", "confirm_destroy", "until"];
+    let left_out = ["yes", "no_input", "confirm_lost", "confirm_destroy", "until", "format"];
     let directory = env::current_dir().ok()?.to_str()?.to_owned();
     Some(Invocation { command: command_line(&["apply"], &left_out), directory, plan })
 }

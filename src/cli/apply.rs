@@ -2,6 +2,8 @@
 
 mod conclusion;
 mod confirmation;
+mod recorder;
+mod result;
 
 use std::sync::Arc;
 
@@ -19,13 +21,14 @@ use crate::apply::session::{SessionFlags, run_session};
 use crate::backend::journal::{self, Journal};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cli::args::{Apply, Format, Lock};
+use crate::cli::args::{Apply, Format, Lock, TextOrJson};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::plan::{plan_file, print, request};
 use crate::cli::progress::ProgressView;
 use crate::cli::{Exit, advice, block_on};
 use crate::etcd::Cluster;
+use crate::gather::look::look;
 use crate::gather::planning::EvidenceFlags;
 use crate::machines::Machines;
 use crate::plan::Plan;
@@ -34,6 +37,8 @@ use crate::plan::request::{Request, Task};
 
 use conclusion::{conclude, name_new_cluster, reservation};
 use confirmation::{check_can_ask, confirm};
+use recorder::Recorder;
+pub(super) use result::ApplyResult;
 
 /// What the command line names.
 enum Input {
@@ -42,7 +47,23 @@ enum Input {
 }
 
 pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> {
-    let mut console = Console { can_ask: console.can_ask && !args.no_input, ..console };
+    let console = Console { can_ask: console.can_ask && !args.no_input, ..console };
+    if args.format == TextOrJson::Text {
+        return apply(args, None, console);
+    }
+    let recorder = Recorder::start(args.expect.clone(), console)?;
+    let recording = Console { final_result: Some(recorder), ..console };
+    let exit =
+        apply(args, Some(recorder), recording).unwrap_or_else(|findings| recording.fail(&findings));
+    recorder.print(exit, console);
+    Ok(exit)
+}
+
+fn apply(
+    args: &Apply,
+    recorder: Option<&Recorder>,
+    mut console: Console,
+) -> Result<Exit, Vec<Finding>> {
     check_can_ask(args, console)?;
     let (wanted, input) = read_input(args)?;
     let mut machines = wanted.machines(console)?.with_host_program(args.host_program.path());
@@ -50,23 +71,42 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         let cluster = args.connection.cluster(Some(&wanted), console).await?;
         let (plan, age) =
             show_plan(&input, &wanted, (&cluster, &mut machines), args, console).await?;
+        recorder.inspect(|it| it.record(|result| result.set_plan(&plan)));
         let cluster = Arc::new(client_for(&plan, cluster)?);
-        if let Some(id) = &args.expect {
-            check_is_expected(&plan, id, &*cluster).await?;
-        }
-        let say = &mut |line| console.note(line);
-        if let Some(exit) =
-            end_without_run(&plan, input.task(), args.expect.as_deref(), &cluster, say).await
-        {
-            if plan.applyable {
-                name_new_cluster(&plan, args, console);
+        let ended = async {
+            if let Some(id) = &args.expect {
+                check_is_expected(&plan, id, &*cluster).await?;
             }
-            return Ok(exit);
+            let (expected, say) = (args.expect.as_deref(), &mut |line| console.note(line));
+            if let Some(exit) = end_without_run(&plan, input.task(), expected, &cluster, say).await
+            {
+                if plan.applyable {
+                    recorder.inspect(|it| it.record(|result| result.set_unchanged(&plan, exit)));
+                    name_new_cluster(&plan, args, console);
+                }
+                return Ok(exit);
+            }
+            let options = options(args, &plan)?;
+            check_before_first_step(&plan, age, &*cluster, &mut machines, &mut console).await?;
+            confirm(&plan, args, console)?;
+            Box::pin(perform(
+                &plan,
+                options,
+                Arc::clone(&cluster),
+                machines,
+                recorder,
+                args,
+                console,
+            ))
+            .await
+        };
+        let ended = Box::pin(ended).await;
+        if recorder.is_some_and(Recorder::needs_health)
+            && let Ok(live) = look(&*cluster).await
+        {
+            recorder.inspect(|it| it.record(|result| result.set_cluster(&live)));
         }
-        let options = options(args, &plan)?;
-        check_before_first_step(&plan, age, &*cluster, &mut machines, &mut console).await?;
-        confirm(&plan, args, console)?;
-        Box::pin(perform(&plan, options, cluster, machines, args, console)).await
+        ended
     })
 }
 
@@ -113,6 +153,7 @@ async fn perform(
     mut options: RunOptions,
     cluster: Arc<Cluster>,
     machines: Machines,
+    recorder: Option<&Recorder>,
     args: &Apply,
     mut console: Console,
 ) -> Result<Exit, Vec<Finding>> {
@@ -128,15 +169,18 @@ async fn perform(
     journal.invocation = advice::invocation(args.plan.clone());
     let mut access = Access { cluster, machines, lock, journal, interrupts };
 
+    recorder.inspect(|recorder| recorder.begin_run());
     let end = run_session(plan, options, &flags, &mut access, &mut progress).await;
     let say = &mut |line| console.note(line);
     let ending = Ending::after(plan, end, !args.no_verify, &access, say).await;
     if ending.has_acted
-        && let Some(text) = ending.result.as_ref().ok().and_then(reservation)
+        && let Some(why) = ending.result.as_ref().ok().and_then(reservation)
     {
-        console.report(access.journal.shortfall(text).err().as_slice());
+        console.report(access.journal.shortfall(&format!("But {why}.")).err().as_slice());
     }
     conclude(plan, &ending, (&progress, &access.machines), args, console)?;
+    recorder.inspect(|it| it.record(|result| result.set_ending(plan, &ending, progress.done)));
+    recorder.inspect(|recorder| recorder.end_run(*access.interrupts.borrow() > 1));
     Ok(ending.exit())
 }
 

@@ -224,6 +224,8 @@ pub(super) enum Schema {
     #[value(alias = "fleet")]
     Plan,
     Observation,
+    // Of `apply --format json`.
+    Result,
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! it for `CLICOLOR_FORCE`.
 
 use std::env;
+use std::fmt::Debug;
 use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
@@ -37,8 +38,15 @@ pub(super) struct Console {
     pub(super) is_quiet: bool,
     /// Whether findings are printed as JSON.
     pub(super) reports_json: bool,
+    /// If there is one, it gets all findings too, and standard output is left to it.
+    pub(super) final_result: Option<&'static dyn FinalResult>,
     /// Makes the commands in a help ready to be pasted.
     pub(super) complete_help: fn(&mut [Finding]),
+}
+
+/// A document that a command prints at its end.
+pub(super) trait FinalResult: Debug + Sync {
+    fn add_findings(&self, findings: &[Finding]);
 }
 
 impl Console {
@@ -51,6 +59,7 @@ impl Console {
             can_redraw: is_watched && !is_dumb,
             is_quiet: false,
             reports_json: false,
+            final_result: None,
             complete_help,
         }
     }
@@ -58,6 +67,10 @@ impl Console {
     /// Prints the result of a command: a report, JSON, a script.
     pub(super) fn print(self, document: &str) -> Result<Exit, Vec<Finding>> {
         self.redraw("");
+        if self.final_result.is_some() {
+            write_stderr(document);
+            return Ok(Exit::Done);
+        }
         let mut stdout = anstream::stdout().lock();
         match stdout.write_all(document.as_bytes()).and_then(|()| stdout.flush()) {
             // The reader closed the pipe: `etcdplan plan -f prod.yaml | head`.
@@ -123,11 +136,18 @@ impl Console {
     /// Prints errors, refusals and warnings.
     pub(super) fn report(self, findings: &[Finding]) {
         self.redraw("");
+        self.final_result.inspect(|result| result.add_findings(findings));
         if self.reports_json && !findings.is_empty() {
             write_stderr(&format!("{:#}\n", json!({ "diagnostics": diagnostics(findings) })));
         } else {
             write_stderr(&self.drawn(findings));
         }
+    }
+
+    /// Reports why a command ends, and returns its exit code.
+    pub(super) fn fail(self, findings: &[Finding]) -> Exit {
+        self.report(findings);
+        Exit::after(findings)
     }
 
     /// Findings as text, for the width of the terminal.

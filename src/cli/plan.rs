@@ -211,6 +211,7 @@ impl OneFile<'_> {
                 Some(path) => {
                     let of_plan = [
                         "file",
+                        "format",
                         "restart",
                         "reboot",
                         "replace",
@@ -227,9 +228,10 @@ impl OneFile<'_> {
                     ];
                     command_line(&["apply", &path.to_string_lossy()], &of_plan)
                 }
-                None => {
-                    command_line(&["apply", "-f", &self.file.path.to_string_lossy()], &["file"])
-                }
+                None => command_line(
+                    &["apply", "-f", &self.file.path.to_string_lossy()],
+                    &["file", "format"],
+                ),
             };
             console.note(format!("To perform it: `{command}`"));
         }

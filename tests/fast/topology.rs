@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 
 use etcdplan::adopt::adopt;
 use etcdplan::finding::Finding;
@@ -142,6 +143,10 @@ fn schemas() {
         ("plan.v2", schemars::schema_for!(etcdplan::internal::Document)),
         ("observation.v2", schemars::schema_for!(etcdplan::internal::Recording)),
     ];
+    let result = Command::new(env!("CARGO_BIN_EXE_etcdplan")).args(["schema", "result"]).output();
+    let there = fs::read_to_string("schemas/result.v1.json").unwrap_or_default();
+    let text = String::from_utf8(result.unwrap().stdout).unwrap();
+    crate::compare("../../schemas/result.v1.json", &there, &text);
     for (name, schema) in schemas {
         let file = format!("../../schemas/{name}.json");
         let there = fs::read_to_string(format!("schemas/{name}.json")).unwrap_or_default();

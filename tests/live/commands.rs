@@ -209,7 +209,7 @@ fn ctrl_c_before_the_first_step() {
     assert_eq!(apply.wait().unwrap().code(), Some(130));
 }
 
-async fn raise_alarm(url: &str) {
+pub(crate) async fn raise_alarm(url: &str) {
     let mut client = Client::connect([url], None).await.unwrap();
     let member = client.status().await.unwrap().header().unwrap().member_id();
     let mut options = AlarmOptions::new();

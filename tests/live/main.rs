@@ -40,6 +40,7 @@ mod outages;
 mod recovery;
 mod refusals;
 mod released;
+mod results;
 mod reviews;
 mod runs;
 mod soak;

@@ -13,6 +13,8 @@ use crate::plan::job::Job;
 use crate::plan::purpose::Purpose;
 use crate::plan::{Performer, Step, Summary};
 
+pub(super) const DIFFERENT_DATA: &str = "the members hold different data";
+
 /// Reports how the run has ended.
 pub(super) fn conclude(
     plan: &Document,
@@ -82,19 +84,19 @@ fn print_outcome(
     } else {
         "No changes. Every step was already done.".to_owned()
     };
-    let but = reservation(outcome).map(|line| format!("{line}\n")).unwrap_or_default();
+    let but = reservation(outcome).map(|why| format!("But {why}.\n")).unwrap_or_default();
     console.print(&format!("{verdict}{last_line}\n{but}")).map(drop)
 }
 
 /// What is wrong although every step is done.
 pub(super) fn reservation(outcome: &Outcome) -> Option<&'static str> {
     Some(match (outcome.shortfall, outcome.alarms.first()) {
-        (Some(Shortfall::DifferentData), _) => "But the members hold different data.",
-        (Some(Shortfall::NewAlarm), _) => "But a new alarm blocks all writes.",
-        (_, Some(Disturbance::NoSpace)) => "But the NOSPACE alarm still blocks writes.",
-        (_, Some(_)) => "But the CORRUPT alarm still blocks writes.",
-        (Some(Shortfall::OtherVersion), None) => "But a member runs another version of etcd.",
-        (Some(Shortfall::Unhealthy), None) => "But the cluster is not healthy.",
+        (Some(Shortfall::DifferentData), _) => DIFFERENT_DATA,
+        (Some(Shortfall::NewAlarm), _) => "a new alarm blocks all writes",
+        (_, Some(Disturbance::NoSpace)) => "the NOSPACE alarm still blocks writes",
+        (_, Some(_)) => "the CORRUPT alarm still blocks writes",
+        (Some(Shortfall::OtherVersion), None) => "a member runs another version of etcd",
+        (Some(Shortfall::Unhealthy), None) => "the cluster is not healthy",
         (None, None) => return None,
     })
 }

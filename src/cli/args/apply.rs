@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args, ValueEnum};
 use color_print::cstr;
 
 use crate::base::amount::TimeSpan;
-use crate::cli::args::{HostFlags, Requests, recovery};
+use crate::cli::args::{HostFlags, Requests, TextOrJson, recovery};
 use crate::cli::connection::Connection;
 use crate::evidence::scope::CHANGE_ID_LENGTH;
 
@@ -35,6 +35,9 @@ pub(in crate::cli) struct Apply {
     /// Explain each step in detail
     #[arg(short, long)]
     pub verbose: bool,
+    /// Output format. With `json`, one result is printed at the end, and all text goes to standard error
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    pub format: TextOrJson,
     /// Skip the confirmation prompt. Does not imply `--allow-outage`
     #[arg(long, alias = "auto-approve")]
     pub yes: bool,

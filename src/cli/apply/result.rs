@@ -1,0 +1,207 @@
+//! The result that `apply --format json` prints.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::apply::ending::Ending;
+use crate::base::exit::Exit;
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::text::Text;
+use crate::cli::apply::conclusion::{DIFFERENT_DATA, reservation};
+use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
+use crate::cluster::observation::{Disturbance, Observation};
+use crate::cluster::op::AlarmKind;
+use crate::cluster::quorum::Standing;
+use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+use crate::report::{OUTPUT_VERSION, bare, title};
+
+/// How an apply has ended. Fields and values are only ever added.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(in crate::cli) struct ApplyResult {
+    /// The version of this format.
+    format_version: &'static str,
+    outcome: Outcome,
+    /// Why the change is not complete, in one sentence.
+    reason: Option<Text>,
+    /// The exit code of the command.
+    pub(super) exit_code: u8,
+    /// The topology file. Like the name and the ids, it is `null` if no plan was made.
+    file: Option<String>,
+    cluster_name: Option<String>,
+    /// For a recovery or a new cluster, the id that the plan gives it.
+    #[serde(rename = "clusterID")]
+    cluster_id: Option<ClusterId>,
+    #[serde(rename = "planID")]
+    plan_id: Option<String>,
+    /// The id of this plan's change. For the rest of an interrupted change, it differs from the expected id.
+    #[serde(rename = "changeID")]
+    change_id: Option<String>,
+    /// The value of `--expect`.
+    #[serde(rename = "expectedID")]
+    expected_id: Option<String>,
+    /// The steps that this run has performed, or has found done.
+    steps_done: Vec<StepName>,
+    steps_left: Vec<StepName>,
+    /// The errors, refusals and warnings of the plan and of the run.
+    findings: Vec<Finding>,
+    /// The cluster afterwards. It is `null` if it was not seen then.
+    cluster: Option<ClusterHealth>,
+}
+
+/// What has become of the change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+enum Outcome {
+    /// This run has completed the change.
+    Applied,
+    /// This run has stopped and disabled every member.
+    Destroyed,
+    /// There was nothing to do. The cluster may still be unhealthy.
+    Unchanged,
+    /// No step is left, but the cluster is not as the plan has promised, as with a new alarm.
+    FellShort,
+    /// The run has stopped before its end, also at the step of `--until`.
+    Stopped,
+    /// A rule forbids the plan. Nothing was changed.
+    Refused,
+    /// The saved plan is stale, or the change is not the expected one. Nothing was changed.
+    Stale,
+    /// There was an error, and nothing was changed.
+    Failed,
+    /// A signal has ended the command, and nothing was changed.
+    #[default]
+    Interrupted,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct StepName {
+    /// Its number in the plan.
+    id: usize,
+    member: Name,
+    /// Words for people, which may change.
+    title: String,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct ClusterHealth {
+    /// Whether it has a leader, a voter that serves, and no alarm.
+    takes_writes: bool,
+    alarms: Vec<AlarmKind>,
+    standing: Standing,
+    members: Vec<MemberHealth>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct MemberHealth {
+    id: MemberId,
+    /// It is `null` until the member has started.
+    name: Option<Name>,
+    role: Role,
+    health: Health,
+}
+
+impl ApplyResult {
+    /// The result if a signal came now.
+    pub(super) fn new(expected_id: Option<String>) -> Self {
+        let exit_code = Exit::Interrupted.code();
+        Self { format_version: OUTPUT_VERSION, exit_code, expected_id, ..Self::default() }
+    }
+
+    pub(super) fn is_destroyed(&self) -> bool {
+        self.outcome == Outcome::Destroyed
+    }
+
+    pub(super) fn add_findings(&mut self, findings: &[Finding]) {
+        for finding in findings {
+            if !self.findings.contains(finding) {
+                self.findings.push(finding.clone());
+            }
+        }
+    }
+
+    pub(super) fn set_plan(&mut self, plan: &Document) {
+        self.file = Some(plan.source.file.clone());
+        self.cluster_name = Some(plan.topology.cluster.name.clone());
+        self.cluster_id = plan.new_cluster().or(plan.base.cluster_id.known());
+        self.plan_id = Some(plan.plan_id.clone());
+        self.change_id = plan.change_id().map(str::to_owned);
+        let steps = plan.steps.iter().map(|step| StepName {
+            id: step.id,
+            member: step.action.member.clone(),
+            title: bare(&title(plan, step)),
+        });
+        self.steps_left = steps.collect();
+        self.add_findings(&plan.findings);
+    }
+
+    /// For a plan that needs no run.
+    pub(super) fn set_unchanged(&mut self, plan: &Document, exit: Exit) {
+        self.outcome = Outcome::Unchanged;
+        if plan.requires().divergence.is_some() {
+            (self.outcome, self.reason) = (Outcome::FellShort, Some(DIFFERENT_DATA.into()));
+        }
+        self.set_exit(exit);
+    }
+
+    /// `done` counts the steps of a run that has stopped early.
+    pub(super) fn set_ending(&mut self, plan: &Document, ending: &Ending, done: usize) {
+        let all = self.steps_left.len();
+        let done = if ending.result.is_ok() { all } else { done.min(all) };
+        self.steps_done = self.steps_left.drain(..done).collect();
+        self.outcome = match &ending.result {
+            Ok(outcome) if outcome.shortfall.is_some() => {
+                self.reason = reservation(outcome).map(Text::from);
+                Outcome::FellShort
+            }
+            Ok(_) if plan.purpose() == Purpose::Destroy => Outcome::Destroyed,
+            Ok(_) if ending.has_acted => Outcome::Applied,
+            Ok(_) => Outcome::Unchanged,
+            Err(findings) => {
+                self.add_findings(findings);
+                let has_stopped = ending.has_acted || ending.is_ended_by(code::STOPPED_AS_ASKED);
+                if has_stopped { Outcome::Stopped } else { Outcome::Interrupted }
+            }
+        };
+        self.set_exit(ending.exit());
+    }
+
+    /// If nothing was changed, the exit code says why.
+    pub(super) fn set_exit(&mut self, exit: Exit) {
+        self.exit_code = exit.code();
+        self.outcome = match (self.outcome, exit) {
+            (Outcome::Interrupted, Exit::Refused) => Outcome::Refused,
+            (Outcome::Interrupted, Exit::Stale) => Outcome::Stale,
+            (Outcome::Interrupted, Exit::Error | Exit::Usage) => Outcome::Failed,
+            (outcome, _) => outcome,
+        };
+        let is_complete = [Outcome::Applied, Outcome::Destroyed, Outcome::Unchanged];
+        if self.reason.is_none() && !is_complete.contains(&self.outcome) {
+            let cause = self.findings.iter().find(|it| it.severity != Severity::Warning);
+            self.reason = cause.map(|cause| cause.message.clone());
+        }
+    }
+
+    pub(super) fn set_cluster(&mut self, live: &Observation) {
+        let has = |disturbance| live.disturbances.contains_key(&disturbance);
+        let is_corrupt = has(Disturbance::Corrupt) || has(Disturbance::Inconsistent);
+        let alarms =
+            [(AlarmKind::NoSpace, has(Disturbance::NoSpace)), (AlarmKind::Corrupt, is_corrupt)];
+        let alarms: Vec<_> =
+            alarms.into_iter().filter_map(|(alarm, is_on)| is_on.then_some(alarm)).collect();
+        let members = live.members.iter().map(|member| MemberHealth {
+            id: member.id,
+            name: member.name.clone(),
+            role: member.role,
+            health: member.health,
+        });
+        self.cluster = Some(ClusterHealth {
+            takes_writes: live.serves() && alarms.is_empty(),
+            alarms,
+            standing: live.standing(),
+            members: members.collect(),
+        });
+    }
+}
