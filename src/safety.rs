@@ -7,6 +7,7 @@
 mod addresses;
 mod alarms;
 mod certificates;
+pub(crate) mod client_changes;
 mod data;
 mod defragmentation;
 mod disturbances;

@@ -11,7 +11,9 @@ use super::{Cluster, error_message, with_timeout};
 use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses};
+use crate::evidence::features::{
+    Features, NEW_AUTHENTICATION, WITH_GUARDED_CALLS, arrives, crosses,
+};
 use crate::evidence::v2::{V2Keys, WITHOUT_V2};
 
 /// How many entries before its snapshot a leader keeps and sends to a new member:
@@ -42,7 +44,10 @@ impl Cluster {
         let answers: Vec<_> = self.v2_keys(&before(WITHOUT_V2)).await;
         let mut worst_first = [V2Keys::Present, V2Keys::Absent, V2Keys::NotServed].into_iter();
         let v2_keys = worst_first.find(|keys| answers.iter().any(|answer| answer.keys == *keys));
-        let is_asked = !before(NEW_AUTHENTICATION).members.is_empty();
+        let mut running = live.members.iter().filter_map(|member| member.version);
+        let is_asked = running.any(|from| {
+            crosses(from, to, NEW_AUTHENTICATION) || arrives(from, to, WITH_GUARDED_CALLS)
+        });
         let authentication = if is_asked { self.has_authentication().await } else { None };
         Features { authentication, v2_keys: v2_keys.unwrap_or_default() }
     }

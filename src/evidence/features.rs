@@ -13,6 +13,10 @@ pub(crate) const WITHOUT_V2_REQUESTS: Version = Version::new(3, 7, 0);
 /// The first version with the call `AuthStatus`, and with hashed passwords in its log.
 pub(crate) const NEW_AUTHENTICATION: Version = Version::new(3, 5, 0);
 
+/// The first releases that, with authentication, give the member list and renew a lease only after a login.
+pub(crate) const WITH_GUARDED_CALLS: &[Version] =
+    &[Version::new(3, 4, 42), Version::new(3, 5, 28), Version::new(3, 6, 9)];
+
 /// It is asked only before an upgrade. Whatever is absent is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -37,4 +41,13 @@ impl Features {
 /// Whether going from one version to the other passes the first release with some change.
 pub(crate) fn crosses(from: Version, to: Version, first: Version) -> bool {
     from < first && first <= to
+}
+
+/// The same for a change that several minor versions have got. `since` has the first release of each, the oldest first.
+pub(crate) fn arrives(from: Version, to: Version, since: &[Version]) -> bool {
+    let has_it = |version: Version| {
+        let first = since.iter().rfind(|first| first.without_patch() <= version);
+        first.is_some_and(|first| *first <= version)
+    };
+    !has_it(from) && has_it(to)
 }

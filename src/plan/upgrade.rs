@@ -7,15 +7,21 @@ use crate::evidence::disks::DiskInspections;
 use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses};
 use crate::plan::Plan;
 use crate::plan::document::Document;
+use crate::safety::client_changes;
 
 /// The findings about a plan's change of version, if it has one. The rule book judges each of its steps.
 pub(super) fn findings(plan: &Document, features: Features) -> Vec<Finding> {
-    let Some((from, to)) = plan.upgrade() else { return removed_variables(plan) };
     let mut findings = Vec::new();
-    if crosses(from, to, NEW_AUTHENTICATION) {
-        findings.push(mixed_authentication(features.authentication));
+    let starts = plan.steps.iter().any(|step| step.op().starts());
+    if let Some(to) = plan.topology.cluster.version.filter(|_| starts) {
+        findings.extend(client_changes::crossed(&plan.base, features, to));
     }
-    findings.extend(features.need_raft_snapshots(from, to).then(|| raft_snapshots(to)));
+    if let Some((from, to)) = plan.upgrade() {
+        if crosses(from, to, NEW_AUTHENTICATION) {
+            findings.push(mixed_authentication(features.authentication));
+        }
+        findings.extend(features.need_raft_snapshots(from, to).then(|| raft_snapshots(to)));
+    }
     findings.extend(removed_variables(plan));
     findings
 }

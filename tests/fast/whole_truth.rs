@@ -4,6 +4,7 @@ use std::fs;
 
 use etcdplan::json;
 use etcdplan::topology::{DriverKind, SettingsPolicy};
+use serde_json::json;
 
 use crate::plans::{Inputs, inputs};
 use crate::sessions;
@@ -188,4 +189,29 @@ fn effects_stand_at_their_steps_and_the_summary_comes_last() {
     fs::write(&file, fs::read_to_string(&file).unwrap() + more).unwrap();
     let told = sessions::run(desk.path(), "etcdplan plan -f replace.yaml --live live.json");
     insta::assert_snapshot!(told);
+}
+
+#[test]
+fn an_upgrade_names_only_the_clients_that_it_can_lock_out() {
+    for (runs, next, features, expected) in [
+        ("3.5.16", "3.5.28", json!({ "authentication": true }), Some("must log in")),
+        ("3.5.16", "3.5.30", json!({}), Some("must log in")),
+        ("3.5.26", "3.6.9", json!({ "authentication": true }), Some("must log in")),
+        ("3.5.16", "3.5.28", json!({ "authentication": false }), None),
+        ("3.5.16", "3.5.27", json!({ "authentication": true }), None),
+        ("3.5.28", "3.6.9", json!({ "authentication": true }), None),
+        ("3.6.9", "3.7.0", json!({ "authentication": true }), None),
+        ("3.5.30", "3.6.9", json!({ "v2Keys": "absent" }), Some("v2 API is gone")),
+    ] {
+        let mut inputs = inputs(&format!("voters=(m1*@{runs} m2@{runs} m3@{runs})"), "m1 m2 m3");
+        inputs.topology.cluster.version = next.parse().ok();
+        inputs.recording.evidence =
+            serde_json::from_value(json!({ "features": features })).unwrap();
+        let plan = inputs.document();
+        let warning = plan.findings.iter().find(|finding| finding.code == "W0372");
+        assert!(plan.applyable && warning.is_some() == expected.is_some(), "{runs} to {next}");
+        assert!(
+            warning.zip(expected).is_none_or(|(it, words)| it.message.as_str().contains(words))
+        );
+    }
 }

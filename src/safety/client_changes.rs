@@ -1,0 +1,64 @@
+//! The changes in etcd's releases that lock existing clients out, each with its source.
+
+use crate::base::finding::Finding;
+use crate::base::version::Version;
+use crate::cluster::observation::Observation;
+use crate::evidence::features::{Features, WITH_GUARDED_CALLS, arrives};
+use crate::evidence::v2::{V2Keys, WITHOUT_V2};
+
+struct ClientChange {
+    /// The first release that has it in each minor version, the oldest first. All later minor versions have it.
+    since: &'static [Version],
+    can_concern: fn(&Observation, Features) -> bool,
+    what: &'static str,
+    who: &'static str,
+    help: &'static str,
+    source: &'static str,
+}
+
+/// Omits what only concerns a client that has exceeded its permissions, as in nested transactions. The change log of 3.5
+/// also drops the path `/v3beta`, but 3.5 and 3.6 still serve it.
+const CLIENT_CHANGES: &[ClientChange] = &[
+    ClientChange {
+        since: WITH_GUARDED_CALLS,
+        can_concern: |_, features| features.authentication != Some(false),
+        what: "with authentication, they must log in to list members and renew leases",
+        who: "Patroni does not log in for that before 3.3.9, 4.0.8 and 4.1.1, and then demotes its primary",
+        help: "upgrade Patroni and similar clients before etcd",
+        source: "etcd change logs of 3.4.42, 3.5.28 and 3.6.9 (CVE-2026-33413)",
+    },
+    ClientChange {
+        since: &[WITHOUT_V2],
+        can_concern: |_, features| features.v2_keys == V2Keys::Absent,
+        what: "the v2 API is gone",
+        who: "the members serve that API now, although it has no keys",
+        help: "move clients such as Patroni's section `etcd:` to the v3 API first",
+        source: "etcd change log of 3.6.0",
+    },
+    ClientChange {
+        since: &[Version::new(3, 6, 0)],
+        can_concern: |live, _| {
+            live.members.iter().any(|it| it.client_urls.shares_any(&it.peer_urls))
+        },
+        what: "the peer port serves no clients",
+        who: "a member advertises its peer URL to clients",
+        help: "give that member another client URL first",
+        source: "etcd pull request 13565",
+    },
+];
+
+/// A warning for each change that arrives with this version, and can concern this cluster.
+pub(crate) fn crossed(live: &Observation, features: Features, to: Version) -> Vec<Finding> {
+    let running = || live.members.iter().filter_map(|member| member.version);
+    let crossed = CLIENT_CHANGES.iter().filter(|change| {
+        running().any(|from| arrives(from, to, change.since))
+            && (change.can_concern)(live, features)
+    });
+    let warning = |ClientChange { what, who, help, source, .. }: &ClientChange| {
+        Finding::warning("W0372", format!("etcd {to} can lock clients out: {what}"))
+            .detail(*who)
+            .detail(format!("source: {source}"))
+            .help(*help)
+    };
+    crossed.map(warning).collect()
+}
